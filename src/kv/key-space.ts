@@ -349,8 +349,6 @@ export class KeySpace {
 
   #replace(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined, isLock = false): void {
     if (this.#pinned.count > 0) this.#pinned.changes(key, old);
-    if (record === undefined) this.#storage.delete(this.#recordKey(key));
-    else this.#storage.put(this.#recordKey(key), record);
     const fromMs = old === undefined ? 0 : recordExpiresAtMs(old);
     const toMs = record === undefined ? 0 : recordExpiresAtMs(record);
     if (fromMs !== toMs) {
@@ -363,6 +361,9 @@ export class KeySpace {
     const before = old === undefined ? 0 : recordLease(old);
     if (lease !== before) this.#leases.move(key, before, lease, memberOf(record, isLock));
     this.#hash.replaceRecord(key, old, record);
+    // Last: it may write over `old`.
+    if (record === undefined) this.#storage.delete(this.#recordKey(key));
+    else this.#storage.put(this.#recordKey(key), record);
   }
 }
 

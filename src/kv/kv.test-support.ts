@@ -13,10 +13,29 @@ export interface Opened {
   readonly storage: MemoryStorage;
 }
 
+/** Always writes over a value that was given out to be replaced, as the store of a server does where the next one fits. */
+class SpoilingStorage extends MemoryStorage {
+  readonly #toGo = new Map<string, Uint8Array>();
+
+  override get(key: string, isToGo = false): Uint8Array | undefined {
+    const value = super.get(key);
+    if (!isToGo || value === undefined) return value;
+    const copy = Buffer.from(value);
+    this.#toGo.set(key, copy);
+    return copy;
+  }
+
+  override put(key: string, value: Uint8Array): void {
+    super.put(key, value);
+    this.#toGo.get(key)?.fill(0xff);
+    this.#toGo.delete(key);
+  }
+}
+
 /** A machine with what the storage holds. */
 export function open(
   options: Partial<KvOptions> = {},
-  storage = new MemoryStorage(),
+  storage: MemoryStorage = new SpoilingStorage(),
   limits?: HistoryLimits,
 ): Opened {
   const machine = new KvStateMachine(storage, options, limits);

@@ -74,10 +74,28 @@ for (const [name, hash] of Object.entries<Hash>({
   });
 }
 
+test('a value of the same size takes the place of one that nobody keeps, and of no other', () => {
+  const map = new ByteMap(new Slabs());
+  for (const length of [0, 10, 3_000, 300_000]) {
+    const key = `key ${length}`;
+    put(map, key, 'a'.repeat(length));
+    const { usedBytes } = map;
+    map.get(key, hashKey(key), true);
+    put(map, key, 'b'.repeat(length));
+    assert.equal(map.usedBytes, usedBytes);
+    const kept = map.get(key, hashKey(key));
+    map.get(key, hashKey(key), true);
+    put(map, key, 'c'.repeat(length));
+    assert.equal(text(kept ?? undefined), 'b'.repeat(length));
+    assert.equal(get(map, key), 'c'.repeat(length));
+  }
+});
+
 test('what was replaced takes no room once its chunk was retired, and what is valid stays', () => {
   const map = new ByteMap(new Slabs());
   for (let round = 0; round < 20; round++) {
     for (let i = 0; i < 5_000; i++) {
+      get(map, `key ${i}`);
       put(map, `key ${i}`, `value ${round} ${i}`);
       if (map.usedBytes > 2 * map.liveBytes) assert.ok(map.retireOldest(true));
     }
@@ -117,6 +135,7 @@ test('a large entry that was replaced gives its room back, and one that is valid
   const map = new ByteMap(new Slabs());
   put(map, 'large', 'v'.repeat(300_000));
   put(map, 'small', 'v');
+  get(map, 'large');
   put(map, 'large', 'w'.repeat(300_000));
   for (let i = 0; i < 4; i++) map.retireOldest(true);
   assert.ok(map.usedBytes < 310_000, String(map.usedBytes));

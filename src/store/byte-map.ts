@@ -31,8 +31,10 @@ const SHARED_ENTRY_BYTES_MAX = CHUNK_BYTES / 8;
 const HEAD_BYTES = 12;
 /** In place of the value's length: the value is null. */
 const DELETED = -1;
-/** A bit beside the key's length: another entry took the place of this one, or none. */
+/** Bits beside the key's length. Another entry took the place of this one, or none. */
 const REPLACED = 2 ** 16;
+/** Somebody may keep a view of the value. */
+const GIVEN_OUT = 2 ** 17;
 
 /** What was replaced may take as much room as what is valid, and this much more. */
 const GARBAGE_BYTES = 4 * 1024;
@@ -53,8 +55,9 @@ interface Chunk {
  * the garbage collector, and a look takes two or three misses of the processor's caches. Entries are appended to
  * chunks; a table with open addressing and linear probing finds them by the hash of their keys.
  *
- * What is written stays as it is: views that were given out remain valid as long as somebody keeps them. So a
- * value that was replaced takes room until the chunk that it lies in is retired. A large one goes at once.
+ * Views that were given out remain valid as long as somebody keeps them. So a value that was replaced takes room until the
+ * chunk that it lies in is retired; a large one goes at once. A value that was never given out is written over by the next one
+ * of its size: that saves fresh memory, which costs more than the rest of a write.
  */
 export class ByteMap {
   /** Two words a slot: the hash and the reference, 0 where the slot is free. */
@@ -92,8 +95,11 @@ export class ByteMap {
     return this.#liveBytes;
   }
 
-  /** A view of the value; undefined where nothing is said of the key. `hash` is the key's. */
-  get(key: StateKey, hash: number): Layered | undefined {
+  /**
+   * A view of the value; undefined where nothing is said of the key. `hash` is the key's. With `isToGo` the view is valid until the next `put` of
+   * the key only.
+   */
+  get(key: StateKey, hash: number, isToGo = false): Layered | undefined {
     const slot = this.#find(key, hash);
     if (slot < 0) return undefined;
     const reference = this.#table[slot + 1] as number;
@@ -101,16 +107,15 @@ export class ByteMap {
     const at = startOf(reference);
     const length = chunk.words[(at >> 2) + 1] as number;
     if (length === DELETED) return null;
-    return new Uint8Array(
-      chunk.buffer,
-      chunk.start + at + HEAD_BYTES + (chunk.words[(at >> 2) + 2] as number),
-      length,
-    );
+    if (!isToGo) setBit(chunk, at, GIVEN_OUT);
+    return new Uint8Array(chunk.buffer, chunk.start + at + HEAD_BYTES + key.length, length);
   }
 
   /** Says of the key that it has a copy of this value, or that it is deleted. Returns whether it is new here. */
   put(key: StateKey, hash: number, value: Layered): boolean {
     const found = this.#find(key, hash);
+    if (found >= 0 && value !== null && this.#writeOver(this.#table[found + 1] as number, value))
+      return false;
     const reference = this.#append(key, hash, value);
     if (found >= 0) {
       this.#replaced(this.#table[found + 1] as number);
@@ -159,14 +164,14 @@ export class ByteMap {
     if (this.#usedBytes > 2 * this.#liveBytes + GARBAGE_BYTES) this.retireOldest(true);
   }
 
-  /** All entries, in the order in which they lie in memory. Nothing may be written while the walk is under way. */
+  /** All entries, in the order in which they lie in memory. They are valid until something is written. */
   *all(): Generator<Entry, undefined> {
     for (const place of this.#order) {
       const chunk = this.#chunks[place] as Chunk;
       const { buffer, start, words } = chunk;
       for (let at = 0; at < chunk.used; at += entryBytesAt(chunk, at)) {
         if (!isValid(chunk, at)) continue;
-        const keyBytes = words[(at >> 2) + 2] as number;
+        const keyBytes = keyBytesAt(chunk, at);
         const valueBytes = words[(at >> 2) + 1] as number;
         const length = keyBytes + Math.max(0, valueBytes);
         yield {
@@ -189,7 +194,7 @@ export class ByteMap {
       for (let at = 0; at < chunk.used; at += entryBytesAt(chunk, at)) {
         const keyAt = at + HEAD_BYTES;
         if (!isValid(chunk, at) || !firstCodes.has(chunk.bytes[keyAt] as number)) continue;
-        keys.push(text.toString('latin1', keyAt, keyAt + (chunk.words[(at >> 2) + 2] as number)));
+        keys.push(text.toString('latin1', keyAt, keyAt + keyBytesAt(chunk, at)));
       }
     }
     return keys;
@@ -216,9 +221,10 @@ export class ByteMap {
   }
 
   #isKey(reference: number, key: StateKey): boolean {
-    const { bytes, words } = this.#chunkOf(reference);
+    const chunk = this.#chunkOf(reference);
     const at = startOf(reference);
-    if (words[(at >> 2) + 2] !== key.length) return false;
+    if (keyBytesAt(chunk, at) !== key.length) return false;
+    const { bytes } = chunk;
     for (let i = 0; i < key.length; i++) {
       if (bytes[at + HEAD_BYTES + i] !== key.charCodeAt(i)) return false;
     }
@@ -271,6 +277,18 @@ export class ByteMap {
   #forgetLast(): void {
     this.#lastKey = null;
     this.#lastSlot = -1;
+  }
+
+  /** Returns whether the entry has this value now. */
+  #writeOver(reference: number, value: Uint8Array): boolean {
+    const chunk = this.#chunkOf(reference);
+    const at = startOf(reference);
+    const keyBytes = keyBytesAt(chunk, at);
+    if (hasBit(chunk, at, GIVEN_OUT) || entryBytes(keyBytes, value.length) !== entryBytesAt(chunk, at))
+      return false;
+    chunk.words[(at >> 2) + 1] = value.length;
+    chunk.bytes.set(value, at + HEAD_BYTES + keyBytes);
+    return true;
   }
 
   #append(key: StateKey, hash: number, value: Layered): number {
@@ -341,7 +359,7 @@ export class ByteMap {
     const bytes = entryBytesAt(chunk, at);
     this.#liveBytes -= bytes;
     if (bytes > SHARED_ENTRY_BYTES_MAX) this.#release(placeOf(reference));
-    else chunk.words[(at >> 2) + 2] = (chunk.words[(at >> 2) + 2] as number) | REPLACED;
+    else setBit(chunk, at, REPLACED);
   }
 
   #isShared(place: number): boolean {
@@ -375,11 +393,20 @@ export const placeOf = (reference: number): number => reference >>> UNITS_BITS;
 
 export const startOf = (reference: number): number => (reference & UNITS_MASK) << UNIT_BITS;
 
-const isValid = ({ words }: Chunk, at: number): boolean =>
-  ((words[(at >> 2) + 2] as number) & REPLACED) === 0;
+const hasBit = ({ words }: Chunk, at: number, bit: number): boolean =>
+  ((words[(at >> 2) + 2] as number) & bit) !== 0;
 
-const entryBytesAt = ({ words }: Chunk, at: number): number =>
-  entryBytes((words[(at >> 2) + 2] as number) & ~REPLACED, words[(at >> 2) + 1] as number);
+function setBit({ words }: Chunk, at: number, bit: number): void {
+  words[(at >> 2) + 2] = (words[(at >> 2) + 2] as number) | bit;
+}
+
+const isValid = (chunk: Chunk, at: number): boolean => !hasBit(chunk, at, REPLACED);
+
+const keyBytesAt = ({ words }: Chunk, at: number): number =>
+  (words[(at >> 2) + 2] as number) & (REPLACED - 1);
+
+const entryBytesAt = (chunk: Chunk, at: number): number =>
+  entryBytes(keyBytesAt(chunk, at), chunk.words[(at >> 2) + 1] as number);
 
 /** Bytes of an entry, up to where the next one may begin. */
 const entryBytes = (keyBytes: number, valueBytes: number): number =>

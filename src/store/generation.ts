@@ -78,9 +78,9 @@ export class Generation {
     if (kept !== undefined) kept.keptFor = KEPT_GENERATIONS;
   }
 
-  /** Undefined where nothing is said of the key here. `hash` is the key's, where it is known. */
-  get(key: StateKey, hash = hashKey(key)): Layered | undefined {
-    return this.#entries.get(key, hash);
+  /** Undefined where nothing is said of the key here. `hash` is the key's, where it is known; `isToGo` is as in a `StateStorage`. */
+  get(key: StateKey, hash = hashKey(key), isToGo = false): Layered | undefined {
+    return this.#entries.get(key, hash, isToGo);
   }
 
   put(key: StateKey, value: Layered, hash = hashKey(key)): void {

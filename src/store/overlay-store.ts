@@ -179,7 +179,7 @@ export class OverlayStore implements Store {
 
   get(key: StateKey, isToGo = false): Uint8Array | undefined {
     const hash = hashKey(key);
-    const active = this.#active.get(key, hash);
+    const active = this.#active.get(key, hash, isToGo);
     if (active !== undefined) return active ?? undefined;
     const frozen = this.#checkpoint?.generation.get(key, hash);
     if (frozen !== undefined) return frozen ?? undefined;

@@ -49,7 +49,10 @@ export interface RangeOptions {
  * not to be changed.
  */
 export interface StateStorage {
-  /** `isToGo`: it will be replaced or removed next, so there is no use in keeping it at hand. */
+  /**
+   * `isToGo`: it will be replaced or removed next, so there is no use in keeping it at hand. The next `put` of the key may then write over
+   * what was given out.
+   */
   get(key: StateKey, isToGo?: boolean): Uint8Array | undefined;
   put(key: StateKey, value: Uint8Array): void;
   delete(key: StateKey): void;
