@@ -1,4 +1,5 @@
 import { bufferOf } from '../base/buffer-of.ts';
+import { copyShared } from '../base/copy-shared.ts';
 import { KvraftError } from '../base/errors.ts';
 import { FILES } from '../base/state-files.ts';
 import type { Entry, Layered } from './byte-map.ts';
@@ -34,7 +35,7 @@ export const entryRecordBytes = ({ bytes }: Entry): number => HEADER_BYTES + byt
 export function writeEntry(target: Buffer, offset: number, entry: Entry): number {
   const { bytes, keyBytes, isDeleted } = entry;
   writeHeader(target, offset, keyBytes, isDeleted ? DELETED : bytes.length - keyBytes);
-  target.set(bytes, offset + HEADER_BYTES);
+  copyShared(bytes, target, offset + HEADER_BYTES);
   return offset + entryRecordBytes(entry);
 }
 

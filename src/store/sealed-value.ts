@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { bufferOf } from '../base/buffer-of.ts';
+import { copyShared } from '../base/copy-shared.ts';
 import { KvraftError } from '../base/errors.ts';
 import { halfSipHash } from '../base/key-hash.ts';
 import type { StateKey } from './store.ts';
@@ -21,7 +22,7 @@ export function sealValue(
   at = 0,
 ): Buffer {
   const end = at + value.length;
-  target.set(value, at);
+  copyShared(value, target, at);
   target.writeUInt32LE(sealOf(key, value), end);
   return target.subarray(at, end + SEAL_BYTES);
 }

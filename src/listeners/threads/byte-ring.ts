@@ -10,6 +10,7 @@
  *
  * Places are counted from the start of the ring on, and run over at 2^32.
  */
+import { copyShared } from '../../base/copy-shared.ts';
 
 const word = {
   /** Up to where there are records to be read. */
@@ -78,7 +79,7 @@ export class RingWriter extends RingEnd {
     }
     this.words[place >> 2] = payload.length * 16 + kind;
     this.words[(place >> 2) + 1] = connection;
-    if (payload.length > 0) this.bytes.set(payload, place + HEAD_BYTES);
+    if (payload.length > 0) copyShared(payload, this.bytes, place + HEAD_BYTES);
     this.#at = (this.#at + size) | 0;
     return true;
   }
@@ -150,7 +151,7 @@ export class RingReader extends RingEnd {
     if (length === 0) return NO_BYTES;
     if (length <= SHORT_BYTES_MAX) return this.#copyWords(start >> 2, length);
     const payload = Buffer.allocUnsafe(length);
-    this.bytes.copy(payload, 0, start, start + length);
+    copyShared(this.bytes.subarray(start, start + length), payload, 0);
     return payload;
   }
 
