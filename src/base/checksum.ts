@@ -46,3 +46,11 @@ export function checksumOf(bytes: Uint8Array): number {
   }
   return checksum;
 }
+
+/** `end` has the same bytes as the last ones of `whole`. If the checksum of these is kept, its own follows from the few bytes before it. */
+export function deriveChecksum(whole: Uint8Array, end: Uint8Array): void {
+  const checksum = end.length < KEPT_BYTES_MIN ? undefined : kept.get(whole);
+  if (checksum === undefined) return;
+  // To join is to add, and so is to take away.
+  kept.set(end, joinedChecksum(crc32(whole.subarray(0, whole.length - end.length)), checksum, end.length));
+}

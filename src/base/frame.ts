@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { assert } from './assert.ts';
-import { joinedChecksum } from './checksum.ts';
+import { checksumOf, joinedChecksum } from './checksum.ts';
 import { pack } from './msgpack.ts';
 import { protocolError } from './protocol-error.ts';
 
@@ -159,6 +159,6 @@ export class FrameDecoder {
 
 function checked(frame: Buffer): Buffer {
   const payload = frame.subarray(FRAME_HEADER_BYTES);
-  if (crc32(payload) !== frame.readUInt32LE(4)) throw protocolError('a frame with a wrong checksum');
+  if (checksumOf(payload) !== frame.readUInt32LE(4)) throw protocolError('a frame with a wrong checksum');
   return payload;
 }

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { crc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { AssertionError } from '../base/assert.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { AppendEntries, Entry } from '../raft/types.ts';
-import { FRAME_HEADER_BYTES } from '../base/frame.ts';
+import { checksumOf } from '../base/checksum.ts';
+import { FRAME_HEADER_BYTES, FrameDecoder } from '../base/frame.ts';
 import { pack } from '../base/msgpack.ts';
 import { decodeMessage, MessageEncoder } from './peer-codec.ts';
 import { anyMessage, messageOfType, messageTypes } from './peer-messages.test-support.ts';
@@ -189,6 +191,24 @@ test('long data is sent from where the log has it, among short, and comes out th
   assert.deepEqual(entries.map(isSentAsItIs), [false, false, true, true, true, false, true]);
   const decoded = decodeMessage(Buffer.concat(parts).subarray(FRAME_HEADER_BYTES)) as AppendEntries;
   assert.deepEqual(decoded.entries, entries);
+});
+
+test('the checksums of entries that came in a frame are right, and that of the last one is known without a look at it', () => {
+  for (const lengths of [[4_096], [3, 70_000], [5_000, 300_000], [300_000, 5_000], [5_000, 3]]) {
+    const entries = lengths.map((length, i) => ({
+      ...entry(i + 1, 1),
+      data: Buffer.alloc(length, `${i}xy`),
+    }));
+    const decoder = new FrameDecoder(1_000_000);
+    decoder.push(Buffer.concat(new MessageEncoder().encode(append(entries))));
+    const came = (decodeMessage(decoder.next() as Buffer) as AppendEntries).entries;
+    const last = came.at(-1)?.data as Uint8Array;
+    if (last.length >= 4_096) last.fill(0);
+    assert.deepEqual(
+      came.map(({ data }) => checksumOf(data)),
+      entries.map(({ data }) => crc32(data)),
+    );
+  }
 });
 
 test('the same entries are encoded once for all followers, until the turn is over', () => {

@@ -5,7 +5,7 @@ import { Slabs } from '../base/slabs.ts';
 import type { Life, Prepare, ServerMessage } from '../primary-backup/types.ts';
 import type { AppendEntries, AppendEntriesResponse, Entry, EntryType, Message } from '../raft/types.ts';
 import { PeerFields } from './peer-fields.ts';
-import { checksumOf } from '../base/checksum.ts';
+import { checksumOf, deriveChecksum } from '../base/checksum.ts';
 import { FRAME_HEADER_BYTES, FrameTail, packFrame, sealFrame } from '../base/frame.ts';
 import { arrayHead, bytesHead, pack, packOpen, unpack } from '../base/msgpack.ts';
 import { protocolError } from '../base/protocol-error.ts';
@@ -337,6 +337,9 @@ export function decodeMessage(payload: Buffer): PeerMessage {
   if (parse === undefined) throw protocolError(`a message of the unknown type ${type}`);
   const message = parse(fields);
   fields.end();
+  const last = 'entries' in message ? message.entries.at(-1) : undefined;
+  // The log wants its checksum next.
+  if (last !== undefined) deriveChecksum(payload, last.data);
   return message;
 }
 
