@@ -37,7 +37,7 @@ export interface ClientConnection extends AdmittedConnection {
   received(chunk: Buffer): void;
   /** The client sends nothing more, but may still read. */
   ended(): void;
-  /** Some of what was written has left. */
+  /** Some of what was written has left. Not told of what never counted as unsent. */
   drained(): void;
   /** The connection is no more. */
   closed(): void;

@@ -12,7 +12,25 @@ for (const pieceBytes of [32 * MIB, MIB / 16]) {
   test(name, (t) => readPart(t, pieceBytes));
 }
 
-async function readPart(t: TestContext, pieceBytes: number): Promise<void> {
+test('a short reply for which the system has no room is told of when it has left', async (t) => {
+  const { client, stream } = await connected(t);
+  const reply = Buffer.alloc(1_000, 'a');
+  let told = 0;
+  stream.onSent = () => told++;
+  stream.write(reply);
+  await once(client, 'readable');
+  assert.equal(told, 0, 'what left at once is no news');
+  let bytes = reply.length;
+  for (; stream.unsentBytes === 0; bytes += reply.length) stream.write(reply);
+  const sent = new Promise<number>((resolve) => (stream.onSent = () => resolve(stream.unsentBytes)));
+  client.on('data', (chunk) => (bytes -= chunk.length));
+  assert.equal(await sent, 0);
+  stream.end();
+  await once(client, 'end');
+  assert.equal(bytes, 0);
+});
+
+async function connected(t: TestContext): Promise<{ client: Socket; stream: SocketStream }> {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
@@ -22,7 +40,11 @@ async function readPart(t: TestContext, pieceBytes: number): Promise<void> {
     socket.destroy();
     server.close();
   });
-  const stream = new SocketStream(socket, nodeClock);
+  return { client, stream: new SocketStream(socket, nodeClock) };
+}
+
+async function readPart(t: TestContext, pieceBytes: number): Promise<void> {
+  const { client, stream } = await connected(t);
   const long = Buffer.alloc(32 * MIB, 'a');
   long[long.length - 1] = 'z'.charCodeAt(0);
   for (let at = 0; at < long.length; at += pieceBytes) stream.write(long.subarray(at, at + pieceBytes));

@@ -12,6 +12,11 @@ const closingMsMax = 5_000;
 /** The socket is not given much more than this at a time: it tells only of all that it has together whether the client takes it. */
 const PIECE_BYTES = 256 * 1_024;
 
+/** The system takes so little at once nearly always. */
+const SHORT_BYTES_MAX = 1_024;
+
+const NO_BYTES = new Uint8Array(0);
+
 /** A socket as the logic of a connection uses it. */
 export class SocketStream implements ClientStream {
   /** Some of what was written has left, or never will. */
@@ -22,10 +27,13 @@ export class SocketStream implements ClientStream {
   readonly #waiting = new RingQueue<Uint8Array>();
   #waitingBytes = 0;
   #hasEnded = false;
+  /** With TLS no write is done when the call returns. */
+  readonly #isPlain: boolean;
 
   constructor(socket: Socket, clock: Clock) {
     this.#socket = socket;
     this.#clock = clock;
+    this.#isPlain = !('encrypted' in socket);
   }
 
   get peer(): Peer {
@@ -49,13 +57,17 @@ export class SocketStream implements ClientStream {
 
   write(bytes: Uint8Array): void {
     const isTaken = this.#waiting.length === 0 && this.#socket.writableLength < PIECE_BYTES;
-    if (isTaken && bytes.length <= PIECE_BYTES) {
+    if (!isTaken || bytes.length > PIECE_BYTES) {
+      this.#waiting.push(bytes);
+      this.#waitingBytes += bytes.length;
+      this.#goOn();
+    } else if (this.#isPlain && bytes.length <= SHORT_BYTES_MAX && this.#socket.writableLength === 0) {
+      // A callback costs a twentieth of a read, and has nothing to tell of what has left already.
+      this.#socket.write(bytes);
+      if (this.#socket.writableLength > 0) this.#socket.write(NO_BYTES, this.#sent);
+    } else {
       this.#socket.write(bytes, this.#sent);
-      return;
     }
-    this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
-    this.#goOn();
   }
 
   pause(): void {

@@ -206,6 +206,7 @@ class ClientSocket {
   write(bytes: Buffer): void {
     this.#untoldBytes += bytes.length;
     this.stream.write(bytes);
+    this.tellTaken();
   }
 
   tellTaken(): void {
