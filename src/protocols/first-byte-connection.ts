@@ -1,23 +1,28 @@
 import type { Admission, ConnectedClient } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
 
-/** A connection to a port that serves two protocols: the first byte tells which one the client speaks. */
+/** A connection to a port that serves two protocols: the first bytes tell which one the client speaks. */
 export class FirstByteConnection implements ClientConnection {
   readonly #stream: ConnectionStream;
   readonly #admission: Admission;
-  readonly #connect: (firstByte: number) => ClientConnection;
-  /** Null before the first byte. */
+  readonly #connect: (first: Buffer) => ClientConnection;
+  readonly #tellingBytes: number;
+  /** What has come, as long as that is too little. */
+  #begun: Buffer | null = null;
+  /** Null before enough has come. */
   #connection: ClientConnection | null = null;
 
-  /** `connect` makes the logic of the connection, on the same stream. */
+  /** `connect` makes the logic of the connection, on the same stream, once `tellingBytes` have come. It then receives them. */
   constructor(
     stream: ConnectionStream,
     admission: Admission,
-    connect: (firstByte: number) => ClientConnection,
+    connect: (first: Buffer) => ClientConnection,
+    tellingBytes = 1,
   ) {
     this.#stream = stream;
     this.#admission = admission;
     this.#connect = connect;
+    this.#tellingBytes = tellingBytes;
   }
 
   get client(): ConnectedClient | null {
@@ -25,8 +30,12 @@ export class FirstByteConnection implements ClientConnection {
   }
 
   received(chunk: Buffer): void {
-    this.#connection ??= this.#connect(chunk[0] ?? 0);
-    this.#connection.received(chunk);
+    if (this.#connection !== null) return this.#connection.received(chunk);
+    const first = this.#begun === null ? chunk : Buffer.concat([this.#begun, chunk]);
+    this.#begun = first.length < this.#tellingBytes ? first : null;
+    if (this.#begun !== null) return;
+    this.#connection = this.#connect(first);
+    this.#connection.received(first);
   }
 
   ended(): void {

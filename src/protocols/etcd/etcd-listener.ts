@@ -7,7 +7,8 @@ import type { TlsEntrance } from '../../listeners/tls-entrance.ts';
 import type { HttpHosts } from '../http/http-hosts.ts';
 import { etcdAnswers } from './etcd-answers.ts';
 import type { EtcdBackend } from './etcd-backend.ts';
-import { EtcdConnection } from './etcd-connection.ts';
+import { FirstByteConnection } from '../first-byte-connection.ts';
+import { PREFACE } from './wire/http2-frames.ts';
 import { EtcdVisitors } from './etcd-visitors.ts';
 import { Gateway, type GatewayPage } from './gateway/gateway.ts';
 import { Http1Exchange } from './gateway/http1-exchange.ts';
@@ -37,6 +38,11 @@ export interface EtcdListenerOptions {
   readonly hosts: HttpHosts;
 }
 
+/** So many bytes tell HTTP/2 from all methods of HTTP/1.1. */
+const TELLING_BYTES = 3;
+
+const isHttp2 = (first: Buffer): boolean => first.compare(PREFACE, 0, TELLING_BYTES, 0, TELLING_BYTES) === 0;
+
 /** Serves etcd's protocol on one port: gRPC by HTTP/2, and JSON by any version of HTTP. */
 export async function etcdListener(options: EtcdListenerOptions): Promise<Listener> {
   const { backend, counts, logger, admission, port, host, tls, threads = null, pages, hosts } = options;
@@ -56,8 +62,12 @@ export async function etcdListener(options: EtcdListenerOptions): Promise<Listen
     ...{ clock, logger, admission, port, host, tls, threads },
     alpn: ['h2', 'http/1.1'],
     connect: (stream) =>
-      new EtcdConnection(stream, admission, (isHttp2) =>
-        isHttp2 ? new GrpcConnection(setup, stream) : http1.take(stream.toDuplex(), stream),
+      new FirstByteConnection(
+        stream,
+        admission,
+        (first) =>
+          isHttp2(first) ? new GrpcConnection(setup, stream) : http1.take(stream.toDuplex(), stream),
+        TELLING_BYTES,
       ),
     // Whoever is refused hears nothing: it would have to be in two protocols.
     refusal: new Uint8Array(0),

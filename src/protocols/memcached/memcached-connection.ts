@@ -20,7 +20,7 @@ export const connectMemcached = (
   setup: MemcachedConnectionSetup,
   stream: ConnectionStream,
 ): ClientConnection =>
-  new FirstByteConnection(stream, setup.admission, (firstByte) =>
+  new FirstByteConnection(stream, setup.admission, ([firstByte]) =>
     firstByte === BINARY_REQUEST ? binaryConnection(setup, stream) : textConnection(setup, stream),
   );
 

@@ -72,7 +72,7 @@ export function textListener(options: TextListenerOptions): Listener {
     unsentBytesMax: defaultUnsentBytesMax,
   };
   const connect = (stream: ConnectionStream): ClientConnection =>
-    new FirstByteConnection(stream, admission, (firstByte) =>
+    new FirstByteConnection(stream, admission, ([firstByte]) =>
       rpc !== null && firstByte === RPC_PREAMBLE[0] ? rpc.connect(stream) : new TextConnection(setup, stream),
     );
   return new SocketListener({
