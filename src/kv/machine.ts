@@ -26,7 +26,8 @@ import { decodeRecord, decodeWithHistory, lastingRecord, passingRecords } from '
 import { Removal } from './removal.ts';
 import { Restore } from './restore.ts';
 import type { OpResult, Reply } from './replies.ts';
-import { runBatch, RewriteBudget } from './batch.ts';
+import { runBatch } from './batch.ts';
+import { RewriteBudget } from './rewrite-budget.ts';
 import { type SessionVerdict, Sessions } from './sessions.ts';
 import { StateHash } from './state-hash.ts';
 

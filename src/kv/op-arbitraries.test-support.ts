@@ -2,17 +2,13 @@ import * as fc from 'fast-check';
 import { EXPIRED } from './fields.ts';
 import { table, type AnyRow, type NamedField, type OpName } from './operations.ts';
 import type { KeyOp, Op } from './ops.ts';
-import { plans } from './transactions/transactions.test-support.ts';
+import { plans, type TransactionParts } from './transactions/transactions.test-support.ts';
 
 /** What random operations are made of. */
-export interface OpParts {
-  readonly key: fc.Arbitrary<string>;
-  readonly value: fc.Arbitrary<Uint8Array>;
+export interface OpParts extends TransactionParts {
   readonly flags: fc.Arbitrary<number>;
   readonly ttlMs: fc.Arbitrary<number>;
-  readonly version: fc.Arbitrary<number>;
   readonly by: fc.Arbitrary<bigint>;
-  readonly lease: fc.Arbitrary<number>;
 }
 
 /** How often operations come that make what others need, or leave nothing of it; all others: 3. */

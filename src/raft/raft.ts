@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.ts';
-import { isVoter, leaveJoint } from './confchange/apply.ts';
+import { isJoint, isVoter, leaveJoint } from './confchange/apply.ts';
 import { decodeConfEntry, encodeConfEntry } from './confchange/encoding.ts';
 import { ConfHistory } from './conf-history.ts';
 import type { RaftConfig } from './config.ts';
@@ -245,12 +245,10 @@ export class Raft extends CoreState<Message> {
   }
 
   #confCommitted(): void {
-    const { voters, votersOutgoing } = this.conf;
-    const isJoint = votersOutgoing.length > 0;
     // So it is but for the moments after a change.
-    if (!isJoint && voters.includes(this.id)) return;
+    if (!isJoint(this.conf) && isVoter(this.conf, this.id)) return;
     if (this.confs.activeIndex > this.commitIndex) return;
-    if (isJoint) {
+    if (isJoint(this.conf)) {
       const change = { steps: [], context: new Uint8Array(0) };
       const data = encodeConfEntry({ change, conf: leaveJoint(this.conf) });
       this.appendOwn('conf-change', data, this.log.lastStampMs);

@@ -7,8 +7,8 @@ import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import type { ReleaseNeed } from '../base/releases.ts';
 import { Slabs } from '../base/slabs.ts';
+import type { ServerPlace } from '../net/server-place.ts';
 import type { Entry, MemberId } from '../raft/types.ts';
-import type { ServersRecord } from './members/places.ts';
 
 const KIND_PROPOSALS = 1;
 const KIND_RECORD = 2;
@@ -54,6 +54,22 @@ export interface BindRecord {
 /** The cluster rises to a release, which every member knows. From release 2 on. */
 export interface ReleaseRecord extends ReleaseNeed {
   readonly record: 'release';
+}
+
+/** What the replicated state says of one server. */
+export interface ServerEntry {
+  /** Where it is; null: it has not come yet. */
+  readonly at: ServerPlace | null;
+  /** Where it is expected, too. */
+  readonly to?: ServerPlace;
+  /** It only copies, and never votes. */
+  readonly copy?: true;
+}
+
+/** Changes what the state says of servers, by their ids; null: nothing more. From release 2 on. */
+export interface ServersRecord {
+  readonly record: 'servers';
+  readonly entries: Readonly<Record<string, ServerEntry | null>>;
 }
 
 /** What the engine executes. */

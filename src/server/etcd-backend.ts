@@ -1,6 +1,6 @@
 import { memberIdOf, revisionOf, type EtcdBackend } from '../protocols/etcd/etcd-backend.ts';
 import { etcdCluster } from './etcd-cluster.ts';
-import type { ListenerContext } from './listeners.ts';
+import type { ListenerContext } from './listener-context.ts';
 
 /** Hexadecimal digits of the cluster's id that fit into a number. */
 const ID_DIGITS = 13;

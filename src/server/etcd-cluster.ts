@@ -1,7 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
 import type { EtcdCluster, EtcdMember, EtcdMemberChange } from '../protocols/etcd/etcd-cluster.ts';
 import type { ServerPlace } from '../net/server-place.ts';
-import type { ListenerContext } from './listeners.ts';
+import type { ListenerContext } from './listener-context.ts';
 import { askForChange, askForRemoval } from './members/ask-leader.ts';
 import { placeOf, type NamedServer } from './places.ts';
 import { programVersion } from './program-version.ts';

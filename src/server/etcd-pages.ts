@@ -4,7 +4,7 @@ import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts'
 import type { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
 import { etcdMetricsOf } from './etcd-metrics.ts';
 import { grpcMetricsOf } from './grpc-metrics.ts';
-import type { ListenerContext } from './listeners.ts';
+import type { ListenerContext } from './listener-context.ts';
 import { PrometheusText } from './prometheus-text.ts';
 
 /** Those who ask whether a server is healthy give up after a second, as a rule. */

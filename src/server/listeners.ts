@@ -1,68 +1,30 @@
-import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
-import type { KvStateMachine } from '../kv/machine.ts';
-import { refusedPart, type Admission } from '../listeners/admission.ts';
+import { refusedPart } from '../listeners/admission.ts';
 import { HttpHosts } from '../protocols/http/http-hosts.ts';
 import { beyondMax, HttpListener } from '../protocols/http/http-listener.ts';
 import { LoginCookie } from '../protocols/http/http-login-cookie.ts';
-import type { Gate } from '../listeners/access/gate.ts';
-import type { KvReads } from '../listeners/kv-reader.ts';
-import type { KvService } from '../listeners/kv-service.ts';
 import { LeaderWatch } from '../listeners/leader-watch.ts';
 import { LazyListener } from '../listeners/lazy-listener.ts';
 import type { Listener } from '../listeners/listener.ts';
 import { memcachedListener } from '../protocols/memcached/memcached-listener.ts';
 import { Redirects } from '../listeners/redirects.ts';
 import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
-import type { RpcService, RpcServiceOptions } from '../protocols/rpc/rpc-service.ts';
 import { textListener } from '../protocols/text/text-listener.ts';
 import { ClientThreads } from '../listeners/threads/client-threads.ts';
 import { TlsEntrance } from '../listeners/tls-entrance.ts';
-import type { Tls } from '../tls/tls.ts';
 import { textDialects, type TextDialect } from '../protocols/text/wire/text-dialects.ts';
 import { checkClientThreads } from './client-threads.ts';
 import { listenerName, type ListenerConfig, type Protocol } from './config-listeners.ts';
-import type { ClusterConfig, ServerConfig } from './config.ts';
+import type { ClusterConfig } from './config.ts';
 import { consolePage } from './console-page.ts';
 import type { Directory } from './directory.ts';
 import { clusterRoutes } from './cluster/cluster-routes.ts';
-import type { Insight } from './cluster/insight.ts';
 import { httpPages } from './http-pages.ts';
 import { labPage } from './lab-page.ts';
 import { etcdBackend } from './etcd-backend.ts';
+import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
-import type { MeasuredParts } from './metrics.ts';
-import type { ListenerStatus, ServerStatus } from './status.ts';
-
-/** What the listeners of a server are made from. */
-export interface ListenerContext {
-  readonly config: ClusterConfig;
-  readonly directory: Directory;
-  /** This server's own entry. */
-  readonly own: ServerConfig;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** One for all listeners of the server. */
-  readonly admission: Admission;
-  /** What connections want that have no session of their own. */
-  readonly service: KvService;
-  readonly gate: Gate;
-  readonly reads: KvReads;
-  readonly rpc: RpcService;
-  readonly replicator: RpcServiceOptions['replicator'] & {
-    readonly term: number;
-    readonly isRefusing: boolean;
-  };
-  readonly machine: KvStateMachine;
-  /** In Prometheus' text format. */
-  readonly metrics: () => string;
-  /** What these are read from. */
-  readonly measured: () => MeasuredParts;
-  readonly status: () => ServerStatus;
-  readonly insight: Insight;
-  /** Null: clients do not speak TLS. */
-  readonly tls: Tls | null;
-}
+import type { ListenerStatus } from './status.ts';
 
 /** What the makers get. */
 interface MakerContext extends ListenerContext {

@@ -1,4 +1,4 @@
-import type { ServerEntry } from '../replica/members/places.ts';
+import type { ServerEntry } from '../replica/envelope.ts';
 
 /** One port for clients. */
 export interface ListenerStatus {

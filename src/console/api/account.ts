@@ -1,6 +1,16 @@
 import { effect, signal, untracked } from '@preact/signals';
-import type { Grant } from './rights.ts';
 import { ask, askJson, Refusal, strangers } from './ask.ts';
+
+export type Right = 'read' | 'write' | 'manage';
+
+/** Keys on which somebody has a right: those that begin so, or those from `start` on and before `end`. All of it stands escaped. */
+export interface Grant {
+  readonly right: Right;
+  readonly prefix?: string;
+  readonly start?: string;
+  /** Null: up to the last. */
+  readonly end?: string | null;
+}
 
 /** Who asks, as the server knows him. */
 export interface Account {

@@ -1,18 +1,8 @@
 import { rawOf } from '../keys/key-text.ts';
-import { account } from './account.ts';
+import { account, type Grant, type Right } from './account.ts';
 
 /** Who may do one of these may do those before it, too. */
-const rights = ['read', 'write', 'manage'] as const;
-type Right = (typeof rights)[number];
-
-/** Keys on which somebody has a right: those that begin so, or those from `start` on and before `end`. All of it stands escaped. */
-export interface Grant {
-  readonly right: Right;
-  readonly prefix?: string;
-  readonly start?: string;
-  /** Null: up to the last. */
-  readonly end?: string | null;
-}
+const rights: readonly Right[] = ['read', 'write', 'manage'];
 
 function covers({ prefix, start = '', end = null }: Grant, keys: string): boolean {
   if (prefix !== undefined) return keys.startsWith(rawOf(prefix));

@@ -1,4 +1,4 @@
-import type { RewriteBudget } from '../batch.ts';
+import type { RewriteBudget } from '../rewrite-budget.ts';
 import type { KeySpace } from '../key-space.ts';
 import { QuotaGrowth } from '../quota-growth.ts';
 import { encodeRecord, historyOf, lastingRecord, recordLease, recordValue } from '../records.ts';

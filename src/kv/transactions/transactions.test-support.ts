@@ -1,5 +1,4 @@
 import * as fc from 'fast-check';
-import type { OpParts } from '../op-arbitraries.test-support.ts';
 import type { OpStatus } from '../replies.ts';
 import {
   comparedBy,
@@ -15,6 +14,14 @@ import {
 } from './transaction.ts';
 import { encodeTransaction } from './transaction-codec.ts';
 
+/** What random transactions are made of. */
+export interface TransactionParts {
+  readonly key: fc.Arbitrary<string>;
+  readonly value: fc.Arbitrary<Uint8Array>;
+  readonly version: fc.Arbitrary<number>;
+  readonly lease: fc.Arbitrary<number>;
+}
+
 export const everything: KeyRange = { start: '', end: null };
 
 /** All keys of a range. */
@@ -25,7 +32,10 @@ export const allOf = (range: KeyRange, more: Partial<Selection> = {}): Selection
 });
 
 /** Transactions of these parts, within each other as well. */
-export function transactions({ key, value, version, lease }: OpParts, depth = 2): fc.Arbitrary<Transaction> {
+export function transactions(
+  { key, value, version, lease }: TransactionParts,
+  depth = 2,
+): fc.Arbitrary<Transaction> {
   const range: fc.Arbitrary<KeyRange> = fc.oneof(
     { weight: 3, arbitrary: key.map((start) => ({ start, end: `${start}\0` })) },
     { weight: 1, arbitrary: fc.record({ start: key, end: fc.option(key) }) },
@@ -78,12 +88,10 @@ export function transactions({ key, value, version, lease }: OpParts, depth = 2)
       : [
           {
             weight: 1,
-            arbitrary: transactions({ key, value, version, lease } as OpParts, depth - 1).map(
-              (transaction) => ({
-                step: 'transaction' as const,
-                transaction,
-              }),
-            ),
+            arbitrary: transactions({ key, value, version, lease }, depth - 1).map((transaction) => ({
+              step: 'transaction' as const,
+              transaction,
+            })),
           },
         ]),
   );
@@ -91,7 +99,8 @@ export function transactions({ key, value, version, lease }: OpParts, depth = 2)
   return fc.record({ conditions: fc.array(condition, { maxLength: 2 }), ifHeld: steps, otherwise: steps });
 }
 
-export const plans = (parts: OpParts): fc.Arbitrary<Uint8Array> => transactions(parts).map(encodeTransaction);
+export const plans = (parts: TransactionParts): fc.Arbitrary<Uint8Array> =>
+  transactions(parts).map(encodeTransaction);
 
 /** A store as a plain transaction needs it. */
 export interface PlainKeys {

@@ -5,7 +5,7 @@ import type { Op } from '../../kv/ops.ts';
 import type { OpResult } from '../../kv/replies.ts';
 import type { Witness } from './witness.ts';
 
-/** Who sends requests. Refusals of a server that is behind may be out of date: `refusal-check.ts` asks anew. */
+/** Who sends requests. Refusals of a server that is behind may be out of date: `proposal-check.ts` asks anew. */
 export interface Caller {
   /** As the log knows him: the id of a user, `SERVER`, or 0 as long as nobody knows him. */
   readonly userId: number;

@@ -4,7 +4,8 @@ import { MemoryStorage } from '../../kv/memory-storage.ts';
 import type { ServerPlace } from '../../net/server-place.ts';
 import { memberId, type ConfState } from '../../raft/types.ts';
 import { beginChange, isMemberChange, type ChangeAnswer, type MemberChange } from './changes.ts';
-import { Places, type ServersRecord } from './places.ts';
+import type { ServersRecord } from '../envelope.ts';
+import { Places } from './places.ts';
 
 const at = (host: string, logPort = 9_000): ServerPlace => ({ host, logPort, clients: ['kvraft:8000'] });
 

@@ -2,7 +2,8 @@ import { isLoopback, isPlace, isSamePlace, portOf, type ServerPlace } from '../.
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState } from '../../raft/types.ts';
 import { membersOf } from './membership.ts';
-import type { Places, ServerEntry } from './places.ts';
+import type { ServerEntry } from '../envelope.ts';
+import type { Places } from './places.ts';
 import type { Settling } from './settling.ts';
 
 /** What somebody wants of the members. To remove one is a request of its own. */

@@ -7,7 +7,8 @@ import { applyConfChange } from '../../raft/confchange/apply.ts';
 import { memberId, type ConfChange, type ConfState, type MemberId } from '../../raft/types.ts';
 import { Joining } from './joining.ts';
 import { Moving } from './moving.ts';
-import { Places, type ServerEntry } from './places.ts';
+import type { ServerEntry } from '../envelope.ts';
+import { Places } from './places.ts';
 import { Settling } from './settling.ts';
 
 const at = (host: string): ServerPlace => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });

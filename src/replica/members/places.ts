@@ -1,27 +1,12 @@
 import { isLoopback, isSamePlace, type OwnPlace, type ServerPlace } from '../../net/server-place.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
+import type { ServerEntry, ServersRecord } from '../envelope.ts';
 import { isLatest, membersOf } from './membership.ts';
 
 const PREFIX = `${namespaces.replica}member/`;
 /** The next character after the slash. */
 const END = `${namespaces.replica}member0`;
-
-/** What the replicated state says of one server. */
-export interface ServerEntry {
-  /** Where it is; null: it has not come yet. */
-  readonly at: ServerPlace | null;
-  /** Where it is expected, too. */
-  readonly to?: ServerPlace;
-  /** It only copies, and never votes. */
-  readonly copy?: true;
-}
-
-/** Changes what the state says of servers, by their ids; null: nothing more. From release 2 on. */
-export interface ServersRecord {
-  readonly record: 'servers';
-  readonly entries: Readonly<Record<string, ServerEntry | null>>;
-}
 
 /** What the configuration of this server says. */
 export interface ConfiguredPlaces {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PeerProgress } from '../../raft/raw-node.ts';
 import { memberId, type ConfChange, type ConfState, type MemberId } from '../../raft/types.ts';
-import type { ServerEntry } from './places.ts';
+import type { ServerEntry } from '../envelope.ts';
 import { beginRemoval, type Removal } from './removal.ts';
 
 const PLACE = { host: 'old', logPort: 9_000, clients: ['kvraft:8000'] };

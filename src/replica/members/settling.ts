@@ -3,7 +3,8 @@ import type { Transport } from '../../net/transport.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
 import { encodeRecord } from '../envelope.ts';
-import type { Places, ServerEntry, ServersRecord } from './places.ts';
+import type { ServerEntry, ServersRecord } from '../envelope.ts';
+import type { Places } from './places.ts';
 
 export interface SettlingOptions {
   readonly node: Pick<RawNode, 'id' | 'role' | 'term' | 'appliedIndex' | 'confStateAt' | 'propose'>;

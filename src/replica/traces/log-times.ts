@@ -2,7 +2,6 @@ import type { Clock } from '../../base/clock.ts';
 import type { PeerMessage } from '../../net/transport.ts';
 import type { Ready } from '../../raft/ready.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { CoreMessage } from '../replica-engine.ts';
 import { Trail } from './trail.ts';
 
 /** What a leader saw of one follower. */
@@ -58,7 +57,7 @@ export class LogTimes {
   }
 
   /** The loop works this off now. */
-  began({ entries, messages, committedEntries }: Ready<CoreMessage>, nowMs: number): void {
+  began({ entries, messages, committedEntries }: Ready<PeerMessage>, nowMs: number): void {
     const last = entries.at(-1);
     const committed = committedEntries.at(-1);
     if (last !== undefined) this.#appended.add(last.index, nowMs);
@@ -121,7 +120,7 @@ export class LogTimes {
     });
   }
 
-  #sent(message: CoreMessage, nowMs: number): void {
+  #sent(message: PeerMessage, nowMs: number): void {
     switch (message.type) {
       case 'AppendEntries':
       case 'Prepare': {

@@ -1,0 +1,44 @@
+import type { Clock } from '../base/clock.ts';
+import type { Logger } from '../base/logger.ts';
+import type { KvStateMachine } from '../kv/machine.ts';
+import type { Gate } from '../listeners/access/gate.ts';
+import type { Admission } from '../listeners/admission.ts';
+import type { KvReads } from '../listeners/kv-reader.ts';
+import type { KvService } from '../listeners/kv-service.ts';
+import type { RpcService, RpcServiceOptions } from '../protocols/rpc/rpc-service.ts';
+import type { Tls } from '../tls/tls.ts';
+import type { Insight } from './cluster/insight.ts';
+import type { ClusterConfig, ServerConfig } from './config.ts';
+import type { Directory } from './directory.ts';
+import type { MeasuredParts } from './metrics.ts';
+import type { ServerStatus } from './status.ts';
+
+/** What the listeners of a server are made from. */
+export interface ListenerContext {
+  readonly config: ClusterConfig;
+  readonly directory: Directory;
+  /** This server's own entry. */
+  readonly own: ServerConfig;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** One for all listeners of the server. */
+  readonly admission: Admission;
+  /** What connections want that have no session of their own. */
+  readonly service: KvService;
+  readonly gate: Gate;
+  readonly reads: KvReads;
+  readonly rpc: RpcService;
+  readonly replicator: RpcServiceOptions['replicator'] & {
+    readonly term: number;
+    readonly isRefusing: boolean;
+  };
+  readonly machine: KvStateMachine;
+  /** In Prometheus' text format. */
+  readonly metrics: () => string;
+  /** What these are read from. */
+  readonly measured: () => MeasuredParts;
+  readonly status: () => ServerStatus;
+  readonly insight: Insight;
+  /** Null: clients do not speak TLS. */
+  readonly tls: Tls | null;
+}
