@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
 import type { Op } from '../protocols/rpc/wire/rpc-requests.ts';
@@ -105,6 +106,8 @@ export class ClientCore {
       const keyBytes = 'key' in op ? op.key.length : 0;
       const valueBytes = 'value' in op ? op.value.length : 0;
       bytes += opBytes(op);
+      if (keyBytes > limits.keyBytesCeiling && (bringsBack || op.op === 'delete'))
+        throw tooLarge('a key', keyBytes, `no server stores more than ${limits.keyBytesCeiling}`);
       if (keyBytes > keyBytesMax && op.op !== 'delete')
         throw tooLarge('a key', keyBytes, `keyBytesMax of the servers is ${keyBytesMax}`);
       if (valueBytes > valueBytesMax)

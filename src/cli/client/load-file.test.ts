@@ -68,6 +68,10 @@ test('keys and values that are longer than new ones are loaded', async () => {
   assert.deepEqual(await client.delete(key), { deleted: true });
 });
 
+test('a key that no server can have is too large to be deleted', async () => {
+  await assert.rejects(client.delete('k'.repeat(limits.keyBytesCeiling + 1)), { code: 'TOO_LARGE' });
+});
+
 test('a value that is longer than the servers take is named by its line, behind all that is loaded', async () => {
   const long = 'x'.repeat(limits.valueBytesCeiling + 1);
   await assert.rejects(load({ key: 'short', value: 'x' }, { key: 'long', value: long }), {
