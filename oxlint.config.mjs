@@ -168,7 +168,7 @@ export default {
     'typescript/no-explicit-any': 'error',
     'typescript/no-non-null-assertion': 'error',
     'typescript/consistent-type-imports': 'error',
-    'import/no-cycle': 'error',
+    'import/no-cycle': ['error', { ignoreTypes: false }],
     'import/no-unassigned-import': ['error', { allow: ['**/*.css'] }],
     'no-restricted-globals': ['error', ...takeAClock.map((name) => ({ name, message: 'Take a Clock.' }))],
     'import/no-named-as-default-member': 'off',
