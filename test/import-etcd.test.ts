@@ -12,6 +12,16 @@ import { whyWithout } from './support/programs.ts';
 
 const skip = whyWithout('etcd', 'etcdctl');
 
+/** Gives what the command has said. */
+async function copyOnce(
+  etcd: EtcdProcess,
+  { cluster }: Awaited<ReturnType<typeof startKvraft>>,
+  ...options: string[]
+): Promise<string> {
+  const args = ['--once', '--no-users', '--config', cluster.configFile, ...options];
+  return (await run('import', 'etcd', `127.0.0.1:${etcd.port}`, ...args)).stderr;
+}
+
 test('an etcd is copied and followed until its clients have moved', { skip }, async () => {
   await using etcd = await EtcdProcess.start();
   await using kvraft = await startKvraft(1);
@@ -113,10 +123,7 @@ test('an import that is begun anew goes on from the one before', { skip }, async
   await using etcd = await EtcdProcess.start();
   await using kvraft = await startKvraft(1);
   const here = kvraft.ports[0] ?? 0;
-  const copy = async (...options: string[]): Promise<string> => {
-    const args = ['--once', '--no-users', '--config', kvraft.cluster.configFile, ...options];
-    return (await run('import', 'etcd', `127.0.0.1:${etcd.port}`, ...args)).stderr;
-  };
+  const copy = (...options: string[]): Promise<string> => copyOnce(etcd, kvraft, ...options);
   const values = async (port: number): Promise<string> =>
     (await etcdctl(port, ['get', 'a', 'z'])).stdout.trim().replaceAll('\n', ' ');
 
@@ -139,6 +146,46 @@ test('an import that is begun anew goes on from the one before', { skip }, async
   assert.equal(await values(here), await values(etcd.port));
   assert.equal(await copy(), 'copied 5 keys and 0 leases; 5 keys had the same value here before\n');
 });
+
+for (const [name, keys] of Object.entries({
+  'has not come as far': ['n1', 'n2'],
+  'is further on': ['n1', 'n2', 'n3', 'n4', 'n5'],
+  'began alike': ['k1', 'n1', 'k2', 'n2'],
+})) {
+  test(`an etcd that was built anew and ${name} is not taken for the one before`, { skip }, async () => {
+    await using first = await EtcdProcess.start();
+    await using kvraft = await startKvraft(1);
+    for (const key of ['k1', 'k2', 'k3']) await etcdctl(first.port, ['put', key, 'x']);
+    await copyOnce(first, kvraft);
+    await using second = await first.builtAnew();
+    for (const key of keys) await etcdctl(second.port, ['put', key, 'x']);
+    assert.match(
+      await copyOnce(second, kvraft),
+      /^this etcd has other keys than the one of the import before/,
+    );
+    const get = ['get', 'n', '--prefix'];
+    assert.equal((await etcdctl(kvraft.ports[0] ?? 0, get)).stdout, (await etcdctl(second.port, get)).stdout);
+  });
+}
+
+test(
+  'an import names what it cannot decide, as etcd has compacted since the one before',
+  { skip },
+  async () => {
+    await using etcd = await EtcdProcess.start();
+    await using kvraft = await startKvraft(1);
+    await etcdctl(etcd.port, ['put', 'k', 'old']);
+    await copyOnce(etcd, kvraft);
+    await etcdctl(etcd.port, ['put', 'k', 'new']);
+    await etcdctl(etcd.port, ['compact', '3']);
+    assert.match(
+      await copyOnce(etcd, kvraft),
+      /newer values of 1 key that were not copied: k\n.*compacted.*--existing replace/,
+    );
+    await copyOnce(etcd, kvraft, '--existing', 'replace');
+    assert.equal((await etcdctl(kvraft.ports[0] ?? 0, ['get', 'k'])).stdout, 'k\nnew\n');
+  },
+);
 
 test('an import says soon why nobody answers', async () => {
   // What a server that speaks TLS says to others, which is no TLS either.

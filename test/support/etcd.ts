@@ -11,11 +11,13 @@ import { programFile } from './programs.ts';
 /** One server of etcd in a temporary folder. */
 export class EtcdProcess {
   readonly port: number;
+  readonly #peerPort: number;
   readonly #folder: string;
   readonly #child: ChildProcess;
 
   private constructor(folder: string, [port = 0, peerPort = 0]: readonly number[]) {
     this.port = port;
+    this.#peerPort = peerPort;
     this.#folder = folder;
     const client = `http://127.0.0.1:${port}`;
     const peer = `http://127.0.0.1:${peerPort}`;
@@ -32,16 +34,21 @@ export class EtcdProcess {
     this.#child = spawn(programFile('etcd'), args, { stdio: 'ignore' });
   }
 
-  static async start(): Promise<EtcdProcess> {
-    const etcd = new EtcdProcess(mkdtempSync(join(tmpdir(), 'kvraft-etcd-')), await freePorts(2));
+  static async start(ports?: readonly number[]): Promise<EtcdProcess> {
+    const etcd = new EtcdProcess(mkdtempSync(join(tmpdir(), 'kvraft-etcd-')), ports ?? (await freePorts(2)));
     await isHealthy(etcd.port);
     return etcd;
   }
 
+  /** An empty one takes the place of this one, and with its addresses the id of its cluster. */
+  async builtAnew(): Promise<EtcdProcess> {
+    await this[Symbol.asyncDispose]();
+    return EtcdProcess.start([this.port, this.#peerPort]);
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     const exit = once(this.#child, 'exit');
-    this.#child.kill('SIGKILL');
-    await exit;
+    if (this.#child.kill('SIGKILL')) await exit;
     rmSync(this.#folder, { recursive: true, force: true });
   }
 }

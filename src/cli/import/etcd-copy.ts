@@ -3,13 +3,15 @@ import { bufferOf } from '../../base/buffer-of.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import { grpcCode } from '../../protocols/etcd/etcd-error.ts';
-import { textOf } from '../../protocols/etcd/kv/key-ranges.ts';
+import { bytesOf, textOf } from '../../protocols/etcd/kv/key-ranges.ts';
 import type { ValueOf } from '../../protocols/etcd/wire/message.ts';
 import type { KeyValue } from '../../protocols/etcd/wire/messages/header.ts';
 import type { TxnRequest } from '../../protocols/etcd/wire/messages/kv.ts';
 import type { Draft } from '../../protocols/etcd/wire/message.ts';
 import { EtcdRefusal, type EtcdClient } from './etcd-client.ts';
+import type { Note } from './import-notes.ts';
 import { KeyNames } from './key-names.ts';
+import { Landmarks } from './landmarks.ts';
 import { LeaseCopies } from './lease-copies.ts';
 import { OtherKeys } from './other-keys.ts';
 
@@ -42,16 +44,17 @@ const OPS_MAX = 100;
 const NOTHING_THERE =
   'etcd has no such key, and --delete-others would delete all that are here: is it the right etcd, and the right prefix?';
 
-const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
-
 export class EtcdCopy {
   readonly counts: CopyCounts = { copied: 0, kept: 0, same: 0 };
   /** What an earlier import had brought, and clients of kvraft have deleted. It is written anew where existing keys are replaced. */
   readonly deletedHere = new KeyNames();
+  /** What etcd has changed since an earlier import, and no longer knows from which value: nobody can tell whether it was changed here, too. */
+  readonly undecided = new KeyNames();
   /** About how many keys there are. */
   total = 0;
   /** Of etcd: kvraft has had all that was there up to it. */
-  revision = 0;
+  #revision = 0;
+  readonly #landmarks = new Landmarks();
   /** Milliseconds since 1970; 0: there was none. */
   lastChangeMs = 0;
   readonly leases: LeaseCopies;
@@ -66,6 +69,11 @@ export class EtcdCopy {
     this.#options = options;
     this.leases = new LeaseCopies(source, target);
     this.others = new OtherKeys(target, { prefix: options.prefix, deletes: options.deletesOthers });
+  }
+
+  /** How far it has come. */
+  get note(): Note {
+    return { revision: this.#revision, landmarks: this.#landmarks.all };
   }
 
   /** Copies all keys as they are at one revision. */
@@ -84,6 +92,7 @@ export class EtcdCopy {
         if (deletesOthers && page.count === 0) throw new KvraftError('INVALID_ARGUMENT', NOTHING_THERE);
       }
       await Promise.all(page.kvs.map((kv) => this.#copy(kv)));
+      for (const kv of page.kvs) this.#mark(kv);
       const last = page.more ? page.kvs.at(-1) : undefined;
       const next = last && `${textOf(last.key)}\0`;
       await this.others.look(range.key, next === undefined ? range_end : bytesOf(next), page.kvs);
@@ -91,7 +100,7 @@ export class EtcdCopy {
       if (next === undefined) break;
       start = next;
     }
-    this.revision = revision;
+    this.#revision = revision;
   }
 
   /** Repeats every change after that, until it is aborted. */
@@ -105,14 +114,11 @@ export class EtcdCopy {
         key: bytesOf(prefix === '' ? '\0' : prefix),
         range_end: bytesOf(prefixEnd(prefix) ?? '\0'),
       };
-      call.send({ create_request: { ...keys, start_revision: this.revision + 1, prev_kv: true } });
+      call.send({ create_request: { ...keys, start_revision: this.#revision + 1, prev_kv: true } });
       try {
         for await (const { events, canceled, compact_revision, cancel_reason } of call.responses()) {
           if (canceled) throw new Error(lostChanges(compact_revision, cancel_reason));
-          for (const changes of byRevision(events)) {
-            await this.#repeat(changes);
-            this.revision = changes[0]?.kv?.mod_revision ?? this.revision;
-          }
+          for (const changes of byRevision(events)) await this.#pass(changes);
           if (events.length > 0) this.lastChangeMs = Date.now();
         }
       } catch (error) {
@@ -120,6 +126,18 @@ export class EtcdCopy {
       }
       signal.removeEventListener('abort', close);
     }
+  }
+
+  /** Goes on by one revision. */
+  async #pass(changes: readonly Change[]): Promise<void> {
+    await this.#repeat(changes);
+    for (const { kv } of changes) this.#mark(kv as Kv);
+    this.#revision = changes[0]?.kv?.mod_revision ?? this.#revision;
+  }
+
+  /** Of a key that was deleted, etcd says that it was created at 0. */
+  #mark({ key, lease, create_revision }: Kv): void {
+    this.#landmarks.note(key, lease === 0n ? create_revision : 0);
   }
 
   async #copy(kv: Kv): Promise<void> {
@@ -152,8 +170,9 @@ export class EtcdCopy {
       return await this.#txn({ compare: [isUnchanged], success: [put] });
     } catch (error) {
       const cause = error instanceof KvraftError ? error.cause : null;
-      if (cause instanceof EtcdRefusal && cause.code === grpcCode.outOfRange) return false;
-      throw error;
+      if (!(cause instanceof EtcdRefusal && cause.code === grpcCode.outOfRange)) throw error;
+      this.undecided.add(key);
+      return false;
     }
   }
 

@@ -15,6 +15,7 @@ import { EtcdClient, type EtcdPlace } from './etcd-client.ts';
 import { EtcdCopy } from './etcd-copy.ts';
 import { ImportNotes } from './import-notes.ts';
 import type { KeyNames } from './key-names.ts';
+import { isSameEtcd } from './landmarks.ts';
 import { RENEW_MS } from './lease-copies.ts';
 import type { OtherKeys } from './other-keys.ts';
 
@@ -132,7 +133,7 @@ async function copy(
   signal: AbortSignal,
 ): Promise<void> {
   const keys = Buffer.from(prefix).toString('latin1');
-  const since = await notes.read();
+  const since = await revisionBefore(source, notes);
   const copy = new EtcdCopy(source, target, { prefix: keys, existing, deletesOthers, since });
   const { counts, leases } = copy;
   let isOver = false;
@@ -157,8 +158,9 @@ async function copy(
       `copied ${counted(counts.copied, 'key')} and ${counted(leases.count, 'lease')}${same}${kept}`,
     );
     tellDeletedHere(copy.deletedHere, existing);
+    tellUndecided(copy.undecided);
     tellOthers(copy.others, deletesOthers);
-    await notes.write(copy.revision);
+    await notes.write(copy.note);
     if (notes.refusal !== null)
       console.error(`a later import will bring back keys that are deleted here: ${notes.refusal}`);
     if (wantsUsers) tellAccess(await copyAccess(source, target));
@@ -169,7 +171,7 @@ async function copy(
     const telling = setInterval(() => {
       tellStanding(copy);
       // What cannot be noted now is noted the next time.
-      notes.write(copy.revision).catch(() => undefined);
+      notes.write(copy.note).catch(() => undefined);
     }, TELL_MS);
     try {
       await Promise.race([copy.follow(signal), renewing]);
@@ -177,12 +179,32 @@ async function copy(
       clearInterval(telling);
       tellStanding(copy);
     }
-    await notes.write(copy.revision);
+    await notes.write(copy.note);
   } finally {
     isOver = true;
     leases.close();
     progress.end();
   }
+}
+
+/** The revision up to which earlier imports have brought all keys of this etcd; 0: that is not known. */
+async function revisionBefore(source: EtcdClient, notes: ImportNotes): Promise<number> {
+  const earlier = (await notes.read()).filter(({ landmarks }) => landmarks.length > 0);
+  for (const { revision, landmarks } of earlier)
+    if (await isSameEtcd(source, revision, landmarks)) return revision;
+  if (earlier.length > 0)
+    console.error(
+      'this etcd has other keys than the one of the import before: all that are missing here are copied',
+    );
+  return 0;
+}
+
+function tellUndecided(names: KeyNames): void {
+  if (names.count === 0) return;
+  console.error(
+    `etcd has newer values of ${counted(names.count, 'key')} that were not copied: ${names.text}\n` +
+      'It has compacted its history since the import before, so it is not known whether they were changed here, too. --existing replace copies them',
+  );
 }
 
 function tellDeletedHere(names: KeyNames, existing: ImportOptions['existing']): void {

@@ -1,60 +1,70 @@
 import { bufferOf } from '../../base/buffer-of.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { prefixEnd } from '../../kv/range.ts';
-import { textOf } from '../../protocols/etcd/kv/key-ranges.ts';
+import { bytesOf, textOf } from '../../protocols/etcd/kv/key-ranges.ts';
 import { LOAD_PREFIX } from '../client/own-keys.ts';
 import type { EtcdClient } from './etcd-client.ts';
+import type { Landmark } from './landmarks.ts';
 
 /** How long it is remembered that there was an import. */
 const NOTE_TTL_S = 7 * 86_400;
+/** That time begins anew so often while the import runs. */
+const RENEW_MS = 3_600_000;
 
-const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+/** How far an import has come. It is stored as JSON. */
+export interface Note {
+  /** Of etcd: kvraft has had all that was there up to it. */
+  readonly revision: number;
+  /** As they were then. */
+  readonly landmarks: readonly Landmark[];
+}
 
 /**
  * Notes in kvraft how far it has repeated what happened in an etcd, one for each prefix that was copied. A later import tells by them what
  * clients that have moved deleted here from what is new in etcd.
  */
 export class ImportNotes {
-  readonly #target: EtcdClient;
+  readonly #target: Pick<EtcdClient, 'ask'>;
   /** What all notes on this etcd begin with; behind it comes the prefix. */
   readonly #begin: string;
   readonly #prefix: string;
-  #lease: Promise<bigint> | null = null;
+  #lease = { id: 0n, sinceMs: -Infinity };
   #noted = 0;
   /** Why nothing can be noted: whoever copies a part may have no right to write anything else. */
   refusal: string | null = null;
 
   /** `source`: the id of the etcd's cluster. `prefix`: one character for each byte. */
-  constructor(target: EtcdClient, source: number, prefix: string) {
+  constructor(target: Pick<EtcdClient, 'ask'>, source: number, prefix: string) {
     this.#target = target;
     this.#begin = `${LOAD_PREFIX}etcd-${source}/`;
     this.#prefix = prefix;
   }
 
-  /** The revision of etcd up to which kvraft has had all of the prefix; 0: that is not known. */
-  async read(): Promise<number> {
+  /** Of imports that have copied all of the prefix, the one that came furthest first. */
+  async read(): Promise<Note[]> {
     const range = { key: bytesOf(this.#begin), range_end: bytesOf(prefixEnd(this.#begin) ?? '\0') };
     const kvs = await this.#allowed(
       async () => (await this.#target.ask('etcdserverpb.KV', 'Range', range)).kvs,
     );
-    const own = (kvs ?? []).filter(({ key }) =>
-      this.#prefix.startsWith(textOf(key).slice(this.#begin.length)),
-    );
-    return Math.max(0, ...own.map(({ value }) => Number(bufferOf(value).toString())));
+    return (kvs ?? [])
+      .filter(({ key }) => this.#prefix.startsWith(textOf(key).slice(this.#begin.length)))
+      .flatMap(({ value }) => parseNote(value) ?? [])
+      .sort((a, b) => b.revision - a.revision);
   }
 
-  async write(revision: number): Promise<void> {
-    if (revision <= this.#noted || this.refusal !== null) return;
+  async write(note: Note): Promise<void> {
+    const isOld = Date.now() - this.#lease.sinceMs >= RENEW_MS;
+    if ((note.revision <= this.#noted && !isOld) || this.refusal !== null) return;
     await this.#allowed(async () => {
-      this.#lease ??= this.#grant();
-      const note = { key: bytesOf(this.#begin + this.#prefix), value: Buffer.from(`${revision}`) };
-      await this.#target.ask('etcdserverpb.KV', 'Put', { ...note, lease: await this.#lease });
-      this.#noted = revision;
+      if (isOld) {
+        const { ID: id } = await this.#target.ask('etcdserverpb.Lease', 'LeaseGrant', { TTL: NOTE_TTL_S });
+        this.#lease = { id, sinceMs: Date.now() };
+        this.#noted = 0;
+      }
+      const [key, value] = [bytesOf(this.#begin + this.#prefix), Buffer.from(JSON.stringify(note))];
+      await this.#target.ask('etcdserverpb.KV', 'Put', { key, value, lease: this.#lease.id });
+      this.#noted = note.revision;
     });
-  }
-
-  async #grant(): Promise<bigint> {
-    return (await this.#target.ask('etcdserverpb.Lease', 'LeaseGrant', { TTL: NOTE_TTL_S })).ID;
   }
 
   async #allowed<T>(ask: () => Promise<T>): Promise<T | null> {
@@ -65,5 +75,16 @@ export class ImportNotes {
       this.refusal = error.message;
       return null;
     }
+  }
+}
+
+/** Null: somebody else has written that. */
+function parseNote(value: Uint8Array): Note | null {
+  try {
+    const { revision, landmarks } = JSON.parse(bufferOf(value).toString()) as Note;
+    const isWhole = Number.isSafeInteger(revision) && landmarks.every(([key]) => typeof key === 'string');
+    return isWhole ? { revision, landmarks } : null;
+  } catch {
+    return null;
   }
 }

@@ -2,7 +2,7 @@ import { prefixEnd } from '../../../kv/range.ts';
 import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';
-import { textOf } from '../kv/key-ranges.ts';
+import { bytesOf, textOf } from '../kv/key-ranges.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import {
@@ -40,8 +40,6 @@ export interface Standing {
 type Waiting = Asked & Pick<Call<never>, 'onAbandoned'>;
 
 const OWN_LEASE_MS = 60_000;
-
-const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
 /** The keys below a name. */
 const below = (name: string): RangeOptions => ({

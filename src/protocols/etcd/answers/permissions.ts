@@ -1,7 +1,7 @@
 /** What roles grant, as etcd's clients say it: READ, WRITE or both, on a key or on keys up to another. */
 import type { Grants, KeyRange, RangeGrant } from '../../../kv/access/access-change.ts';
 import { rangeOf } from '../../../kv/access/rights.ts';
-import { textOf } from '../kv/key-ranges.ts';
+import { bytesOf, textOf } from '../kv/key-ranges.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { Permission as PermissionMessage } from '../wire/messages/auth.ts';
 
@@ -12,8 +12,6 @@ const permTypes = { read: 'READ', write: 'WRITE', both: 'READWRITE' } as const;
 
 /** In a request: everything from the key on. */
 const OPEN_END = '\0';
-
-const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
 /** The keys of a request or a permission; the first possible key is as good as none. */
 export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {

@@ -11,6 +11,8 @@ interface Bounds {
 /** Keys as kvraft has them: a character for each byte. */
 export const textOf = (bytes: Uint8Array): string => bufferOf(bytes).toString('latin1');
 
+export const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+
 /** The keys that a request is about: one, those up to another, or, where that is a zero, all from there on. */
 export function rangeOf({ key, range_end: end }: Bounds): KeyRange {
   const start = boundOf(key);
