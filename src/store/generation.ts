@@ -28,7 +28,7 @@ interface Namespace {
 }
 
 /**
- * Writes over whatever lies below. Values are copied on their way in, and those given out stay as they are.
+ * Writes over whatever lies below. Values are copied on their way in, and those given out stay as they are, unless they are to go.
  *
  * Keys are put in order only in namespaces that are walked: a server whose records nobody ranges over would keep a
  * string of every key for nothing, and those strings are what a garbage collector has most work with.

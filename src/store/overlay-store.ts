@@ -80,7 +80,8 @@ export interface StoreOptions {
  * in the frozen one, in the cache of what the backend holds, then there.
  *
  * Values are copied on their way in. Those that `get` and `range` give out may be views of what the overlay holds: they
- * are not to be written to, and stay valid for as long as somebody keeps them (and keep a chunk of memory with them).
+ * are not to be written to, and stay valid for as long as somebody keeps them (and keep a chunk of memory with them), unless they
+ * were asked for as `isToGo`.
  */
 export class OverlayStore implements Store {
   beforeFreeze: (bytesMax: number) => boolean = () => true;
