@@ -17,6 +17,8 @@ import {
   PREFACE,
   type Frame,
 } from '../wire/http2-frames.ts';
+import { Http2Session } from './http2-session.ts';
+import { nobody, type Http2Stream } from './http2-stream.ts';
 
 const FIELDS = encodeFields({
   ...{ ':method': 'POST', ':scheme': 'http', ':path': '/etcdserverpb.KV/Range' },
@@ -79,6 +81,37 @@ const uint32 = (value: number): Buffer => {
   bytes.writeUInt32BE(value);
   return bytes;
 };
+
+test('an answer of any length comes whole to a client that says nothing but that it has room again', () => {
+  for (const length of [10, 65_534, 65_535, 65_536, 200_000]) {
+    for (const trailers of [null, encodeFields({ 'grpc-status': '0' })]) {
+      let answered: Http2Stream | undefined;
+      let hasOutput = false;
+      const host = {
+        open: (stream: Http2Stream) => ((answered = stream), nobody),
+        hasOutput: () => (hasOutput = true),
+      };
+      const session = new Http2Session(host, new ManualClock());
+      const writer = new FrameWriter();
+      writer.frame(headers, endHeaders, 1, FIELDS);
+      session.received(Buffer.concat(writer.take()));
+      session.output.take();
+      answered?.data(Buffer.alloc(length), trailers);
+      assert.ok(hasOutput, `of ${length} bytes, some leave without a word of the client`);
+      const reader = new FrameReader();
+      let taken = 0;
+      while (session.output.length > 0) {
+        reader.push(Buffer.concat(session.output.take()));
+        const before = taken;
+        for (let frame = reader.next(); frame !== null; frame = reader.next())
+          if (frame.type === data) taken += frame.payload.length;
+        for (const id of [0, 1]) writer.frame(windowUpdate, 0, id, uint32(taken - before));
+        session.received(Buffer.concat(writer.take()));
+      }
+      assert.equal(taken, length);
+    }
+  }
+});
 
 test('requests that are taken back in a row end the connection, and some now and then do not', () => {
   const bench = new Bench();

@@ -137,13 +137,14 @@ export class Http2Session implements StreamHost {
     let sent = 0;
     while (sent < data.length) {
       const bytes = Math.min(data.length - sent, stream.window, this.#window, FRAME_BYTES_MAX);
-      if (bytes <= 0) return sent;
+      if (bytes <= 0) break;
       this.output.frame(frameType.data, 0, stream.id, data.subarray(sent, sent + bytes));
       stream.window -= bytes;
       this.#window -= bytes;
       sent += bytes;
     }
-    if (trailers === null) this.#host.hasOutput();
+    // Also of a part: the client makes room for the rest when it has that.
+    if (trailers === null || sent < data.length) this.#host.hasOutput();
     else this.sendHeaders(stream, trailers, true);
     return sent;
   }
