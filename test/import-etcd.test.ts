@@ -8,7 +8,7 @@ import { etcdctl, EtcdProcess, startKvraft } from './support/etcd.ts';
 import { freePorts } from './support/ports.ts';
 import { executableOf, until } from './support/processes.ts';
 import { root } from './support/pages.ts';
-import { whyWithout } from './support/programs.ts';
+import { programFile, whyWithout } from './support/programs.ts';
 
 const skip = whyWithout('etcd', 'etcdctl');
 
@@ -21,6 +21,32 @@ async function copyOnce(
   const args = ['--once', '--no-users', '--config', cluster.configFile, ...options];
   return (await run('import', 'etcd', `127.0.0.1:${etcd.port}`, ...args)).stderr;
 }
+
+const base64 = (text: string): string => Buffer.from(text).toString('base64');
+
+async function post(port: number, path: string, body: object): Promise<{ kvs?: { value: string }[] }> {
+  const response = await fetch(`http://127.0.0.1:${port}/v3/kv/${path}`, {
+    method: 'POST',
+    body: JSON.stringify(body),
+  });
+  assert.ok(response.ok);
+  return (await response.json()) as object;
+}
+
+async function fill(port: number, keys: number): Promise<void> {
+  for (let first = 0; first < keys; first += 100) {
+    const success = Array.from({ length: Math.min(100, keys - first) }, (_, i) => ({
+      request_put: { key: base64(`k/${first + i}`), value: base64('x') },
+    }));
+    await post(port, 'txn', { success });
+  }
+}
+
+const comes = (port: number, key: string, value: string): Promise<unknown> =>
+  until(
+    `${key} is ${value}`,
+    async () => (await post(port, 'range', { key: base64(key) })).kvs?.[0]?.value === base64(value),
+  );
 
 test('an etcd is copied and followed until its clients have moved', { skip }, async () => {
   await using etcd = await EtcdProcess.start();
@@ -180,10 +206,99 @@ test(
     await etcdctl(etcd.port, ['compact', '3']);
     assert.match(
       await copyOnce(etcd, kvraft),
-      /newer values of 1 key that were not copied: k\n.*compacted.*--existing replace/,
+      /not copied, now or later: k; --existing replace .*\n.*compacted/,
     );
     await copyOnce(etcd, kvraft, '--existing', 'replace');
     assert.equal((await etcdctl(kvraft.ports[0] ?? 0, ['get', 'k'])).stdout, 'k\nnew\n');
+  },
+);
+
+for (const [when, keys] of [
+  ['during its first copy', 3_000],
+  ['while it follows', 1],
+] as const) {
+  test(`an import that is killed ${when} knows its own writes again`, { skip }, async () => {
+    await using etcd = await EtcdProcess.start();
+    await using kvraft = await startKvraft(1);
+    const here = kvraft.ports[0] ?? 0;
+    await fill(etcd.port, keys);
+    await etcdctl(etcd.port, ['put', 'a', '1']);
+    using first = new Command(
+      'import',
+      'etcd',
+      `127.0.0.1:${etcd.port}`,
+      '--config',
+      kvraft.cluster.configFile,
+    );
+    await comes(here, 'a', '1');
+    if (keys === 1) {
+      await until('it follows', () => Promise.resolve(first.stderr.includes('following etcd')));
+      await etcdctl(etcd.port, ['put', 'a', '2']);
+      await comes(here, 'a', '2');
+    }
+    first.process.kill('SIGKILL');
+    await first.ended();
+    for (const value of ['3', '4']) await etcdctl(etcd.port, ['put', 'a', value]);
+    assert.doesNotMatch(await copyOnce(etcd, kvraft), /kept it|left out/);
+    const all = ['get', 'a', 'z'];
+    assert.equal((await etcdctl(here, all)).stdout, (await etcdctl(etcd.port, all)).stdout);
+  });
+}
+
+test('an import goes on with other servers when those are lost that it asks', { skip }, async () => {
+  await using etcd = await EtcdProcess.start();
+  await using kvraft = await startKvraft(3);
+  await fill(etcd.port, 3_000);
+  await etcdctl(etcd.port, ['put', 'a', '1']);
+  using copy = new Command(
+    'import',
+    'etcd',
+    `127.0.0.1:${etcd.port}`,
+    '--once',
+    '--config',
+    kvraft.cluster.configFile,
+  );
+  const here = kvraft.ports[2] ?? 0;
+  await comes(here, 'a', '1');
+  await kvraft.cluster.kill('SIGKILL', 0);
+  const { code, stderr } = await copy.ended(90_000);
+  assert.equal(code, 0, stderr);
+  const all = ['get', 'a', 'z'];
+  assert.equal((await etcdctl(here, all)).stdout, (await etcdctl(etcd.port, all)).stdout);
+});
+
+test(
+  'an import keeps leases alive at another server when the one is lost that it had',
+  { skip },
+  async () => {
+    await using etcd = await EtcdProcess.start();
+    await using kvraft = await startKvraft(3);
+    const lease =
+      /lease (\w+) granted/.exec((await etcdctl(etcd.port, ['lease', 'grant', '6'])).stdout)?.[1] ?? '';
+    const keeper = spawn(programFile('etcdctl'), [
+      '--endpoints',
+      `127.0.0.1:${etcd.port}`,
+      'lease',
+      'keep-alive',
+      lease,
+    ]);
+    using _keeper = { [Symbol.dispose]: () => void keeper.kill() };
+    using copy = new Command(
+      'import',
+      'etcd',
+      `127.0.0.1:${etcd.port}`,
+      '--config',
+      kvraft.cluster.configFile,
+    );
+    await until('it follows', () => Promise.resolve(copy.stderr.includes('following etcd')));
+    const here = kvraft.ports[2] ?? 0;
+    const leftS = async (): Promise<number> =>
+      Number(
+        /remaining\((\d+)s/.exec((await etcdctl(here, ['lease', 'timetolive', lease])).stdout)?.[1] ?? -1,
+      );
+    await kvraft.cluster.kill('SIGKILL', 0);
+    await until('time has passed for it', async () => (await leftS()) < 5);
+    await until('it is kept alive', async () => (await leftS()) >= 5);
   },
 );
 

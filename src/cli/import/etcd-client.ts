@@ -49,7 +49,8 @@ export class EtcdRefusal extends Error {
 /** Speaks etcd's protocol, to etcd as to kvraft. A request goes to another server when one is lost. */
 export class EtcdClient {
   readonly #place: EtcdPlace;
-  #at = 0;
+  /** How often it has gone on to the next server. */
+  turn = 0;
   #session: ClientHttp2Session | null = null;
   #token: string | null;
   /** What went wrong last, and where; null: nothing yet. */
@@ -61,7 +62,7 @@ export class EtcdClient {
   }
 
   get endpoint(): string {
-    return this.#place.endpoints[this.#at % this.#place.endpoints.length] ?? '';
+    return this.#place.endpoints[this.turn % this.#place.endpoints.length] ?? '';
   }
 
   async ask<S extends keyof Services, M extends Names[S]>(
@@ -70,6 +71,7 @@ export class EtcdClient {
     request: Draft<RequestOf<Services[S][M]>>,
   ): Promise<ResponseOf<Services[S][M]>> {
     for (let attempt = 1; ; attempt++) {
+      const { turn } = this;
       try {
         const call = await this.open(service, method);
         call.send(request);
@@ -80,10 +82,7 @@ export class EtcdClient {
         if (!(error instanceof EtcdRefusal)) throw error;
         if (error.code === grpcCode.unauthenticated && attempt === 1) this.#forgetToken();
         else if (!error.isPassing || attempt === ATTEMPTS) throw this.#failure(error);
-        else {
-          this.fault = `${this.endpoint}: ${error.message}`;
-          await this.#goOn();
-        }
+        else await this.goOn(turn, error);
       }
     }
   }
@@ -110,10 +109,13 @@ export class EtcdClient {
     this.#session = null;
   }
 
-  /** Has the next request go to the next server, after a moment. */
-  async #goOn(): Promise<void> {
-    this.close();
-    this.#at++;
+  /** A request that began in this turn has failed: the next one goes to the next server, after a moment. Many that fail together count once. */
+  async goOn(turn: number, { message }: EtcdRefusal): Promise<void> {
+    if (turn === this.turn) {
+      this.fault = `${this.endpoint}: ${message}`;
+      this.close();
+      this.turn++;
+    }
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
 
@@ -154,15 +156,16 @@ export class EtcdClient {
 export class EtcdCall<Request, Response> {
   readonly #row: Row<Request, Response>;
   readonly #stream: ClientHttp2Stream;
-  #status: EtcdRefusal | null = null;
+  /** Null: the server has said that all is well. A stream that ends without a status has lost its connection. */
+  #status: EtcdRefusal | null = new EtcdRefusal(grpcCode.unavailable, 'the connection was lost');
 
   constructor(row: Row<Request, Response>, stream: ClientHttp2Stream) {
     this.#row = row;
     this.#stream = stream;
     const note = (fields: Readonly<Record<string, unknown>>): void => {
       const { 'grpc-status': code, 'grpc-message': text = '' } = fields;
-      if (code !== undefined && code !== '0')
-        this.#status = new EtcdRefusal(Number(code), decodeURIComponent(text as string));
+      if (code === undefined) return;
+      this.#status = code === '0' ? null : new EtcdRefusal(Number(code), decodeURIComponent(text as string));
     };
     stream.on('response', note);
     stream.on('trailers', note);

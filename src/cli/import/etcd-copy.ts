@@ -24,8 +24,8 @@ export interface CopyOptions {
   readonly existing: 'keep' | 'replace';
   /** Whether keys are deleted that etcd does not have. */
   readonly deletesOthers: boolean;
-  /** The revision up to which an earlier import has brought all keys; 0: there was none. */
-  readonly since: number;
+  /** How far an earlier import has come; null: there was none. */
+  readonly before: Note | null;
 }
 
 /** What has become of keys. */
@@ -48,12 +48,14 @@ export class EtcdCopy {
   readonly counts: CopyCounts = { copied: 0, kept: 0, same: 0 };
   /** What an earlier import had brought, and clients of kvraft have deleted. It is written anew where existing keys are replaced. */
   readonly deletedHere = new KeyNames();
-  /** What etcd has changed since an earlier import, and no longer knows from which value: nobody can tell whether it was changed here, too. */
-  readonly undecided = new KeyNames();
+  /** What had another value here during the first copy, and has kept it. */
+  readonly kept = new KeyNames();
+  /** etcd no longer knows what some of these keys were: they may have been brought by an earlier import. */
+  isCompacted = false;
   /** About how many keys there are. */
   total = 0;
-  /** Of etcd: kvraft has had all that was there up to it. */
   #revision = 0;
+  #isWhole = false;
   readonly #landmarks = new Landmarks();
   /** Milliseconds since 1970; 0: there was none. */
   lastChangeMs = 0;
@@ -73,26 +75,26 @@ export class EtcdCopy {
 
   /** How far it has come. */
   get note(): Note {
-    return { revision: this.#revision, landmarks: this.#landmarks.all };
+    return { revision: this.#revision, isWhole: this.#isWhole, landmarks: this.#landmarks.all };
   }
 
-  /** Copies all keys as they are at one revision. */
-  async copyAll(signal: AbortSignal, onProgress: () => void): Promise<void> {
+  /** Copies all keys as they are at one revision. `onBegin` is awaited before the first one is written. */
+  async copyAll(signal: AbortSignal, onBegin: () => Promise<void>, onProgress: () => void): Promise<void> {
     const { prefix, deletesOthers } = this.#options;
     const range_end = bytesOf(prefixEnd(prefix) ?? '\0');
     let start = prefix === '' ? '\0' : prefix;
-    let revision = 0;
     for (;;) {
       signal.throwIfAborted();
-      const range = { key: bytesOf(start), range_end, limit: PAGE_KEYS, revision };
+      const range = { key: bytesOf(start), range_end, limit: PAGE_KEYS, revision: this.#revision };
       const page = await this.#source.ask('etcdserverpb.KV', 'Range', range);
-      if (revision === 0) {
-        revision = page.header?.revision ?? 0;
+      for (const kv of page.kvs) this.#mark(kv);
+      if (this.#revision === 0) {
+        this.#revision = page.header?.revision ?? 0;
         this.total = page.count;
         if (deletesOthers && page.count === 0) throw new KvraftError('INVALID_ARGUMENT', NOTHING_THERE);
+        await onBegin();
       }
       await Promise.all(page.kvs.map((kv) => this.#copy(kv)));
-      for (const kv of page.kvs) this.#mark(kv);
       const last = page.more ? page.kvs.at(-1) : undefined;
       const next = last && `${textOf(last.key)}\0`;
       await this.others.look(range.key, next === undefined ? range_end : bytesOf(next), page.kvs);
@@ -100,13 +102,14 @@ export class EtcdCopy {
       if (next === undefined) break;
       start = next;
     }
-    this.#revision = revision;
+    this.#isWhole = true;
   }
 
   /** Repeats every change after that, until it is aborted. */
   async follow(signal: AbortSignal): Promise<void> {
     const { prefix } = this.#options;
     while (!signal.aborted) {
+      const { turn } = this.#source;
       const call = await this.#source.open('etcdserverpb.Watch', 'Watch');
       const close = (): void => call.close();
       signal.addEventListener('abort', close, { once: true });
@@ -122,7 +125,9 @@ export class EtcdCopy {
           if (events.length > 0) this.lastChangeMs = Date.now();
         }
       } catch (error) {
-        if (!(error instanceof EtcdRefusal && error.isPassing) && !signal.aborted) throw error;
+        if (signal.aborted) return;
+        if (!(error instanceof EtcdRefusal && error.isPassing)) throw error;
+        await this.#source.goOn(turn, error);
       }
       signal.removeEventListener('abort', close);
     }
@@ -142,11 +147,11 @@ export class EtcdCopy {
 
   async #copy(kv: Kv): Promise<void> {
     const { key, value, lease, create_revision } = kv;
-    const { existing, since } = this.#options;
+    const { existing, before } = this.#options;
     const put = { request_put: { key, value, lease: await this.leases.copyOf(lease) } };
     const isAbsent = { target: 'CREATE', result: 'EQUAL', key } as const;
     // A key with a lease may have ended because no import kept the lease alive.
-    const wasHere = create_revision <= since && lease === 0n;
+    const wasHere = before?.isWhole === true && create_revision <= before.revision && lease === 0n;
     if (existing === 'replace') {
       const isNew = await this.#txn({ compare: [isAbsent], success: [put], failure: [put] });
       if (isNew && wasHere) this.deletedHere.add(key);
@@ -154,26 +159,40 @@ export class EtcdCopy {
       const here = await this.#valueOf(key);
       if (here === null && wasHere) return this.deletedHere.add(key);
       if (here?.equals(value) === true) this.counts.same++;
-      else if (!(await this.#catchUp(kv, put))) return void this.counts.kept++;
+      else if (!(await this.#catchUp(kv, here, put))) {
+        this.counts.kept++;
+        return this.kept.add(key);
+      }
     }
     this.counts.copied++;
   }
 
-  /** Writes what etcd has changed since the import before, if kvraft still has what that one had brought. */
-  async #catchUp({ key, mod_revision }: Kv, put: Repeat['op']): Promise<boolean> {
-    const { since } = this.#options;
-    if (since === 0 || mod_revision <= since) return false;
+  /** Writes what etcd has now if kvraft has a value that an earlier import has brought. */
+  async #catchUp(kv: Kv, here: Buffer | null, put: Repeat['op']): Promise<boolean> {
+    if (here === null || !(await this.#hadValue(kv, here))) return false;
+    return this.#txn({
+      compare: [{ target: 'VALUE', result: 'EQUAL', key: kv.key, value: here }],
+      success: [put],
+    });
+  }
+
+  /** Whether etcd had this value at the revision of the note, or later: an import goes on after it has written its last note. */
+  async #hadValue({ key, mod_revision }: Kv, value: Buffer): Promise<boolean> {
+    const since = this.#options.before?.revision ?? Infinity;
     try {
-      const { kvs } = await this.#source.ask('etcdserverpb.KV', 'Range', { key, revision: since });
-      if (kvs[0] === undefined) return false;
-      const isUnchanged = { target: 'VALUE', result: 'EQUAL', key, value: kvs[0].value } as const;
-      return await this.#txn({ compare: [isUnchanged], success: [put] });
+      for (let changed = mod_revision; changed > since;) {
+        const [earlier] = (await this.#source.ask('etcdserverpb.KV', 'Range', { key, revision: changed - 1 }))
+          .kvs;
+        if (earlier !== undefined && value.equals(earlier.value)) return true;
+        // Of a key that was deleted in between, only what it was at the note can be asked for.
+        changed = earlier?.mod_revision ?? Math.min(changed - 1, since + 1);
+      }
     } catch (error) {
       const cause = error instanceof KvraftError ? error.cause : null;
       if (!(cause instanceof EtcdRefusal && cause.code === grpcCode.outOfRange)) throw error;
-      this.undecided.add(key);
-      return false;
+      this.isCompacted = true;
     }
+    return false;
   }
 
   /**

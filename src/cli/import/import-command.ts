@@ -13,7 +13,7 @@ import { copyAccess } from './copy-access.ts';
 import { endpointsOf } from './endpoints.ts';
 import { EtcdClient, type EtcdPlace } from './etcd-client.ts';
 import { EtcdCopy } from './etcd-copy.ts';
-import { ImportNotes } from './import-notes.ts';
+import { ImportNotes, type Note } from './import-notes.ts';
 import type { KeyNames } from './key-names.ts';
 import { isSameEtcd } from './landmarks.ts';
 import { RENEW_MS } from './lease-copies.ts';
@@ -133,8 +133,8 @@ async function copy(
   signal: AbortSignal,
 ): Promise<void> {
   const keys = Buffer.from(prefix).toString('latin1');
-  const since = await revisionBefore(source, notes);
-  const copy = new EtcdCopy(source, target, { prefix: keys, existing, deletesOthers, since });
+  const before = await noteBefore(source, notes);
+  const copy = new EtcdCopy(source, target, { prefix: keys, existing, deletesOthers, before });
   const { counts, leases } = copy;
   let isOver = false;
   // Leases must not end while the keys are being copied.
@@ -147,7 +147,9 @@ async function copy(
   renewing.catch(() => undefined);
   const progress = createProgress('copying', 'keys');
   try {
-    await copy.copyAll(signal, () =>
+    // An earlier note tells more.
+    const begin = (): Promise<void> => (before === null ? notes.write(copy.note) : Promise.resolve());
+    await copy.copyAll(signal, begin, () =>
       progress.update(counts.copied + counts.kept, Math.max(copy.total, counts.copied + counts.kept)),
     );
     progress.end();
@@ -157,8 +159,8 @@ async function copy(
     console.error(
       `copied ${counted(counts.copied, 'key')} and ${counted(leases.count, 'lease')}${same}${kept}`,
     );
+    tellKept(copy);
     tellDeletedHere(copy.deletedHere, existing);
-    tellUndecided(copy.undecided);
     tellOthers(copy.others, deletesOthers);
     await notes.write(copy.note);
     if (notes.refusal !== null)
@@ -187,24 +189,26 @@ async function copy(
   }
 }
 
-/** The revision up to which earlier imports have brought all keys of this etcd; 0: that is not known. */
-async function revisionBefore(source: EtcdClient, notes: ImportNotes): Promise<number> {
+/** Of the import of this etcd that came furthest. */
+async function noteBefore(source: EtcdClient, notes: ImportNotes): Promise<Note | null> {
   const earlier = (await notes.read()).filter(({ landmarks }) => landmarks.length > 0);
-  for (const { revision, landmarks } of earlier)
-    if (await isSameEtcd(source, revision, landmarks)) return revision;
+  for (const note of earlier) if (await isSameEtcd(source, note.revision, note.landmarks)) return note;
   if (earlier.length > 0)
     console.error(
       'this etcd has other keys than the one of the import before: all that are missing here are copied',
     );
-  return 0;
+  return null;
 }
 
-function tellUndecided(names: KeyNames): void {
-  if (names.count === 0) return;
+function tellKept({ kept, isCompacted }: EtcdCopy): void {
+  if (kept.count === 0) return;
   console.error(
-    `etcd has newer values of ${counted(names.count, 'key')} that were not copied: ${names.text}\n` +
-      'It has compacted its history since the import before, so it is not known whether they were changed here, too. --existing replace copies them',
+    `not copied, now or later: ${kept.text}; --existing replace gives such keys the values of etcd`,
   );
+  if (isCompacted)
+    console.error(
+      'etcd has compacted its history since the import before: some of them may only be out of date here',
+    );
 }
 
 function tellDeletedHere(names: KeyNames, existing: ImportOptions['existing']): void {
@@ -231,7 +235,7 @@ function tellStanding({ counts, lastChangeMs }: EtcdCopy): void {
   const quietS = Math.round((Date.now() - lastChangeMs) / 1_000);
   const last = lastChangeMs === 0 ? 'no change at etcd yet' : `last change at etcd ${quietS} s ago`;
   const kept =
-    counts.kept === 0 ? '' : `, ${counted(counts.kept, 'change')} left out, as kvraft had a newer value`;
+    counts.kept === 0 ? '' : `, ${counted(counts.kept, 'change')} left out, as kvraft had another value`;
   console.error(`${counted(counts.copied, 'change')} copied, ${last}${kept}`);
 }
 

@@ -19,7 +19,7 @@ test('the time of a note begins anew as long as the import runs, also while etcd
     [3_600_000, 6],
   ] as const) {
     t.mock.timers.tick(laterMs);
-    await notes.write({ revision, landmarks: [] });
+    await notes.write({ revision, isWhole: true, landmarks: [] });
   }
   assert.deepEqual(leases, [1n, 1n, 2n]);
 });

@@ -13,8 +13,10 @@ const RENEW_MS = 3_600_000;
 
 /** How far an import has come. It is stored as JSON. */
 export interface Note {
-  /** Of etcd: kvraft has had all that was there up to it. */
+  /** Of etcd: nothing that the import has brought is older. */
   readonly revision: number;
+  /** kvraft has had all that was there at that revision; else the first copy has only begun. */
+  readonly isWhole: boolean;
   /** As they were then. */
   readonly landmarks: readonly Landmark[];
 }
@@ -29,7 +31,7 @@ export class ImportNotes {
   readonly #begin: string;
   readonly #prefix: string;
   #lease = { id: 0n, sinceMs: -Infinity };
-  #noted = 0;
+  #noted = '';
   /** Why nothing can be noted: whoever copies a part may have no right to write anything else. */
   refusal: string | null = null;
 
@@ -40,7 +42,7 @@ export class ImportNotes {
     this.#prefix = prefix;
   }
 
-  /** Of imports that have copied all of the prefix, the one that came furthest first. */
+  /** Of imports that were about all of the prefix, the one that came furthest first. */
   async read(): Promise<Note[]> {
     const range = { key: bytesOf(this.#begin), range_end: bytesOf(prefixEnd(this.#begin) ?? '\0') };
     const kvs = await this.#allowed(
@@ -49,21 +51,22 @@ export class ImportNotes {
     return (kvs ?? [])
       .filter(({ key }) => this.#prefix.startsWith(textOf(key).slice(this.#begin.length)))
       .flatMap(({ value }) => parseNote(value) ?? [])
-      .sort((a, b) => b.revision - a.revision);
+      .sort((a, b) => Number(b.isWhole) - Number(a.isWhole) || b.revision - a.revision);
   }
 
   async write(note: Note): Promise<void> {
     const isOld = Date.now() - this.#lease.sinceMs >= RENEW_MS;
-    if ((note.revision <= this.#noted && !isOld) || this.refusal !== null) return;
+    const text = JSON.stringify(note);
+    if ((text === this.#noted && !isOld) || this.refusal !== null) return;
     await this.#allowed(async () => {
       if (isOld) {
         const { ID: id } = await this.#target.ask('etcdserverpb.Lease', 'LeaseGrant', { TTL: NOTE_TTL_S });
         this.#lease = { id, sinceMs: Date.now() };
-        this.#noted = 0;
+        this.#noted = '';
       }
-      const [key, value] = [bytesOf(this.#begin + this.#prefix), Buffer.from(JSON.stringify(note))];
+      const [key, value] = [bytesOf(this.#begin + this.#prefix), Buffer.from(text)];
       await this.#target.ask('etcdserverpb.KV', 'Put', { key, value, lease: this.#lease.id });
-      this.#noted = note.revision;
+      this.#noted = text;
     });
   }
 
@@ -81,9 +84,10 @@ export class ImportNotes {
 /** Null: somebody else has written that. */
 function parseNote(value: Uint8Array): Note | null {
   try {
-    const { revision, landmarks } = JSON.parse(bufferOf(value).toString()) as Note;
-    const isWhole = Number.isSafeInteger(revision) && landmarks.every(([key]) => typeof key === 'string');
-    return isWhole ? { revision, landmarks } : null;
+    const note = JSON.parse(bufferOf(value).toString()) as Note;
+    const fits =
+      Number.isSafeInteger(note.revision) && note.landmarks.every(([key]) => typeof key === 'string');
+    return fits ? note : null;
   } catch {
     return null;
   }

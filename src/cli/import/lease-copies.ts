@@ -1,4 +1,4 @@
-import type { EtcdCall, EtcdClient } from './etcd-client.ts';
+import { EtcdRefusal, type EtcdCall, type EtcdClient } from './etcd-client.ts';
 
 /** How often it is looked which copies are to be kept alive: etcd makes no lease that lives less than two seconds. */
 export const RENEW_MS = 500;
@@ -22,6 +22,7 @@ export class LeaseCopies {
   /** What is being copied, or was. */
   readonly #copies = new Map<bigint, Copy>();
   #call: Promise<KeepAlive> | null = null;
+  #isClosed = false;
 
   constructor(source: EtcdClient, target: EtcdClient) {
     this.#source = source;
@@ -60,22 +61,26 @@ export class LeaseCopies {
   }
 
   close(): void {
+    this.#isClosed = true;
     void this.#call?.then((call) => call.close());
   }
 
   async #open(): Promise<KeepAlive> {
+    const { turn } = this.#target;
     const call = await this.#target.open('etcdserverpb.Lease', 'LeaseKeepAlive');
-    void this.#drain(call);
+    void this.#drain(call, turn);
     return call;
   }
 
-  async #drain(call: KeepAlive): Promise<void> {
+  async #drain(call: KeepAlive, turn: number): Promise<void> {
     try {
       const answers = call.responses();
       while ((await answers.next()).done !== true);
-    } catch {
-      // The next round opens another one.
+    } catch (error) {
+      if (error instanceof EtcdRefusal && !this.#isClosed) await this.#target.goOn(turn, error);
     }
+    // The next round opens another one, and says again what may have been lost.
+    for (const copy of this.#copies.values()) copy.renewedMs = -Infinity;
     this.#call = null;
   }
 
