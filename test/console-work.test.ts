@@ -52,6 +52,28 @@ test('what somebody has typed is lost only if he says so', options, async () => 
   await seen(page, 'Saved.');
 });
 
+test('a press counts while the page reads what somebody else has changed', options, async () => {
+  await using world = await ConsoleWorld.open(1);
+  const { client } = world;
+  for (const value of ['the first', 'the second']) await client.put('motd', value);
+  const page = await world.page(0, '#/keys?key=motd');
+  await page.getByText('Earlier values').click();
+  const button = page.getByRole('button', { name: 'Bring back' });
+  await button.waitFor();
+  let isReading = false;
+  await page.route(/\/v1\/keys\/motd/, (route) => {
+    if (route.request().method() !== 'GET') return route.continue();
+    isReading = true;
+    return undefined;
+  });
+  await until('the page reads the key', async () => {
+    await client.put('motd', 'the third');
+    return isReading;
+  });
+  await button.first().click();
+  await page.getByText('somebody else has changed the key meanwhile').waitFor();
+});
+
 test('what a key was before can be brought back, and the list shows what others do', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client } = world;

@@ -50,16 +50,18 @@ export class OpenKey {
     this.#end.abort();
   }
 
-  load(): Promise<void> {
-    return this.#try(async () => {
-      this.entry.value = await this.#read();
-      this.facts.value = await readFacts(this.key, this.#end.signal);
-    });
+  /** Nobody has pressed anything for it, so it keeps no button from being pressed. */
+  async load(): Promise<void> {
+    try {
+      await this.#load();
+    } catch (error) {
+      if (!this.#end.signal.aborted) this.fault.value = error;
+    }
   }
 
   loadAll(): Promise<void> {
     this.#mostBytes = Infinity;
-    return this.load();
+    return this.#try(() => this.#load());
   }
 
   /** Somebody has changed the key, perhaps this page. */
@@ -146,6 +148,12 @@ export class OpenKey {
       this.entry.value = await this.#read();
     });
     return isWritten;
+  }
+
+  async #load(): Promise<void> {
+    this.fault.value = null;
+    this.entry.value = await this.#read();
+    this.facts.value = await readFacts(this.key, this.#end.signal);
   }
 
   #read(): Promise<Entry | null> {
