@@ -91,7 +91,7 @@ const options = [
   // Many tests wait for processes and disks: three at a time on two processors.
   '--test-concurrency=3',
   // Of one file. One that failed may have left open what keeps its process alive.
-  `--test-timeout=${(isFull ? 40 : 4) * 60_000}`,
+  `--test-timeout=${(isFull ? 40 : 15) * 60_000}`,
   '--enable-source-maps',
 ];
 const runs = [...together(files.filter((file) => !isAlone(file))), ...files.filter(isAlone)];
