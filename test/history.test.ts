@@ -61,6 +61,12 @@ test('commands tell what a key was, and bring it back', async () => {
   const { version } = await db.put('text', 'first');
   await db.put('text', 'second\nline');
   assert.equal((await run('get', 'text', '--at', String(version))).stdout, 'first');
+  const forgotten = await run('get', 'text', '--at', '100h');
+  assert.deepEqual(
+    [forgotten.code, /history does not reach back/.test(forgotten.stderr)],
+    [2, true],
+    'it is no "no such key"',
+  );
   const { stdout } = await run('history', 'text');
   assert.match(
     stdout,

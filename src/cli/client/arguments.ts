@@ -23,6 +23,8 @@ export function parseCount(text: string): number {
 /** What a counter changes by, as `5` or `-5`. */
 export function parseChange(text: string): number {
   if (!/^[+-]?\d+$/.test(text)) throw new InvalidArgumentError('a counter changes by a whole number');
+  if (!Number.isSafeInteger(Number(text)))
+    throw new InvalidArgumentError(`a counter changes by ${Number.MAX_SAFE_INTEGER} at most`);
   return Number(text);
 }
 

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { KvraftError } from '../../base/errors.ts';
 import type { Moment } from '../../client/index.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
 import { entryJson } from './output.ts';
@@ -22,11 +23,17 @@ export function registerGet(program: Command, session: ClientSession): void {
     .action((key: string, { at, stale, json }: GetOptions, command: Command) =>
       session.run(command, async (client, signal) => {
         const moment = at === undefined ? {} : { at };
-        const entry = await client.get(key, { signal, ...consistency(stale), ...moment });
+        const entry = await client.get(key, { signal, ...consistency(stale), ...moment }).catch(rethrow);
         if (entry === null) return notFound(session, key, json);
         if (json) return session.write(`${JSON.stringify(entryJson(entry))}\n`);
         await session.write(entry.value);
         if (session.endsLines) await session.write('\n');
       }),
     );
+}
+
+/** A moment that is forgotten is a wrong argument: its exit code must not say that the key was not there. */
+function rethrow(error: unknown): never {
+  if (!(error instanceof KvraftError && error.code === 'COMPACTED')) throw error;
+  throw new KvraftError('INVALID_ARGUMENT', error.message, { cause: error });
 }

@@ -10,7 +10,7 @@ export function versionOf(past: Past, stampMs: number, reads: KvReads): number {
   const version = reads.versionAt(Math.max(0, stampMs - past.agoMs));
   if (version !== null) return version;
   const { oldestVersion } = reads;
-  const message = `what the keys were so long ago is not known: the oldest version that is, is ${oldestVersion}`;
+  const message = `the history does not reach back that far: it begins at version ${oldestVersion}`;
   throw new KvraftError('COMPACTED', message, { version: oldestVersion });
 }
 
