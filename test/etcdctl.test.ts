@@ -177,6 +177,7 @@ const scenarios: Readonly<Record<string, readonly Step[]>> = {
     run('user passwd ada --interactive=false', { input: 'changed\n' }),
     run('user add root:root'),
     run('auth enable'),
+    run('auth enable'),
     run('auth status'),
     run('get a'),
     run('get e --user ada:changed'),

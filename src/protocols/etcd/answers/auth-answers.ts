@@ -109,7 +109,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       read(
         backend,
         call,
-        () => null,
+        () => call.visitor.refusalOfAny(),
         () => {
           if (access.isOn) return call.answer({ header: header() });
           const root = access.users.get(ROOT);

@@ -94,6 +94,11 @@ async function open(t: TestContext, store = openStore()) {
   return { ask, post, store, stop, admission, counts };
 }
 
+byAnyHttp('paths are found by the name that they had in etcd 3.3, too', async (t) => {
+  const { post } = await open(t);
+  assert.deepEqual(await post('/v3beta/auth/status', ''), await post('/v3/auth/status', ''));
+});
+
 byAnyHttp('names, numbers and defaults are as in the JSON of etcd', async (t) => {
   const { post, store } = await open(t);
   const header = { cluster_id: '11', member_id: '1', revision: '1', raft_term: '2' };

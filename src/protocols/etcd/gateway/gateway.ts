@@ -87,12 +87,15 @@ const refusalOf = (visitor: Visitor | Error): Error | null =>
 const answerFault = (reply: HttpReply, status: number, code: number, message: string): void =>
   answerJson(reply, status, { error: message, code, message });
 
+/** Clients written for etcd 3.3 say `/v3beta/`. */
+const withOlderName = (path: string): string[] => [path, path.replace('/v3/', '/v3beta/')];
+
 function methodsByPath(byName: ReadonlyMap<string, GrpcMethod>): ReadonlyMap<string, GrpcMethod> {
   const byPath = new Map<string, GrpcMethod>();
   for (const [service, methods] of Object.entries(services)) {
     for (const [name, { paths }] of Object.entries<Method>(methods)) {
       const method = byName.get(`/${service}/${name}`);
-      if (method !== undefined) for (const path of paths) byPath.set(path, method);
+      if (method !== undefined) for (const path of paths.flatMap(withOlderName)) byPath.set(path, method);
     }
   }
   return byPath;
