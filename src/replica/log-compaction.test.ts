@@ -8,7 +8,7 @@ test('a store is made to checkpoint what the replica stops at, even if it would 
   const checkpoint = (): number => ++checkpoints;
   const at = (dirtyBytes: number): ConstructorParameters<typeof LogCompaction>[0] =>
     ({
-      node: { logBytes: 0 },
+      node: { logBytes: 0, indexFromEnd: () => 2 },
       store: { dirtyBytes, checkpoint, position: { index: 1 }, durablePosition: { index: 0 } },
       prng: createPrng(1),
       options: { logBytesMax: 100, dirtyBytesMax: 100 },
@@ -27,7 +27,7 @@ test('at rest a log is cut that would be left alone under load', () => {
         logBytes,
         firstIndex: 1,
         progress: () => [],
-        indexFromEnd: (bytes: number) => logBytes - bytes + 1,
+        indexFromEnd: (bytes: number) => logBytes + dirty - bytes + 1,
         termAt: () => 1,
         compact: (index: number) => cuts.push(index),
       },
@@ -50,9 +50,9 @@ test('at rest a log is cut that would be left alone under load', () => {
   assert.deepEqual(cuts, [57.5], 'the last 12.5 are kept');
 });
 
-test('at rest no more of the log is kept than the state takes to send, but some minutes of it', () => {
+test('at rest, or nearly so, the log takes a share of the state, but holds some minutes', () => {
   const MIB = 1024 * 1024;
-  const leftOf = (logBytes: number, stateBytes: number): number => {
+  const leftOf = (logBytes: number, stateBytes: number, dirtyBytes = 0): number => {
     let left = logBytes;
     new LogCompaction({
       node: {
@@ -67,7 +67,7 @@ test('at rest no more of the log is kept than the state takes to send, but some 
         dirtyBytes: 0,
         bytesOnDisk: stateBytes,
         position: { index: logBytes },
-        durablePosition: { index: logBytes },
+        durablePosition: { index: logBytes - dirtyBytes },
       },
       wal: { compact: () => undefined },
       prng: createPrng(1),
@@ -75,8 +75,13 @@ test('at rest no more of the log is kept than the state takes to send, but some 
     } as unknown as ConstructorParameters<typeof LogCompaction>[0]).run(Infinity);
     return left / MIB;
   };
-  assert.deepEqual([leftOf(16 * MIB, MIB), leftOf(17 * MIB, MIB)], [16, 8]);
-  assert.deepEqual([leftOf(30 * MIB, 30 * MIB), leftOf(31 * MIB, 30 * MIB)], [30, 15]);
+  assert.deepEqual([leftOf(4 * MIB, MIB), leftOf(5 * MIB, MIB)], [4, 2]);
+  assert.deepEqual([leftOf(30 * MIB, 240 * MIB), leftOf(31 * MIB, 240 * MIB)], [30, 15]);
+  assert.deepEqual(
+    [leftOf(5 * MIB, MIB, MIB / 2), leftOf(5 * MIB, MIB, MIB)],
+    [2, 5],
+    'with a little to do, and with more',
+  );
   assert.deepEqual([leftOf(48 * MIB, 1_000 * MIB), leftOf(49 * MIB, 1_000 * MIB)], [48, 24]);
 });
 
@@ -95,7 +100,7 @@ test('a log is cut at another length each time, and never later than it must be'
   const lengths: number[] = [];
   const compaction = new LogCompaction({
     node,
-    store: { dirtyBytes: 1, position: { index: 0 }, durablePosition: { index: Infinity } },
+    store: { dirtyBytes: 1, bytesOnDisk: 0, position: { index: 0 }, durablePosition: { index: Infinity } },
     wal: { compact: () => undefined },
     prng: createPrng(1),
     options: { logBytesMax: 1_000, dirtyBytesMax: 100 },

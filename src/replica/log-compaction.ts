@@ -25,11 +25,15 @@ const CUT_SHARE_MIN = 0.75;
 /** What is left of it; but never more than half. */
 const KEPT_SHARE = 0.125;
 /**
- * At rest, when the state on disk holds everything, memory is worth more than a log that takes longer to send than the state: it is cut when it is
- * longer than that. Also of a large state it keeps no more than this share, and of a small one it keeps some minutes for servers that restart.
+ * At rest, when the state on disk holds everything or nearly so, memory is worth more than a log that saves little of a snapshot: it is cut at a
+ * share of what the state takes. Also of a large state it keeps no more than a share of what it may, and of a small one it keeps some minutes for
+ * servers that restart.
  */
+const STATE_SHARE_AT_REST = 1 / 8;
 const CUT_SHARE_AT_REST = 0.25;
-const CUT_BYTES_AT_REST_MIN = 16 * 1024 * 1024;
+const CUT_BYTES_AT_REST_MIN = 4 * 1024 * 1024;
+/** A cluster that always has a little to do counts as at rest where a checkpoint leaves no more than this share of the log to be written. */
+const REST_SHARE_MAX = 1 / 256;
 
 /** Has the store checkpoint what is too much for memory, and cuts a log that has grown too long. */
 export class LogCompaction {
@@ -43,6 +47,8 @@ export class LogCompaction {
   #cutShare: number;
   /** What the state takes on disk, and up to which index: it grows with checkpoints alone. */
   #state = { index: -1, bytes: 0 };
+  /** Of the last checkpoint that it has seen. */
+  #seenIndex = -1;
 
   constructor(parts: CompactionParts) {
     this.#parts = parts;
@@ -55,8 +61,7 @@ export class LogCompaction {
     const { node, store, wal, prng, options } = this.#parts;
     // By itself the store may be content to hold more than what the replica stops at.
     if (store.dirtyBytes > options.dirtyBytesMax) store.checkpoint();
-    const isAtRest = store.durablePosition.index === store.position.index;
-    const cutAboveBytes = isAtRest ? this.#cutAboveAtRest : this.#cutShare * options.logBytesMax;
+    const cutAboveBytes = this.#isAtRest() ? this.#cutAboveAtRest : this.#cutShare * options.logBytesMax;
     if (node.logBytes <= cutAboveBytes) return;
     let neededIndex = Infinity;
     for (const peer of node.progress()) {
@@ -86,12 +91,22 @@ export class LogCompaction {
     this.#cutShare = drawCutShare(prng);
   }
 
+  #isAtRest(): boolean {
+    const { node, store, options } = this.#parts;
+    const { index } = store.durablePosition;
+    if (index === store.position.index) return true;
+    // Once for each checkpoint: it is a walk over entries.
+    if (index === this.#seenIndex) return false;
+    this.#seenIndex = index;
+    return node.indexFromEnd(REST_SHARE_MAX * options.logBytesMax) <= index + 1;
+  }
+
   get #cutAboveAtRest(): number {
     const { store, options } = this.#parts;
     const { index } = store.durablePosition;
     if (index !== this.#state.index) this.#state = { index, bytes: store.bytesOnDisk };
     return Math.min(
-      Math.max(this.#state.bytes, CUT_BYTES_AT_REST_MIN),
+      Math.max(STATE_SHARE_AT_REST * this.#state.bytes, CUT_BYTES_AT_REST_MIN),
       CUT_SHARE_AT_REST * options.logBytesMax,
     );
   }
