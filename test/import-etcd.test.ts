@@ -270,7 +270,7 @@ test('an import goes on with other servers when those are lost that it asks', { 
 test(
   'an import keeps leases alive at another server when the one is lost that it had',
   { skip },
-  async () => {
+  async (t) => {
     await using etcd = await EtcdProcess.start();
     await using kvraft = await startKvraft(3);
     const lease =
@@ -282,7 +282,7 @@ test(
       'keep-alive',
       lease,
     ]);
-    using _keeper = { [Symbol.dispose]: () => void keeper.kill() };
+    t.after(() => keeper.kill());
     using copy = new Command(
       'import',
       'etcd',

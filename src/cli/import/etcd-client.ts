@@ -49,8 +49,8 @@ export class EtcdRefusal extends Error {
 /** Speaks etcd's protocol, to etcd as to kvraft. A request goes to another server when one is lost. */
 export class EtcdClient {
   readonly #place: EtcdPlace;
-  /** How often it has gone on to the next server. */
-  turn = 0;
+  /** Which server is asked: it counts how often another one was chosen. */
+  choice = 0;
   #session: ClientHttp2Session | null = null;
   #token: string | null;
   /** What went wrong last, and where; null: nothing yet. */
@@ -62,7 +62,7 @@ export class EtcdClient {
   }
 
   get endpoint(): string {
-    return this.#place.endpoints[this.turn % this.#place.endpoints.length] ?? '';
+    return this.#place.endpoints[this.choice % this.#place.endpoints.length] ?? '';
   }
 
   async ask<S extends keyof Services, M extends Names[S]>(
@@ -71,7 +71,7 @@ export class EtcdClient {
     request: Draft<RequestOf<Services[S][M]>>,
   ): Promise<ResponseOf<Services[S][M]>> {
     for (let attempt = 1; ; attempt++) {
-      const { turn } = this;
+      const { choice } = this;
       try {
         const call = await this.open(service, method);
         call.send(request);
@@ -82,7 +82,7 @@ export class EtcdClient {
         if (!(error instanceof EtcdRefusal)) throw error;
         if (error.code === grpcCode.unauthenticated && attempt === 1) this.#forgetToken();
         else if (!error.isPassing || attempt === ATTEMPTS) throw this.#failure(error);
-        else await this.goOn(turn, error);
+        else await this.goOn(choice, error);
       }
     }
   }
@@ -109,12 +109,12 @@ export class EtcdClient {
     this.#session = null;
   }
 
-  /** A request that began in this turn has failed: the next one goes to the next server, after a moment. Many that fail together count once. */
-  async goOn(turn: number, { message }: EtcdRefusal): Promise<void> {
-    if (turn === this.turn) {
+  /** A request that began at this choice has failed: the next one goes to the next server, after a moment. Many that fail together count once. */
+  async goOn(choice: number, { message }: EtcdRefusal): Promise<void> {
+    if (choice === this.choice) {
       this.fault = `${this.endpoint}: ${message}`;
       this.close();
-      this.turn++;
+      this.choice++;
     }
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }

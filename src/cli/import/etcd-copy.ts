@@ -109,7 +109,7 @@ export class EtcdCopy {
   async follow(signal: AbortSignal): Promise<void> {
     const { prefix } = this.#options;
     while (!signal.aborted) {
-      const { turn } = this.#source;
+      const { choice } = this.#source;
       const call = await this.#source.open('etcdserverpb.Watch', 'Watch');
       const close = (): void => call.close();
       signal.addEventListener('abort', close, { once: true });
@@ -127,7 +127,7 @@ export class EtcdCopy {
       } catch (error) {
         if (signal.aborted) return;
         if (!(error instanceof EtcdRefusal && error.isPassing)) throw error;
-        await this.#source.goOn(turn, error);
+        await this.#source.goOn(choice, error);
       }
       signal.removeEventListener('abort', close);
     }

@@ -66,18 +66,18 @@ export class LeaseCopies {
   }
 
   async #open(): Promise<KeepAlive> {
-    const { turn } = this.#target;
+    const { choice } = this.#target;
     const call = await this.#target.open('etcdserverpb.Lease', 'LeaseKeepAlive');
-    void this.#drain(call, turn);
+    void this.#drain(call, choice);
     return call;
   }
 
-  async #drain(call: KeepAlive, turn: number): Promise<void> {
+  async #drain(call: KeepAlive, choice: number): Promise<void> {
     try {
       const answers = call.responses();
       while ((await answers.next()).done !== true);
     } catch (error) {
-      if (error instanceof EtcdRefusal && !this.#isClosed) await this.#target.goOn(turn, error);
+      if (error instanceof EtcdRefusal && !this.#isClosed) await this.#target.goOn(choice, error);
     }
     // The next round opens another one, and says again what may have been lost.
     for (const copy of this.#copies.values()) copy.renewedMs = -Infinity;
