@@ -29,6 +29,7 @@ const LONG = [
   ...names('conformance lmdb-backend lmdb-kill overlay-freeze', 'dist/store/'),
   ...names('crash crash-steps damage torn-tail', 'dist/wal/'),
   ...names('audit-log backup bad-input begin catch-up client-bad-input client-commands', 'dist/test/'),
+  ...names('cli client-concurrency client-cuts', 'dist/test/'),
   ...names('client-crashes cluster-command cluster-page cluster-secret colours completion', 'dist/test/'),
   ...names(
     'console console-keys console-work coordination crashes dialects edit-command etcdctl',
