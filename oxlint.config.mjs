@@ -125,6 +125,7 @@ const wrappers = {
     'src/net/admin-client.ts',
     'src/client/tcp-*.ts',
     'src/listeners/*-listener.ts',
+    'src/listeners/http1/http1-server.ts',
     'src/listeners/socket-stream.ts',
     'src/listeners/socket-port.ts',
     'src/listeners/tls-entrance.ts',

@@ -1,4 +1,5 @@
 import type { AdmittedConnection } from './admission.ts';
+import type { Http1Request } from './http1/http1-request.ts';
 
 /** Who is at the other end of a connection. */
 export interface Peer {
@@ -35,6 +36,8 @@ export interface ConnectionStream {
 export interface ClientConnection extends AdmittedConnection {
   /** The next piece of the client's input; the buffer is the connection's from now on. */
   received(chunk: Buffer): void;
+  /** Takes the place of `received`, `ended` and `drained` where the client speaks HTTP/1.1 (`ClientPortOptions.http1`). */
+  requested?(request: Http1Request): void;
   /** The client sends nothing more, but may still read. */
   ended(): void;
   /** Some of what was written has left. Not told of what never counted as unsent. */

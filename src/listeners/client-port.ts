@@ -1,16 +1,14 @@
-import type { Duplex } from 'node:stream';
 import type { ClientConnection, ConnectionStream, Peer } from './client-connection.ts';
+import type { Http1Options } from './http1/http1-server.ts';
 
 /** What a connection is told of by its stream. */
-export type StreamHandler = Pick<ClientConnection, 'received' | 'ended' | 'drained'>;
+export type StreamHandler = Pick<ClientConnection, 'received' | 'requested' | 'ended' | 'drained'>;
 
 /** The connection of a client who has come in. */
 export interface ClientStream extends ConnectionStream {
   readonly peer: Peer;
   /** Tells the handler of everything from now on, and calls `closed` last. To be called in the turn in which the stream came. */
   serve(handler: StreamHandler, closed: () => void): void;
-  /** The same connection for code that wants a stream of Node's: it gets what is received after this call. */
-  toDuplex(): Duplex;
 }
 
 /** Whether a client was admitted. */
@@ -34,4 +32,6 @@ export interface ClientPortOptions {
   readonly host: string | null;
   /** What clients who speak TLS may be told that is spoken here. */
   readonly alpn?: readonly string[];
+  /** Clients may speak HTTP/1.1: their streams bring requests then, and of the other methods only `end` and `destroy` count. */
+  readonly http1?: Http1Options;
 }

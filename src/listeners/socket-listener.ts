@@ -8,15 +8,23 @@ import { SocketPort } from './socket-port.ts';
 import type { ClientThreads } from './threads/client-threads.ts';
 import type { TlsEntrance } from './tls-entrance.ts';
 
-export interface SocketListenerOptions extends ClientPortOptions {
+interface PortOptions extends ClientPortOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Shared by all listeners of the server. */
-  readonly admission: Admission;
   /** Null: clients do not speak TLS. */
   readonly tls?: TlsEntrance | null;
   /** They hold the sockets; null: this thread does. */
   readonly threads?: ClientThreads | null;
+}
+
+/** A port of the threads for clients, if there are any, or else of this thread. */
+export function clientPort({ threads = null, tls = null, ...options }: PortOptions): ClientPort {
+  return threads === null ? new SocketPort({ ...options, tls }) : threads.port(options);
+}
+
+export interface SocketListenerOptions extends PortOptions {
+  /** Shared by all listeners of the server. */
+  readonly admission: Admission;
   /** Makes the logic of a connection. */
   readonly connect: (stream: ClientStream) => ClientConnection;
   /** What a client is told that the server has no room for; its connection ends with it. */
@@ -27,8 +35,8 @@ export interface SocketListenerOptions extends ClientPortOptions {
 export const stoppingMsMax = 1_000;
 
 const nothing = (): void => undefined;
-/** Of a client who is only told something. */
-const deaf: StreamHandler = { received: nothing, ended: nothing, drained: nothing };
+/** Of a client whose bytes mean nothing. */
+export const deaf: StreamHandler = { received: nothing, ended: nothing, drained: nothing };
 
 /** Serves clients on one port: decides who is admitted, and leaves what is said to the connections. */
 export class SocketListener implements Listener {
@@ -43,8 +51,7 @@ export class SocketListener implements Listener {
 
   constructor(options: SocketListenerOptions) {
     this.#options = options;
-    const { threads = null, tls = null } = options;
-    this.#port = threads === null ? new SocketPort({ ...options, tls }) : threads.port(options);
+    this.#port = clientPort(options);
   }
 
   /** Connections of this listener. */

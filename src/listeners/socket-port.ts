@@ -5,6 +5,7 @@ import { ListeningPort } from '../base/listening-port.ts';
 import type { Logger } from '../base/logger.ts';
 import { acceptedConnection } from '../base/node-clock.ts';
 import type { Accept, ClientPort, ClientPortOptions } from './client-port.ts';
+import { Http1Server } from './http1/http1-server.ts';
 import { SocketStream } from './socket-stream.ts';
 import type { TlsEntrance } from './tls-entrance.ts';
 
@@ -17,40 +18,18 @@ export interface SocketPortOptions extends ClientPortOptions {
   readonly isShared?: boolean;
 }
 
-/** Where a server of clients listens, and who hears when it cannot accept one. */
-type ListenOptions = Pick<SocketPortOptions, 'logger' | 'port' | 'host' | 'isShared'>;
-
 /** A client that vanished without a word is found out after about this time. */
-export const keepAliveDelayMs = 60_000;
+const keepAliveDelayMs = 60_000;
 
 /** Connections the kernel holds until they are accepted. */
 const backlog = 1_024;
-
-/** The event by which a server hands over the sockets of its clients. */
-export const acceptedBy = (tls: object | null): string => (tls === null ? 'connection' : 'secureConnection');
-
-/** Resolves once clients can connect. Rejects with INVALID_CONFIG if the port cannot be had. */
-export function listen(server: Server, listening: ListeningPort, options: ListenOptions): Promise<void> {
-  const { logger, port, host, isShared = false } = options;
-  return new Promise((resolve, reject) => {
-    listening.open({ port, host, backlog, isShared }, (error) => {
-      if (error !== null) {
-        const message = `cannot listen for clients on port ${port}: ${messageOf(error)}`;
-        return reject(refusedBySystem(message, error));
-      }
-      server.on('error', (error) => {
-        logger.warn({ port: listening.port, error: messageOf(error) }, 'cannot accept a client');
-      });
-      resolve();
-    });
-  });
-}
 
 /** A port of this thread. */
 export class SocketPort implements ClientPort {
   readonly #options: SocketPortOptions;
   readonly #server: Server;
   readonly #listening: ListeningPort;
+  #http1: Http1Server | null = null;
 
   constructor(options: SocketPortOptions) {
     this.#options = options;
@@ -72,16 +51,35 @@ export class SocketPort implements ClientPort {
     return this.#listening.port;
   }
 
-  open(accept: Accept): Promise<void> {
-    this.#server.on(acceptedBy(this.#options.tls), (socket: Socket) => {
+  async open(accept: Accept): Promise<void> {
+    const { clock, logger, tls, http1 } = this.#options;
+    if (http1 !== undefined) this.#http1 = await Http1Server.open(http1);
+    this.#server.on(tls === null ? 'connection' : 'secureConnection', (socket: Socket) => {
       // A client that breaks off is no fault of the server's; `close` follows.
       socket.on('error', () => undefined);
-      if (accept(new SocketStream(socket, this.#options.clock))) acceptedConnection();
+      if (accept(new SocketStream(socket, clock, this.#http1))) acceptedConnection();
     });
-    return listen(this.#server, this.#listening, this.#options);
+    await this.#listen();
+    this.#server.on('error', (error) => {
+      logger.warn({ port: this.port, error: messageOf(error) }, 'cannot accept a client');
+    });
   }
 
   close(closed: () => void): void {
-    this.#listening.close(closed);
+    this.#listening.close(() => {
+      this.#http1?.close();
+      closed();
+    });
+  }
+
+  #listen(): Promise<void> {
+    const { port, host, isShared = false } = this.#options;
+    return new Promise((resolve, reject) => {
+      this.#listening.open({ port, host, backlog, isShared }, (error) => {
+        if (error === null) return resolve();
+        this.#http1?.close();
+        reject(refusedBySystem(`cannot listen for clients on port ${port}: ${messageOf(error)}`, error));
+      });
+    });
   }
 }

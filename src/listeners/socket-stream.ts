@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts';
 import { RingQueue } from '../base/ring-queue.ts';
 import type { Peer } from './client-connection.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
-import { StreamDuplex } from './stream-duplex.ts';
+import type { Http1Server } from './http1/http1-server.ts';
 
 /** How long a connection that was ended may take to send its last replies and to be closed by its client, too. */
 const closingMsMax = 5_000;
@@ -29,15 +29,20 @@ export class SocketStream implements ClientStream {
   #hasEnded = false;
   /** With TLS no write is done when the call returns. */
   readonly #isPlain: boolean;
+  /** Null: nobody speaks HTTP/1.1 at the port. */
+  readonly #http1: Http1Server | null;
+  /** That server reads the socket. */
+  #isHttp1 = false;
 
-  constructor(socket: Socket, clock: Clock) {
+  constructor(socket: Socket, clock: Clock, http1: Http1Server | null = null) {
+    this.#http1 = http1;
     this.#socket = socket;
     this.#clock = clock;
     this.#isPlain = !('encrypted' in socket);
   }
 
   get peer(): Peer {
-    return peerOf(this.#socket);
+    return { address: this.#socket.remoteAddress ?? '', certificate: certificateName(this.#socket) };
   }
 
   get unsentBytes(): number {
@@ -46,13 +51,12 @@ export class SocketStream implements ClientStream {
 
   serve(handler: StreamHandler, closed: () => void): void {
     this.onSent = () => handler.drained();
-    this.#socket.on('data', (chunk) => handler.received(chunk));
-    this.#socket.on('end', () => handler.ended());
+    this.#socket.on('end', () => {
+      if (!this.#isHttp1) handler.ended();
+    });
     this.#socket.on('close', closed);
-  }
-
-  toDuplex(): Socket {
-    return this.#socket;
+    if (this.#http1 === null) this.#serveBytes(handler);
+    else this.#serveEither(handler, this.#http1, Buffer.alloc(0));
   }
 
   write(bytes: Uint8Array): void {
@@ -71,11 +75,11 @@ export class SocketStream implements ClientStream {
   }
 
   pause(): void {
-    this.#socket.pause();
+    if (!this.#isHttp1) this.#socket.pause();
   }
 
   resume(): void {
-    this.#socket.resume();
+    if (!this.#isHttp1) this.#socket.resume();
   }
 
   /**
@@ -90,6 +94,25 @@ export class SocketStream implements ClientStream {
 
   destroy(): void {
     this.#socket.destroy();
+  }
+
+  #serveBytes(handler: StreamHandler): void {
+    this.#socket.on('data', (chunk) => handler.received(chunk));
+  }
+
+  /** Reads until the first bytes tell whether the client speaks HTTP/1.1. */
+  #serveEither(handler: StreamHandler, http1: Http1Server, first: Buffer): void {
+    const { unless } = http1;
+    if (first.length < unless.length) {
+      this.#socket.once('data', (chunk) => this.#serveEither(handler, http1, Buffer.concat([first, chunk])));
+    } else if (unless.length > 0 && unless.equals(first.subarray(0, unless.length))) {
+      this.#serveBytes(handler);
+      handler.received(first);
+    } else {
+      this.#isHttp1 = true;
+      http1.serve(this.#socket, (request) => handler.requested?.(request));
+      if (first.length > 0) this.#socket.unshift(first);
+    }
   }
 
   readonly #sent = (): void => {
@@ -117,12 +140,6 @@ export class SocketStream implements ClientStream {
       this.#socket.once('close', () => patience.cancel());
     });
   }
-}
-
-/** Of a socket that is open. */
-export function peerOf(socket: Socket | StreamDuplex): Peer {
-  if (socket instanceof StreamDuplex) return socket.peer;
-  return { address: socket.remoteAddress ?? '', certificate: certificateName(socket) };
 }
 
 /** Only a certificate that was signed by an authority of the configuration says who somebody is. */

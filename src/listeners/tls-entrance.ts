@@ -1,4 +1,3 @@
-import type { Server as HttpsServer, ServerOptions as HttpsOptions } from 'node:https';
 import type { Server } from 'node:net';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
@@ -41,10 +40,6 @@ export class TlsEntrance {
   /** A server whose sockets come by `secureConnection`. */
   createServer(options: TlsServerOpts): Server {
     return this.#tls.createServer(options, this.#handshakes);
-  }
-
-  createHttpsServer(options: HttpsOptions): Promise<HttpsServer> {
-    return this.#tls.createHttpsServer(options, this.#handshakes);
   }
 
   /** Servers that are being closed do not wait for those who have not come in yet. */

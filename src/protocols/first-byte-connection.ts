@@ -1,28 +1,30 @@
 import type { Admission, ConnectedClient } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
+import type { Http1Request } from '../listeners/http1/http1-request.ts';
 
 /** A connection to a port that serves two protocols: the first bytes tell which one the client speaks. */
 export class FirstByteConnection implements ClientConnection {
   readonly #stream: ConnectionStream;
   readonly #admission: Admission;
   readonly #connect: (first: Buffer) => ClientConnection;
-  readonly #tellingBytes: number;
-  /** What has come, as long as that is too little. */
-  #begun: Buffer | null = null;
-  /** Null before enough has come. */
+  readonly #connectHttp1: (() => ClientConnection) | undefined;
+  /** Null before anything has come. */
   #connection: ClientConnection | null = null;
 
-  /** `connect` makes the logic of the connection, on the same stream, once `tellingBytes` have come. It then receives them. */
+  /**
+   * `connect` makes the logic of the connection, on the same stream, once its first bytes have come; `connectHttp1` does where the
+   * stream brings a request instead.
+   */
   constructor(
     stream: ConnectionStream,
     admission: Admission,
     connect: (first: Buffer) => ClientConnection,
-    tellingBytes = 1,
+    connectHttp1?: () => ClientConnection,
   ) {
     this.#stream = stream;
     this.#admission = admission;
     this.#connect = connect;
-    this.#tellingBytes = tellingBytes;
+    this.#connectHttp1 = connectHttp1;
   }
 
   get client(): ConnectedClient | null {
@@ -30,12 +32,13 @@ export class FirstByteConnection implements ClientConnection {
   }
 
   received(chunk: Buffer): void {
-    if (this.#connection !== null) return this.#connection.received(chunk);
-    const first = this.#begun === null ? chunk : Buffer.concat([this.#begun, chunk]);
-    this.#begun = first.length < this.#tellingBytes ? first : null;
-    if (this.#begun !== null) return;
-    this.#connection = this.#connect(first);
-    this.#connection.received(first);
+    this.#connection ??= this.#connect(chunk);
+    this.#connection.received(chunk);
+  }
+
+  requested(request: Http1Request): void {
+    this.#connection ??= this.#connectHttp1?.() ?? null;
+    this.#connection?.requested?.(request);
   }
 
   ended(): void {

@@ -1,6 +1,5 @@
 import { constants } from 'node:crypto';
 import { isIP, type ServerOpts, type Socket, type TcpNetConnectOpts } from 'node:net';
-import type { Server as HttpsServer, ServerOptions as HttpsOptions } from 'node:https';
 import {
   checkServerIdentity,
   connect,
@@ -63,12 +62,6 @@ export class Tls {
     return this.#guarded(createServer({ ...options, ...this.#serverOptions(handshakes) }), handshakes);
   }
 
-  /** The same for HTTP. */
-  async createHttpsServer(options: HttpsOptions, handshakes: Handshakes): Promise<HttpsServer> {
-    const https = await import('node:https');
-    return this.#guarded(https.createServer({ ...options, ...this.#serverOptions(handshakes) }), handshakes);
-  }
-
   /** Whether who connected shows the certificate of one of these hosts. */
   isOneOf(hosts: Iterable<string>, socket: Socket): boolean {
     const certificate = (socket as TLSSocket).getPeerCertificate();
@@ -83,7 +76,7 @@ export class Tls {
     };
   }
 
-  #guarded<S extends Server>(server: S, handshakes: Handshakes): S {
+  #guarded(server: Server, handshakes: Handshakes): Server {
     let keys = this.#files.current();
     server.prependListener('connection', () => {
       const current = this.#files.current();

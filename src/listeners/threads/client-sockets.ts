@@ -3,14 +3,14 @@ import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Handshakes } from '../../tls/handshakes.ts';
 import type { Tls } from '../../tls/tls.ts';
-import type { ClientStream, StreamHandler } from '../client-port.ts';
+import type { ClientStream } from '../client-port.ts';
 import { SocketPort } from '../socket-port.ts';
+import { ClientSocket } from './client-socket.ts';
 import {
   decode,
   encode,
   fromClients,
   toClients,
-  TOLD_BYTES_MIN,
   type Listen,
   type Listening,
   type LogLine,
@@ -34,7 +34,7 @@ export interface ClientSocketsOptions {
 const HELD_BYTES_MAX = 4 * 1_024 * 1_024;
 
 /**
- * The sockets of a thread for clients: it deals with the network and with TLS, and knows nothing of protocols. The serving thread gets what
+ * The sockets of a thread for clients: it deals with the network, TLS and HTTP/1.1, and knows nothing of keys. The serving thread gets what
  * clients send, and says what becomes of them.
  */
 export class ClientSockets {
@@ -60,23 +60,11 @@ export class ClientSockets {
   }
 
   #received(kind: number, number: number, payload: Buffer): void {
+    if (kind === toClients.listen) return void this.#listen(number, decode(payload) as Listen);
+    if (kind === toClients.closePort) return this.#close(number);
     const socket = this.#connections.get(number);
-    switch (kind) {
-      case toClients.data:
-        return socket?.write(payload);
-      case toClients.pause:
-        return socket?.pause(true);
-      case toClients.resume:
-        return socket?.pause(false);
-      case toClients.end:
-        return socket?.end();
-      case toClients.destroy:
-        return socket === undefined ? this.#handshakes.get(number)?.() : socket.stream.destroy();
-      case toClients.listen:
-        return void this.#listen(number, decode(payload) as Listen);
-      case toClients.closePort:
-        return this.#close(number);
-    }
+    if (socket !== undefined) socket.told(kind, payload);
+    else if (kind === toClients.destroy) this.#handshakes.get(number)?.();
   }
 
   async #listen(number: number, options: Listen): Promise<void> {
@@ -115,18 +103,10 @@ export class ClientSockets {
       return false;
     }
     const number = this.#nextNumber();
-    const socket = new ClientSocket(number, stream, this.#pipe);
+    const socket = new ClientSocket(number, stream, this.#pipe, this.#holdIfFull);
     this.#connections.set(number, socket);
     this.#pipe.send(fromClients.opened, number, encode({ port, peer: stream.peer }));
-    const handler: StreamHandler = {
-      received: (chunk) => {
-        socket.received(chunk);
-        if (this.#pipe.waitingBytes > HELD_BYTES_MAX) this.#hold(true);
-      },
-      ended: () => this.#pipe.send(fromClients.ended, number),
-      drained: () => socket.tellTaken(),
-    };
-    stream.serve(handler, () => {
+    stream.serve(socket, () => {
       this.#connections.delete(number);
       places.leave();
       this.#pipe.send(fromClients.closed, number);
@@ -134,6 +114,10 @@ export class ClientSockets {
     if (this.#isHeld) socket.hold(true);
     return true;
   }
+
+  readonly #holdIfFull = (): void => {
+    if (this.#pipe.waitingBytes > HELD_BYTES_MAX) this.#hold(true);
+  };
 
   #hold(isHeld: boolean): void {
     if (isHeld === this.#isHeld) return;
@@ -178,64 +162,4 @@ export class ClientSockets {
     warn: this.#log('warn'),
     error: this.#log('error'),
   };
-}
-
-/** One client, as his thread sees him. */
-class ClientSocket {
-  readonly stream: ClientStream;
-  readonly #number: number;
-  readonly #pipe: ThreadPipe;
-  /** Of what was written, what the serving thread does not know to be taken. */
-  #untoldBytes = 0;
-  /** The serving thread wants nothing more for now. */
-  #isPaused = false;
-  #isHeld = false;
-  /** Nothing that the client says matters any more. */
-  #isEnding = false;
-
-  constructor(number: number, stream: ClientStream, pipe: ThreadPipe) {
-    this.#number = number;
-    this.stream = stream;
-    this.#pipe = pipe;
-  }
-
-  received(chunk: Buffer): void {
-    if (!this.#isEnding) this.#pipe.send(fromClients.data, this.#number, chunk);
-  }
-
-  write(bytes: Buffer): void {
-    this.#untoldBytes += bytes.length;
-    this.stream.write(bytes);
-    this.tellTaken();
-  }
-
-  tellTaken(): void {
-    const taken = this.#untoldBytes - this.stream.unsentBytes;
-    if (taken < TOLD_BYTES_MIN) return;
-    this.#untoldBytes -= taken;
-    const payload = Buffer.allocUnsafe(4);
-    payload.writeUInt32LE(taken);
-    this.#pipe.send(fromClients.taken, this.#number, payload);
-  }
-
-  pause(isPaused: boolean): void {
-    this.#isPaused = isPaused;
-    this.#regulate();
-  }
-
-  hold(isHeld: boolean): void {
-    this.#isHeld = isHeld;
-    this.#regulate();
-  }
-
-  end(): void {
-    this.#isEnding = true;
-    this.stream.end();
-  }
-
-  #regulate(): void {
-    if (this.#isEnding) return;
-    if (this.#isPaused || this.#isHeld) this.stream.pause();
-    else this.stream.resume();
-  }
 }

@@ -82,7 +82,8 @@ export class ClientThreads {
   async #open(number: number, options: ClientPortOptions, accept: Accept): Promise<number> {
     const isShared = this.#options.count > 1;
     const port = isShared ? await this.#findPort(options) : options.port;
-    const listen = { port, host: options.host, isShared, ...(options.alpn && { alpn: options.alpn }) };
+    const { host, alpn, http1 } = options;
+    const listen = { port, host, isShared, ...(alpn && { alpn }), ...(http1 && { http1 }) };
     this.#ports.set(number, { listen, accept });
     try {
       const ports = await Promise.all([...this.#threads].map(({ link }) => link.listen(number, listen)));

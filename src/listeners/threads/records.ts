@@ -1,9 +1,12 @@
+import type { OutgoingHttpHeaders } from 'node:http';
 import type { Peer } from '../client-connection.ts';
 import type { ClientPortOptions } from '../client-port.ts';
+import type { HttpHead } from '../http1/http1-request.ts';
 
 /*
  * What a thread for clients and the serving thread tell one another: records of a ring (byte-ring.ts). Each has the number of the
- * connection, or of the port, that it is about.
+ * connection, or of the port, that it is about. Of a connection that speaks HTTP/1.1, what is said about bytes holds for the bodies of
+ * its last request and of the answer.
  */
 
 /** From a thread for clients. */
@@ -28,6 +31,10 @@ export const fromClients = {
   portClosed: 9,
   /** `LogLine`, in JSON. */
   log: 10,
+  /** A request by HTTP/1.1: `HttpHead`, in JSON. */
+  request: 11,
+  /** Its answer has left. */
+  answered: 12,
 } as const;
 
 /** To a thread for clients. */
@@ -43,6 +50,14 @@ export const toClients = {
   /** `ClientPortOptions` and whether others listen there, too, in JSON. */
   listen: 6,
   closePort: 7,
+  /** The long body of a request by HTTP/1.1 is wanted. */
+  receive: 8,
+  /** The whole of a short answer to it: `encodeAnswer`. */
+  answer: 9,
+  /** The head of any other answer, likewise. */
+  begin: 10,
+  /** The end of that. */
+  finish: 11,
 } as const;
 
 /**
@@ -50,6 +65,9 @@ export const toClients = {
  * as taken.
  */
 export const TOLD_BYTES_MIN = 1_024;
+
+/** The body of a request up to this length comes unasked, and that of an answer goes in one record with its head. */
+export const SHORT_BODY_BYTES_MAX = 8 * 1_024;
 
 export interface Opened {
   readonly port: number;
@@ -72,6 +90,27 @@ export interface LogLine {
   readonly message: string;
 }
 
-export const encode = (value: Opened | Listen | Listening | LogLine): Buffer =>
+export const encode = (value: Opened | Listen | Listening | LogLine | HttpHead): Buffer =>
   Buffer.from(JSON.stringify(value));
 export const decode = (payload: Buffer): unknown => JSON.parse(payload.toString());
+
+interface Answer {
+  readonly status: number;
+  readonly fields: OutgoingHttpHeaders;
+  readonly body: Uint8Array;
+}
+
+/** A line of JSON with the status and the fields, and the body behind it. */
+export function encodeAnswer({ status, fields, body }: Omit<Answer, 'body'> & Partial<Answer>): Buffer {
+  const line = `${JSON.stringify([status, fields])}\n`;
+  const payload = Buffer.allocUnsafe(Buffer.byteLength(line) + (body?.length ?? 0));
+  const lineBytes = payload.write(line);
+  if (body !== undefined) payload.set(body, lineBytes);
+  return payload;
+}
+
+export function decodeAnswer(payload: Buffer): Answer {
+  const lineEnd = payload.indexOf(0x0a);
+  const [status, fields] = JSON.parse(payload.toString('utf8', 0, lineEnd)) as [number, OutgoingHttpHeaders];
+  return { status, fields, body: payload.subarray(lineEnd + 1) };
+}

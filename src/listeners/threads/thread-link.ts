@@ -2,6 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ClientStream } from '../client-port.ts';
+import type { HttpHead } from '../http1/http1-request.ts';
 import type { TlsEntrance } from '../tls-entrance.ts';
 import {
   decode,
@@ -84,6 +85,10 @@ export class ThreadLink {
     switch (kind) {
       case fromClients.data:
         return this.#streams.get(number)?.received(payload);
+      case fromClients.request:
+        return this.#streams.get(number)?.requested(decode(payload) as HttpHead);
+      case fromClients.answered:
+        return this.#streams.get(number)?.answered();
       case fromClients.taken:
         return this.#streams.get(number)?.taken(payload.readUInt32LE(0));
       case fromClients.opened:
@@ -111,9 +116,8 @@ export class ThreadLink {
   }
 
   #opened(number: number, { port, peer }: Opened): void {
-    const { clock, entrance, accept } = this.#options;
-    const isEncrypted = entrance !== null;
-    const stream = new ThreadStream({ clock, pipe: this.#pipe, number, peer, isEncrypted });
+    const { clock, accept } = this.#options;
+    const stream = new ThreadStream({ clock, pipe: this.#pipe, number }, peer);
     this.#streams.set(number, stream);
     accept(port, stream);
   }

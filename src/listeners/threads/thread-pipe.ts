@@ -17,6 +17,13 @@ export interface PipeOptions {
   readonly receive: TakeRecord;
 }
 
+/** A connection that goes through a pipe. */
+export interface ThreadConnection {
+  readonly clock: Clock;
+  readonly pipe: ThreadPipe;
+  readonly number: number;
+}
+
 interface Record {
   readonly kind: number;
   readonly connection: number;

@@ -1,47 +1,36 @@
-import type { Duplex } from 'node:stream';
-import type { Clock } from '../../base/clock.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import type { Peer } from '../client-connection.ts';
 import type { ClientStream, StreamHandler } from '../client-port.ts';
-import { StreamDuplex } from '../stream-duplex.ts';
+import type { HttpHead } from '../http1/http1-request.ts';
 import { toClients, TOLD_BYTES_MIN } from './records.ts';
-import type { ThreadPipe } from './thread-pipe.ts';
-
-/** What the stream is made with. */
-export interface ThreadStreamSetup {
-  readonly clock: Clock;
-  readonly pipe: ThreadPipe;
-  /** Of the connection. */
-  readonly number: number;
-  readonly peer: Peer;
-  readonly isEncrypted: boolean;
-}
+import type { ThreadConnection, ThreadPipe } from './thread-pipe.ts';
+import { ThreadRequest } from './thread-request.ts';
 
 const nothing = (): void => undefined;
 
 /** A connection whose socket another thread holds, as this one sees it. */
 export class ThreadStream implements ClientStream {
-  readonly #setup: ThreadStreamSetup;
+  readonly peer: Peer;
+  readonly #connection: ThreadConnection;
   readonly #pipe: ThreadPipe;
   readonly #number: number;
   #handler: StreamHandler | null = null;
   #onClosed = nothing;
-  #duplex: StreamDuplex | null = null;
+  /** Where the client speaks HTTP/1.1, its last request: bytes are of that. */
+  #request: ThreadRequest | null = null;
   /** Of what was written, what the network is not known to have taken. */
   #untakenBytes = 0;
   #isPaused = false;
   /** What was on its way when the other thread was told to pause; null for the end of it. */
   #unread: RingQueue<Buffer | null> | null = null;
+  #hasEnded = false;
   #isOver = false;
 
-  constructor(setup: ThreadStreamSetup) {
-    this.#setup = setup;
-    this.#pipe = setup.pipe;
-    this.#number = setup.number;
-  }
-
-  get peer(): Peer {
-    return this.#setup.peer;
+  constructor(connection: ThreadConnection, peer: Peer) {
+    this.peer = peer;
+    this.#connection = connection;
+    this.#pipe = connection.pipe;
+    this.#number = connection.number;
   }
 
   get unsentBytes(): number {
@@ -51,11 +40,6 @@ export class ThreadStream implements ClientStream {
   serve(handler: StreamHandler, closed: () => void): void {
     this.#handler = handler;
     this.#onClosed = closed;
-  }
-
-  toDuplex(): Duplex {
-    this.#duplex ??= new StreamDuplex(this, this.#setup);
-    return this.#duplex;
   }
 
   write(bytes: Uint8Array): void {
@@ -73,11 +57,12 @@ export class ThreadStream implements ClientStream {
     this.#isPaused = false;
     this.#tell(toClients.resume);
     // Never inside the call.
-    if (this.#unread !== null) this.#setup.clock.defer(() => this.#readOn());
+    if (this.#unread !== null) this.#connection.clock.defer(() => this.#readOn());
   }
 
   end(): void {
     this.#tell(toClients.end);
+    this.#hasEnded = true;
   }
 
   destroy(): void {
@@ -90,22 +75,36 @@ export class ThreadStream implements ClientStream {
   /** The next bytes of the client; null: there are no more. */
   received(chunk: Buffer | null): void {
     if (this.#isOver) return;
+    if (this.#request !== null) return this.#request.received(chunk);
     if (!this.#isPaused && this.#unread === null) return this.#read(chunk);
     this.#unread ??= new RingQueue();
     this.#unread.push(chunk);
   }
 
+  requested(head: HttpHead): void {
+    this.#request = new ThreadRequest(head, this.#connection);
+    // That was said before it was known what the client speaks, and would keep the body back.
+    if (this.#isPaused) this.resume();
+    // What cannot be answered any more is not executed.
+    if (this.#isOver || this.#hasEnded) this.#request.closed();
+    else this.#handler?.requested?.(this.#request);
+  }
+
+  answered(): void {
+    this.#request?.closed();
+  }
+
   taken(bytes: number): void {
+    if (this.#request !== null) return this.#request.taken(bytes);
     this.#untakenBytes -= bytes;
     this.#handler?.drained();
-    this.#duplex?.drained();
   }
 
   closed(): void {
     this.#isOver = true;
     this.#unread = null;
+    this.#request?.closed();
     this.#onClosed();
-    this.#duplex?.destroy();
   }
 
   #tell(kind: number): void {
@@ -120,10 +119,7 @@ export class ThreadStream implements ClientStream {
   }
 
   #read(chunk: Buffer | null): void {
-    // One that is made now has not missed this chunk: it is given back to it.
-    const duplex = this.#duplex;
     if (chunk === null) this.#handler?.ended();
     else this.#handler?.received(chunk);
-    duplex?.received(chunk);
   }
 }

@@ -11,11 +11,10 @@ import { FirstByteConnection } from '../first-byte-connection.ts';
 import { PREFACE } from './wire/http2-frames.ts';
 import { EtcdVisitors } from './etcd-visitors.ts';
 import { Gateway, type GatewayPage } from './gateway/gateway.ts';
-import { Http1Exchange } from './gateway/http1-exchange.ts';
+import { Http1Connection } from './gateway/http1-connection.ts';
 import { GrpcConnection, type GrpcConnectionSetup } from './grpc/grpc-connection.ts';
 import type { GrpcCounts } from './grpc/grpc-counts.ts';
 import { grpcMethods } from './grpc/grpc-method.ts';
-import { Http1Server, type Http1Connection } from './http1/http1-server.ts';
 
 export interface EtcdListenerOptions {
   readonly backend: EtcdBackend;
@@ -38,36 +37,26 @@ export interface EtcdListenerOptions {
   readonly hosts: HttpHosts;
 }
 
-/** So many bytes tell HTTP/2 from all methods of HTTP/1.1. */
-const TELLING_BYTES = 3;
-
-const isHttp2 = (first: Buffer): boolean => first.compare(PREFACE, 0, TELLING_BYTES, 0, TELLING_BYTES) === 0;
+/** What tells HTTP/2 from all methods of HTTP/1.1. */
+const HTTP2_BEGINNING = PREFACE.toString('latin1', 0, 3);
 
 /** Serves etcd's protocol on one port: gRPC by HTTP/2, and JSON by any version of HTTP. */
-export async function etcdListener(options: EtcdListenerOptions): Promise<Listener> {
+export function etcdListener(options: EtcdListenerOptions): Listener {
   const { backend, counts, logger, admission, port, host, tls, threads = null, pages, hosts } = options;
   const { clock, gate, requestTimeoutMs } = backend;
   const methods = grpcMethods(etcdAnswers(backend), counts);
   const gateway = new Gateway({ methods, clock, requestTimeoutMs, pages, hosts });
   const setup: GrpcConnectionSetup = { methods, gateway, counts, gate, clock, admission, requestTimeoutMs };
-  const visitors = new WeakMap<Http1Connection, EtcdVisitors>();
-  const http1 = await Http1Server.open((request, response, connection) => {
-    const known = visitors.get(connection) ?? new EtcdVisitors(gate, connection.stream.peer);
-    visitors.set(connection, known);
-    const { method = '', url = '', headers } = request;
-    const exchange = new Http1Exchange(request, response, connection, known);
-    gateway.open({ method, url, headers }, exchange, exchange);
-  });
   return new SocketListener({
     ...{ clock, logger, admission, port, host, tls, threads },
     alpn: ['h2', 'http/1.1'],
+    http1: { unless: HTTP2_BEGINNING },
     connect: (stream) =>
       new FirstByteConnection(
         stream,
         admission,
-        (first) =>
-          isHttp2(first) ? new GrpcConnection(setup, stream) : http1.take(stream.toDuplex(), stream),
-        TELLING_BYTES,
+        () => new GrpcConnection(setup, stream),
+        () => new Http1Connection(stream, gateway, new EtcdVisitors(gate, stream.peer)),
       ),
     // Whoever is refused hears nothing: it would have to be in two protocols.
     refusal: new Uint8Array(0),

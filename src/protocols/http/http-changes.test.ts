@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
+import type { TestContext } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { bothWays as test } from '../../listeners/threads/both-ways.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 import { fill, head, RawClient, start } from './http.test-support.ts';
 
@@ -260,6 +261,24 @@ test('a stream shows what its user may read, and ends as soon as he may not any 
   assert.equal((await some.next())?.data['code'], 'UNAUTHENTICATED');
   assert.equal(await some.next(), null);
   assert.deepEqual(await all.take(1), ['put app%2F2']);
+});
+
+test('no stream is kept for a client who has left before it was known who he is', async (t) => {
+  const store = new GuardedStore(nodeClock);
+  const { listener, admission } = await open(t, { store });
+  const enter = store.gate.enter.bind(store.gate);
+  const asked = new Promise<Parameters<typeof enter>>((resolve) => {
+    store.gate.enter = (...call) => resolve(call);
+  });
+  const subscribe = t.mock.method(store.reads, 'subscribe');
+  const client = new RawClient(listener.port);
+  client.send(head('GET', '/v1/changes', `Authorization: Basic ${btoa('ada:secret')}`));
+  const [visitor, credentials, deadlineMs, done] = await asked;
+  client.socket.destroy();
+  while (admission.connections > 0) await new Promise(setImmediate);
+  done(await new Promise((resolve) => enter(visitor, credentials, deadlineMs, resolve)));
+  await new Promise((resolve) => store.session.readBarrier(deadlineMs, resolve));
+  assert.equal(subscribe.mock.callCount(), 0);
 });
 
 test('a client that does not read holds little, and is cut off', async (t) => {

@@ -1,14 +1,11 @@
-import type { ServerResponse } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
 import type { AdmittedConnection, Admission, ConnectedClient } from '../../listeners/admission.ts';
 import type { Gate } from '../../listeners/access/gate.ts';
-import type { ConnectionStream, Peer } from '../../listeners/client-connection.ts';
+import type { ClientStream } from '../../listeners/client-port.ts';
 import { HeldBytes } from '../../listeners/flow-control.ts';
+import type { Http1Request } from '../../listeners/http1/http1-request.ts';
 import type { LoginCookie } from './http-login-cookie.ts';
 import { HttpVisitors } from './http-visitors.ts';
-
-/** Requests that a client may send ahead of their answers. Whoever sends more is cut off: each takes some kilobytes. */
-const aheadMax = 64;
 
 export interface HttpConnectionSetup {
   readonly gate: Gate;
@@ -18,33 +15,31 @@ export interface HttpConnectionSetup {
 }
 
 /**
- * One HTTP connection: its requests are answered one after the other, so that they take effect in their order, and what
- * they make the server hold is counted. Where there is no room for more they are refused, and not left unread as
- * elsewhere: how the server is doing can still be asked.
+ * One HTTP connection: what its requests make the server hold is counted. Where there is no room for more they are refused, and not
+ * left unread as elsewhere: how the server is doing can still be asked.
  */
 export class HttpConnection implements AdmittedConnection {
   /** Whether the server has room for the connection; if not, it is for one request. */
   readonly isAdmitted: boolean;
   readonly visitors: HttpVisitors;
-  readonly #socket: Pick<ConnectionStream, 'end' | 'destroy'>;
+  /** Nobody on the way can read what is sent. */
+  readonly isEncrypted: boolean;
+  readonly #stream: ClientStream;
   readonly #admission: Admission;
   readonly #clock: Clock;
   readonly #held: HeldBytes;
-  /** What answers the requests that are not answered; the first one is under way. */
-  #requests: (() => void)[] = [];
+  /** No request is under way. */
+  #isIdle = true;
   /** Has the answer end that is being given, where it would go on for long: the server stops. */
   onStop: (() => void) | null = null;
   #isStopping = false;
   #isGone = false;
 
-  constructor(
-    socket: Pick<ConnectionStream, 'end' | 'destroy'>,
-    setup: HttpConnectionSetup,
-    peerOf: () => Peer,
-  ) {
+  constructor(stream: ClientStream, setup: HttpConnectionSetup, isEncrypted: boolean) {
     const { admission, clock } = setup;
-    this.visitors = new HttpVisitors(setup, peerOf);
-    this.#socket = socket;
+    this.visitors = new HttpVisitors(setup, () => stream.peer);
+    this.isEncrypted = isEncrypted;
+    this.#stream = stream;
     this.#admission = admission;
     this.#clock = clock;
     this.#held = new HeldBytes(admission);
@@ -60,21 +55,15 @@ export class HttpConnection implements AdmittedConnection {
     return this.isAdmitted && !this.#admission.underPressure && this.#admission.hasRoomFor(bytes);
   }
 
-  get isIdle(): boolean {
-    return this.#requests.length === 0;
-  }
-
   /** Whether the connection ends with the answer that is being made. */
   get endsNow(): boolean {
-    return (this.#isStopping || !this.isAdmitted) && this.#requests.length === 1;
+    return this.#isStopping || !this.isAdmitted;
   }
 
-  /** Takes a request, and calls `answer` once those before it are answered. */
-  take(response: ServerResponse, answer: () => void): void {
-    if (this.#requests.length === aheadMax) return this.#socket.destroy();
-    this.#requests.push(answer);
-    response.once('close', () => this.#answered());
-    if (this.#requests.length === 1) answer();
+  /** The next request is under way. */
+  take(request: Http1Request): void {
+    this.#isIdle = false;
+    request.whenClosed(this.#answered);
   }
 
   /** So much of a request is to come; it is held until the answer. */
@@ -97,16 +86,20 @@ export class HttpConnection implements AdmittedConnection {
     this.#holds(bytes, bytes, this.#clock.monotonicMs());
   }
 
-  /** Answers what was received, then ends the connection. */
+  /** Answers the request that is under way, then ends the connection. */
   stop(): void {
     this.#isStopping = true;
-    if (this.isIdle) this.#socket.end();
+    if (this.#isIdle) this.#stream.end();
     else this.onStop?.();
+  }
+
+  /** Ends it without waiting for what the client does not take. */
+  cut(): void {
+    this.#stream.destroy();
   }
 
   /** The connection is no more. A write that was begun is executed all the same. */
   closed(): void {
-    this.#requests = [];
     this.#holds(0, 0, null);
     this.#isGone = true;
     this.#admission.leave(this);
@@ -121,17 +114,15 @@ export class HttpConnection implements AdmittedConnection {
   }
 
   shed(sinceMs: number): void {
-    if (this.#held.isToGo(sinceMs)) this.#socket.destroy();
+    if (this.#held.isToGo(sinceMs)) this.cut();
   }
 
-  #answered(): void {
+  readonly #answered = (): void => {
+    this.#isIdle = true;
     this.onStop = null;
     this.#holds(0, 0, null);
-    this.#requests.shift();
-    const [next] = this.#requests;
-    if (next !== undefined) next();
-    else if (this.#isStopping) this.#socket.end();
-  }
+    if (this.#isStopping) this.#stream.end();
+  };
 
   #holds(bytes: number, unsentBytes: number, waitsForClientSinceMs: number | null): void {
     if (this.#isGone) return;

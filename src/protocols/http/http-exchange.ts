@@ -1,7 +1,9 @@
 import { isUtf8 } from 'node:buffer';
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { KvraftError, messageOf, type ErrorCode } from '../../base/errors.ts';
 import type { Visitor } from '../../listeners/access/visitor.ts';
+import { errorBody } from '../../listeners/http1/error-body.ts';
+import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
 import { etagOf } from './http-conditions.ts';
 import { challengesFor, type HttpSender } from './http-credentials.ts';
 import type { HttpConnection } from './http-connection.ts';
@@ -30,14 +32,10 @@ const statuses: Partial<Record<ErrorCode, number>> = {
 const statusOf = ({ code, retryable }: KvraftError): number =>
   code === 'QUOTA_EXCEEDED' && retryable ? 429 : (statuses[code] ?? 503);
 
-/** What a client is told of an error: `outcome` says whether the request surely was not executed, `index` which operation of several failed. */
-export const errorBody = ({ code, message, outcome, index, version }: KvraftError): Buffer => {
-  const place = index === undefined ? {} : { index, version };
-  return Buffer.from(`${JSON.stringify({ code, message, outcome, ...place })}\n`);
-};
-
 /** A target with the host that it names, which counts more than the header field: RFC 9112, section 3.2.2. */
 const absoluteTarget = /^https?:\/\/([^/?]*)(.*)$/i;
+
+const NO_BODY = Buffer.alloc(0);
 
 /** A request, and the answer to it. */
 export class HttpExchange implements HttpSender {
@@ -51,19 +49,13 @@ export class HttpExchange implements HttpSender {
   #visitor: Visitor;
   /** The request shows who sends it, but nobody was asked for that when it came: it was not looked at. */
   #isUnchecked = false;
-  readonly #request: IncomingMessage;
-  readonly #response: ServerResponse;
+  readonly #request: Http1Request;
   readonly #connection: HttpConnection;
   readonly #hosts: HttpHosts | null;
 
   /** `hosts`: null where TLS has shown already that the client means this server. */
-  constructor(
-    request: IncomingMessage,
-    response: ServerResponse,
-    connection: HttpConnection,
-    hosts: HttpHosts | null,
-  ) {
-    const { method = '', url = '', headers } = request;
+  constructor(request: Http1Request, connection: HttpConnection, hosts: HttpHosts | null) {
+    const { method, url, headers } = request.head;
     const [, host = headers.host ?? '', target = url] = absoluteTarget.exec(url) ?? [];
     const [path = ''] = target.split('?', 1);
     this.method = method;
@@ -71,19 +63,18 @@ export class HttpExchange implements HttpSender {
     this.query = target.slice(path.length + 1);
     this.#visitor = connection.visitors.silent;
     this.#request = request;
-    this.#response = response;
     this.#connection = connection;
     this.#hosts = hosts;
     this.host = host;
   }
 
-  get headers(): IncomingMessage['headers'] {
-    return this.#request.headers;
+  get headers(): IncomingHttpHeaders {
+    return this.#request.head.headers;
   }
 
   /** Nobody on the way can read what is sent. */
   get isEncrypted(): boolean {
-    return 'encrypted' in this.#request.socket;
+    return this.#connection.isEncrypted;
   }
 
   /** Who sends the request. */
@@ -125,23 +116,22 @@ export class HttpExchange implements HttpSender {
 
   /** The client has its answer, or is gone. */
   get isOver(): boolean {
-    return this.#response.writableEnded || this.#response.destroyed;
+    return this.#request.isOver;
   }
 
   /** Calls back when the client has his answer or is gone, and when the server is about to stop: it waits for no long answer then. */
   whenOver(over: () => void, stopping: () => void): void {
-    this.#response.once('close', over);
+    this.#request.whenClosed(over);
     this.#connection.onStop = stopping;
   }
 
   get hasBody(): boolean {
-    const { 'content-length': length = '0', 'transfer-encoding': transfer } = this.#request.headers;
-    return transfer !== undefined || Number(length) > 0;
+    return bodyBytesOf(this.#request.head) > 0;
   }
 
   /** Whether the body is a value as it is to be stored; if not, the request was refused. */
   bringsWholeValue(): boolean {
-    const { headers } = this.#request;
+    const { headers } = this;
     const { 'content-encoding': coding = 'identity', 'transfer-encoding': transfer = 'chunked' } = headers;
     if (headers['content-range'] !== undefined) {
       this.fail(new KvraftError('INVALID_ARGUMENT', 'a value is written whole, without Content-Range'));
@@ -187,52 +177,48 @@ export class HttpExchange implements HttpSender {
   ): void {
     const request = this.#request;
     const refuse = (): void => this.fail(new KvraftError('TOO_LARGE', rule));
-    const announced = Number(request.headers['content-length'] ?? bytesMax);
+    const announced = Number(this.headers['content-length'] ?? bytesMax);
     if (announced > bytesMax) return refuse();
     this.#connection.receives(announced);
     const chunks: Buffer[] = [];
     let bytes = 0;
-    const take = (chunk: Buffer): void => {
-      bytes += chunk.length;
-      this.#connection.arrived(chunk.length);
-      if (bytes <= bytesMax) return void chunks.push(chunk);
-      // The rest is read and dropped: a connection that is closed with input unread is reset, and the answer lost.
-      request.off('data', take).off('end', finish).resume();
-      refuse();
-    };
-    const finish = (): void => {
-      this.#connection.received(bytes);
-      this.orFail(() => done(Buffer.concat(chunks, bytes)));
-    };
-    request.on('data', take).on('end', finish);
+    request.receive({
+      received: (chunk) => {
+        bytes += chunk.length;
+        this.#connection.arrived(chunk.length);
+        if (bytes <= bytesMax) chunks.push(chunk);
+        else refuse();
+      },
+      ended: () => {
+        this.#connection.received(bytes);
+        this.orFail(() => done(Buffer.concat(chunks, bytes)));
+      },
+    });
   }
 
   /** Answers with a body, or with none at all, unless that is over. No cache keeps it, unless the headers say otherwise. */
   answer(status: number, moreHeaders: OutgoingHttpHeaders, body: Buffer | null): void {
     if (this.isOver) return;
-    const response = this.#response;
-    const headers = { 'Cache-Control': 'no-store', ...moreHeaders };
-    if (this.#connection.endsNow) response.setHeader('Connection', 'close');
-    if (body === null) {
-      response.writeHead(status, headers).end();
-    } else {
-      this.#connection.sends(body.length);
-      response.writeHead(status, { ...headers, 'Content-Length': body.length }).end(body);
+    const request = this.#request;
+    const connection = this.#connection;
+    const headers: OutgoingHttpHeaders = { 'Cache-Control': 'no-store', ...moreHeaders };
+    if (connection.endsNow) headers['Connection'] = 'close';
+    if (body !== null) {
+      headers['Content-Length'] = body.length;
+      connection.sends(body.length);
+      // Who takes a long answer slowly is not among those who take nothing.
+      request.onSent = () => connection.sends(request.unsentBytes);
     }
+    request.answer(status, headers, body ?? NO_BODY);
   }
 
-  /** Begins an answer that goes on; null: the client only wants to know its head. */
+  /** Begins an answer that goes on; null: the client only wants to know its head, or is gone. */
   stream(type: string, host: HttpStreamHost): HttpStream | null {
-    const response = this.#response;
+    const request = this.#request;
     // Proxies that wait for the end of an answer would wait for ever.
-    const headers = { 'Cache-Control': 'no-store', 'X-Accel-Buffering': 'no' };
-    response.writeHead(200, { 'Content-Type': type, ...headers });
-    if (this.method === 'HEAD') {
-      response.end();
-      return null;
-    }
-    response.flushHeaders();
-    return new HttpStream(response, this.#connection, host);
+    request.begin(200, { 'Content-Type': type, 'Cache-Control': 'no-store', 'X-Accel-Buffering': 'no' });
+    if (this.method === 'HEAD') request.end();
+    return request.isOver ? null : new HttpStream(request, this.#connection, host);
   }
 
   answerJson(value: object, headers: OutgoingHttpHeaders = {}): void {

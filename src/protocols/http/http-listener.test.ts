@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import { fill, head, RawClient, start } from './http.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 import { bothWays as test } from '../../listeners/threads/both-ways.test-support.ts';
+
+const MIB = 1_024 * 1_024;
 
 test('a value comes back byte by byte, under its version', async (t) => {
   const { ask } = await start(t);
@@ -185,7 +189,7 @@ test('values go in and out up to their limit, and larger ones are refused, howev
     assert.match(await response.text(), /at most 1048576 bytes/);
   }
   assert.equal(service.machine.keyCount, 2);
-  assert.equal(admission.inFlightBytes, 0);
+  while (admission.inFlightBytes > 0) await new Promise(setImmediate);
 });
 
 interface List {
@@ -229,7 +233,7 @@ test('a client that is gone takes nothing with it', async (t) => {
   while (admission.connections > 0) await new Promise(setImmediate);
   service.finishOne();
   assert.equal(await (await ask('GET', '/v1/keys/k?consistency=stale')).text(), 'x');
-  assert.equal(admission.inFlightBytes, 0);
+  while (admission.inFlightBytes > 0) await new Promise(setImmediate);
 });
 
 test('requests that a client sends ahead are executed and answered in their order', async (t) => {
@@ -250,6 +254,7 @@ test('a client that sends too many requests ahead is cut off', async (t) => {
   const client = new RawClient(listener.port);
   client.send(head('GET', '/v1/keys/k').repeat(10_000));
   await client.closed;
+  while (service.isIdle || admission.connections > 0) await new Promise(setImmediate);
   assert.equal(service.waitingReads, 1);
   service.finishOne();
   assert.equal(service.waitingReads, 0, 'nothing more is done for who is gone');
@@ -314,6 +319,77 @@ test('a server that holds as much as it may refuses keys and still tells of itse
   await slow.closed;
   while (admission.underPressure) await new Promise(setImmediate);
   assert.equal((await ask('PUT', '/v1/keys/k')).status, 201);
+});
+
+test('a full server keeps a client who takes a long answer slowly, and cuts off one who takes nothing', async (t) => {
+  const clock = new ManualClock();
+  const { listener, service, admission } = await start(t, { clock, inFlightBytesMax: 40 * MIB });
+  const value = Buffer.alloc(16 * MIB, 'v');
+  service.get = () => ({ value, version: 1, flags: 0, expiresAtMs: 0 });
+  const asking = async (): Promise<Socket> => {
+    const before = admission.inFlightBytes;
+    const socket = connect({ port: listener.port, host: '127.0.0.1' }).on('error', () => undefined);
+    socket.pause().write(head('GET', '/v1/keys/k'));
+    t.after(() => socket.destroy());
+    while (admission.inFlightBytes < before + MIB) await new Promise(setImmediate);
+    return socket;
+  };
+  // Others hold the rest.
+  const [slow, never] = [await asking(), await asking()];
+  admission.adjust(30 * MIB, 30 * MIB);
+  let bytes = 0;
+  const takeMore = async (): Promise<void> => {
+    const held = admission.inFlightBytes;
+    while (admission.inFlightBytes === held && !slow.closed) {
+      bytes += (slow.read() as Buffer | null)?.length ?? 0;
+      await new Promise(setImmediate);
+    }
+  };
+  for (let second = 0; second < 5; second++) {
+    await takeMore();
+    clock.advance(1_000);
+  }
+  while (admission.connections === 2) await new Promise(setImmediate);
+  await once(never.resume(), 'close');
+  slow.on('data', (chunk) => (bytes += chunk.length)).resume();
+  while (bytes < value.length && !slow.closed) await new Promise(setImmediate);
+  assert.ok(bytes >= value.length, `${bytes} bytes came`);
+});
+
+test('requests with long bodies, short ones and none follow each other, whether their bodies are wanted or not', async (t) => {
+  const { listener } = await start(t);
+  const client = new RawClient(listener.port);
+  const lengths = [0, 1, 8_192, 8_193, 70_000, 1, 300_000, 0];
+  for (const [at, length] of lengths.entries()) {
+    const body = 'v'.repeat(length);
+    const chunks = length === 0 ? '' : `${length.toString(16)}\r\n${body}\r\n`;
+    client.send(head('PUT', '/nowhere', `Content-Length: ${length}`) + body);
+    client.send(head('PUT', `/v1/keys/a${at}`, `Content-Length: ${length}`) + body);
+    client.send(`${head('PUT', `/v1/keys/b${at}`, 'Transfer-Encoding: chunked')}${chunks}0\r\n\r\n`);
+    client.send(head('GET', `/v1/keys/a${at}`) + head('GET', `/v1/keys/b${at}`));
+  }
+  client.send(head('GET', '/page'));
+  await client.expect(/"page":1/);
+  const statuses = [...client.received.matchAll(/HTTP\/1.1 (\d+)/g)].map(([, status]) => status);
+  assert.equal(statuses.join(' '), `${'404 201 201 200 200 '.repeat(lengths.length)}200`);
+  const values = [...client.received.matchAll(/ 200 OK[^]*?\r\n\r\n(v*)/g)].map(([, value]) => value?.length);
+  assert.deepEqual(values, [...lengths.flatMap((length) => [length, length]), 0]);
+  client.socket.destroy();
+});
+
+test('a request behind the last answer of a server that stops is not executed', async (t) => {
+  const { listener, service } = await start(t, { silent: true });
+  const client = new RawClient(listener.port);
+  client.send(['a', 'b'].map((key) => `${head('PUT', `/v1/keys/${key}`, 'Content-Length: 1')}x`).join(''));
+  while (service.isIdle) await new Promise(setImmediate);
+  const stopped = new Promise<void>((resolve) => listener.stop(resolve));
+  service.finishOne();
+  await Promise.all([client.closed, stopped]);
+  assert.deepEqual(client.received.match(/HTTP\/1.1 \d+|Connection: .*/g), [
+    'HTTP/1.1 201',
+    'Connection: close',
+  ]);
+  assert.ok(service.isIdle);
 });
 
 test('a client too many gets no keys, but is told how the server is', async (t) => {

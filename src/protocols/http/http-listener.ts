@@ -1,11 +1,6 @@
-import type { Server, ServerOptions } from 'node:http';
-import type { Socket } from 'node:net';
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import { ListeningPort } from '../../base/listening-port.ts';
-import { acceptedConnection } from '../../base/node-clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { HttpConnection, type HttpConnectionSetup } from './http-connection.ts';
-import { errorBody, HttpExchange } from './http-exchange.ts';
+import { HttpExchange } from './http-exchange.ts';
 import type { HttpHosts } from './http-hosts.ts';
 import { batchRoute } from './http-batches.ts';
 import { changesRoute } from './http-changes-route.ts';
@@ -18,10 +13,9 @@ import { lockRoutes } from './http-lock-routes.ts';
 import { loginRoutes } from './http-login-routes.ts';
 import type { KeyTurns } from '../../listeners/key-turns.ts';
 import type { Listener } from '../../listeners/listener.ts';
-import type { ClientPort } from '../../listeners/client-port.ts';
-import { stoppingMsMax } from '../../listeners/socket-listener.ts';
-import { acceptedBy, keepAliveDelayMs, listen } from '../../listeners/socket-port.ts';
-import { peerOf } from '../../listeners/socket-stream.ts';
+import type { ClientPort, ClientStream } from '../../listeners/client-port.ts';
+import type { Http1Request } from '../../listeners/http1/http1-request.ts';
+import { clientPort, deaf, stoppingMsMax } from '../../listeners/socket-listener.ts';
 import type { WatchHub } from '../../listeners/watch-hub.ts';
 import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
 import type { TlsEntrance } from '../../listeners/tls-entrance.ts';
@@ -49,25 +43,20 @@ export interface HttpListenerOptions extends HttpKeysOptions, HttpConnectionSetu
 /** Connections beyond the server's limit: whoever watches it wants to know most when it is full. */
 export const beyondMax = 32;
 
-/** How long a connection is kept for the next request: longer than load balancers keep theirs, which is a minute, as a rule. */
-const keepMsMax = 75_000;
-
-/** What Node's parser says of input that is no request, where it is not 400. */
-const inputStatuses: Readonly<Record<string, string>> = {
-  HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',
-  ERR_HTTP_REQUEST_TIMEOUT: '408 Request Timeout',
-};
-
 /** Serves HTTP on one port, by one table of routes. */
 export class HttpListener implements Listener {
   readonly #options: HttpListenerOptions;
   readonly #router: HttpRouter;
-  readonly #connections = new Map<Socket, HttpConnection>();
+  readonly #connections = new Set<HttpConnection>();
+  readonly #port: ClientPort;
   #beyond = 0;
-  #listening: Pick<ClientPort, 'port' | 'close'> | null = null;
+  /** Hears of each connection that ends once the port is closed. */
+  #onClosed: (() => void) | null = null;
 
   constructor(options: HttpListenerOptions) {
     this.#options = options;
+    const { receiveMsMax } = options;
+    this.#port = clientPort({ ...options, alpn: ['http/1.1'], http1: { receiveMsMax } });
     this.#router = new HttpRouter(
       withDescription([
         ...options.routes,
@@ -86,105 +75,47 @@ export class HttpListener implements Listener {
   }
 
   get port(): number {
-    return this.#listening?.port ?? 0;
+    return this.#port.port;
   }
 
-  async start(): Promise<void> {
-    const { receiveMsMax = 60_000, threads = null } = this.#options;
-    // Other threads that hold the sockets deal with TLS, too.
-    const tls = threads === null ? (this.#options.tls ?? null) : null;
-    const serverOptions = {
-      keepAlive: true,
-      keepAliveInitialDelay: keepAliveDelayMs,
-      keepAliveTimeout: keepMsMax,
-      headersTimeout: receiveMsMax,
-      requestTimeout: receiveMsMax,
-      connectionsCheckingInterval: receiveMsMax / 10,
-    };
-    const server =
-      tls === null ? await createHttpServer(serverOptions) : await tls.createHttpsServer(serverOptions);
-    server.on(acceptedBy(tls), (socket: Socket) => this.#accept(socket));
-    server.on('clientError', (error, socket) => this.#refuse(error, socket as Socket));
-    server.on('request', (request, response) => {
-      const connection = this.#connections.get(request.socket);
-      const { hosts } = this.#options;
-      connection?.take(response, () => {
-        this.#router.answer(new HttpExchange(request, response, connection, hosts));
-      });
-    });
-    if (threads !== null) {
-      this.#listening = await openIn(threads, this.#options, server);
-      return;
-    }
-    const listening = new ListeningPort(server, { ...serverOptions, allowHalfOpen: true, noDelay: true });
-    await listen(server, listening, this.#options);
-    this.#listening = listening;
+  start(): Promise<void> {
+    return this.#port.open((stream) => this.#accept(stream));
   }
 
   stop(done: () => void): void {
-    if (this.#listening === null) return done();
     const patience = this.#options.clock.setTimer(stoppingMsMax, () => {
-      for (const socket of this.#connections.keys()) socket.destroy();
+      for (const connection of this.#connections) connection.cut();
     });
-    this.#listening.close(() => {
-      patience.cancel();
-      done();
+    this.#port.close(() => {
+      this.#onClosed = () => {
+        if (this.#connections.size > 0) return;
+        patience.cancel();
+        done();
+      };
+      this.#onClosed();
     });
-    for (const connection of this.#connections.values()) connection.stop();
+    for (const connection of this.#connections) connection.stop();
   }
 
-  #accept(socket: Socket): void {
-    const connection = new HttpConnection(socket, this.#options, () => peerOf(socket));
+  #accept(stream: ClientStream): boolean {
+    const { hosts, tls = null } = this.#options;
+    const connection = new HttpConnection(stream, this.#options, tls !== null);
     if (!connection.isAdmitted && this.#beyond === beyondMax) {
-      socket.destroy();
-      return;
+      stream.destroy();
+      return false;
     }
-    acceptedConnection();
-    this.#connections.set(socket, connection);
+    this.#connections.add(connection);
     if (!connection.isAdmitted) this.#beyond++;
-    socket.once('close', () => {
-      this.#connections.delete(socket);
+    const requested = (request: Http1Request): void => {
+      connection.take(request);
+      this.#router.answer(new HttpExchange(request, connection, hosts));
+    };
+    stream.serve({ ...deaf, requested }, () => {
+      this.#connections.delete(connection);
       if (!connection.isAdmitted) this.#beyond--;
       connection.closed();
+      this.#onClosed?.();
     });
+    return true;
   }
-
-  /** Ends a connection whose input is no request, or does not come. */
-  #refuse(error: NodeJS.ErrnoException, socket: Socket): void {
-    // While a request is under way the client would take this for its answer, and it may be executed.
-    if (socket.writable && this.#connections.get(socket)?.isIdle === true) {
-      const status = inputStatuses[error.code ?? ''] ?? '400 Bad Request';
-      const body = errorBody(new KvraftError('PROTOCOL', messageOf(error))).toString();
-      const fields = 'Content-Type: application/json\r\nCache-Control: no-store';
-      socket.write(
-        `HTTP/1.1 ${status}\r\nConnection: close\r\n${fields}\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
-      );
-    }
-    socket.destroySoon();
-  }
-}
-
-/** Has threads give their sockets to a server that listens nowhere itself. */
-async function openIn(
-  threads: ClientThreads,
-  options: HttpListenerOptions,
-  server: Server,
-): Promise<Pick<ClientPort, 'port' | 'close'>> {
-  const port = threads.port(options);
-  // It looks for clients that do not send the rest of a request from here on.
-  server.emit('listening');
-  await port.open((stream) => server.emit('connection', stream.toDuplex()));
-  return {
-    port: port.port,
-    close: (closed) => {
-      server.close();
-      port.close(closed);
-    },
-  };
-}
-
-/** Loaded only where it is wanted: it takes a megabyte. */
-async function createHttpServer(options: ServerOptions): Promise<Server> {
-  const { createServer } = await import('node:http');
-  return createServer(options);
 }

@@ -1,8 +1,8 @@
-import type { ServerResponse } from 'node:http';
+import type { Http1Request } from '../../listeners/http1/http1-request.ts';
 import type { HttpConnection } from './http-connection.ts';
 
-/** What is written at once: how far a slow client is shows by it. */
-const PIECE_BYTES = 64 * 1_024;
+/** With so much that he has not taken, a client gets no more. */
+const FULL_BYTES = 64 * 1_024;
 
 export interface HttpStreamHost {
   /** The client has taken what there was. */
@@ -15,29 +15,30 @@ export interface HttpStreamHost {
 
 /** An answer without a length, which goes on until one side ends it. */
 export class HttpStream {
-  readonly #response: ServerResponse;
+  readonly #request: Http1Request;
   readonly #connection: HttpConnection;
   readonly #host: HttpStreamHost;
-  #unsentBytes = 0;
+  #isFull = false;
   /** Counts the pieces that the client has taken. */
   taken = 0;
 
-  constructor(response: ServerResponse, connection: HttpConnection, host: HttpStreamHost) {
-    this.#response = response;
+  constructor(request: Http1Request, connection: HttpConnection, host: HttpStreamHost) {
+    this.#request = request;
     this.#connection = connection;
     this.#host = host;
-    response.once('close', () => host.ended());
+    request.whenClosed(() => host.ended());
+    request.onSent = () => this.#sent();
     connection.onStop = () => host.stopping();
   }
 
   /** Whether the client has to take what there is before he gets more. */
   get isFull(): boolean {
-    return this.#unsentBytes >= PIECE_BYTES;
+    return this.#isFull;
   }
 
   /** Whether something waits for the client. */
   get isWaiting(): boolean {
-    return this.#unsentBytes > 0;
+    return this.#request.unsentBytes > 0;
   }
 
   /** Whether the server may make something for the client now. */
@@ -46,30 +47,30 @@ export class HttpStream {
   }
 
   write(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      const piece = bytes.subarray(at, at + PIECE_BYTES);
-      this.#unsentBytes += piece.length;
-      this.#response.write(piece, () => this.#sent(piece.length));
-    }
-    this.#connection.sends(this.#unsentBytes);
+    this.#request.write(bytes);
+    this.#count();
   }
 
   end(): void {
-    this.#response.end();
+    this.#request.end();
   }
 
   /** Without waiting for what the client does not take. */
   cut(): void {
-    this.#response.destroy();
+    this.#connection.cut();
   }
 
-  #sent(bytes: number): void {
-    const wasFull = this.isFull;
-    this.#unsentBytes -= bytes;
+  #sent(): void {
+    const wasFull = this.#isFull;
     this.taken++;
-    if (this.#response.destroyed) return;
-    if (this.#unsentBytes === 0) this.#connection.received(0);
-    else this.#connection.sends(this.#unsentBytes);
-    if (wasFull && !this.isFull) this.#host.roomAgain();
+    this.#count();
+    if (wasFull && !this.#isFull) this.#host.roomAgain();
+  }
+
+  #count(): void {
+    const { unsentBytes } = this.#request;
+    this.#isFull = unsentBytes >= FULL_BYTES;
+    if (unsentBytes === 0) this.#connection.received(0);
+    else this.#connection.sends(unsentBytes);
   }
 }

@@ -17,6 +17,7 @@ import { Admission } from '../../../listeners/admission.ts';
 import { TlsEntrance } from '../../../listeners/tls-entrance.ts';
 import { Authority } from '../../../tls/authority.test-support.ts';
 import { openTls } from '../../../tls/open-tls.ts';
+import { bothWays, threadsOfTest } from '../../../listeners/threads/both-ways.test-support.ts';
 import { HttpHosts } from '../../http/http-hosts.ts';
 import { etcdListener } from '../etcd-listener.ts';
 import { backendOf, openStore, put } from '../etcd.test-support.ts';
@@ -31,11 +32,11 @@ const keys = openTls(await (await Authority.create(folder)).issue('server', { ho
 /** What the test that runs now speaks. */
 let way = { isHttp2: false, withTls: false };
 
-/** Every test runs four times: clients choose the version of HTTP by themselves, as a rule by whether there is TLS. */
+/** Every test runs four times, each with a thread for clients and without: clients choose the version of HTTP by themselves, as a rule by whether there is TLS. */
 function byAnyHttp(name: string, run: (t: TestContext) => Promise<void>): void {
   for (const isHttp2 of [false, true]) {
     for (const withTls of [false, true]) {
-      test(`${name}, by HTTP/${isHttp2 ? '2' : '1.1'}${withTls ? ' with TLS' : ''}`, async (t) => {
+      bothWays(`${name}, by HTTP/${isHttp2 ? '2' : '1.1'}${withTls ? ' with TLS' : ''}`, async (t) => {
         way = { isHttp2, withTls };
         await run(t);
       });
@@ -75,9 +76,12 @@ async function open(t: TestContext, store = openStore()) {
   const admission = new Admission({ clock: nodeClock, connectionsMax: 100 });
   const counts = new GrpcCounts();
   const common = { clock: nodeClock, logger: silentLogger, admission };
-  const listener = await etcdListener({
+  const tls = way.withTls ? await keys : null;
+  const entrance = tls && new TlsEntrance({ ...common, tls, wantsCertificate: false });
+  const listener = etcdListener({
     ...{ ...common, backend: backendOf(store), port: 0, host: '127.0.0.1', counts },
-    tls: way.withTls ? new TlsEntrance({ ...common, tls: await keys, wantsCertificate: false }) : null,
+    tls: entrance,
+    threads: threadsOfTest(nodeClock, tls, entrance),
     pages: new Map([
       ['/page', { needsName: true, answer: (reply) => answerJson(reply, 200, { is: 'here' }) }],
     ]),

@@ -1,5 +1,5 @@
-import type { IncomingHttpHeaders } from 'node:http';
 import type { Visitor } from '../../../listeners/access/visitor.ts';
+import type { HttpHead } from '../../../listeners/http1/http1-request.ts';
 import { isFromOtherSite } from '../../http/http-credentials.ts';
 import type { HttpHosts } from '../../http/http-hosts.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
@@ -24,13 +24,6 @@ export interface GatewayOptions {
   readonly pages: ReadonlyMap<string, GatewayPage>;
   /** The names by which web pages may call the server. */
   readonly hosts: HttpHosts;
-}
-
-/** What a request begins with. */
-export interface HttpHead {
-  readonly method: string;
-  readonly url: string;
-  readonly headers: IncomingHttpHeaders;
 }
 
 /** Answers etcd's clients that speak JSON, by any version of HTTP: every method has a path. */

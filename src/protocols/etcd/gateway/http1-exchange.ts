@@ -1,62 +1,62 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { limits } from '../../../base/limits.ts';
+import type { Http1Request } from '../../../listeners/http1/http1-request.ts';
 import { refusal } from '../etcd-error.ts';
 import type { EtcdVisitors } from '../etcd-visitors.ts';
-import type { Http1Connection } from '../http1/http1-server.ts';
 import type { CallHost, ServedCall } from '../served-call.ts';
 import { JSON_FIELDS, type HttpFields, type HttpReply } from './http-reply.ts';
 
-/** A request by HTTP/1.1 and its answer, in the hands of Node's server. */
-export class Http1Exchange implements HttpReply, CallHost {
-  readonly #request: IncomingMessage;
-  readonly #response: ServerResponse;
-  readonly #connection: Http1Connection;
-  readonly #visitors: EtcdVisitors;
-  #heldBytes = 0;
+/** With so much that he has not taken, a client gets no more. */
+const FULL_BYTES = 64 * 1_024;
 
-  constructor(
-    request: IncomingMessage,
-    response: ServerResponse,
-    connection: Http1Connection,
-    visitors: EtcdVisitors,
-  ) {
+/** A request by HTTP/1.1 and its answer. */
+export class Http1Exchange implements HttpReply, CallHost {
+  hasBegun = false;
+  readonly #request: Http1Request;
+  readonly #visitors: EtcdVisitors;
+  #call: ServedCall | null = null;
+  #heldBytes = 0;
+  #waitForRoom: (() => void)[] = [];
+  /** Somebody was told that there is no room. */
+  #lackedRoom = false;
+
+  constructor(request: Http1Request, visitors: EtcdVisitors) {
     this.#request = request;
-    this.#response = response;
-    this.#connection = connection;
     this.#visitors = visitors;
+  }
+
+  /** The server is about to stop: an answer ends that would go on for ever. */
+  stop(): void {
+    if (this.#call?.isStream === true) this.#call.breakOff(refusal('stopped'));
   }
 
   // Of the answer.
 
-  get hasBegun(): boolean {
-    return this.#response.headersSent;
-  }
-
   send(status: number, fields: HttpFields, text: string): void {
-    if (this.#response.writableEnded) return;
     const body = Buffer.from(text);
-    this.#response.writeHead(status, { ...fields, 'content-length': body.length }).end(body);
+    this.hasBegun = true;
+    this.#request.answer(status, { ...fields, 'content-length': body.length }, body);
   }
 
   write(text: string): void {
-    if (this.#response.writableEnded) return;
-    if (!this.hasBegun) this.#response.writeHead(200, JSON_FIELDS);
-    this.#response.write(text);
+    this.#begin();
+    this.#request.write(Buffer.from(text));
   }
 
   end(): void {
-    if (!this.hasBegun) this.#response.writeHead(200, JSON_FIELDS);
-    this.#response.end();
+    this.#begin();
+    this.#request.end();
   }
 
   // Of the call, which has the connection for itself.
 
   get hasRoom(): boolean {
-    return !this.#response.writableNeedDrain;
+    const hasRoom = this.#request.unsentBytes < FULL_BYTES;
+    this.#lackedRoom ||= !hasRoom;
+    return hasRoom;
   }
 
   whenRoom(callback: () => void): void {
-    this.#response.once('drain', callback);
+    this.#waitForRoom.push(callback);
   }
 
   identify(...asked: Parameters<EtcdVisitors['identify']>): void {
@@ -64,24 +64,35 @@ export class Http1Exchange implements HttpReply, CallHost {
   }
 
   started(call: ServedCall): void {
-    this.#request.on('data', (bytes: Buffer) => call.received(bytes));
-    this.#request.on('end', () => call.ended());
-    this.#response.on('drain', () => call.drained());
-    this.#response.once('close', () => call.abandoned());
-    if (call.isStream) this.#connection.onStop = () => call.breakOff(refusal('stopped'));
+    this.#call = call;
+    this.#request.receive(call);
+    this.#request.onSent = () => this.#sent(call);
+    this.#request.whenClosed(() => call.abandoned());
   }
 
   finished(): void {
-    // Node's server goes on with the next one by itself.
+    this.#call = null;
   }
 
   holds(bytes: number): void {
     this.#heldBytes += bytes;
     if (this.#heldBytes > limits.connectionInFlightBytesMax) this.#request.pause();
-    else if (this.#request.isPaused()) this.#request.resume();
+    else this.#request.resume();
   }
 
   awaits(): void {
     // A body has a limited length.
+  }
+
+  #begin(): void {
+    if (!this.hasBegun) this.#request.begin(200, JSON_FIELDS);
+    this.hasBegun = true;
+  }
+
+  #sent(call: ServedCall): void {
+    if (!this.#lackedRoom || !this.hasRoom) return;
+    this.#lackedRoom = false;
+    for (const callback of this.#waitForRoom.splice(0)) callback();
+    call.roomAgain();
   }
 }

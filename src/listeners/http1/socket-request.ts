@@ -1,0 +1,105 @@
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { RingQueue } from '../../base/ring-queue.ts';
+import { Http1Request, type BodyReceiver } from './http1-request.ts';
+
+/** Node is not given much more than this at a time: it tells only of all that it has together whether the client takes it. */
+const PIECE_BYTES = 64 * 1_024;
+
+/** A request whose socket this thread holds. */
+export class SocketRequest extends Http1Request {
+  readonly #request: IncomingMessage;
+  readonly #response: ServerResponse;
+  /** Of the answer, what Node was not given yet. */
+  #waiting: RingQueue<Uint8Array> | null = null;
+  #waitingBytes = 0;
+  /** What Node was given, and has not sent. */
+  #givenBytes = 0;
+  #isPaused = false;
+
+  constructor(request: IncomingMessage, response: ServerResponse) {
+    const { method = '', url = '', headers } = request;
+    super({ method, url, headers });
+    this.#request = request;
+    this.#response = response;
+  }
+
+  get unsentBytes(): number {
+    return this.#waitingBytes + this.#givenBytes;
+  }
+
+  receive(receiver: BodyReceiver): void {
+    this.#request.on('data', (chunk: Buffer) => {
+      if (!this.isOver) receiver.received(chunk);
+    });
+    this.#request.on('end', () => {
+      if (!this.isOver) receiver.ended();
+    });
+  }
+
+  pause(): void {
+    if (this.isOver) return;
+    this.#isPaused = true;
+    this.#request.pause();
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    this.#request.resume();
+  }
+
+  answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void {
+    if (this.isOver) return;
+    this.#response.writeHead(status, fields);
+    if (body.length > PIECE_BYTES) {
+      this.write(body);
+      return this.end();
+    }
+    this.answered();
+    this.#response.end(body);
+  }
+
+  begin(status: number, fields: OutgoingHttpHeaders): void {
+    if (!this.isOver) this.#response.writeHead(status, fields).flushHeaders();
+  }
+
+  write(bytes: Uint8Array): void {
+    if (this.isOver || bytes.length === 0) return;
+    this.#waiting ??= new RingQueue();
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES)
+      this.#waiting.push(bytes.subarray(at, at + PIECE_BYTES));
+    this.#waitingBytes += bytes.length;
+    this.#goOn();
+  }
+
+  end(): void {
+    if (this.isOver) return;
+    this.answered();
+    this.#goOn();
+  }
+
+  /** The rest of the body is read: a connection that is closed with input unread is reset, and the answer lost. */
+  protected override answered(): void {
+    super.answered();
+    this.resume();
+  }
+
+  /** Gives Node more, as long as the network takes it. */
+  #goOn(): void {
+    const response = this.#response;
+    while (this.#givenBytes < PIECE_BYTES) {
+      const piece = this.#waiting?.shift();
+      if (piece === undefined) break;
+      this.#waitingBytes -= piece.length;
+      this.#givenBytes += piece.length;
+      response.write(piece, (error) => {
+        // The connection is about to be closed.
+        if (error) return;
+        this.#givenBytes -= piece.length;
+        this.#goOn();
+        this.onSent();
+      });
+    }
+    if (this.isOver && this.#waitingBytes === 0 && !response.writableEnded) response.end();
+  }
+}

@@ -1,0 +1,48 @@
+import type { ClientConnection, ConnectionStream } from '../../../listeners/client-connection.ts';
+import type { Http1Request } from '../../../listeners/http1/http1-request.ts';
+import type { EtcdVisitors } from '../etcd-visitors.ts';
+import type { Gateway } from './gateway.ts';
+import { Http1Exchange } from './http1-exchange.ts';
+
+const nothing = (): void => undefined;
+
+/** One client's connection that speaks JSON by HTTP/1.1. */
+export class Http1Connection implements ClientConnection {
+  readonly #stream: ConnectionStream;
+  readonly #gateway: Gateway;
+  readonly #visitors: EtcdVisitors;
+  /** Null: none is under way. */
+  #exchange: Http1Exchange | null = null;
+  #isStopping = false;
+
+  // Its stream brings requests and no bytes: one at a time, and of a limited length.
+  readonly received = nothing;
+  readonly ended = nothing;
+  readonly drained = nothing;
+  readonly closed = nothing;
+  readonly pressureChanged = nothing;
+  readonly roomAgain = nothing;
+  readonly shed = nothing;
+
+  constructor(stream: ConnectionStream, gateway: Gateway, visitors: EtcdVisitors) {
+    this.#stream = stream;
+    this.#gateway = gateway;
+    this.#visitors = visitors;
+  }
+
+  requested(request: Http1Request): void {
+    const exchange = new Http1Exchange(request, this.#visitors);
+    this.#exchange = exchange;
+    request.whenClosed(() => {
+      this.#exchange = null;
+      if (this.#isStopping) this.#stream.end();
+    });
+    this.#gateway.open(request.head, exchange, exchange);
+  }
+
+  stop(): void {
+    this.#isStopping = true;
+    if (this.#exchange === null) this.#stream.end();
+    else this.#exchange.stop();
+  }
+}
