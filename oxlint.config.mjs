@@ -126,6 +126,7 @@ const wrappers = {
     'src/client/tcp-*.ts',
     'src/listeners/*-listener.ts',
     'src/listeners/http1/http1-server.ts',
+    'src/listeners/threads/port-cop*.ts',
     'src/listeners/socket-stream.ts',
     'src/listeners/socket-port.ts',
     'src/listeners/tls-entrance.ts',

@@ -43,12 +43,13 @@ export function install() {
   if (existsSync(installed)) utimesSync(installed, now, now);
 }
 
-/** What the command line begins with: its own start, and that of its threads. */
+/** What the command line begins with: its own start, and that of its threads and helpers. */
 const ENTRY_POINTS = [
   'cli/main.js',
   'cli/soak/worker.js',
   'store/lmdb-worker.js',
   'listeners/threads/client-thread.js',
+  'listeners/threads/port-copier.js',
 ];
 
 /**

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2';
 import { Agent, request } from 'node:https';
@@ -10,7 +10,6 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { connect, createServer } from 'kvraft';
-import { canSharePorts } from '#dist/listeners/threads/shared-ports.js';
 import { Authority } from '#dist/tls/authority.test-support.js';
 import { openTls } from '#dist/tls/open-tls.js';
 import { nodes, skipWithout } from './support/platforms.ts';
@@ -24,90 +23,81 @@ const authority = await Authority.create(folder);
 const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
 const ca = readFileSync(files.ca);
 
-/** A Node.js whose threads can listen at one port together. */
-const sharing =
-  [process.execPath, ...nodes.slice(1).map(({ file }) => file)].find(
-    (file, at) => existsSync(file) && (at > 0 || canSharePorts()),
-  ) ?? '';
-
-/** One thread works everywhere. */
+/** Versions of Node.js differ in how threads listen at one port. */
 const counts = [
-  { clientThreads: 1, node: process.execPath },
-  { clientThreads: 2, node: sharing, skip: sharing === '' && skipWithout(nodes.at(-1)?.file ?? '') },
+  { clientThreads: 1, name: process.version, node: process.execPath, skip: false },
+  { clientThreads: 3, name: process.version, node: process.execPath, skip: false },
+  ...nodes
+    .slice(1)
+    .map(({ name, file }) => ({ clientThreads: 2, name, node: file, skip: skipWithout(file) })),
 ];
 
-/** One server with a thread for clients, which has begun to listen. Until then, the server may lead already. */
+/** One server with a thread for clients. */
 async function startWithThread(): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.create(1, { clientThreads: 1 });
   cluster.startAll();
   await cluster.leader();
-  const { ClientPort } = cluster.address(0);
-  await until('clients can connect', async () => {
-    const socket = connectSocket({ port: ClientPort, host: '127.0.0.1' });
-    const isOpen = await once(socket, 'connect').then(
-      () => true,
-      () => false,
-    );
-    socket.destroy();
-    return isOpen;
-  });
   return cluster;
 }
 
-for (const { clientThreads, node, skip = false } of counts) {
-  test(`all protocols by TLS, through threads for clients: ${clientThreads}`, { skip }, async () => {
-    const [RpcPort = 0, MemcachedPort = 0, HttpPort = 0, EtcdPort = 0] = await freePorts(4);
-    const ports = { RpcPort, MemcachedPort, HttpPort, EtcdPort };
-    await using cluster = await ProcessCluster.create(1, { clientThreads, tls: files }, () => ports);
-    cluster.node = node;
-    const tls = await openTls(files);
-    cluster.tls = tls;
-    cluster.startAll();
-    await cluster.leader();
-    const long = 'v'.repeat(1_000_000);
+for (const { clientThreads, name, node, skip } of counts) {
+  test(
+    `all protocols by TLS, through ${clientThreads} threads for clients of ${name}`,
+    { skip },
+    async () => {
+      const [RpcPort = 0, MemcachedPort = 0, HttpPort = 0, EtcdPort = 0] = await freePorts(4);
+      const ports = { RpcPort, MemcachedPort, HttpPort, EtcdPort };
+      await using cluster = await ProcessCluster.create(1, { clientThreads, tls: files }, () => ports);
+      cluster.node = node;
+      const tls = await openTls(files);
+      cluster.tls = tls;
+      cluster.startAll();
+      await cluster.leader();
+      const long = 'v'.repeat(1_000_000);
 
-    await using db = await connect({ servers: `127.0.0.1:${RpcPort}`, tls: { ca: files.ca } });
-    await db.put('rpc', long);
-    assert.equal((await db.get('rpc'))?.string(), long);
+      await using db = await connect({ servers: `127.0.0.1:${RpcPort}`, tls: { ca: files.ca } });
+      await db.put('rpc', long);
+      assert.equal((await db.get('rpc'))?.string(), long);
 
-    const ask = async (port: number, asked: string): Promise<string> => {
-      const socket = tls.connect({ port, host: '127.0.0.1' });
-      socket.end(asked);
-      return text(socket);
-    };
-    assert.equal(await ask(cluster.address(0).ClientPort, 'get rpc\r\n'), `VALUE 1000000\r\n${long}\r\n`);
-    assert.equal(
-      await ask(MemcachedPort, 'set m 0 0 1\r\nx\r\nget m\r\n'),
-      'STORED\r\nVALUE m 0 1\r\nx\r\nEND\r\n',
-    );
+      const ask = async (port: number, asked: string): Promise<string> => {
+        const socket = tls.connect({ port, host: '127.0.0.1' });
+        socket.end(asked);
+        return text(socket);
+      };
+      assert.equal(await ask(cluster.address(0).ClientPort, 'get rpc\r\n'), `VALUE 1000000\r\n${long}\r\n`);
+      assert.equal(
+        await ask(MemcachedPort, 'set m 0 0 1\r\nx\r\nget m\r\n'),
+        'STORED\r\nVALUE m 0 1\r\nx\r\nEND\r\n',
+      );
 
-    const agent = new Agent({ ca, keepAlive: true, maxSockets: 1 });
-    const fetched = async (port: number, method: string, path: string, body = ''): Promise<string> => {
-      const asked = request({ host: '127.0.0.1', port, method, path, agent });
-      asked.end(body);
-      const [response] = (await once(asked, 'response')) as [IncomingMessage];
-      return text(response);
-    };
-    await fetched(HttpPort, 'PUT', '/v1/keys/http', long);
-    assert.equal(await fetched(HttpPort, 'GET', '/v1/keys/http'), long);
-    const key = Buffer.from('m').toString('base64');
-    const range = await fetched(EtcdPort, 'POST', '/v3/kv/range', JSON.stringify({ key }));
-    assert.equal((JSON.parse(range) as { count: string }).count, '1');
-    agent.destroy();
+      const agent = new Agent({ ca, keepAlive: true, maxSockets: 1 });
+      const fetched = async (port: number, method: string, path: string, body = ''): Promise<string> => {
+        const asked = request({ host: '127.0.0.1', port, method, path, agent });
+        asked.end(body);
+        const [response] = (await once(asked, 'response')) as [IncomingMessage];
+        return text(response);
+      };
+      await fetched(HttpPort, 'PUT', '/v1/keys/http', long);
+      assert.equal(await fetched(HttpPort, 'GET', '/v1/keys/http'), long);
+      const key = Buffer.from('m').toString('base64');
+      const range = await fetched(EtcdPort, 'POST', '/v3/kv/range', JSON.stringify({ key }));
+      assert.equal((JSON.parse(range) as { count: string }).count, '1');
+      agent.destroy();
 
-    const session = connectHttp2(`https://127.0.0.1:${EtcdPort}`, { ca });
-    const call = session.request({
-      ':method': 'POST',
-      ':path': '/etcdserverpb.Maintenance/Status',
-      'content-type': 'application/grpc',
-    });
-    call.end(Buffer.alloc(5));
-    const trailers = once(call, 'trailers') as Promise<[IncomingHttpHeaders]>;
-    call.resume();
-    assert.equal((await trailers)[0]['grpc-status'], '0');
-    session.close();
-    assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
-  });
+      const session = connectHttp2(`https://127.0.0.1:${EtcdPort}`, { ca });
+      const call = session.request({
+        ':method': 'POST',
+        ':path': '/etcdserverpb.Maintenance/Status',
+        'content-type': 'application/grpc',
+      });
+      call.end(Buffer.alloc(5));
+      const trailers = once(call, 'trailers') as Promise<[IncomingHttpHeaders]>;
+      call.resume();
+      assert.equal((await trailers)[0]['grpc-status'], '0');
+      session.close();
+      assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
+    },
+  );
 }
 
 test('a server that stops under load answers what it was asked, and nobody is reset', async () => {

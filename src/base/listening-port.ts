@@ -16,18 +16,22 @@ type Done = (error: NodeJS.ErrnoException | null) => void;
 /** What a machine without IPv6 says of its addresses. */
 const absent: ReadonlySet<string | undefined> = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 
-function listen(server: Server, { port, host, backlog, isShared }: PortOptions, done: Done): void {
-  server.once('error', done);
-  const options = {
-    port,
-    ...(backlog !== undefined && { backlog }),
-    ...(host !== null && { host }),
-    ...(isShared === true && { reusePort: true }),
-  };
-  server.listen(options, () => {
+function listen(server: Server, options: PortOptions, done: Done, copy?: Server): void {
+  const { port, host, backlog, isShared } = options;
+  const listens = (): void => {
     server.off('error', done);
     done(null);
-  });
+  };
+  server.once('error', done);
+  if (copy !== undefined) return void server.listen(copy, backlog, listens);
+  const place = { port, ...(host !== null && { host }), ...(isShared === true && { reusePort: true }) };
+  server.listen({ ...place, ...(backlog !== undefined && { backlog }) }, listens);
+}
+
+/** Node has no documented name for it. All versions from 20 to 26 have this one, and a test holds that. */
+function descriptorOf(server: Server): number {
+  const handle = Reflect.get(server, '_handle') as { readonly fd?: number } | null | undefined;
+  return handle?.fd ?? -1;
 }
 
 /**
@@ -51,6 +55,21 @@ export class ListeningPort {
     return (this.#server.address() as AddressInfo | null)?.port ?? 0;
   }
 
+  /** Of its sockets, while it is open; -1 where that is not known. */
+  get descriptors(): number[] {
+    return this.#servers.map(descriptorOf);
+  }
+
+  get #servers(): Server[] {
+    return this.#second === null ? [this.#server] : [this.#server, this.#second];
+  }
+
+  /** Takes over a socket that listens already: one call for each of the `descriptors` of another port, in their order. */
+  takeOver(copy: Server, options: PortOptions, done: Done): void {
+    if (this.#server.listening) this.#openSecond(options, done, copy);
+    else listen(this.#server, options, done, copy);
+  }
+
   open(options: PortOptions, done: Done): void {
     if (options.host !== 'localhost') return listen(this.#server, options, done);
     listen(this.#server, { ...options, host: '127.0.0.1' }, (error) => {
@@ -59,10 +78,10 @@ export class ListeningPort {
     });
   }
 
-  #openSecond(options: PortOptions, done: Done): void {
+  #openSecond(options: PortOptions, done: Done, copy?: Server): void {
     const server = this.#server;
     const second = createServer(this.#socketOptions, (socket) => server.emit('connection', socket));
-    listen(second, options, (error) => {
+    const opened: Done = (error) => {
       if (error !== null) {
         if (absent.has(error.code)) done(null);
         else server.close(() => done(error));
@@ -71,12 +90,13 @@ export class ListeningPort {
       second.on('error', (error) => server.emit('error', error));
       this.#second = second;
       done(null);
-    });
+    };
+    listen(second, options, opened, copy);
   }
 
   /** Takes no new connections, and calls back when the others have ended. */
   close(done: () => void): void {
-    const servers = this.#second === null ? [this.#server] : [this.#server, this.#second];
+    const servers = this.#servers;
     let open = servers.length;
     const closed = (): void => {
       if (--open === 0) done();

@@ -1,4 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net';
+import { promisify } from 'node:util';
 import type { Clock } from '../base/clock.ts';
 import { messageOf, refusedBySystem } from '../base/errors.ts';
 import { ListeningPort } from '../base/listening-port.ts';
@@ -16,6 +17,8 @@ export interface SocketPortOptions extends ClientPortOptions {
   readonly tls: Pick<TlsEntrance, 'createServer'> | null;
   /** Other threads of this process listen there, too. */
   readonly isShared?: boolean;
+  /** Give the sockets of a port that is open already, to take the place of new ones. */
+  readonly copies?: readonly (() => Promise<Server>)[] | undefined;
 }
 
 /** A client that vanished without a word is found out after about this time. */
@@ -51,15 +54,25 @@ export class SocketPort implements ClientPort {
     return this.#listening.port;
   }
 
+  /** See `ListeningPort`. */
+  get descriptors(): number[] {
+    return this.#listening.descriptors;
+  }
+
   async open(accept: Accept): Promise<void> {
-    const { clock, logger, tls, http1 } = this.#options;
+    const { clock, logger, tls, http1, port } = this.#options;
     if (http1 !== undefined) this.#http1 = await Http1Server.open(http1);
     this.#server.on(tls === null ? 'connection' : 'secureConnection', (socket: Socket) => {
       // A client that breaks off is no fault of the server's; `close` follows.
       socket.on('error', () => undefined);
       if (accept(new SocketStream(socket, clock, this.#http1))) acceptedConnection();
     });
-    await this.#listen();
+    try {
+      await this.#listen();
+    } catch (error) {
+      this.close(() => undefined);
+      throw refusedBySystem(`cannot listen for clients on port ${port}: ${messageOf(error)}`, error);
+    }
     this.#server.on('error', (error) => {
       logger.warn({ port: this.port, error: messageOf(error) }, 'cannot accept a client');
     });
@@ -72,14 +85,12 @@ export class SocketPort implements ClientPort {
     });
   }
 
-  #listen(): Promise<void> {
+  async #listen(): Promise<void> {
     const { port, host, isShared = false } = this.#options;
-    return new Promise((resolve, reject) => {
-      this.#listening.open({ port, host, backlog, isShared }, (error) => {
-        if (error === null) return resolve();
-        this.#http1?.close();
-        reject(refusedBySystem(`cannot listen for clients on port ${port}: ${messageOf(error)}`, error));
-      });
-    });
+    const options = { port, host, backlog, isShared };
+    const { copies } = this.#options;
+    if (copies === undefined) return promisify(this.#listening.open.bind(this.#listening))(options);
+    const takeOver = promisify(this.#listening.takeOver.bind(this.#listening));
+    for (const copy of copies) await takeOver(await copy(), options);
   }
 }

@@ -1,16 +1,31 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { canSharePorts } from '../listeners/threads/shared-ports.ts';
-import { checkClientThreads } from './client-threads.ts';
+import { portSharing } from '../listeners/threads/shared-ports.ts';
+import { checkClientThreads, coresOfQuota, usualClientThreads } from './client-threads.ts';
 
-test('where threads cannot share a port there is one at most, and more are refused with what it takes', () => {
-  checkClientThreads(1, false);
-  checkClientThreads(5, true);
-  assert.throws(() => checkClientThreads(2, false), { code: 'INVALID_CONFIG', message: /Node\.js 22\.12/ });
+test('threads for clients are there where a server has cores for them', () => {
+  const usual = (hosts: readonly string[]): number[] =>
+    [1, 2, 3, 4, 6, 8, 12, 64].map((cores) => usualClientThreads(hosts, { system: 'linux', cores }));
+  assert.deepEqual(usual(['a', 'b', 'c']), [0, 0, 1, 2, 3, 4, 4, 4]);
+  assert.deepEqual(usual(['']), usual(['a', 'b', 'c']));
+  assert.deepEqual(usual(['', 'localhost', '127.0.0.2']), [0, 0, 0, 0, 0, 0, 2, 4]);
+  assert.deepEqual(usual(['a', 'a', 'b']), [0, 0, 0, 0, 1, 2, 3, 4]);
+  assert.equal(usualClientThreads(['a'], { system: 'darwin', cores: 64 }), 0);
+});
+
+test('the limit of a container counts, in whole cores', () => {
+  const texts = ['50000 100000\n', '250000 100000\n', 'max 100000\n', ''];
+  assert.deepEqual(texts.map(coresOfQuota), [1, 3, Infinity, Infinity]);
+});
+
+test('threads share a port by what Node.js and the system have; without anything, there is one at most', () => {
   const versions = ['20.20.2', '22.11.0', '22.12.0', '23.0.0', '23.1.0', '26.1.0'];
   assert.deepEqual(
-    versions.map((version) => canSharePorts(version, 'linux')),
-    [false, false, true, false, true, true],
+    versions.map((version) => portSharing(version, 'linux')),
+    ['copy', 'copy', 'reuse', 'copy', 'reuse', 'reuse'],
   );
-  assert.ok(!canSharePorts('26.1.0', 'darwin'));
+  assert.deepEqual([portSharing('26.1.0', 'darwin'), portSharing('26.1.0', 'win32')], ['copy', 'none']);
+  checkClientThreads(1, 'none');
+  checkClientThreads(5, 'copy');
+  assert.throws(() => checkClientThreads(2, 'none'), { code: 'INVALID_CONFIG', message: /there can be 1/ });
 });

@@ -57,7 +57,7 @@ export interface ConfigInput {
   readonly keyBytesMax?: number;
   readonly valueBytesMax?: number;
   readonly connectionsMax?: number;
-  /** How many threads hold the sockets of clients, beside the one that serves; `0`: none. */
+  /** How many threads hold the sockets of clients, beside the one that serves; `0`: none. Left out: as the cores of the machine allow. */
   readonly clientThreads?: number;
   readonly heartbeatIntervalMs?: number;
   readonly electionTimeoutMs?: number;

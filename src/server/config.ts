@@ -12,6 +12,7 @@ import { Variables, type Environment } from './config-variables.ts';
 import { parseEngine, type EngineConfig } from './config-monitors.ts';
 import { VIEW_SERVER_IDS_FROM } from '../replica/view-server-ids.ts';
 import { parseDialect, parseListeners, PORT_MAX, type ListenerConfig } from './config-listeners.ts';
+import { usualClientThreads } from './client-threads.ts';
 import { parseAudit, type AuditConfig } from './config-audit.ts';
 import { parseSecret, type SecretConfig } from './config-secret.ts';
 import { parseTls, type TlsConfig } from './config-tls.ts';
@@ -130,6 +131,7 @@ export function parseConfig(
     .map((fields) => parseServer(fields, dialect, bind, places));
   const { monitors, ...engine } = parseEngine(top, bind);
   const entries = [...servers, ...monitors];
+  const usualThreads = usualClientThreads(servers.map(({ hostname }) => hostname));
   const config: ClusterConfig = {
     path: resolve(dirname(file), path === '...' || path === '' ? DEFAULT_PATH : path),
     servers: servers.map((server) => ({
@@ -142,7 +144,7 @@ export function parseConfig(
     keyBytesMax: top.integer('keyBytesMax', 1, limits.keyBytesCeiling, limits.keyBytesMax),
     valueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesMax),
     connectionsMax: top.integer('connectionsMax', 1, 1_000_000, limits.connectionsMax),
-    clientThreads: top.integer('clientThreads', 0, CLIENT_THREADS_MAX, 0),
+    clientThreads: top.integer('clientThreads', 0, CLIENT_THREADS_MAX, usualThreads),
     httpHosts: top.texts('httpHosts', HTTP_HOSTS_MAX),
     publicMetrics: top.flag('publicMetrics', false),
     segmentBytes: limits.segmentBytes,

@@ -11,6 +11,7 @@ import { Redirects } from '../listeners/redirects.ts';
 import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
 import { textListener } from '../protocols/text/text-listener.ts';
 import { ClientThreads } from '../listeners/threads/client-threads.ts';
+import { portSharing } from '../listeners/threads/shared-ports.ts';
 import { TlsEntrance } from '../listeners/tls-entrance.ts';
 import { textDialects, type TextDialect } from '../protocols/text/wire/text-dialects.ts';
 import { checkClientThreads } from './client-threads.ts';
@@ -165,11 +166,12 @@ export class Listeners {
     const entrance = tls && new TlsEntrance({ tls, clock, logger, admission, wantsCertificate });
     this.#entrance = entrance;
     const count = config.clientThreads;
-    checkClientThreads(count);
+    const sharing = portSharing();
+    checkClientThreads(count, sharing);
     const setup = { tls: config.tls, wantsCertificate };
     const socketsMax = Math.floor(admission.connectionsMax * (1 + refusedPart)) + beyondMax;
     const threads =
-      count === 0 ? null : new ClientThreads({ count, socketsMax, clock, logger, entrance, setup });
+      count === 0 ? null : new ClientThreads({ count, sharing, socketsMax, clock, logger, entrance, setup });
     this.#threads = threads;
     const watch = new LeaderWatch({
       clock,
@@ -188,6 +190,7 @@ export class Listeners {
       await listener.start();
       this.#logger.debug({ port: listener.port }, `listening for ${listenerName(config)}`);
     }
+    await this.#threads?.share();
   }
 
   /** May be called again. */

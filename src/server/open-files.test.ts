@@ -2,11 +2,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkOpenFiles, clientRoom } from './open-files.ts';
 
+const config = { connectionsMax: 20_000, clientThreads: 0 };
+
 test('there is room for as many clients as are configured, unless the process may not open so many files', () => {
-  assert.equal(clientRoom(20_000, Infinity).connectionsMax, 20_000);
-  assert.match(clientRoom(20_000, Infinity).fullMessage, /20000 are connected, and connectionsMax/);
-  const { connectionsMax, fullMessage } = clientRoom(20_000, 1_024);
+  assert.equal(clientRoom(config, Infinity).connectionsMax, 20_000);
+  assert.match(clientRoom(config, Infinity).fullMessage, /20000 are connected, and connectionsMax/);
+  const { connectionsMax, fullMessage } = clientRoom(config, 1_024);
   assert.ok(connectionsMax > 500 && connectionsMax < 800, `${connectionsMax} clients`);
+  assert.ok(
+    clientRoom({ ...config, clientThreads: 4 }, 1_024).connectionsMax < connectionsMax - 50,
+    'threads need some',
+  );
   assert.match(fullMessage, /may open only 1024 files and sockets: raise that limit \(`ulimit -n`/);
 });
 
@@ -16,5 +22,5 @@ test('a process that may open too few files for a server is told so, and one tha
     message: /may open only 64 files and sockets, a server needs 320: raise that limit/,
   });
   checkOpenFiles(320);
-  assert.ok(clientRoom(20_000, 320).connectionsMax > 50);
+  assert.ok(clientRoom(config, 320).connectionsMax > 50);
 });

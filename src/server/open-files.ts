@@ -3,6 +3,7 @@ import { KvraftError } from '../base/errors.ts';
 import { refusedPart } from '../listeners/admission.ts';
 import { beyondMax } from '../protocols/http/http-listener.ts';
 import { netLimits } from '../net/net-limits.ts';
+import type { ClusterConfig } from './config.ts';
 
 /*
  * Files and sockets take descriptors, of which a process may have so many. Clients never get those that the server itself needs:
@@ -14,7 +15,10 @@ import { netLimits } from '../net/net-limits.ts';
  * its state, the other servers and Node.
  */
 const OWN_MAX = 96 + beyondMax + netLimits.pendingHandshakesMax + netLimits.adminConnectionsMax;
-const FILES_MIN = OWN_MAX + 64;
+/** Of a thread for clients: for its event loop, and at each address of each port. */
+const THREAD_MAX = 20;
+const CLIENTS_MIN = 64;
+const FILES_MIN = OWN_MAX + CLIENTS_MIN;
 
 const LIMITS = '/proc/self/limits';
 const REMEDY = 'raise that limit (`ulimit -n`, `LimitNOFILE=` of systemd, `--ulimit nofile=` of Docker)';
@@ -38,8 +42,12 @@ export interface ClientRoom {
   readonly fullMessage: string;
 }
 
-export function clientRoom(configured: number, filesMax = openFilesMax()): ClientRoom {
-  const room = Math.floor((filesMax - OWN_MAX) / (1 + refusedPart));
+export function clientRoom(
+  { connectionsMax: configured, clientThreads }: Pick<ClusterConfig, 'connectionsMax' | 'clientThreads'>,
+  filesMax = openFilesMax(),
+): ClientRoom {
+  const left = Math.max(CLIENTS_MIN, filesMax - OWN_MAX - clientThreads * THREAD_MAX);
+  const room = Math.floor(left / (1 + refusedPart));
   const connectionsMax = Math.min(configured, room);
   const why =
     room < configured

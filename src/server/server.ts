@@ -248,6 +248,8 @@ class Server implements OpenServer {
   /** Null under the engine primary-backup. */
   #newName: NewName | null = null;
   #waiting = '';
+  /** Who has asked at the LogPort before clients can connect, and would take an answer for a sign that they can; null from then on. */
+  #askedEarly: (() => void)[] | null = [];
 
   constructor(setup: OpenSetup, ground: ServerGround, lock: FolderLock, transport: TcpTransport) {
     const { own } = ground;
@@ -265,7 +267,7 @@ class Server implements OpenServer {
       places: placesOf(this.#open),
     });
     this.#directory = directory;
-    const { connectionsMax, fullMessage } = clientRoom(config.connectionsMax);
+    const { connectionsMax, fullMessage } = clientRoom(config);
     const onFull = (): void => logger.warn({}, fullMessage);
     this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull });
     const reads = new KvReader(machine, nodeClock);
@@ -360,6 +362,9 @@ class Server implements OpenServer {
     const { tls, secret } = config;
     tellReach({ ...this.#own, tls, secret, hasUsers: this.#open.machine.access.isOn }, logger);
     await this.#listeners.start();
+    const asked = this.#askedEarly ?? [];
+    this.#askedEarly = null;
+    for (const answer of asked) answer();
     logger.info(this.status(), 'listening');
     if (!isRaft(replica)) return;
     replica.engine.onReplaced = () => this.#letClientsGo();
@@ -446,6 +451,7 @@ class Server implements OpenServer {
 
   /** Answers the command line and other servers. */
   answer(request: unknown, send: (value: unknown) => void, from: string): void {
+    if (this.#askedEarly !== null) return void this.#askedEarly.push(() => this.answer(request, send, from));
     const { replica } = this.#open;
     const respond = (answer: unknown): void => {
       if (this.#audit !== null) witnessOperator(this.#audit, nodeClock, { request, answer, from });

@@ -23,7 +23,7 @@ export function bothWays(name: string, run: (t: TestContext) => Promise<void>): 
 }
 
 /** Has everything of a thread for clients in the thread of the test, which may set its time. */
-const startLocally =
+export const startLocally =
   (clock: Clock, tls: Tls | null): StartThread =>
   (setup, host) => {
     const sockets = new ClientSockets({
@@ -47,7 +47,7 @@ export const threadsOfTest = (
 ): ClientThreads | null =>
   isThreaded
     ? new ClientThreads({
-        ...{ count: 1, socketsMax: 100, clock: nodeClock, logger: silentLogger, entrance },
+        ...{ count: 1, sharing: 'none', socketsMax: 100, clock: nodeClock, logger: silentLogger, entrance },
         setup: { tls: null, wantsCertificate: false },
         startThread: startLocally(clock, tls),
       })

@@ -6,6 +6,7 @@ import type { Tls } from '../../tls/tls.ts';
 import type { ClientStream } from '../client-port.ts';
 import { SocketPort } from '../socket-port.ts';
 import { ClientSocket } from './client-socket.ts';
+import { PortCopies } from './port-copies.ts';
 import {
   decode,
   encode,
@@ -30,6 +31,8 @@ export interface ClientSocketsOptions {
   readonly wantsCertificate: boolean;
 }
 
+type NumberedPort = readonly [number: number, options: Listen];
+
 /** Past so much that the serving thread has not taken, no client is read. */
 const HELD_BYTES_MAX = 4 * 1_024 * 1_024;
 
@@ -41,6 +44,7 @@ export class ClientSockets {
   readonly #options: ClientSocketsOptions;
   readonly #pipe: ThreadPipe;
   readonly #ports = new Map<number, SocketPort>();
+  readonly #toOpen: NumberedPort[] = [];
   readonly #connections = new Map<number, ClientSocket>();
   /** What ends them. */
   readonly #handshakes = new Map<number, () => void>();
@@ -60,19 +64,32 @@ export class ClientSockets {
   }
 
   #received(kind: number, number: number, payload: Buffer): void {
-    if (kind === toClients.listen) return void this.#listen(number, decode(payload) as Listen);
+    if (kind === toClients.listen) return this.#listenSoon(number, decode(payload) as Listen);
     if (kind === toClients.closePort) return this.#close(number);
     const socket = this.#connections.get(number);
     if (socket !== undefined) socket.told(kind, payload);
     else if (kind === toClients.destroy) this.#handshakes.get(number)?.();
   }
 
-  async #listen(number: number, options: Listen): Promise<void> {
+  /** Ports that come together share the process that copies their sockets. */
+  #listenSoon(number: number, options: Listen): void {
+    if (this.#toOpen.push([number, options]) > 1) return;
+    this.#options.clock.defer(() => void this.#listenAt(this.#toOpen.splice(0)));
+  }
+
+  async #listenAt(ports: readonly NumberedPort[]): Promise<void> {
+    const copies = new PortCopies(ports.flatMap(([, { descriptors = [] }]) => descriptors));
+    for (const [number, options] of ports) await this.#listen(number, options, copies);
+    copies.close();
+  }
+
+  async #listen(number: number, options: Listen, copies: PortCopies): Promise<void> {
     const { clock, tls } = this.#options;
     const handshakes = this.#handshakesWith();
     const port = new SocketPort({
       ...options,
       ...{ clock, logger: this.#logger },
+      copies: options.descriptors?.map((descriptor) => () => copies.copy(descriptor, options.port)),
       tls: tls && { createServer: (options) => tls.createServer(options, handshakes) },
     });
     this.#ports.set(number, port);
@@ -80,11 +97,11 @@ export class ClientSockets {
       this.#pipe.send(fromClients.listening, number, encode(listening));
     try {
       await port.open((stream) => this.#accept(number, stream));
-      tell({ port: port.port });
+      tell({ port: port.port, descriptors: port.descriptors });
     } catch (error) {
       this.#ports.delete(number);
       const retryable = error instanceof KvraftError && error.retryable;
-      tell({ port: 0, error: { message: messageOf(error), retryable } });
+      tell({ port: 0, descriptors: [], error: { message: messageOf(error), retryable } });
     }
   }
 

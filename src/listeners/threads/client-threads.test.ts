@@ -1,16 +1,20 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
+import { open } from 'node:fs/promises';
+import { connect, createServer, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { isTakenPort, ListeningPort } from '../../base/listening-port.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { Admission } from '../admission.ts';
 import type { ClientConnection } from '../client-connection.ts';
 import type { ClientStream } from '../client-port.ts';
 import { SocketListener } from '../socket-listener.ts';
+import { startLocally } from './both-ways.test-support.ts';
 import { ClientThreads } from './client-threads.ts';
-import { canSharePorts } from './shared-ports.ts';
+import { PortCopies } from './port-copies.ts';
+import { portSharing } from './shared-ports.ts';
 import { startWorker, type StartedThread } from './thread-worker.ts';
 
 const nothing = (): void => undefined;
@@ -23,42 +27,59 @@ const echo = (stream: ClientStream): ClientConnection => ({
   ...{ drained: nothing, closed: nothing, pressureChanged: nothing, roomAgain: nothing, shed: nothing },
 });
 
+const echoListener = (
+  threads: ClientThreads,
+  host: string,
+  admission = new Admission({ clock: nodeClock }),
+): SocketListener =>
+  new SocketListener({
+    ...{ clock: nodeClock, logger: silentLogger, admission, threads, port: 0, host },
+    ...{ connect: echo, refusal: Buffer.alloc(0) },
+  });
+
 interface Running {
   readonly listener: SocketListener;
   readonly admission: Admission;
   /** Those that were started, in their order. */
   readonly started: StartedThread[];
-  /** Resolves when a thread says something. */
-  readonly said: () => Promise<void>;
+  /** Resolves when the thread that has this place among them says something. */
+  readonly said: (thread: number) => Promise<void>;
 }
 
-async function start(t: TestContext, count: number): Promise<Running> {
+const common = {
+  ...{ socketsMax: 1_000, clock: nodeClock, logger: silentLogger, entrance: null },
+  setup: { tls: null, wantsCertificate: false },
+};
+
+async function start(
+  t: TestContext,
+  count: number,
+  { sharing = portSharing(), host = '127.0.0.1' } = {},
+): Promise<Running> {
   const started: StartedThread[] = [];
-  let onSaid = nothing;
+  const onSaid = new Map<number, () => void>();
   const threads = new ClientThreads({
-    ...{ count, socketsMax: 100, clock: nodeClock, logger: silentLogger, entrance: null },
-    setup: { tls: null, wantsCertificate: false },
-    startThread: (setup, host) => {
+    ...{ ...common, count, sharing },
+    startThread: (setup, threadHost) => {
+      const place = started.length;
       const woken = (): void => {
-        host.woken();
-        onSaid();
+        threadHost.woken();
+        onSaid.get(place)?.();
       };
-      const thread = startWorker(setup, { ...host, woken });
+      const thread = startWorker(setup, { ...threadHost, woken });
       started.push(thread);
       return thread;
     },
   });
   const admission = new Admission({ clock: nodeClock });
-  const listener = new SocketListener({
-    ...{ clock: nodeClock, logger: silentLogger, admission, threads, port: 0, host: '127.0.0.1' },
-    ...{ connect: echo, refusal: Buffer.alloc(0) },
-  });
+  const listener = echoListener(threads, host, admission);
   await listener.start();
+  await threads.share();
   t.after(async () => {
     await new Promise<void>((resolve) => listener.stop(resolve));
     threads.stop();
   });
-  const said = (): Promise<void> => new Promise((resolve) => (onSaid = resolve));
+  const said = (thread: number): Promise<void> => new Promise((resolve) => onSaid.set(thread, resolve));
   return { listener, admission, started, said };
 }
 
@@ -78,13 +99,20 @@ async function isServed(socket: Socket): Promise<boolean> {
   return (await answer) === 'hello';
 }
 
+/** So many that each thread gets some. */
+async function manyServed(port: number): Promise<Socket[]> {
+  const clients = await Promise.all(Array.from({ length: 200 }, () => client(port)));
+  assert.deepEqual(new Set(await Promise.all(clients.map(isServed))), new Set([true]));
+  return clients;
+}
+
 test('a thread that dies takes its connections with it, and another takes its place', async (t) => {
   const { listener, admission, started, said } = await start(t, 1);
   const { port } = listener;
   const first = await client(port);
   assert.ok(await isServed(first));
   const closed = once(first, 'close');
-  const listens = said();
+  const listens = said(1);
   started[0]?.end();
   await closed;
   while (admission.connections > 0) await turn();
@@ -96,34 +124,100 @@ test('a thread that dies takes its connections with it, and another takes its pl
   assert.equal(listener.port, port);
 });
 
-test(
-  'the connections of other threads go on when one dies',
-  { skip: !canSharePorts() && 'this Node.js has no ports for several threads' },
-  async (t) => {
-    const { listener, started } = await start(t, 2);
-    const clients = await Promise.all(Array.from({ length: 32 }, () => client(listener.port)));
-    assert.deepEqual(new Set(await Promise.all(clients.map(isServed))), new Set([true]));
-    started[0]?.end();
-    while (clients.every(({ closed }) => !closed)) await turn();
-    const served = await Promise.all(clients.map(async (socket) => !socket.closed && isServed(socket)));
-    const left = served.filter((isThere) => isThere).length;
-    assert.ok(left > 0 && left < clients.length, `${left} are left`);
-    for (const socket of clients) socket.destroy();
-  },
-);
+for (const sharing of ['copy', 'reuse'] as const) {
+  const skip = sharing === 'reuse' && portSharing() !== 'reuse' && 'this Node.js has no `reusePort`';
 
-test('a port that somebody else has is refused, also where threads would share it', async (t) => {
-  const { listener } = await start(t, 1);
-  const { port } = listener;
-  const count = canSharePorts() ? 2 : 1;
-  const threads = new ClientThreads({
-    ...{ count, socketsMax: 100, clock: nodeClock, logger: silentLogger, entrance: null },
-    setup: { tls: null, wantsCertificate: false },
-  });
-  t.after(() => threads.stop());
-  const taken = threads.port({ port, host: '127.0.0.1' });
-  await assert.rejects(
-    taken.open(() => true),
-    { code: 'INVALID_CONFIG', retryable: true, message: /EADDRINUSE/ },
+  test(
+    `each of several threads serves a port, and goes on when another dies: ${sharing}`,
+    { skip },
+    async (t) => {
+      const { listener, started, said } = await start(t, 2, { sharing });
+      const before = await manyServed(listener.port);
+      // The thread that has opened the port goes first, and then the one that its successor has it from.
+      for (const thread of [0, 1]) {
+        const clients = thread === 0 ? before : await manyServed(listener.port);
+        const listens = said(2 + thread);
+        started[thread]?.end();
+        await listens;
+        const served = await Promise.all(clients.map(async (socket) => !socket.closed && isServed(socket)));
+        const left = served.filter((isThere) => isThere).length;
+        assert.ok(left > 0 && left < clients.length, `${left} are left`);
+        for (const socket of clients) socket.destroy();
+      }
+    },
   );
+
+  test(`a port is free again when its threads have closed it: ${sharing}`, { skip }, async (t) => {
+    const { listener } = await start(t, 3, { sharing, host: 'localhost' });
+    const { port } = listener;
+    for (const socket of await manyServed(port)) socket.destroy();
+    await new Promise<void>((resolve) => listener.stop(resolve));
+    assert.equal(await isTakenPort({ port, host: 'localhost' }), false);
+  });
+
+  test(
+    `a port that somebody else has is refused, also where threads would share it: ${sharing}`,
+    { skip },
+    async (t) => {
+      const { listener } = await start(t, 2, { sharing });
+      const threads = new ClientThreads({ ...common, count: 2, sharing });
+      t.after(() => threads.stop());
+      const taken = threads.port({ port: listener.port, host: '127.0.0.1' });
+      await assert.rejects(
+        taken.open(() => true),
+        { code: 'INVALID_CONFIG', retryable: true, message: /EADDRINUSE/ },
+      );
+    },
+  );
+}
+
+test('a descriptor that is not of the port any more gives no copy of it', async (t) => {
+  const other = new ListeningPort(createServer(), {});
+  await new Promise((resolve) => other.open({ port: 0, host: '127.0.0.1' }, resolve));
+  t.after(() => other.close(nothing));
+  const [descriptor = -1] = other.descriptors;
+  const file = await open(import.meta.filename);
+  t.after(() => file.close());
+  const copies = new PortCopies([descriptor, file.fd]);
+  t.after(() => copies.close());
+  await assert.rejects(copies.copy(descriptor, other.port + 1), /the thread that listened there has ended/);
+  await assert.rejects(copies.copy(file.fd, other.port), /ended with code 1/);
+  await assert.rejects(copies.copy(descriptor, other.port), /ended with code 1/);
+});
+
+test('no client is lost who connects while threads get their copies of a port', async (t) => {
+  const threads = new ClientThreads({ ...common, count: 4, sharing: 'copy' });
+  const listeners = [1, 2].map(() => echoListener(threads, 'localhost'));
+  for (const listener of listeners) await listener.start();
+  t.after(() => threads.stop());
+  let isShared = false;
+  const keepsConnecting = async ({ port }: SocketListener): Promise<void> => {
+    do {
+      const socket = await client(port);
+      assert.ok(await isServed(socket));
+      socket.resetAndDestroy();
+    } while (!isShared);
+  };
+  const shared = threads.share().then(() => (isShared = true));
+  await Promise.all([shared, ...[...listeners, ...listeners].map(keepsConnecting)]);
+});
+
+test('a port is served by the thread that has opened it if no process can pass it on', async (t) => {
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+  const threads = new ClientThreads({
+    ...common,
+    count: 2,
+    sharing: 'copy',
+    logger,
+    startThread: startLocally(nodeClock, null),
+  });
+  const listener = echoListener(threads, '127.0.0.1');
+  await listener.start();
+  t.after(() => new Promise<void>((resolve) => listener.stop(resolve)));
+  const { execPath } = process;
+  process.execPath = '/no/such/node';
+  await threads.share().finally(() => (process.execPath = execPath));
+  assert.match(warnings.join(), /leaves a port to the others: .*ENOENT/);
+  for (const socket of await manyServed(listener.port)) socket.destroy();
 });

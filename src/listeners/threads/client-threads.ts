@@ -6,6 +6,7 @@ import { SocketPort } from '../socket-port.ts';
 import type { TlsEntrance } from '../tls-entrance.ts';
 import { ringMemory } from './byte-ring.ts';
 import type { Listen } from './records.ts';
+import type { PortSharing } from './shared-ports.ts';
 import { openPlaces, SocketPlaces, type PlacesSetup } from './socket-places.ts';
 import { ThreadLink } from './thread-link.ts';
 import { startWorker, type StartedThread, type StartThread, type ThreadSetup } from './thread-worker.ts';
@@ -13,6 +14,8 @@ import { startWorker, type StartedThread, type StartThread, type ThreadSetup } f
 export interface ClientThreadsOptions {
   /** At least one. */
   readonly count: number;
+  /** How they listen at one port; with `none`, there is one thread. */
+  readonly sharing: PortSharing;
   /** Sockets that they may hold together, with those of clients who are only told that there is no room. */
   readonly socketsMax: number;
   readonly clock: Clock;
@@ -55,7 +58,7 @@ export class ClientThreads {
     for (let number = 0; number < options.count; number++) this.#start(number);
   }
 
-  /** A port at which all of them listen. */
+  /** A port at which one of them listens, until `share` is called. */
   port(options: ClientPortOptions): ClientPort {
     const number = ++this.#lastPort;
     let port = 0;
@@ -73,6 +76,11 @@ export class ClientThreads {
     };
   }
 
+  /** Has all threads listen at all ports that are open. */
+  async share(): Promise<void> {
+    await Promise.all([...this.#threads].map((thread) => this.#listenEverywhere(thread)));
+  }
+
   /** Ends the threads, and what connections there are. */
   stop(): void {
     this.#isStopping = true;
@@ -80,20 +88,40 @@ export class ClientThreads {
   }
 
   async #open(number: number, options: ClientPortOptions, accept: Accept): Promise<number> {
-    const isShared = this.#options.count > 1;
-    const port = isShared ? await this.#findPort(options) : options.port;
+    const { count, sharing } = this.#options;
     const { host, alpn, http1 } = options;
-    const listen = { port, host, isShared, ...(alpn && { alpn }), ...(http1 && { http1 }) };
-    this.#ports.set(number, { listen, accept });
+    const isShared = count > 1 && sharing === 'reuse';
+    const port = isShared ? await this.#findPort(options) : options.port;
+    const asked = { port, host, isShared, ...(alpn && { alpn }), ...(http1 && { http1 }) };
+    this.#ports.set(number, { listen: asked, accept });
     try {
-      const ports = await Promise.all([...this.#threads].map(({ link }) => link.listen(number, listen)));
-      const found = ports[0] ?? port;
-      // Threads that are started later listen at the same one.
-      this.#ports.set(number, { listen: { ...listen, port: found }, accept });
+      const [first] = this.#threads;
+      const found = (await first?.link.listen(number, asked)) ?? port;
+      // The others listen at the same one.
+      this.#ports.set(number, { listen: { ...asked, port: found }, accept });
       return found;
     } catch (error) {
       this.#ports.delete(number);
       throw error;
+    }
+  }
+
+  async #listenEverywhere(thread: RunningThread): Promise<void> {
+    const lacking = [...this.#ports].filter(([number]) => thread.link.descriptorsOf(number) === undefined);
+    await Promise.all(lacking.map(([number, { listen }]) => this.#listen(thread, number, listen)));
+  }
+
+  /** Has a thread listen at a port. Rejects if it cannot, and no other one does. */
+  async #listen({ link }: RunningThread, number: number, listen: Listen): Promise<void> {
+    const descriptorsOfOther = (): readonly number[] | undefined =>
+      [...this.#threads]
+        .map((other) => other.link.descriptorsOf(number))
+        .find((found) => found !== undefined);
+    try {
+      await link.listen(number, listen.isShared ? listen : { ...listen, descriptors: descriptorsOfOther() });
+    } catch (error) {
+      if (descriptorsOfOther() === undefined) throw error;
+      this.#options.logger.warn({}, `a thread for clients leaves a port to the others: ${messageOf(error)}`);
     }
   }
 
@@ -160,7 +188,7 @@ export class ClientThreads {
     const thread = this.#start(number);
     thread.hasServed = false;
     try {
-      await Promise.all([...this.#ports].map(([number, { listen }]) => thread.link.listen(number, listen)));
+      await this.#listenEverywhere(thread);
       thread.hasServed = true;
     } catch (error) {
       // It ends, and is replaced in its turn.

@@ -47,7 +47,7 @@ export const toClients = {
   end: 4,
   /** Of a connection or of a handshake. */
   destroy: 5,
-  /** `ClientPortOptions` and whether others listen there, too, in JSON. */
+  /** `Listen`, in JSON. */
   listen: 6,
   closePort: 7,
   /** The long body of a request by HTTP/1.1 is wanted. */
@@ -75,11 +75,16 @@ export interface Opened {
 }
 
 export interface Listen extends ClientPortOptions {
+  /** Other threads have sockets of their own at the port. */
   readonly isShared: boolean;
+  /** Of the sockets at which another thread listens, and this one is to; absent: it makes its own. */
+  readonly descriptors?: readonly number[] | undefined;
 }
 
 export interface Listening {
   readonly port: number;
+  /** Of its sockets. */
+  readonly descriptors: readonly number[];
   /** Absent: it listens. */
   readonly error?: { readonly message: string; readonly retryable: boolean };
 }

@@ -36,6 +36,7 @@ export class ThreadLink {
   readonly #streams = new Map<number, ThreadStream>();
   /** What gives back the places of handshakes. */
   readonly #handshakes = new Map<number, () => void>();
+  readonly #descriptors = new Map<number, readonly number[]>();
   /** Who waits for a port to be open, or closed. */
   readonly #opening = new Map<number, (listening: Listening) => void>();
   readonly #closing = new Map<number, () => void>();
@@ -53,15 +54,22 @@ export class ThreadLink {
   /** Resolves with the port that the thread listens at. Rejects with INVALID_CONFIG if it cannot be had. */
   async listen(port: number, options: Listen): Promise<number> {
     this.#pipe.send(toClients.listen, port, encode(options));
-    const { port: number, error } = await new Promise<Listening>((resolve) =>
-      this.#opening.set(port, resolve),
-    );
-    if (error === undefined) return number;
-    throw new KvraftError('INVALID_CONFIG', error.message, { retryable: error.retryable });
+    const listening = await new Promise<Listening>((resolve) => this.#opening.set(port, resolve));
+    const { error } = listening;
+    if (error !== undefined)
+      throw new KvraftError('INVALID_CONFIG', error.message, { retryable: error.retryable });
+    this.#descriptors.set(port, listening.descriptors);
+    return listening.port;
+  }
+
+  /** Of the sockets at which the thread listens for a port; undefined: it does not. */
+  descriptorsOf(port: number): readonly number[] | undefined {
+    return this.#descriptors.get(port);
   }
 
   /** Calls back when all connections of the port have ended. */
   close(port: number, closed: () => void): void {
+    this.#descriptors.delete(port);
     this.#closing.set(port, closed);
     this.#pipe.send(toClients.closePort, port);
   }
@@ -75,7 +83,7 @@ export class ThreadLink {
     for (const leave of this.#handshakes.values()) leave();
     this.#handshakes.clear();
     const error = { message: 'a thread for clients ended before it could listen', retryable: true };
-    for (const opened of this.#opening.values()) opened({ port: 0, error });
+    for (const opened of this.#opening.values()) opened({ port: 0, descriptors: [], error });
     this.#opening.clear();
     for (const closed of this.#closing.values()) closed();
     this.#closing.clear();
