@@ -17,6 +17,9 @@ import { versionOf } from './systems/installed.ts';
 const SYSTEMS: readonly SystemName[] = [
   'kvraft',
   'kvraft-etcd',
+  'alone-0',
+  'alone-1',
+  'alone-2',
   'etcd',
   'nats',
   'redis',

@@ -11,8 +11,8 @@ import type { System } from './systems/system.ts';
 /** The load generator writes no keys to them. */
 const WITHOUT_KEYS: ReadonlySet<SystemName> = new Set(['echo', 'nats']);
 
-/** A system is at rest when all servers together use less than this share of a core. */
-const REST_CORES_MAX = 0.08;
+/** A system is at rest when its servers together use less than this share of a core. Three of etcd take a tenth for nothing, at times. */
+const REST_CORES_MAX = 0.15;
 const REST_WINDOW_MS = 500;
 /** So many windows in a row: what follows a load may begin two or three seconds after it. */
 const REST_WINDOWS = 7;
@@ -20,14 +20,14 @@ const REST_PATIENCE_MS = 30_000;
 
 /** The servers may have more work behind them than the answers show: checkpoints, compactions. */
 async function rest(systems: readonly System[]): Promise<void> {
-  const used = (): number => cpuSecondsOf(systems.flatMap(({ pids }) => pids));
+  const used = (): number[] => systems.map(({ pids }) => cpuSecondsOf(pids));
   const end = performance.now() + REST_PATIENCE_MS;
   let windows = 0;
   for (let before = used(); windows < REST_WINDOWS && performance.now() < end;) {
     await new Promise((resolve) => setTimeout(resolve, REST_WINDOW_MS));
     const now = used();
-    const isCalm = (now - before) / (REST_WINDOW_MS / 1000) <= REST_CORES_MAX;
-    windows = isCalm ? windows + 1 : 0;
+    const mostSeconds = Math.max(...now.map((seconds, at) => seconds - (before[at] ?? 0)));
+    windows = mostSeconds / (REST_WINDOW_MS / 1000) <= REST_CORES_MAX ? windows + 1 : 0;
     before = now;
   }
 }
@@ -73,7 +73,7 @@ function wanted(rows: readonly Row[], { systems }: RunnerOptions): SystemName[] 
 async function standUp(name: SystemName, keys: number, { folder, say }: RunnerOptions): Promise<System> {
   const system = await createSystem(name, join(folder, String(keys)), keys);
   await system.start();
-  if (WITHOUT_KEYS.has(name)) return system;
+  if (WITHOUT_KEYS.has(name) || keys === 0) return system;
   say(`${name}: writing ${keys} keys …`);
   await fill(system, keys);
   return system;
@@ -98,7 +98,7 @@ async function runRow(row: Row, standing: readonly System[], options: RunnerOpti
   }
   const audits: RowResult['audits'] = {};
   for (const system of systems) {
-    if (!WITHOUT_KEYS.has(system.name)) audits[system.name] = await audit(system, row.keys);
+    if (!WITHOUT_KEYS.has(system.name) && row.keys > 0) audits[system.name] = await audit(system, row.keys);
   }
   return { row, rounds, audits };
 }

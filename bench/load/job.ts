@@ -1,8 +1,19 @@
 import type { LatencySummary } from './histogram.ts';
 import type { Violation } from './ledger.ts';
 
+/** One server of kvraft, with so many threads for clients. */
+export const threadsOfAlone = { 'alone-0': 0, 'alone-1': 1, 'alone-2': 2 } as const;
+
 export type SystemName =
-  'kvraft' | 'kvraft-users' | 'kvraft-etcd' | 'etcd' | 'nats' | 'redis' | 'memcached' | 'echo';
+  | 'kvraft'
+  | 'kvraft-users'
+  | 'kvraft-etcd'
+  | keyof typeof threadsOfAlone
+  | 'etcd'
+  | 'nats'
+  | 'redis'
+  | 'memcached'
+  | 'echo';
 
 /** What all loads have. Sent to the process that makes them. */
 interface JobBase {

@@ -1,3 +1,4 @@
+import { threadsOfAlone } from '../load/job.ts';
 import type { Machine } from '../machine.ts';
 import { machineText } from '../machine.ts';
 import { goalResults, type RowResult } from './results.ts';
@@ -26,7 +27,7 @@ function auditText({ results }: Report): string {
 
 const versionsText = ({ versions, settings }: Report): string =>
   `${Object.entries(versions)
-    .filter(([name, version]) => version !== null && name !== 'echo')
+    .filter(([name, version]) => version !== null && name !== 'echo' && !(name in threadsOfAlone))
     .map(([name, version]) => `${name} ${version}`)
     .join(', ')}; ${settings.rounds} rounds of ${settings.seconds} s after ${settings.warmUp} s of warm-up`;
 

@@ -52,7 +52,7 @@ export const memoryRow: Row = {
     { key: 'smallestMib', label: 'smallest server', digits: 0 },
     { key: 'mostMib', label: 'most so far', digits: 0 },
   ],
-  goals: [{ text: '≤ etcd', sense: '≤', bound: 1, of: ratio('totalMib', 'etcd') }],
+  goals: [{ text: '≤ 0.8 × etcd', sense: '≤', bound: 0.8, of: ratio('totalMib', 'etcd') }],
   async measure(system) {
     await new Promise((resolve) => setTimeout(resolve, SETTLED_AFTER_MS));
     const uses = system.pids.map(memoryUse).sort((a, b) => b.totalMib - a.totalMib);

@@ -1,6 +1,7 @@
 import type { SystemName } from '../load/job.ts';
-import { loadMetrics, measureLoad, type LoadShape } from './load-rows.ts';
+import { atLeast, loadMetrics, measureLoad, type LoadShape } from './load-rows.ts';
 import type { Row } from './row.ts';
+import type { Goal } from './sample.ts';
 import { standard } from './standard.ts';
 
 /** What a plot shows over its horizontal axis. */
@@ -12,6 +13,9 @@ export interface Curve {
 }
 
 const systems: SystemName[] = ['kvraft', 'etcd'];
+
+/** Of the points that have any, by their rows. */
+const goals: Partial<Record<string, readonly Goal[]>> = { 'value-bytes-4096': [atLeast(2.5, 'etcd')] };
 
 function curve(
   id: string,
@@ -30,7 +34,7 @@ function curve(
           title: `${title}: ${x}`,
           systems,
           metrics: loadMetrics,
-          goals: [],
+          goals: goals[`${id}-${x}`] ?? [],
           group: 'curves',
         },
         keys: shape.keys ?? standard.keys,

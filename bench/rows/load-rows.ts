@@ -81,14 +81,20 @@ function loadValues(result: LoadResult, leader: number): Record<string, number> 
   };
 }
 
-function loadRow(id: string, title: string, systems: SystemName[], shape: LoadShape, goals: Goal[]): Row {
+export function loadRow(
+  id: string,
+  title: string,
+  systems: SystemName[],
+  shape: LoadShape,
+  goals: Goal[],
+): Row {
   return {
     ...{ id, title, systems, goals, keys: standard.keys, metrics: loadMetrics, group: 'goals' as const },
     measure: (system, effort) => measureLoad(system, shape, effort),
   };
 }
 
-const atLeast = (bound: number, other: SystemName): Goal => ({
+export const atLeast = (bound: number, other: SystemName): Goal => ({
   ...{ text: `rate ≥ ${bound} × ${other}`, sense: '≥', bound },
   of: ratio('perSecond', other),
 });
@@ -100,7 +106,7 @@ export const loadRows: readonly Row[] = [
     { text: 'p50 ≤ 0.75 × etcd', sense: '≤', bound: 0.75, of: ratio('p50Ms', 'etcd') },
   ]),
   loadRow('write-50', 'write, 50 connections', writers, { work: 'write', connections: 50, depth: 1 }, [
-    atLeast(3.5, 'etcd'),
+    atLeast(4, 'etcd'),
     { text: 'p99 ≤ 0.5 × etcd', sense: '≤', bound: 0.5, of: ratio('p99Ms', 'etcd') },
   ]),
   loadRow('write-50x16', 'write, 50 × 16 in flight', writers, { work: 'write', connections: 50, depth: 16 }, [
@@ -115,6 +121,13 @@ export const loadRows: readonly Row[] = [
     readers,
     { work: 'read', connections: 50, depth: 1 },
     [atLeast(5, 'etcd'), atLeast(0.5, 'memcached')],
+  ),
+  loadRow(
+    'read-1000',
+    'linearizable read, 1,000 connections',
+    readers,
+    { work: 'read', connections: 1000, depth: 1 },
+    [],
   ),
   loadRow(
     'read-50x16',

@@ -6,16 +6,20 @@ import { generatorRows } from './generator-rows.ts';
 import { killRow } from './kill-row.ts';
 import { followersRow, loadRows } from './load-rows.ts';
 import { longRows } from './long-rows.ts';
+import { restRow } from './rest-row.ts';
 import type { Row } from './row.ts';
 import { scaleRows } from './scale-rows.ts';
+import { threadRows } from './thread-rows.ts';
 
 /** Everything that can be measured, in the order of the report. Memory comes before the restarts. */
 export const allRows: readonly Row[] = [
   ...loadRows,
   followersRow,
+  ...threadRows,
   ...callRows,
   ...etcdApiRows,
   killRow,
+  restRow,
   memoryRow,
   restartRow,
   ...scaleRows,

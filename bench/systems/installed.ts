@@ -25,6 +25,9 @@ const known: Record<SystemName, Known> = {
   kvraft: kvraft('kvraft'),
   'kvraft-users': kvraft('kvraft-users'),
   'kvraft-etcd': kvraft('kvraft-etcd'),
+  'alone-0': kvraft('alone-0'),
+  'alone-1': kvraft('alone-1'),
+  'alone-2': kvraft('alone-2'),
   etcd: { create: (setup) => Etcd.create(setup), version: () => versionIn(outputOf('etcd', '--version')) },
   nats: {
     create: (setup) => Nats.create(setup),

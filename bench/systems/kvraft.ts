@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { connect } from '#dist/client/index.js';
 import { askAdmin } from '#dist/net/admin-client.js';
 import type { ServerStatus } from '#dist/server/status.js';
+import { threadsOfAlone } from '../load/job.ts';
 import { loadUser } from '../wires/line-protocols.ts';
 import { keyText } from '../wires/wire.ts';
 import { freePorts } from './free-ports.ts';
@@ -15,13 +16,13 @@ const STATUS_TIMEOUT_MS = 2_000;
 
 interface Build {
   readonly checkout?: string;
-  /** `kvraft-users`: they ask for users; `kvraft-etcd`: clients speak etcd's protocol. */
+  /** `kvraft-users`: they ask for users; `kvraft-etcd`: clients speak etcd's protocol; `alone-…`: there is one. */
   readonly name?: Kvraft['name'];
 }
 
-/** Three servers of a checkout, with the defaults of a configuration. */
+/** Three servers of a checkout, with the defaults of a configuration, unless the name says otherwise. */
 export class Kvraft extends System {
-  readonly name: 'kvraft' | 'kvraft-users' | 'kvraft-etcd';
+  readonly name: 'kvraft' | 'kvraft-users' | 'kvraft-etcd' | keyof typeof threadsOfAlone;
   readonly servers: readonly ServerProcess[];
   readonly ports: readonly number[];
   readonly #logPorts: readonly number[];
@@ -35,16 +36,18 @@ export class Kvraft extends System {
     this.name = name;
     const { folder } = setup;
     mkdirSync(folder, { recursive: true });
-    const clientPorts = ports.slice(0, SERVERS);
+    const clientThreads = (threadsOfAlone as Partial<Record<string, number>>)[name];
+    const count = clientThreads === undefined ? SERVERS : 1;
+    const clientPorts = ports.slice(0, count);
     const etcdPorts = ports.slice(SERVERS * 2);
     this.ports = name === 'kvraft-etcd' ? etcdPorts : clientPorts;
-    this.#logPorts = ports.slice(SERVERS, SERVERS * 2);
+    this.#logPorts = ports.slice(SERVERS, SERVERS + count);
     const servers = clientPorts.map((ClientPort, Id) => ({
       ...{ Id, Hostname: '127.0.0.1', ClientPort, LogPort: this.#logPorts[Id] },
       ...(name === 'kvraft-etcd' && { EtcdPort: etcdPorts[Id] }),
     }));
     const config = join(folder, 'config.json');
-    writeFileSync(config, JSON.stringify({ path: 'data', servers }));
+    writeFileSync(config, JSON.stringify({ path: 'data', clientThreads, servers }));
     this.servers = servers.map(({ Id }) => {
       const args = ['server', String(Id), '--config', config];
       return new ServerProcess(join(checkout, 'bin', 'kvraft.js'), args, join(folder, `log-${Id}`));

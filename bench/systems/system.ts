@@ -32,6 +32,8 @@ export abstract class System {
   abstract readonly ports: readonly number[];
   readonly folder: string;
   readonly keysMax: number;
+  /** When it was made, by `performance.now()`. */
+  readonly sinceMs = performance.now();
   #generator: LoadGenerator | null = null;
 
   constructor({ folder, keysMax }: SystemSetup) {

@@ -10,6 +10,9 @@ export const wires: Record<SystemName, MakeWire> = {
   kvraft: textWire,
   'kvraft-users': textWireOfUser,
   'kvraft-etcd': etcdWire,
+  'alone-0': textWire,
+  'alone-1': textWire,
+  'alone-2': textWire,
   etcd: etcdWire,
   nats: () => {
     throw new Error('only the typed client speaks to NATS');
