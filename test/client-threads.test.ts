@@ -155,6 +155,23 @@ test('clients who do not read keep nobody else waiting, and get everything when 
   }
 });
 
+test('values by HTTP are stored in whole while a thread has more than the serving thread takes', async () => {
+  const [HttpPort = 0] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, { clientThreads: 1 }, () => ({ HttpPort }));
+  cluster.startAll();
+  await cluster.leader();
+  const writers = Array.from({ length: 40 }, async (_, writer) => {
+    const url = `http://127.0.0.1:${HttpPort}/v1/keys/${writer}`;
+    for (let round = 0; round < 4; round++) {
+      const body = Buffer.alloc((writer + round) % 2 === 0 ? 1_000_000 : 100_000, `${writer} ${round};`);
+      assert.ok((await fetch(url, { method: 'PUT', body })).ok);
+      const stored = Buffer.from(await (await fetch(url)).arrayBuffer());
+      assert.ok(stored.equals(body), `${stored.length} of ${body.length} bytes`);
+    }
+  });
+  await Promise.all(writers);
+});
+
 test('an embedded server has them, too', async () => {
   const [clientPort = 0, logPort = 0, httpPort = 0] = await freePorts(3);
   const config = { servers: [{ id: 0, clientPort, logPort, httpPort }], clientThreads: 1 };

@@ -8,7 +8,7 @@ export interface PortOptions {
   /** Connections that the kernel holds until they are accepted; Node's default when left out. */
   readonly backlog?: number;
   /** Others may listen there, too, if they say the same: the system deals out the connections. Not every version of Node.js can do that. */
-  readonly isShared?: boolean;
+  readonly reusesPort?: boolean;
 }
 
 type Done = (error: NodeJS.ErrnoException | null) => void;
@@ -17,14 +17,14 @@ type Done = (error: NodeJS.ErrnoException | null) => void;
 const absent: ReadonlySet<string | undefined> = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 
 function listen(server: Server, options: PortOptions, done: Done, copy?: Server): void {
-  const { port, host, backlog, isShared } = options;
+  const { port, host, backlog, reusesPort } = options;
   const listens = (): void => {
     server.off('error', done);
     done(null);
   };
   server.once('error', done);
   if (copy !== undefined) return void server.listen(copy, backlog, listens);
-  const place = { port, ...(host !== null && { host }), ...(isShared === true && { reusePort: true }) };
+  const place = { port, ...(host !== null && { host }), ...(reusesPort === true && { reusePort: true }) };
   server.listen({ ...place, ...(backlog !== undefined && { backlog }) }, listens);
 }
 

@@ -16,7 +16,7 @@ export interface SocketPortOptions extends ClientPortOptions {
   /** Null: clients do not speak TLS. */
   readonly tls: Pick<TlsEntrance, 'createServer'> | null;
   /** Other threads of this process listen there, too. */
-  readonly isShared?: boolean;
+  readonly reusesPort?: boolean;
   /** Give the sockets of a port that is open already, to take the place of new ones. */
   readonly copies?: readonly (() => Promise<Server>)[] | undefined;
 }
@@ -86,8 +86,8 @@ export class SocketPort implements ClientPort {
   }
 
   async #listen(): Promise<void> {
-    const { port, host, isShared = false } = this.#options;
-    const options = { port, host, backlog, isShared };
+    const { port, host, reusesPort = false } = this.#options;
+    const options = { port, host, backlog, reusesPort };
     const { copies } = this.#options;
     if (copies === undefined) return promisify(this.#listening.open.bind(this.#listening))(options);
     const takeOver = promisify(this.#listening.takeOver.bind(this.#listening));

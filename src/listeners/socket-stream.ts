@@ -102,10 +102,10 @@ export class SocketStream implements ClientStream {
 
   /** Reads until the first bytes tell whether the client speaks HTTP/1.1. */
   #serveEither(handler: StreamHandler, http1: Http1Server, first: Buffer): void {
-    const { unless } = http1;
-    if (first.length < unless.length) {
+    const { otherPrefix } = http1;
+    if (first.length < otherPrefix.length) {
       this.#socket.once('data', (chunk) => this.#serveEither(handler, http1, Buffer.concat([first, chunk])));
-    } else if (unless.length > 0 && unless.equals(first.subarray(0, unless.length))) {
+    } else if (otherPrefix.length > 0 && otherPrefix.equals(first.subarray(0, otherPrefix.length))) {
       this.#serveBytes(handler);
       handler.received(first);
     } else {

@@ -14,6 +14,9 @@ export interface BodyReceiver {
   ended(): void;
 }
 
+/** With so many `unsentBytes`, an answer that goes on waits for its client. */
+export const FULL_BYTES: number = 64 * 1_024;
+
 /** How long the body of a request is; `Infinity`: its end will tell. */
 export const bodyBytesOf = ({ headers }: HttpHead): number =>
   headers['transfer-encoding'] === undefined ? Number(headers['content-length'] ?? 0) : Infinity;
@@ -44,7 +47,7 @@ export abstract class Http1Request {
 
   /** Has the body come. What is left of it when the request is over is read and dropped. */
   abstract receive(receiver: BodyReceiver): void;
-  /** A few more pieces of the body may come after this. */
+  /** May be called before `receive`, too. A few more pieces of the body may come after this. */
   abstract pause(): void;
   abstract resume(): void;
 

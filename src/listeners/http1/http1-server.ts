@@ -8,7 +8,7 @@ import { SocketRequest } from './socket-request.ts';
 /** How HTTP/1.1 is spoken at a port. */
 export interface Http1Options {
   /** Clients whose first bytes are these, in Latin-1, speak something else. Absent: all speak HTTP/1.1. */
-  readonly unless?: string;
+  readonly otherPrefix?: string;
   /** How long a client may take to send a request, a minute unless it is said. */
   readonly receiveMsMax?: number | undefined;
 }
@@ -37,12 +37,12 @@ interface Connection {
  */
 export class Http1Server {
   /** As the options have it; empty: all clients speak HTTP/1.1. */
-  readonly unless: Buffer;
+  readonly otherPrefix: Buffer;
   readonly #server: Server;
   readonly #connections = new Map<Socket, Connection>();
 
-  private constructor(server: Server, unless: string) {
-    this.unless = Buffer.from(unless, 'latin1');
+  private constructor(server: Server, otherPrefix: string) {
+    this.otherPrefix = Buffer.from(otherPrefix, 'latin1');
     this.#server = server;
     server.on('request', (request, response) => this.#take(request, response));
     server.on('clientError', (error, socket) => this.#refuse(error, socket as Socket));
@@ -51,7 +51,7 @@ export class Http1Server {
   }
 
   /** Node's server is loaded only where it is wanted: it takes a megabyte. */
-  static async open({ unless = '', receiveMsMax = 60_000 }: Http1Options): Promise<Http1Server> {
+  static async open({ otherPrefix = '', receiveMsMax = 60_000 }: Http1Options): Promise<Http1Server> {
     const { createServer } = await import('node:http');
     const server = createServer({
       keepAliveTimeout: keepMsMax,
@@ -59,13 +59,15 @@ export class Http1Server {
       requestTimeout: receiveMsMax,
       connectionsCheckingInterval: receiveMsMax / 10,
     });
-    return new Http1Server(server, unless);
+    return new Http1Server(server, otherPrefix);
   }
 
   /** Reads the socket from now on. */
   serve(socket: Socket, requested: (request: Http1Request) => void): void {
     const requests: SocketRequest[] = [];
     this.#connections.set(socket, { requested, requests });
+    // Node ends its own side when the client has ended his.
+    socket.prependOnceListener('end', () => requests[0]?.flush());
     // Before those who hear of the end of the connection.
     socket.prependOnceListener('close', () => {
       this.#connections.delete(socket);
@@ -98,8 +100,9 @@ export class Http1Server {
 
   /** Ends a connection whose input is no request, or does not come. */
   #refuse(error: NodeJS.ErrnoException, socket: Socket): void {
+    const requests = this.#connections.get(socket)?.requests;
     // While a request is under way the client would take this for its answer, and it may be executed.
-    if (socket.writable && this.#connections.get(socket)?.requests.length === 0) {
+    if (socket.writable && requests?.length === 0) {
       const status = inputStatuses[error.code ?? ''] ?? '400 Bad Request';
       const body = errorBody(new KvraftError('PROTOCOL', messageOf(error))).toString();
       const fields = 'Content-Type: application/json\r\nCache-Control: no-store';
@@ -107,6 +110,7 @@ export class Http1Server {
         `HTTP/1.1 ${status}\r\nConnection: close\r\n${fields}\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
       );
     }
+    requests?.[0]?.flush();
     socket.destroySoon();
   }
 }

@@ -14,6 +14,8 @@ export class SocketRequest extends Http1Request {
   #waitingBytes = 0;
   /** What Node was given, and has not sent. */
   #givenBytes = 0;
+  /** Before, Node's stream is left alone: if it were resumed, what it has read would be lost. */
+  #isReceiving = false;
   #isPaused = false;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
@@ -34,18 +36,20 @@ export class SocketRequest extends Http1Request {
     this.#request.on('end', () => {
       if (!this.isOver) receiver.ended();
     });
+    this.#isReceiving = true;
+    if (this.#isPaused) this.#request.pause();
   }
 
   pause(): void {
     if (this.isOver) return;
     this.#isPaused = true;
-    this.#request.pause();
+    if (this.#isReceiving) this.#request.pause();
   }
 
   resume(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    this.#request.resume();
+    if (this.#isReceiving) this.#request.resume();
   }
 
   answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void {
@@ -78,6 +82,11 @@ export class SocketRequest extends Http1Request {
     this.#goOn();
   }
 
+  /** The socket is about to be ended: what Node has by then still leaves. */
+  flush(): void {
+    this.#goOn(Infinity);
+  }
+
   /** The rest of the body is read: a connection that is closed with input unread is reset, and the answer lost. */
   protected override answered(): void {
     super.answered();
@@ -85,9 +94,9 @@ export class SocketRequest extends Http1Request {
   }
 
   /** Gives Node more, as long as the network takes it. */
-  #goOn(): void {
+  #goOn(givenBytesMax = PIECE_BYTES): void {
     const response = this.#response;
-    while (this.#givenBytes < PIECE_BYTES) {
+    while (this.#givenBytes < givenBytesMax) {
       const piece = this.#waiting?.shift();
       if (piece === undefined) break;
       this.#waitingBytes -= piece.length;

@@ -22,6 +22,8 @@ export class ClientSocket implements StreamHandler {
   readonly #onPassed: () => void;
   /** Where he speaks HTTP/1.1, his last request: bytes are of that. */
   #request: Http1Request | null = null;
+  /** Of the answer to that, the body that comes before its head; null once the head is there. */
+  #body: Buffer[] | null = null;
   /** Of what was written, what the serving thread does not know to be taken. */
   #untoldBytes = 0;
   /** The serving thread wants nothing more for now. */
@@ -68,11 +70,12 @@ export class ClientSocket implements StreamHandler {
     const head = encode(request.head);
     if (head.length > PAYLOAD_BYTES_MAX) return refuseHead(request);
     this.#request = request;
+    this.#body = [];
     this.#untoldBytes = 0;
     this.#isPaused = false;
     this.#pipe.send(fromClients.request, this.#number, head);
     request.onSent = () => this.drained();
-    request.whenClosed(() => this.#pipe.send(fromClients.answered, this.#number));
+    request.whenClosed(() => this.#pipe.send(fromClients.requestClosed, this.#number));
     if (this.#isHeld) request.pause();
     const bodyBytes = bodyBytesOf(request.head);
     if (bodyBytes > 0 && bodyBytes <= SHORT_BODY_BYTES_MAX) request.receive(this);
@@ -84,13 +87,16 @@ export class ClientSocket implements StreamHandler {
     switch (kind) {
       case toClients.data:
         this.#untoldBytes += payload.length;
+        if (this.#body !== null) return void this.#body.push(payload);
         (this.#request ?? this.#stream).write(payload);
         return this.drained();
       case toClients.answer:
       case toClients.begin: {
         const { status, fields, body } = decodeAnswer(payload);
+        const pieces = this.#body ?? [];
+        this.#body = null;
         if (kind === toClients.begin) return this.#request?.begin(status, fields);
-        return this.#request?.answer(status, fields, body);
+        return this.#request?.answer(status, fields, pieces.length === 0 ? body : Buffer.concat(pieces));
       }
       case toClients.finish:
         return this.#request?.end();

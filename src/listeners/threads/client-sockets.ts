@@ -48,6 +48,7 @@ export class ClientSockets {
   readonly #connections = new Map<number, ClientSocket>();
   /** What ends them. */
   readonly #handshakes = new Map<number, () => void>();
+  #portWork = Promise.resolve();
   #lastNumber = 0;
   /** No client is read: the serving thread has enough to do. */
   #isHeld = false;
@@ -65,7 +66,7 @@ export class ClientSockets {
 
   #received(kind: number, number: number, payload: Buffer): void {
     if (kind === toClients.listen) return this.#listenSoon(number, decode(payload) as Listen);
-    if (kind === toClients.closePort) return this.#close(number);
+    if (kind === toClients.closePort) return this.#inOrder(() => this.#close(number));
     const socket = this.#connections.get(number);
     if (socket !== undefined) socket.told(kind, payload);
     else if (kind === toClients.destroy) this.#handshakes.get(number)?.();
@@ -74,7 +75,12 @@ export class ClientSockets {
   /** Ports that come together share the process that copies their sockets. */
   #listenSoon(number: number, options: Listen): void {
     if (this.#toOpen.push([number, options]) > 1) return;
-    this.#options.clock.defer(() => void this.#listenAt(this.#toOpen.splice(0)));
+    this.#inOrder(() => this.#listenAt(this.#toOpen.splice(0)));
+  }
+
+  /** A port is not closed before it is open. */
+  #inOrder(work: () => Promise<void> | void): void {
+    this.#portWork = this.#portWork.then(work);
   }
 
   async #listenAt(ports: readonly NumberedPort[]): Promise<void> {

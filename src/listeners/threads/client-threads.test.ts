@@ -15,7 +15,7 @@ import { startLocally } from './both-ways.test-support.ts';
 import { ClientThreads } from './client-threads.ts';
 import { PortCopies } from './port-copies.ts';
 import { portSharing } from './shared-ports.ts';
-import { startWorker, type StartedThread } from './thread-worker.ts';
+import { startWorker, type StartedThread, type StartThread } from './thread-worker.ts';
 
 const nothing = (): void => undefined;
 
@@ -202,8 +202,9 @@ test('no client is lost who connects while threads get their copies of a port', 
   await Promise.all([shared, ...[...listeners, ...listeners].map(keepsConnecting)]);
 });
 
-test('a port is served by the thread that has opened it if no process can pass it on', async (t) => {
+test('a port is served by the thread that has opened it while no process can pass it on', async (t) => {
   const warnings: string[] = [];
+  const copy = t.mock.method(PortCopies.prototype, 'copy');
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
   const threads = new ClientThreads({
     ...common,
@@ -218,6 +219,28 @@ test('a port is served by the thread that has opened it if no process can pass i
   const { execPath } = process;
   process.execPath = '/no/such/node';
   await threads.share().finally(() => (process.execPath = execPath));
-  assert.match(warnings.join(), /leaves a port to the others: .*ENOENT/);
+  assert.match(warnings.join(), /leaves a port to the others for now: .*ENOENT/);
+  for (const socket of await manyServed(listener.port)) socket.destroy();
+  while (copy.mock.callCount() < 2) await turn();
+  await copy.mock.calls[1]?.result;
+});
+
+test('a start goes on when a thread dies in the middle of it', async (t) => {
+  const started: StartedThread[] = [];
+  let onReplaced = nothing;
+  const startThread: StartThread = (setup, host) => {
+    started.push(startWorker(setup, host));
+    onReplaced();
+    return started.at(-1) as StartedThread;
+  };
+  const threads = new ClientThreads({ ...common, count: 2, sharing: 'copy', startThread });
+  t.after(() => threads.stop());
+  const listener = echoListener(threads, '127.0.0.1');
+  await listener.start();
+  const replaced = new Promise<void>((resolve) => (onReplaced = resolve));
+  started[1]?.end();
+  await replaced;
+  // Its successor is asked for the port a second time.
+  await Promise.all([threads.share(), threads.share()]);
   for (const socket of await manyServed(listener.port)) socket.destroy();
 });

@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Accept, ClientPort, ClientPortOptions } from '../client-port.ts';
@@ -27,7 +27,7 @@ export interface ClientThreadsOptions {
   readonly startThread?: StartThread;
 }
 
-/** After so long, a thread is started anew that could not listen. */
+/** After so long, a thread that could not listen tries again, or is started anew. */
 const RETRY_MS = 1_000;
 
 interface RunningThread {
@@ -37,6 +37,8 @@ interface RunningThread {
   readonly worker: StartedThread;
   /** It has listened wherever it was to. */
   hasServed: boolean;
+  /** For the ports that it has left to others. */
+  retry?: Timer;
 }
 
 /**
@@ -90,9 +92,9 @@ export class ClientThreads {
   async #open(number: number, options: ClientPortOptions, accept: Accept): Promise<number> {
     const { count, sharing } = this.#options;
     const { host, alpn, http1 } = options;
-    const isShared = count > 1 && sharing === 'reuse';
-    const port = isShared ? await this.#findPort(options) : options.port;
-    const asked = { port, host, isShared, ...(alpn && { alpn }), ...(http1 && { http1 }) };
+    const reusesPort = count > 1 && sharing === 'reuse';
+    const port = reusesPort ? await this.#findPort(options) : options.port;
+    const asked = { port, host, reusesPort, ...(alpn && { alpn }), ...(http1 && { http1 }) };
     this.#ports.set(number, { listen: asked, accept });
     try {
       const [first] = this.#threads;
@@ -106,23 +108,33 @@ export class ClientThreads {
     }
   }
 
-  async #listenEverywhere(thread: RunningThread): Promise<void> {
-    const lacking = [...this.#ports].filter(([number]) => thread.link.descriptorsOf(number) === undefined);
-    await Promise.all(lacking.map(([number, { listen }]) => this.#listen(thread, number, listen)));
+  /** Rejects if the thread cannot listen at a port, and no other one does. Where others do, it tries again, each time after twice as long. */
+  async #listenEverywhere(thread: RunningThread, retryMs = RETRY_MS): Promise<void> {
+    const { clock, logger } = this.#options;
+    const { link } = thread;
+    const lacking = [...this.#ports].filter(([number]) => link.descriptorsOf(number) === undefined);
+    const listenAt = async (number: number, listen: Listen): Promise<void> => {
+      try {
+        await link.listen(
+          number,
+          listen.reusesPort ? listen : { ...listen, descriptors: this.#descriptorsOf(number) },
+        );
+      } catch (error) {
+        if (this.#descriptorsOf(number) === undefined) throw error;
+        if (this.#isStopping || !this.#threads.has(thread)) return;
+        logger.warn({}, `a thread for clients leaves a port to the others for now: ${messageOf(error)}`);
+        thread.retry?.cancel();
+        thread.retry = clock.setTimer(retryMs, () => void this.#join(thread, 2 * retryMs));
+      }
+    };
+    await Promise.all(lacking.map(([number, { listen }]) => listenAt(number, listen)));
   }
 
-  /** Has a thread listen at a port. Rejects if it cannot, and no other one does. */
-  async #listen({ link }: RunningThread, number: number, listen: Listen): Promise<void> {
-    const descriptorsOfOther = (): readonly number[] | undefined =>
-      [...this.#threads]
-        .map((other) => other.link.descriptorsOf(number))
-        .find((found) => found !== undefined);
-    try {
-      await link.listen(number, listen.isShared ? listen : { ...listen, descriptors: descriptorsOfOther() });
-    } catch (error) {
-      if (descriptorsOfOther() === undefined) throw error;
-      this.#options.logger.warn({}, `a thread for clients leaves a port to the others: ${messageOf(error)}`);
-    }
+  /** Of any thread that listens at the port; undefined: none does. */
+  #descriptorsOf(port: number): readonly number[] | undefined {
+    return [...this.#threads]
+      .map(({ link }) => link.descriptorsOf(port))
+      .find((found) => found !== undefined);
   }
 
   /**
@@ -175,20 +187,24 @@ export class ClientThreads {
 
   #ended(thread: RunningThread, reason: string): void {
     this.#threads.delete(thread);
+    thread.retry?.cancel();
     thread.link.lost();
     new SocketPlaces(this.#places, thread.number).leaveAll();
     if (this.#isStopping) return;
     const { clock, logger } = this.#options;
     logger.error({}, `a thread for clients ended, and its connections did with it: ${reason}`);
-    clock.setTimer(thread.hasServed ? 0 : RETRY_MS, () => void this.#replace(thread.number));
+    clock.setTimer(thread.hasServed ? 0 : RETRY_MS, () => this.#replace(thread.number));
   }
 
-  async #replace(number: number): Promise<void> {
-    if (this.#isStopping) return;
-    const thread = this.#start(number);
+  #replace(number: number): void {
+    if (!this.#isStopping) void this.#join(this.#start(number));
+  }
+
+  /** Has a thread listen at the ports of a server that runs. */
+  async #join(thread: RunningThread, retryMs?: number): Promise<void> {
     thread.hasServed = false;
     try {
-      await this.#listenEverywhere(thread);
+      await this.#listenEverywhere(thread, retryMs);
       thread.hasServed = true;
     } catch (error) {
       // It ends, and is replaced in its turn.

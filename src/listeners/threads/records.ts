@@ -33,8 +33,8 @@ export const fromClients = {
   log: 10,
   /** A request by HTTP/1.1: `HttpHead`, in JSON. */
   request: 11,
-  /** Its answer has left. */
-  answered: 12,
+  /** Its answer has left, or its client is gone. */
+  requestClosed: 12,
 } as const;
 
 /** To a thread for clients. */
@@ -52,9 +52,9 @@ export const toClients = {
   closePort: 7,
   /** The long body of a request by HTTP/1.1 is wanted. */
   receive: 8,
-  /** The whole of a short answer to it: `encodeAnswer`. */
+  /** The whole answer to it: `encodeAnswer`. A long body comes before, as `data`. */
   answer: 9,
-  /** The head of any other answer, likewise. */
+  /** The head of an answer that goes on, likewise. */
   begin: 10,
   /** The end of that. */
   finish: 11,
@@ -76,7 +76,7 @@ export interface Opened {
 
 export interface Listen extends ClientPortOptions {
   /** Other threads have sockets of their own at the port. */
-  readonly isShared: boolean;
+  readonly reusesPort: boolean;
   /** Of the sockets at which another thread listens, and this one is to; absent: it makes its own. */
   readonly descriptors?: readonly number[] | undefined;
 }

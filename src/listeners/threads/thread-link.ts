@@ -38,7 +38,7 @@ export class ThreadLink {
   readonly #handshakes = new Map<number, () => void>();
   readonly #descriptors = new Map<number, readonly number[]>();
   /** Who waits for a port to be open, or closed. */
-  readonly #opening = new Map<number, (listening: Listening) => void>();
+  readonly #opening = new Map<number, ((listening: Listening) => void)[]>();
   readonly #closing = new Map<number, () => void>();
 
   constructor(options: ThreadLinkOptions) {
@@ -53,8 +53,11 @@ export class ThreadLink {
 
   /** Resolves with the port that the thread listens at. Rejects with INVALID_CONFIG if it cannot be had. */
   async listen(port: number, options: Listen): Promise<number> {
-    this.#pipe.send(toClients.listen, port, encode(options));
-    const listening = await new Promise<Listening>((resolve) => this.#opening.set(port, resolve));
+    const waiting = this.#opening.get(port) ?? [];
+    if (waiting.length === 0) this.#pipe.send(toClients.listen, port, encode(options));
+    const listening = await new Promise<Listening>((resolve) =>
+      this.#opening.set(port, [...waiting, resolve]),
+    );
     const { error } = listening;
     if (error !== undefined)
       throw new KvraftError('INVALID_CONFIG', error.message, { retryable: error.retryable });
@@ -83,7 +86,7 @@ export class ThreadLink {
     for (const leave of this.#handshakes.values()) leave();
     this.#handshakes.clear();
     const error = { message: 'a thread for clients ended before it could listen', retryable: true };
-    for (const opened of this.#opening.values()) opened({ port: 0, descriptors: [], error });
+    for (const opened of [...this.#opening.values()].flat()) opened({ port: 0, descriptors: [], error });
     this.#opening.clear();
     for (const closed of this.#closing.values()) closed();
     this.#closing.clear();
@@ -95,8 +98,8 @@ export class ThreadLink {
         return this.#streams.get(number)?.received(payload);
       case fromClients.request:
         return this.#streams.get(number)?.requested(decode(payload) as HttpHead);
-      case fromClients.answered:
-        return this.#streams.get(number)?.answered();
+      case fromClients.requestClosed:
+        return this.#streams.get(number)?.requestClosed();
       case fromClients.taken:
         return this.#streams.get(number)?.taken(payload.readUInt32LE(0));
       case fromClients.opened:
@@ -111,7 +114,7 @@ export class ThreadLink {
         this.#handshakes.get(number)?.();
         return void this.#handshakes.delete(number);
       case fromClients.listening:
-        this.#opening.get(number)?.(decode(payload) as Listening);
+        for (const opened of this.#opening.get(number) ?? []) opened(decode(payload) as Listening);
         return void this.#opening.delete(number);
       case fromClients.portClosed:
         this.#closing.get(number)?.();

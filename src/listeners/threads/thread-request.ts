@@ -42,12 +42,9 @@ export class ThreadRequest extends Http1Request {
   }
 
   answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void {
-    if (body.length > SHORT_BODY_BYTES_MAX) {
-      this.begin(status, fields);
-      this.write(body);
-      return this.end();
-    }
-    this.#tell(toClients.answer, encodeAnswer({ status, fields, body }));
+    const isShort = body.length <= SHORT_BODY_BYTES_MAX;
+    if (!isShort) this.write(body);
+    this.#tell(toClients.answer, encodeAnswer({ status, fields, ...(isShort && { body }) }));
     this.answered();
   }
 

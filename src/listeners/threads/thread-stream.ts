@@ -90,7 +90,7 @@ export class ThreadStream implements ClientStream {
     else this.#handler?.requested?.(this.#request);
   }
 
-  answered(): void {
+  requestClosed(): void {
     this.#request?.closed();
   }
 

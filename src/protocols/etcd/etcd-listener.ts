@@ -50,7 +50,7 @@ export function etcdListener(options: EtcdListenerOptions): Listener {
   return new SocketListener({
     ...{ clock, logger, admission, port, host, tls, threads },
     alpn: ['h2', 'http/1.1'],
-    http1: { unless: HTTP2_BEGINNING },
+    http1: { otherPrefix: HTTP2_BEGINNING },
     connect: (stream) =>
       new FirstByteConnection(
         stream,

@@ -1,8 +1,5 @@
-import type { Http1Request } from '../../listeners/http1/http1-request.ts';
+import { FULL_BYTES, type Http1Request } from '../../listeners/http1/http1-request.ts';
 import type { HttpConnection } from './http-connection.ts';
-
-/** With so much that he has not taken, a client gets no more. */
-const FULL_BYTES = 64 * 1_024;
 
 export interface HttpStreamHost {
   /** The client has taken what there was. */

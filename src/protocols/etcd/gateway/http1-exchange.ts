@@ -1,12 +1,9 @@
 import { limits } from '../../../base/limits.ts';
-import type { Http1Request } from '../../../listeners/http1/http1-request.ts';
+import { FULL_BYTES, type Http1Request } from '../../../listeners/http1/http1-request.ts';
 import { refusal } from '../etcd-error.ts';
 import type { EtcdVisitors } from '../etcd-visitors.ts';
 import type { CallHost, ServedCall } from '../served-call.ts';
 import { JSON_FIELDS, type HttpFields, type HttpReply } from './http-reply.ts';
-
-/** With so much that he has not taken, a client gets no more. */
-const FULL_BYTES = 64 * 1_024;
 
 /** A request by HTTP/1.1 and its answer. */
 export class Http1Exchange implements HttpReply, CallHost {
@@ -14,6 +11,7 @@ export class Http1Exchange implements HttpReply, CallHost {
   readonly #request: Http1Request;
   readonly #visitors: EtcdVisitors;
   #call: ServedCall | null = null;
+  #isStopping = false;
   #heldBytes = 0;
   #waitForRoom: (() => void)[] = [];
   /** Somebody was told that there is no room. */
@@ -26,6 +24,7 @@ export class Http1Exchange implements HttpReply, CallHost {
 
   /** The server is about to stop: an answer ends that would go on for ever. */
   stop(): void {
+    this.#isStopping = true;
     if (this.#call?.isStream === true) this.#call.breakOff(refusal('stopped'));
   }
 
@@ -34,7 +33,11 @@ export class Http1Exchange implements HttpReply, CallHost {
   send(status: number, fields: HttpFields, text: string): void {
     const body = Buffer.from(text);
     this.hasBegun = true;
-    this.#request.answer(status, { ...fields, 'content-length': body.length }, body);
+    this.#request.answer(
+      status,
+      { ...fields, 'content-length': body.length, ...(this.#isStopping && { connection: 'close' }) },
+      body,
+    );
   }
 
   write(text: string): void {

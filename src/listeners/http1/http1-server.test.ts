@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import type { TestContext } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { silentLogger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { clientPort, deaf } from '../socket-listener.ts';
+import { bothWays as test, threadsOfTest } from '../threads/both-ways.test-support.ts';
+import type { Http1Request } from './http1-request.ts';
+
+/** Gives what connects a client to a port whose requests go to `requested`. */
+async function open(t: TestContext, requested: (request: Http1Request) => void): Promise<() => Socket> {
+  const port = clientPort({
+    ...{ port: 0, host: '127.0.0.1', http1: {} },
+    ...{ clock: nodeClock, logger: silentLogger, threads: threadsOfTest(nodeClock) },
+  });
+  await port.open((stream) => {
+    stream.serve({ ...deaf, requested }, () => undefined);
+    return true;
+  });
+  const clients: Socket[] = [];
+  t.after(() => {
+    for (const client of clients) client.destroy();
+    return new Promise<void>((resolve) => port.close(resolve));
+  });
+  return () => {
+    const client = connect({ port: port.port, host: '127.0.0.1' });
+    clients.push(client);
+    return client;
+  };
+}
+
+const put = (body: Buffer): Buffer =>
+  Buffer.concat([
+    Buffer.from(`PUT / HTTP/1.1\r\nHost: here\r\nContent-Length: ${body.length}\r\n\r\n`),
+    body,
+  ]);
+
+const bodyOf = (request: Http1Request): Promise<Buffer> =>
+  new Promise((resolve) => {
+    const chunks: Buffer[] = [];
+    request.receive({ received: (chunk) => chunks.push(chunk), ended: () => resolve(Buffer.concat(chunks)) });
+  });
+
+/** No piece of it is like another. */
+const patterned = (length: number): Buffer =>
+  Buffer.from(Uint32Array.from({ length: length / 4 }, (_, at) => at).buffer);
+
+test('a body is whole however it was paused and resumed before anybody wanted it', async (t) => {
+  let onRequest = (_: Http1Request): void => undefined;
+  const client = await open(t, (request) => onRequest(request));
+  for (const length of [400, 100_000, 1_000_000]) {
+    for (const steps of [['pause', 'resume'], ['resume'], ['pause'], ['pause', 'resume', 'pause']] as const) {
+      const body = patterned(length);
+      const requested = new Promise<Http1Request>((resolve) => (onRequest = resolve));
+      client().write(put(body));
+      const request = await requested;
+      for (const step of steps) {
+        request[step]();
+        for (let i = 0; i < 8; i++) await turn();
+      }
+      const received = bodyOf(request);
+      request.resume();
+      assert.ok(body.equals(await received), `${length} bytes after ${steps.join(', ')}`);
+    }
+  }
+});
+
+for (const [what, act] of [
+  ['ends his side', (client: Socket) => client.end()],
+  ['sends noise', (client: Socket) => client.write('\0\r\n\r\n')],
+] as const) {
+  test(`a long answer that has begun arrives in whole at a client who ${what}`, async (t) => {
+    const body = patterned(16_000_000);
+    const client = (
+      await open(t, (request) => request.answer(200, { 'Content-Length': body.length }, body))
+    )();
+    client.write('GET / HTTP/1.1\r\nHost: here\r\n\r\n');
+    await once(client, 'readable');
+    act(client);
+    const received = await buffer(client);
+    assert.ok(body.equals(received.subarray(-body.length)), `${received.length} bytes came`);
+  });
+}
