@@ -1,16 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { portSharing } from '../listeners/threads/shared-ports.ts';
-import { checkClientThreads, coresOfQuota, usualClientThreads } from './client-threads.ts';
+import { checkClientThreads, usualClientThreads } from './client-threads.ts';
+import { coresOfQuota } from './process-limits.ts';
 
 test('threads for clients are there where a server has cores for them', () => {
   const usual = (hosts: readonly string[]): number[] =>
-    [1, 2, 3, 4, 6, 8, 12, 64].map((cores) => usualClientThreads(hosts, { system: 'linux', cores }));
+    [1, 2, 3, 4, 6, 8, 12, 64].map((cores) =>
+      usualClientThreads(hosts, { system: 'linux', cores, filesMax: 1_024 }),
+    );
   assert.deepEqual(usual(['a', 'b', 'c']), [0, 0, 1, 2, 3, 4, 4, 4]);
   assert.deepEqual(usual(['']), usual(['a', 'b', 'c']));
   assert.deepEqual(usual(['', 'localhost', '127.0.0.2']), [0, 0, 0, 0, 0, 0, 2, 4]);
   assert.deepEqual(usual(['a', 'a', 'b']), [0, 0, 0, 0, 1, 2, 3, 4]);
-  assert.equal(usualClientThreads(['a'], { system: 'darwin', cores: 64 }), 0);
+  assert.equal(usualClientThreads(['a'], { system: 'darwin', cores: 64, filesMax: Infinity }), 0);
+  assert.equal(usualClientThreads(['a'], { system: 'linux', cores: 64, filesMax: 320 }), 0);
 });
 
 test('the limit of a container counts, in whole cores', () => {

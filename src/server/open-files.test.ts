@@ -17,10 +17,11 @@ test('there is room for as many clients as are configured, unless the process ma
 });
 
 test('a process that may open too few files for a server is told so, and one that may open enough takes clients', () => {
-  assert.throws(() => checkOpenFiles(64), {
+  assert.throws(() => checkOpenFiles(config, 64), {
     code: 'INVALID_CONFIG',
     message: /may open only 64 files and sockets, a server needs 320: raise that limit/,
   });
-  checkOpenFiles(320);
+  checkOpenFiles(config, 320);
+  assert.throws(() => checkOpenFiles({ ...config, clientThreads: 4 }, 320), /a server needs 352/);
   assert.ok(clientRoom(config, 320).connectionsMax > 50);
 });

@@ -1,9 +1,9 @@
-import { existsSync, readFileSync } from 'node:fs';
 import { KvraftError } from '../base/errors.ts';
 import { refusedPart } from '../listeners/admission.ts';
 import { beyondMax } from '../protocols/http/http-listener.ts';
 import { netLimits } from '../net/net-limits.ts';
 import type { ClusterConfig } from './config.ts';
+import { openFilesMax } from './process-limits.ts';
 
 /*
  * Files and sockets take descriptors, of which a process may have so many. Clients never get those that the server itself needs:
@@ -16,23 +16,22 @@ import type { ClusterConfig } from './config.ts';
  */
 const OWN_MAX = 96 + beyondMax + netLimits.pendingHandshakesMax + netLimits.adminConnectionsMax;
 /** Of a thread for clients: for its event loop, and at each address of each port. */
-const THREAD_MAX = 20;
-const CLIENTS_MIN = 64;
-const FILES_MIN = OWN_MAX + CLIENTS_MIN;
+const FILES_PER_THREAD = 20;
+const FILES_MIN = OWN_MAX + 64;
+/** What threads for clients must leave of those. */
+const CLIENTS_MIN = 16;
 
-const LIMITS = '/proc/self/limits';
+type Settings = Pick<ClusterConfig, 'connectionsMax' | 'clientThreads'>;
+
+const ownFiles = ({ clientThreads }: Settings): number => OWN_MAX + clientThreads * FILES_PER_THREAD;
+
 const REMEDY = 'raise that limit (`ulimit -n`, `LimitNOFILE=` of systemd, `--ulimit nofile=` of Docker)';
 
-/** How many files and sockets this process may have open: Node has raised that as far as the system lets it. */
-export function openFilesMax(): number {
-  const limits = existsSync(LIMITS) ? readFileSync(LIMITS, 'latin1') : '';
-  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity);
-}
-
 /** Throws `INVALID_CONFIG` where a server has no room for itself and a few clients. */
-export function checkOpenFiles(filesMax = openFilesMax()): void {
-  if (filesMax >= FILES_MIN) return;
-  const message = `this process may open only ${filesMax} files and sockets, a server needs ${FILES_MIN}: ${REMEDY}`;
+export function checkOpenFiles(settings: Settings, filesMax = openFilesMax()): void {
+  const filesMin = Math.max(FILES_MIN, ownFiles(settings) + CLIENTS_MIN);
+  if (filesMax >= filesMin) return;
+  const message = `this process may open only ${filesMax} files and sockets, a server needs ${filesMin}: ${REMEDY}`;
   throw new KvraftError('INVALID_CONFIG', message);
 }
 
@@ -42,12 +41,9 @@ export interface ClientRoom {
   readonly fullMessage: string;
 }
 
-export function clientRoom(
-  { connectionsMax: configured, clientThreads }: Pick<ClusterConfig, 'connectionsMax' | 'clientThreads'>,
-  filesMax = openFilesMax(),
-): ClientRoom {
-  const left = Math.max(CLIENTS_MIN, filesMax - OWN_MAX - clientThreads * THREAD_MAX);
-  const room = Math.floor(left / (1 + refusedPart));
+export function clientRoom(settings: Settings, filesMax = openFilesMax()): ClientRoom {
+  const configured = settings.connectionsMax;
+  const room = Math.floor((filesMax - ownFiles(settings)) / (1 + refusedPart));
   const connectionsMax = Math.min(configured, room);
   const why =
     room < configured

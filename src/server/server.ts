@@ -100,7 +100,7 @@ export interface OpenServer extends RunningServer {
  */
 export async function openServer(setup: OpenSetup, newLife: NewLife | null = null): Promise<OpenServer> {
   const { config, serverId } = setup;
-  checkOpenFiles();
+  checkOpenFiles(config);
   const configured = ownConfig(setup);
   const folder = dataFolder(config, serverId);
   const lock = await lockFolder(folder);
