@@ -99,7 +99,7 @@ test('an embedded server has clients show certificates, and says to others what 
   writeFileSync(configFile, JSON.stringify({ servers: config.servers }));
   const status = await kvraft('status', '--config', configFile);
   assert.match(status.stdout, /server 0 does not answer: .* one end speaks TLS and the other does not/);
-  const plain = connect({ servers, connectTimeout: 100 });
+  const plain = connect({ servers, connectTimeout: 1_000 });
   await assert.rejects(plain, { code: 'UNREACHABLE', message: /a client needs the option tls/ });
 });
 

@@ -49,7 +49,7 @@ const patterned = (length: number): Buffer =>
   Buffer.from(Uint32Array.from({ length: length / 4 }, (_, at) => at).buffer);
 
 test('a body is whole however it was paused and resumed before anybody wanted it', async (t) => {
-  let onRequest = (_: Http1Request): void => undefined;
+  let onRequest: (request: Http1Request) => void = () => undefined;
   const client = await open(t, (request) => onRequest(request));
   for (const length of [400, 100_000, 1_000_000]) {
     for (const steps of [['pause', 'resume'], ['resume'], ['pause'], ['pause', 'resume', 'pause']] as const) {
