@@ -51,9 +51,15 @@ export abstract class Http1Request {
   abstract pause(): void;
   abstract resume(): void;
 
+  /**
+   * The answer may take any time: a client who has ended his side of the connection, or does so from now on, counts as gone. Otherwise he
+   * is answered first, unless his body has broken off.
+   */
+  abstract takesLong(): void;
+
   /** The whole answer. Its body must not change any more. */
   abstract answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void;
-  /** Sends the head of an answer that goes on with `write` until `end`. */
+  /** Sends the head of an answer that goes on with `write` until `end`, and so takes long. */
   abstract begin(status: number, fields: OutgoingHttpHeaders): void;
   abstract write(bytes: Uint8Array): void;
   abstract end(): void;

@@ -64,6 +64,7 @@ test('a body is whole however it was paused and resumed before anybody wanted it
       const received = bodyOf(request);
       request.resume();
       assert.ok(body.equals(await received), `${length} bytes after ${steps.join(', ')}`);
+      request.answer(204, {}, Buffer.alloc(0));
     }
   }
 });
@@ -84,3 +85,23 @@ for (const [what, act] of [
     assert.ok(body.equals(received.subarray(-body.length)), `${received.length} bytes came`);
   });
 }
+
+test('who waits for an answer that takes long is gone when he ends his side, before or after that is known', async (t) => {
+  let onRequest: (request: Http1Request) => void = () => undefined;
+  const client = await open(t, (request) => onRequest(request));
+  for (const endsFirst of [true, false]) {
+    const requested = new Promise<Http1Request>((resolve) => (onRequest = resolve));
+    const socket = client().resume();
+    socket.write('GET / HTTP/1.1\r\nHost: here\r\n\r\n');
+    const request = await requested;
+    const closed = new Promise<void>((resolve) => request.whenClosed(resolve));
+    if (!endsFirst) request.takesLong();
+    await once(socket.end(), 'finish');
+    for (let i = 0; i < 8; i++) await turn();
+    if (endsFirst) {
+      assert.ok(!request.isOver);
+      request.takesLong();
+    }
+    await closed;
+  }
+});

@@ -29,6 +29,8 @@ interface Connection {
   readonly requested: (request: Http1Request) => void;
   /** Those that are not closed; the first one is under way. */
   readonly requests: SocketRequest[];
+  /** It ends with the last of them. */
+  hasInputEnded: boolean;
 }
 
 /**
@@ -59,15 +61,17 @@ export class Http1Server {
       requestTimeout: receiveMsMax,
       connectionsCheckingInterval: receiveMsMax / 10,
     });
+    // Else Node ends its side with the client's, before another thread could answer. It has always had this, and does not document it.
+    Object.assign(server, { httpAllowHalfOpen: true });
     return new Http1Server(server, otherPrefix);
   }
 
   /** Reads the socket from now on. */
   serve(socket: Socket, requested: (request: Http1Request) => void): void {
-    const requests: SocketRequest[] = [];
-    this.#connections.set(socket, { requested, requests });
-    // Node ends its own side when the client has ended his.
-    socket.prependOnceListener('end', () => requests[0]?.flush());
+    const connection: Connection = { requested, requests: [], hasInputEnded: false };
+    const { requests } = connection;
+    this.#connections.set(socket, connection);
+    socket.once('end', () => endInput(connection));
     // Before those who hear of the end of the connection.
     socket.prependOnceListener('close', () => {
       this.#connections.delete(socket);
@@ -84,7 +88,7 @@ export class Http1Server {
   #take(incoming: IncomingMessage, response: ServerResponse): void {
     const { socket } = incoming;
     const connection = this.#connections.get(socket);
-    if (connection === undefined) return;
+    if (connection === undefined || connection.hasInputEnded) return;
     const { requests, requested } = connection;
     if (requests.length === aheadMax) return void socket.destroy();
     // What cannot be answered any more is not executed.
@@ -93,16 +97,18 @@ export class Http1Server {
     };
     response.once('close', () => {
       requests.shift()?.closed();
-      begin();
+      if (requests.length === 0 && connection.hasInputEnded) socket.destroySoon();
+      else begin();
     });
     if (requests.push(new SocketRequest(incoming, response)) === 1) begin();
   }
 
-  /** Ends a connection whose input is no request, or does not come. */
+  /** Ends a connection whose input is no request, or does not come: once the requests before that are answered. */
   #refuse(error: NodeJS.ErrnoException, socket: Socket): void {
-    const requests = this.#connections.get(socket)?.requests;
-    // While a request is under way the client would take this for its answer, and it may be executed.
-    if (socket.writable && requests?.length === 0) {
+    const connection = this.#connections.get(socket);
+    // The client would take what is said here for the answer to a request that may be executed.
+    if (connection !== undefined && connection.requests.length > 0) return endInput(connection);
+    if (socket.writable) {
       const status = inputStatuses[error.code ?? ''] ?? '400 Bad Request';
       const body = errorBody(new KvraftError('PROTOCOL', messageOf(error))).toString();
       const fields = 'Content-Type: application/json\r\nCache-Control: no-store';
@@ -110,7 +116,11 @@ export class Http1Server {
         `HTTP/1.1 ${status}\r\nConnection: close\r\n${fields}\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
       );
     }
-    requests?.[0]?.flush();
     socket.destroySoon();
   }
+}
+
+function endInput(connection: Connection): void {
+  connection.hasInputEnded = true;
+  for (const request of connection.requests) request.inputEnded();
 }

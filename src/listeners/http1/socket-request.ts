@@ -17,6 +17,8 @@ export class SocketRequest extends Http1Request {
   /** Before, Node's stream is left alone: if it were resumed, what it has read would be lost. */
   #isReceiving = false;
   #isPaused = false;
+  #takesLong = false;
+  #hasInputEnded = false;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     const { method = '', url = '', headers } = request;
@@ -38,6 +40,7 @@ export class SocketRequest extends Http1Request {
     });
     this.#isReceiving = true;
     if (this.#isPaused) this.#request.pause();
+    this.#endIfGone();
   }
 
   pause(): void {
@@ -64,7 +67,9 @@ export class SocketRequest extends Http1Request {
   }
 
   begin(status: number, fields: OutgoingHttpHeaders): void {
-    if (!this.isOver) this.#response.writeHead(status, fields).flushHeaders();
+    if (this.isOver) return;
+    this.#response.writeHead(status, fields).flushHeaders();
+    this.takesLong();
   }
 
   write(bytes: Uint8Array): void {
@@ -82,9 +87,15 @@ export class SocketRequest extends Http1Request {
     this.#goOn();
   }
 
-  /** The socket is about to be ended: what Node has by then still leaves. */
-  flush(): void {
-    this.#goOn(Infinity);
+  takesLong(): void {
+    this.#takesLong = true;
+    this.#endIfGone();
+  }
+
+  /** Nothing more comes of the connection: the client has ended his side, or has sent what is no request. */
+  inputEnded(): void {
+    this.#hasInputEnded = true;
+    this.#endIfGone();
   }
 
   /** The rest of the body is read: a connection that is closed with input unread is reset, and the answer lost. */
@@ -93,10 +104,15 @@ export class SocketRequest extends Http1Request {
     this.resume();
   }
 
+  #endIfGone(): void {
+    if (!this.#hasInputEnded || this.isOver) return;
+    if (this.#takesLong || (this.#isReceiving && !this.#request.complete)) this.#request.socket.destroySoon();
+  }
+
   /** Gives Node more, as long as the network takes it. */
-  #goOn(givenBytesMax = PIECE_BYTES): void {
+  #goOn(): void {
     const response = this.#response;
-    while (this.#givenBytes < givenBytesMax) {
+    while (this.#givenBytes < PIECE_BYTES) {
       const piece = this.#waiting?.shift();
       if (piece === undefined) break;
       this.#waitingBytes -= piece.length;

@@ -100,6 +100,8 @@ export class ClientSocket implements StreamHandler {
       }
       case toClients.finish:
         return this.#request?.end();
+      case toClients.takesLong:
+        return this.#request?.takesLong();
       case toClients.receive:
         return this.#request?.receive(this);
       case toClients.pause:

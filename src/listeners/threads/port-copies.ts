@@ -53,9 +53,12 @@ function startHelper(descriptors: readonly number[]): { child: ChildProcess; fai
   });
   const failed = new Promise<never>((_, reject) => {
     child.on('error', reject);
-    child.once('exit', (code, signal) =>
-      reject(new Error(`the process that was to pass on its socket ended with ${signal ?? `code ${code}`}`)),
-    );
+    child.once('exit', (code, signal) => {
+      const fate = child.killed
+        ? `did not answer within ${PATIENCE_MS} ms`
+        : `ended with ${signal ?? `code ${code}`}`;
+      reject(new Error(`the process that was to pass on its socket ${fate}`));
+    });
   });
   return { child, failed };
 }

@@ -58,6 +58,8 @@ export const toClients = {
   begin: 10,
   /** The end of that. */
   finish: 11,
+  /** See `Http1Request.takesLong`. */
+  takesLong: 12,
 } as const;
 
 /**

@@ -41,6 +41,10 @@ export class ThreadRequest extends Http1Request {
     this.#isPaused = false;
   }
 
+  takesLong(): void {
+    this.#tell(toClients.takesLong);
+  }
+
   answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void {
     const isShort = body.length <= SHORT_BODY_BYTES_MAX;
     if (!isShort) this.write(body);

@@ -49,7 +49,7 @@ export function etcdListener(options: EtcdListenerOptions): Listener {
   const setup: GrpcConnectionSetup = { methods, gateway, counts, gate, clock, admission, requestTimeoutMs };
   return new SocketListener({
     ...{ clock, logger, admission, port, host, tls, threads },
-    alpn: ['h2', 'http/1.1'],
+    alpn: ['h2', 'http/1.1', 'http/1.0'],
     http1: { otherPrefix: HTTP2_BEGINNING },
     connect: (stream) =>
       new FirstByteConnection(

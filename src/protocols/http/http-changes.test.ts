@@ -274,7 +274,7 @@ test('no stream is kept for a client who has left before it was known who he is'
   const client = new RawClient(listener.port);
   client.send(head('GET', '/v1/changes', `Authorization: Basic ${btoa('ada:secret')}`));
   const [visitor, credentials, deadlineMs, done] = await asked;
-  client.socket.destroy();
+  client.socket.resetAndDestroy();
   while (admission.connections > 0) await new Promise(setImmediate);
   done(await new Promise((resolve) => enter(visitor, credentials, deadlineMs, resolve)));
   await new Promise((resolve) => store.session.readBarrier(deadlineMs, resolve));

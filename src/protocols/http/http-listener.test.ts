@@ -229,7 +229,7 @@ test('a client that is gone takes nothing with it', async (t) => {
   const client = new RawClient(listener.port);
   client.send(`${head('PUT', '/v1/keys/k', 'Content-Length: 1')}x`);
   while (service.isIdle) await new Promise(setImmediate);
-  client.socket.destroy();
+  client.socket.resetAndDestroy();
   while (admission.connections > 0) await new Promise(setImmediate);
   service.finishOne();
   assert.equal(await (await ask('GET', '/v1/keys/k?consistency=stale')).text(), 'x');
@@ -286,10 +286,27 @@ test('an error in what follows a request is not taken for its answer', async (t)
   const { listener, service } = await start(t, { silent: true });
   const client = new RawClient(listener.port);
   client.send(`${head('PUT', '/v1/keys/k', 'Content-Length: 1')}xnoise\r\n\r\n`);
-  await client.closed;
-  assert.equal(client.received, '');
+  while (service.isIdle) await new Promise(setImmediate);
   service.finishOne();
-  assert.equal(service.machine.keyCount, 1);
+  await client.closed;
+  assert.deepEqual(client.received.match(/HTTP\/1.1 \d+/g), ['HTTP/1.1 201']);
+});
+
+test('a client who ends his side is answered all that he has asked in whole', async (t) => {
+  const { listener } = await start(t);
+  const statuses = async (asked: string): Promise<string> => {
+    const client = new RawClient(listener.port);
+    client.socket.end(asked);
+    await client.closed;
+    return [...client.received.matchAll(/HTTP\/1.1 (\d+)/g)].map(([, status]) => status).join(' ');
+  };
+  const put = head('PUT', '/v1/keys/k', 'Content-Length: 1');
+  assert.equal(await statuses(head('GET', '/page')), '200');
+  assert.equal(await statuses(`${put}x${head('GET', '/v1/keys/k')}${head('GET', '/page')}`), '201 200 200');
+  assert.equal(await statuses(head('PUT', '/v1/keys/k', 'Transfer-Encoding: gzip')), '501');
+  assert.equal(await statuses(`${put}x${put}`), '204');
+  assert.equal(await statuses(`${head('PUT', '/v1/keys/k', 'Content-Length: 100000')}half`), '');
+  assert.equal(await statuses(head('GET', '/v1/changes')), '200', 'a stream ends');
 });
 
 test('a client that does not get its request out is cut off', async (t) => {

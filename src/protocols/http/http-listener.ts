@@ -56,7 +56,7 @@ export class HttpListener implements Listener {
   constructor(options: HttpListenerOptions) {
     this.#options = options;
     const { receiveMsMax } = options;
-    this.#port = clientPort({ ...options, alpn: ['http/1.1'], http1: { receiveMsMax } });
+    this.#port = clientPort({ ...options, alpn: ['http/1.1', 'http/1.0'], http1: { receiveMsMax } });
     this.#router = new HttpRouter(
       withDescription([
         ...options.routes,

@@ -68,7 +68,14 @@ export class Http1Exchange implements HttpReply, CallHost {
 
   started(call: ServedCall): void {
     this.#call = call;
-    this.#request.receive(call);
+    this.#request.receive({
+      received: (chunk) => call.received(chunk),
+      ended: () => {
+        call.ended();
+        // It may wait for a lock.
+        this.#request.takesLong();
+      },
+    });
     this.#request.onSent = () => this.#sent(call);
     this.#request.whenClosed(() => call.abandoned());
   }
