@@ -11,7 +11,7 @@ import type { System } from './systems/system.ts';
 /** The load generator writes no keys to them. */
 const WITHOUT_KEYS: ReadonlySet<SystemName> = new Set(['echo', 'nats']);
 
-/** A system is at rest when its servers together use less than this share of a core. Three of etcd take a tenth for nothing, at times. */
+/** A system is at rest when its servers together use less than this share of a core. */
 const REST_CORES_MAX = 0.15;
 const REST_WINDOW_MS = 500;
 /** So many windows in a row: what follows a load may begin two or three seconds after it. */

@@ -28,7 +28,7 @@ function listen(server: Server, options: PortOptions, done: Done, copy?: Server)
   server.listen({ ...place, ...(backlog !== undefined && { backlog }) }, listens);
 }
 
-/** Node has no documented name for it. All versions from 20 to 26 have this one, and a test holds that. */
+/** Node has no documented name for it. On Linux it is needed only by versions without `reusePort`. */
 function descriptorOf(server: Server): number {
   const handle = Reflect.get(server, '_handle') as { readonly fd?: number } | null | undefined;
   return handle?.fd ?? -1;
