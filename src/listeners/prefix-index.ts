@@ -1,11 +1,9 @@
-/**
- * Things that stand under prefixes of keys, to be found by a key. That takes one look-up for each length that prefixes have, however
- * many things there are.
- */
+import { PrefixTree } from '../base/prefix-tree.ts';
+
+/** Things that stand under prefixes of keys, to be found by a key. That takes one pass over the key at most, however many things there are. */
 export class PrefixIndex<T> {
   readonly #groups = new Map<string, Set<T>>();
-  /** How many groups have a prefix of that length. */
-  readonly #lengths = new Map<number, number>();
+  readonly #prefixes = new PrefixTree();
   #size = 0;
 
   get size(): number {
@@ -17,7 +15,7 @@ export class PrefixIndex<T> {
     if (group === undefined) {
       group = new Set();
       this.#groups.set(prefix, group);
-      this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
+      this.#prefixes.add(prefix);
     }
     this.#size -= group.size;
     group.add(item);
@@ -35,21 +33,14 @@ export class PrefixIndex<T> {
     this.#size--;
     if (group.size > 0) return true;
     this.#groups.delete(prefix);
-    const groups = (this.#lengths.get(prefix.length) ?? 0) - 1;
-    if (groups === 0) this.#lengths.delete(prefix.length);
-    else this.#lengths.set(prefix.length, groups);
+    this.#prefixes.delete(prefix);
     return true;
   }
 
   /** All whose prefix the key begins with. */
   matching(key: string): readonly T[] {
-    let found: T[] | null = null;
-    for (const length of this.#lengths.keys()) {
-      if (length > key.length) continue;
-      const group = this.#groups.get(length === key.length ? key : key.slice(0, length));
-      if (group !== undefined) (found ??= []).push(...group);
-    }
-    return found ?? none;
+    const prefixes = this.#prefixes.prefixesOf(key);
+    return prefixes.length === 0 ? none : prefixes.flatMap((prefix) => [...(this.#groups.get(prefix) ?? [])]);
   }
 
   /** All. Those that are added or deleted meanwhile do no harm. */
