@@ -43,6 +43,8 @@ const SAVED_PER_WRITTEN = 2;
  * it takes a second, in which a leader would lose its place.
  */
 const WALKED_AT_ONCE_MAX = 10_000;
+/** A checkpoint that took longer had trouble of its own, such as a full disk. */
+const OTHERS_MS_MAX = 30_000;
 /** Longer than a sender waits for a follower that does not answer. */
 const SNAPSHOT_IDLE_MS_MAX = 60_000;
 /** Nothing applied for so long: a checkpoint disturbs few now, and a restart finds little to replay. */
@@ -117,6 +119,8 @@ export class OverlayStore implements Store {
   #checkpointShare: number;
   /** Long walks wait until the state is on disk up to here: there, all is in order, and nothing of what was deleted is left. */
   #walkIndex = 0;
+  /** Since when they wait, and until when at least, on the monotonic clock. */
+  readonly #walkWait = { sinceMs: 0, untilMs: -Infinity };
   #install: SnapshotInstall | null = null;
   #logDurableIndex = 0;
   #checkpointError: Error | null = null;
@@ -239,6 +243,7 @@ export class OverlayStore implements Store {
     const frozen = this.#checkpoint?.generation.countOf(namespace) ?? 0;
     if (this.#active.countOf(namespace) + frozen <= WALKED_AT_ONCE_MAX) return;
     this.#active.keepInOrder(namespace);
+    if (this.#isWalkOnDisk) this.#walkWait.sinceMs = this.#clock.monotonicMs();
     // With the entry that is being applied.
     this.#walkIndex = this.#position.index + 1;
     this.#clock.defer(() => this.checkpoint());
@@ -246,7 +251,8 @@ export class OverlayStore implements Store {
 
   get isPrepared(): boolean {
     // A full disk takes no checkpoint, and what is walked over may be what is to make room.
-    return this.#durable.index >= this.#walkIndex || this.#checkpointError !== null;
+    if (this.#checkpointError !== null) return true;
+    return this.#isWalkOnDisk && this.#clock.monotonicMs() >= this.#walkWait.untilMs;
   }
 
   advance(position: Position): void {
@@ -297,6 +303,10 @@ export class OverlayStore implements Store {
     this.#install?.abort();
     this.#snapshots.closeAll();
     if (this.#checkpoint?.isUnderWay !== true) this.#closeBackend();
+  }
+
+  get #isWalkOnDisk(): boolean {
+    return this.#durable.index >= this.#walkIndex;
   }
 
   /** What all writes cost a checkpoint. */
@@ -434,15 +444,23 @@ export class OverlayStore implements Store {
     assert(this.#checkpoint === checkpoint, 'one checkpoint at a time');
     this.#checkpoint = null;
     this.#checkpointError = null;
+    const wasAwaited = !this.#isWalkOnDisk;
     this.#durable = this.#frozenPosition;
+    if (wasAwaited) this.#leaveTimeToOthers();
     this.onCheckpoint();
     if (this.#closing !== null) {
       this.#closeBackend();
       return;
     }
-    if (this.isPrepared) this.#freezeWhenFull();
+    if (this.#isWalkOnDisk) this.#freezeWhenFull();
     else this.checkpoint();
     if (!this.#active.isEmpty) this.#checkpointInTime();
+  }
+
+  /** The other servers walk when the leader does, and may be slower with their checkpoints: they get as much time again. */
+  #leaveTimeToOthers(): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#walkWait.untilMs = nowMs + Math.min(nowMs - this.#walkWait.sinceMs, OTHERS_MS_MAX);
   }
 
   /** Reported once. Nothing is written any more, and nothing is waited for. */

@@ -12,7 +12,7 @@ const sessions = Array.from({ length: KEYS }, (_, i) => `sessions/${String(i).pa
 
 /** A state machine with very many keys, all of them on the disk, and one below them. */
 function open(options: Partial<KvOptions> = {}) {
-  const { backend, store, finish } = makeStore(Infinity);
+  const { backend, store, finish, scheduler } = makeStore(Infinity);
   const machine = new KvStateMachine(store, options);
   machine.load();
   machine.upgrade(2, 0);
@@ -23,7 +23,7 @@ function open(options: Partial<KvOptions> = {}) {
   store.advance(at(1));
   store.checkpoint();
   finish();
-  return { backend, store, machine, client, finish };
+  return { backend, store, machine, client, finish, scheduler };
 }
 
 test('a page of a list passes over a bounded number of keys that were just deleted', () => {
@@ -72,7 +72,7 @@ test('a second flush of all keys does not walk over everything that the first on
 
 test('a flush after very many deletions is purged when these are on disk, so that no command walks over them', () => {
   const opened = open({ purgedRecordsMax: 500 });
-  const { store, machine, client, finish } = opened;
+  const { store, machine, client, finish, scheduler } = opened;
   const others = Array.from({ length: 600 }, (_, i) => set(`later/${i}`, 'x'));
   client.batch(0, [...sessions.map((key) => remove(key)), ...others, flush]);
   assert.equal(purge(opened), 0, 'it waits');
@@ -81,7 +81,11 @@ test('a flush after very many deletions is purged when these are on disk, so tha
   assert.equal(opened.backend.visited, 0, 'also when something else is due');
   store.setLogDurable(2);
   store.advance(at(2));
+  scheduler.runFor(1_000);
   finish();
+  scheduler.runFor(900);
+  assert.equal(purge(opened), 0, 'the checkpoints of other servers may take longer');
+  scheduler.runFor(400);
   assert.ok(purge(opened) > 0);
   assert.equal(machine.nextDeadlineMs(), machine.sessionTtlMs, 'nothing is left');
 });
