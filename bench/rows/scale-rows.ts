@@ -88,6 +88,8 @@ const leases: Held = {
   shareMin: 0.8,
 };
 
+const rateOf = ({ values }: Sample): number => values['perSecond'] ?? 0;
+
 const heldRow = ({ id, title, hold, shareMin }: Held, count: number): Row =>
   scaleRow({
     id: `${id}-${count}`,
@@ -100,14 +102,13 @@ const heldRow = ({ id, title, hold, shareMin }: Held, count: number): Row =>
     ],
     goals: [{ text: `≥ ${shareMin} × that without them`, sense: '≥', bound: shareMin, of: value('share') }],
     async measure(system, effort) {
-      const alonePerSecond = (await measureLoad(system, writes, effort)).values['perSecond'] ?? 0;
+      const measure = (): Promise<Sample> => measureBeside(system, writes, effort);
+      const before = await measure();
       const close = await holdMany(system.ports[await system.leader()] ?? 0, count, hold);
-      try {
-        const { values } = await measureBeside(system, writes, effort);
-        return { values: { ...values, alonePerSecond, share: (values['perSecond'] ?? 0) / alonePerSecond } };
-      } finally {
-        await close();
-      }
+      const beside = await measure().finally(close);
+      // Before and after: the machine changes its speed, and checkpoints come when a load has run for some seconds.
+      const alonePerSecond = (rateOf(before) + rateOf(await measure())) / 2;
+      return { values: { ...beside.values, alonePerSecond, share: rateOf(beside) / alonePerSecond } };
     },
   });
 
