@@ -63,6 +63,8 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   fc.constant({ command: 'expire' as const, walks: false as const }),
   fc.record({ command: fc.constant('expire' as const), oldest: uint }),
   fc.record({ command: fc.constant('expire' as const), walks: fc.constant(false as const), oldest: uint }),
+  fc.record({ command: fc.constant('expire' as const), purges: fc.integer({ min: 1 }) }),
+  fc.record({ command: fc.constant('expire' as const), oldest: uint, purges: fc.integer({ min: 1 }) }),
   fc
     .tuple(
       fc.oneof(

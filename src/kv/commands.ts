@@ -69,7 +69,11 @@ export type Command =
       readonly walks?: false;
       /** What the keys were before this version is forgotten. From release 2 on. */
       readonly oldest?: number;
+      /** Looks at no more than so many of the records that flushes left behind: fewer than it may. From release 2 on. */
+      readonly purges?: number;
     };
+
+export type ExpireCommand = Extract<Command, { command: 'expire' }>;
 
 /** First element of an encoded command: in the log for good, so append only. */
 const CODE = {
@@ -89,7 +93,7 @@ const CODE = {
 
 const BACKUP_ID_BYTES = 16;
 
-const newFields = ['access', 'user', 'walks', 'oldest'];
+const newFields = ['access', 'user', 'walks', 'oldest', 'purges'];
 
 const newInRelease2: ReadonlySet<Command['command']> = new Set([
   'restore-begin',
@@ -152,7 +156,8 @@ const idBytes = (backup: string): Uint8Array => Buffer.from(backup, 'hex');
 const encodeManaging = ({ access }: Managing, ...fields: readonly unknown[]): Uint8Array =>
   packr.pack(access === undefined ? fields : [...fields, access]);
 
-function expireFields({ walks, oldest }: Extract<Command, { command: 'expire' }>): unknown[] {
+function expireFields({ walks, oldest, purges }: ExpireCommand): unknown[] {
+  if (purges !== undefined) return [walks ?? true, oldest ?? null, purges];
   if (oldest !== undefined) return [walks ?? true, oldest];
   return walks === undefined ? [] : [walks];
 }
@@ -186,7 +191,7 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
     : known(command, clusterRelease);
 }
 
-/** Users, backups, the history and expire commands without walks came with release 2. */
+/** Users, backups, the history and the fields of expire commands came with release 2. */
 function known(command: Command | null, clusterRelease: number): Command | null {
   const isNewer =
     command !== null && (newFields.some((name) => name in command) || newInRelease2.has(command.command));
@@ -218,12 +223,15 @@ function parseCommand(fields: readonly unknown[]): Command | null {
   }
 }
 
-function parseExpire([walks, oldest, ...more]: readonly unknown[]): Command | null {
+function parseExpire([walks, oldest, purges, ...more]: readonly unknown[]): Command | null {
   if (walks === undefined) return { command: 'expire' };
   if (typeof walks !== 'boolean' || more.length > 0) return null;
   const command: Command = walks ? { command: 'expire' } : { command: 'expire', walks };
   if (oldest === undefined) return walks ? null : command;
-  return isUint(oldest) ? { ...command, oldest } : null;
+  if (purges === undefined) return isUint(oldest) ? { ...command, oldest } : null;
+  if (!isUint(purges) || purges === 0) return null;
+  if (oldest === null) return { ...command, purges };
+  return isUint(oldest) ? { ...command, oldest, purges } : null;
 }
 
 /** How many fields each has, without its code and `access`. */

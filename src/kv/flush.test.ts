@@ -61,6 +61,25 @@ test('what a flush left is purged by bounded commands, which are due at once and
   assert.equal(textOf(machine, 'k110'), 'new');
 });
 
+for (const [release, recordsMax, restMs] of [
+  [1, 1_000, 20],
+  [2, 200, 4],
+] as const) {
+  test(`in release ${release} a leader asks for pieces of ${recordsMax} records, ${restMs} ms apart`, () => {
+    const { machine, storage } = open();
+    machine.upgrade(release, 0);
+    const client = new Client(machine);
+    for (const from of [0, 500, 1_000]) client.batch(0, keys(1_500).slice(from, from + 500));
+    client.do(0, flush);
+    expire(machine, 0);
+    assert.equal(records(storage), 1_500 - recordsMax);
+    expire(machine, restMs - 1);
+    assert.equal(records(storage), 1_500 - recordsMax);
+    expire(machine, restMs);
+    assert.equal(records(storage), Math.max(0, 1_500 - 2 * recordsMax));
+  });
+}
+
 test('a purge looks at a bounded number of bytes', () => {
   const { machine, storage } = open({ purgedBytesMax: 3_000 });
   const client = new Client(machine);

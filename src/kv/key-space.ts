@@ -46,6 +46,7 @@ interface KeySpaceParts {
   readonly history: History;
   readonly leases: Leases;
   readonly quotas: Quotas;
+  readonly onChange: (version: number, key: string) => void;
 }
 
 /**
@@ -64,6 +65,7 @@ export class KeySpace {
   readonly #history: History;
   readonly #leases: Leases;
   readonly quotas: Quotas;
+  readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
   /** When which keys expire. */
   readonly expiry: ExpiryIndex;
@@ -82,13 +84,14 @@ export class KeySpace {
   #lastKey = '';
   #lastRecordKey = recordKey('');
 
-  constructor({ storage, hash, changes, history, leases, quotas }: KeySpaceParts) {
+  constructor({ storage, hash, changes, history, leases, quotas, onChange }: KeySpaceParts) {
     this.#storage = storage;
     this.#hash = hash;
     this.#changes = changes;
     this.#history = history;
     this.#leases = leases;
     this.quotas = quotas;
+    this.#onChange = onChange;
     this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax);
     this.expiry = new ExpiryIndex(storage);
   }
@@ -344,6 +347,7 @@ export class KeySpace {
     this.#version++;
     if (this.#history.isOn) this.#history.append(type, type === 'flush' ? '' : this.#recordKey(key), old);
     else this.#changes.append(this.#version, type, key, record);
+    this.#onChange(this.#version, key);
     return this.#version;
   }
 

@@ -3,7 +3,13 @@ import { Access, type AccessView } from './access/access.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
 import { type ChangeEvent, ChangeLog } from './change-log.ts';
-import { type Command, type ManagingCommand, decodeCommand, encodeCommand } from './commands.ts';
+import {
+  type Command,
+  type ExpireCommand,
+  type ManagingCommand,
+  decodeCommand,
+  encodeCommand,
+} from './commands.ts';
 import { describeCommand } from './describe-command.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { changesOfKey, type KeyChange } from './history/changes.ts';
@@ -23,7 +29,7 @@ import { Quotas, type QuotaView } from './quotas.ts';
 import type { RangePage, RangeQuery, ReadOptions } from './range.ts';
 import type { RecordView } from './records.ts';
 import { decodeRecord, decodeWithHistory, lastingRecord, passingRecords } from './records.ts';
-import { Removal } from './removal.ts';
+import { PURGED_AT_ONCE, Removal } from './removal.ts';
 import { Restore } from './restore.ts';
 import type { OpResult, Reply } from './replies.ts';
 import { runBatch } from './batch.ts';
@@ -67,6 +73,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   onChange: () => void = () => undefined;
   /** Whether anybody wants to know of that. */
   isWatched = false;
+  /** Called for each change, in the middle of it: with its version and its key, which is empty for a flush. */
+  onKeyChange: (version: number, key: string) => void = () => undefined;
 
   readonly describe = describeCommand;
   /** Users and what they may do, as of the last applied entry. */
@@ -100,6 +108,7 @@ export class KvStateMachine implements StateMachine<Reply> {
       history: this.#history,
       leases: this.#leases,
       quotas: this.#quotas,
+      onChange: (version, key) => this.onKeyChange(version, key),
     });
     this.#removal = new Removal(storage, this.#keys, this.#leases);
     this.#migration = new Migration(storage, this.#hash);
@@ -377,10 +386,12 @@ export class KvStateMachine implements StateMachine<Reply> {
   deadlineCommand(nowMs = this.#stampMs): Uint8Array {
     const oldest = this.#history.dueVersion(nowMs);
     const waits = !this.#mayWalk && this.#release >= 2;
+    const purges = this.#removal.nextPurgeMs !== null && this.#release >= 2;
     return encodeCommand({
       command: 'expire',
       ...(waits ? { walks: false } : {}),
       ...(oldest === null ? {} : { oldest }),
+      ...(purges ? { purges: PURGED_AT_ONCE } : {}),
     });
   }
 
@@ -405,8 +416,7 @@ export class KvStateMachine implements StateMachine<Reply> {
         if (this.#mayUse(command)) this.#sessions.end(command.session);
         return { status: 'ended' };
       case 'expire':
-        if (command.oldest !== undefined) this.#known.compact(command.oldest);
-        return this.#expire(stampMs, command.walks ?? true);
+        return this.#expire(command, stampMs);
       default:
         return this.#manage(command, stampMs);
     }
@@ -428,9 +438,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return new OldKeys(this.#past, this.#history.after(version));
   }
 
-  #expire(stampMs: number, walks: boolean): Reply {
+  #expire({ walks: mayWalk, oldest, purges = Infinity }: ExpireCommand, stampMs: number): Reply {
+    if (oldest !== undefined) this.#known.compact(oldest);
+    const walks = mayWalk ?? true;
     const before = this.#keys.count;
-    this.#removal.run(stampMs, this.#options, walks);
+    this.#removal.run(stampMs, this.#options, walks ? purges : 0);
     this.#access.expireDue(stampMs);
     if (walks) {
       this.#migration.run(stampMs, this.#options);

@@ -26,6 +26,12 @@ export interface RemovalState {
 /** How long the removal of what is gone rests after a whole piece, in log time: others go between. */
 const REMOVAL_INTERVAL_MS = 20;
 
+/**
+ * Leaders ask for pieces of so many records when they purge. Writes wait behind two pieces at times, and the first ones, whose code is
+ * not compiled yet, take 40 µs a record.
+ */
+export const PURGED_AT_ONCE = 200;
+
 const RECORDS = prefixRange(namespaces.record);
 
 /** How much may still be removed at once. */
@@ -96,15 +102,15 @@ export class Removal {
   }
 
   /**
-   * What is due at log time `stampMs` is gone from now on, and a piece of all that is gone is removed; without `walks`, nothing of what
-   * flushes left behind.
+   * What is due at log time `stampMs` is gone from now on, and a piece of all that is gone is removed. Of what flushes left behind, it
+   * looks at no more than `purges` records.
    */
-  run(stampMs: number, options: KvOptions, walks: boolean): void {
+  run(stampMs: number, options: KvOptions, purges: number): void {
     this.#keys.expire(stampMs);
     if (this.#waitingSinceMs === 0) this.#keys.expiringWrites = 0;
     if (stampMs >= this.#removalDueMs) this.#removeEnded(stampMs, options);
     this.#waitingSinceMs = this.#hasEnded ? this.#waitingSinceMs || stampMs : 0;
-    if (walks && stampMs >= (this.nextPurgeMs ?? Infinity)) this.#purge(stampMs, options);
+    if (purges > 0 && stampMs >= (this.nextPurgeMs ?? Infinity)) this.#purge(stampMs, options, purges);
   }
 
   /** Whether keys or leases are still stored that time has ended. */
@@ -162,8 +168,9 @@ export class Removal {
     this.#keys.removeGone(key, record);
   }
 
-  /** Removes what flushes left behind, looking at no more than so many records and bytes. */
-  #purge(stampMs: number, { purgedRecordsMax, purgedBytesMax }: KvOptions): void {
+  /** Removes what flushes left behind, looking at no more than so many records and bytes. A smaller piece has a shorter rest. */
+  #purge(stampMs: number, { purgedRecordsMax, purgedBytesMax }: KvOptions, recordsMax: number): void {
+    const share = Math.min(1, recordsMax / purgedRecordsMax);
     const flushed: [key: string, record: Uint8Array][] = [];
     let cursor = '';
     let records = 0;
@@ -171,7 +178,7 @@ export class Removal {
     const start = recordKey(this.#purgeCursor);
     for (const [storageKey, record] of this.#storage.range({ ...RECORDS, start })) {
       const key = storageKey.slice(1);
-      if (records >= purgedRecordsMax || bytes >= purgedBytesMax) {
+      if (records >= Math.min(recordsMax, purgedRecordsMax) || bytes >= share * purgedBytesMax) {
         cursor = key;
         break;
       }
@@ -182,7 +189,7 @@ export class Removal {
     for (const [key, record] of flushed) this.#keys.removeGone(key, record);
     this.#passOver(start, cursor === '' ? RECORDS.end : recordKey(cursor));
     this.#purgeCursor = this.#keys.flushedCount === 0 ? '' : cursor;
-    this.#purgeDueMs = stampMs + REMOVAL_INTERVAL_MS;
+    this.#purgeDueMs = stampMs + Math.ceil(share * REMOVAL_INTERVAL_MS);
     assert(cursor !== '' || this.#keys.flushedCount === 0, 'the last record that was flushed is found');
   }
 

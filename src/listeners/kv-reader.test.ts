@@ -80,6 +80,38 @@ test('who subscribed is told once a turn, after everything that the turn applied
   assert.deepEqual(told, [2, 2]);
 });
 
+test('who is told of changes gets their keys, and nothing is read for that', (t) => {
+  const bench = new Bench();
+  const { reader, machine } = bench;
+  bench.set('before');
+  const told: unknown[] = [];
+  reader.subscribe(() => told.push([2, 3, 4].map((from) => reader.changedKeys(from))));
+  const read = t.mock.method(machine, 'changedKeys');
+  bench.set('a');
+  bench.set('b');
+  assert.deepEqual(reader.changedKeys(1), ['before', 'a', 'b']);
+  assert.deepEqual(reader.changedKeys(2, 1), ['a']);
+  read.mock.resetCalls();
+  bench.turn();
+  assert.deepEqual(told, [[['a', 'b'], ['b'], []]]);
+  assert.equal(read.mock.callCount(), 0);
+  bench.set('c');
+  assert.deepEqual(reader.changedKeys(3), ['b', 'c']);
+});
+
+test('keys of changes are not told across versions that were skipped', () => {
+  const bench = new Bench();
+  const { reader, machine } = bench;
+  machine.upgrade(2, 0);
+  reader.subscribe(() => undefined);
+  bench.set('a');
+  machine.apply(encodeCommand({ command: 'raise-versions', above: 10 }), 0);
+  assert.equal(reader.changedKeys(10), 'compacted');
+  bench.set('b');
+  assert.equal(reader.changedKeys(10), 'compacted');
+  assert.deepEqual(reader.changedKeys(11), ['b']);
+});
+
 test('a snapshot ends after its time, and by itself frees its place', () => {
   const bench = new Bench();
   bench.set('a');

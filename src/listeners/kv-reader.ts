@@ -6,6 +6,7 @@ import type { KeyChange } from '../kv/history/changes.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { RangePage, RangeQuery, ReadOptions } from '../kv/range.ts';
 import type { RecordView } from '../kv/records.ts';
+import { FreshKeys } from './fresh-keys.ts';
 
 export type { RangePage, RangeQuery } from '../kv/range.ts';
 
@@ -74,9 +75,10 @@ export class KvReader implements KvReads {
   readonly #machine: KvStateMachine;
   readonly #clock: Clock;
   readonly #listeners = new Set<() => void>();
+  readonly #fresh = new FreshKeys();
   #tellIsDue = false;
 
-  /** Takes over `machine.onChange` and `machine.isWatched` when somebody subscribes. */
+  /** Takes over `machine.onChange`, `machine.onKeyChange` and `machine.isWatched` when somebody subscribes. */
   constructor(machine: KvStateMachine, clock: Clock) {
     this.#machine = machine;
     this.#clock = clock;
@@ -152,7 +154,8 @@ export class KvReader implements KvReads {
   }
 
   changedKeys(from: number, limit?: number): readonly string[] | 'compacted' {
-    return this.#machine.changedKeys(from, limit);
+    const fresh = limit === undefined ? this.#fresh.between(from, this.version) : null;
+    return fresh ?? this.#machine.changedKeys(from, limit);
   }
 
   get safeFrom(): number {
@@ -165,11 +168,16 @@ export class KvReader implements KvReads {
     this.#listeners.add(entry);
     this.#machine.isWatched = true;
     this.#machine.onChange = this.#changed;
+    this.#machine.onKeyChange = this.#keyChanged;
     return () => {
       this.#listeners.delete(entry);
       this.#machine.isWatched = this.#listeners.size > 0;
     };
   }
+
+  readonly #keyChanged = (version: number, key: string): void => {
+    if (this.#listeners.size > 0) this.#fresh.add(version, key);
+  };
 
   readonly #changed = (): void => {
     if (this.#tellIsDue || this.#listeners.size === 0) return;
@@ -180,5 +188,6 @@ export class KvReader implements KvReads {
   readonly #tell = (): void => {
     this.#tellIsDue = false;
     for (const listener of this.#listeners) listener();
+    this.#fresh.clear();
   };
 }
