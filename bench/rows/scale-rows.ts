@@ -1,6 +1,7 @@
 import { connect, type Client } from '#dist/client/index.js';
 import { besideBystander } from '../load/bystander.ts';
 import { memoryUse } from '../systems/memory-use.ts';
+import { rest } from '../systems/rest.ts';
 import type { System } from '../systems/system.ts';
 import { wires } from '../wires/wires.ts';
 import { fill } from './fill.ts';
@@ -102,11 +103,15 @@ const heldRow = ({ id, title, hold, shareMin }: Held, count: number): Row =>
     ],
     goals: [{ text: `≥ ${shareMin} × that without them`, sense: '≥', bound: shareMin, of: value('share') }],
     async measure(system, effort) {
-      const measure = (): Promise<Sample> => measureBeside(system, writes, effort);
+      const measure = async (): Promise<Sample> => {
+        // Servers take any pause for a checkpoint, also that in which thousands of watches are opened.
+        await rest([system]);
+        return measureBeside(system, writes, effort);
+      };
       const before = await measure();
       const close = await holdMany(system.ports[await system.leader()] ?? 0, count, hold);
       const beside = await measure().finally(close);
-      // Before and after: the machine changes its speed, and checkpoints come when a load has run for some seconds.
+      // Before and after: the machine changes its speed.
       const alonePerSecond = (rateOf(before) + rateOf(await measure())) / 2;
       return { values: { ...beside.values, alonePerSecond, share: rateOf(beside) / alonePerSecond } };
     },
