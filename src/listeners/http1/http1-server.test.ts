@@ -105,3 +105,23 @@ test('who waits for an answer that takes long is gone when he ends his side, bef
     await closed;
   }
 });
+
+test('a client who sends all of a long body before he reads gets an early answer, though the connection ends with it', async (t) => {
+  const refusal = Buffer.from('too large');
+  const client = await open(t, (request) =>
+    request.answer(413, { 'Content-Length': refusal.length }, refusal),
+  );
+  const body = Buffer.alloc(32 * 1_024 * 1_024);
+  const socket = client();
+  socket.write(`PUT / HTTP/1.1\r\nHost: here\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n`);
+  const sent = new Promise((resolve) => socket.on('error', resolve).write(body, resolve));
+  assert.ifError(await sent);
+  assert.match((await buffer(socket)).toString(), /^HTTP\/1.1 413 [^]*too large$/);
+});
+
+test('a connection that is to end behind an early answer does so, though the body never comes', async (t) => {
+  const client = await open(t, (request) => request.answer(413, { 'Content-Length': 0 }, Buffer.alloc(0)));
+  const socket = client();
+  socket.write('PUT / HTTP/1.1\r\nHost: here\r\nConnection: close\r\nContent-Length: 1000000\r\n\r\n');
+  assert.match((await buffer(socket)).toString(), /^HTTP\/1.1 413 /);
+});

@@ -1,9 +1,12 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { RingQueue } from '../../base/ring-queue.ts';
-import { Http1Request, type BodyReceiver } from './http1-request.ts';
+import { bodyBytesOf, Http1Request, type BodyReceiver } from './http1-request.ts';
 
 /** Node is not given much more than this at a time: it tells only of all that it has together whether the client takes it. */
 const PIECE_BYTES = 64 * 1_024;
+
+/** So long a client may be silent who has his answer and still owes a part of his body. */
+const SILENT_MS_MAX = 2_000;
 
 /** A request whose socket this thread holds. */
 export class SocketRequest extends Http1Request {
@@ -19,6 +22,8 @@ export class SocketRequest extends Http1Request {
   #isPaused = false;
   #takesLong = false;
   #hasInputEnded = false;
+  /** All of the answer has gone to Node, but for its end, which waits for that of the body. */
+  #isLingering = false;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     const { method = '', url = '', headers } = request;
@@ -58,7 +63,7 @@ export class SocketRequest extends Http1Request {
   answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void {
     if (this.isOver) return;
     this.#response.writeHead(status, fields);
-    if (body.length > PIECE_BYTES) {
+    if (body.length > PIECE_BYTES || this.#isBodyComing) {
       this.write(body);
       return this.end();
     }
@@ -95,13 +100,17 @@ export class SocketRequest extends Http1Request {
   /** Nothing more comes of the connection: the client has ended his side, or has sent what is no request. */
   inputEnded(): void {
     this.#hasInputEnded = true;
+    this.#endLingering();
     this.#endIfGone();
   }
 
-  /** The rest of the body is read: a connection that is closed with input unread is reset, and the answer lost. */
   protected override answered(): void {
     super.answered();
     this.resume();
+  }
+
+  get #isBodyComing(): boolean {
+    return !this.#request.complete && !this.#hasInputEnded && bodyBytesOf(this.head) > 0;
   }
 
   #endIfGone(): void {
@@ -125,6 +134,22 @@ export class SocketRequest extends Http1Request {
         this.onSent();
       });
     }
-    if (this.isOver && this.#waitingBytes === 0 && !response.writableEnded) response.end();
+    if (!this.isOver || this.#waitingBytes > 0 || response.writableEnded || this.#isLingering) return;
+    if (this.#isBodyComing) this.#linger();
+    else response.end();
   }
+
+  /** Drops the rest of the body first: Node may close the connection behind the answer, which with input unread resets it, and the answer is lost. */
+  #linger(): void {
+    this.#isLingering = true;
+    this.#response.flushHeaders();
+    this.#request.setTimeout(SILENT_MS_MAX, this.#endLingering).once('end', this.#endLingering).resume();
+  }
+
+  readonly #endLingering = (): void => {
+    if (!this.#isLingering) return;
+    this.#isLingering = false;
+    this.#request.setTimeout(0);
+    this.#response.end();
+  };
 }
