@@ -2,14 +2,19 @@ import { join } from 'node:path';
 import type { SystemName } from './load/job.ts';
 import type { RowResult } from './report/results.ts';
 import { audit, fill } from './rows/fill.ts';
+import { measureLoad } from './rows/load-rows.ts';
 import type { Effort, Row } from './rows/row.ts';
 import type { Round } from './rows/sample.ts';
+import { standard } from './rows/standard.ts';
 import { createSystem, versionOf } from './systems/installed.ts';
 import { rest } from './systems/rest.ts';
 import type { System } from './systems/system.ts';
 
 /** The load generator writes no keys to them. */
 const WITHOUT_KEYS: ReadonlySet<SystemName> = new Set(['echo', 'nats']);
+
+/** Systems take writes for so many times the warm-up of a turn before the first row, which would else measure Node's compiler. */
+const FIRST_WARM_UP_TIMES = 10;
 
 export interface RunnerOptions {
   readonly folder: string;
@@ -49,12 +54,23 @@ function wanted(rows: readonly Row[], { systems }: RunnerOptions): SystemName[] 
   return [...names].filter((name) => systems.includes(name) && versionOf(name) !== null);
 }
 
-async function standUp(name: SystemName, keys: number, { folder, say }: RunnerOptions): Promise<System> {
+async function standUp(
+  name: SystemName,
+  keys: number,
+  { folder, say, effort }: RunnerOptions,
+): Promise<System> {
   const system = await createSystem(name, join(folder, String(keys)), keys);
   await system.start();
   if (WITHOUT_KEYS.has(name) || keys === 0) return system;
   say(`${name}: writing ${keys} keys …`);
   await fill(system, keys);
+  const measureMs = FIRST_WARM_UP_TIMES * effort.warmUpMs;
+  if (keys === standard.keys && measureMs > 0)
+    await measureLoad(
+      system,
+      { work: 'write', connections: 50, depth: 1 },
+      { ...effort, warmUpMs: 0, measureMs },
+    );
   return system;
 }
 
