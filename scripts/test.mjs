@@ -37,7 +37,10 @@ const LONG = [
   ),
   ...names('etcdctl-operations exit-codes explain fairness finding full-disk git-install', 'dist/test/'),
   ...names('history history-restarts holders hostile import-etcd interfaces', 'dist/test/'),
-  ...names('joined-servers json-errors kubernetes lab list-command lock-command logs', 'dist/test/'),
+  ...names(
+    'joined-servers json-errors kubernetes lab list-command lock-command logs long-entries',
+    'dist/test/',
+  ),
   ...names('member-moves members memcached-compare memcached-logins monitors next-cache', 'dist/test/'),
   ...names('open-files package patroni platforms primary-backup primary-backup-clients', 'dist/test/'),
   ...names('private-files probe programs quotas raft-library readme rebuild recipes', 'dist/test/'),

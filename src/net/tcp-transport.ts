@@ -183,6 +183,10 @@ export class TcpTransport implements Transport {
     return true;
   }
 
+  flush(): void {
+    this.#sendWaiting();
+  }
+
   connected(serverId: number): boolean {
     return this.#linksTo(serverId).some(({ connected }) => connected);
   }

@@ -120,6 +120,8 @@ export interface Transport {
   start(handler: TransportHandler): void;
   /** Queues; goes out at the end of the turn. False: it was dropped, and never arrives. */
   send(to: MemberId, message: PeerMessage): boolean;
+  /** Has what is queued go out now, as far as that can be done before the turn ends. Absent where turns take no time. */
+  flush?(): void;
   /** Whether a connection for sending stands. */
   connected(serverId: number): boolean;
   /** Hangs up on a server: it has to introduce itself anew. */

@@ -62,6 +62,10 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     if (this.node.role === 'leader' && this.#isBlank) this.#loop.release.begin();
   }
 
+  giveSignOfLife(): void {
+    this.#pinger.ping();
+  }
+
   /** Whether nobody has written anything yet: the log has no more than the empty entries with which primaries begin. */
   get #isBlank(): boolean {
     const { firstIndex, lastIndex } = this.node;

@@ -119,6 +119,14 @@ export class RaftEngine implements ReplicaEngine {
     }
   }
 
+  giveSignOfLife(): void {
+    const { id, term } = this.node;
+    // As the first one of the term might have been: it commits nothing, and its answer confirms no read.
+    const heartbeat = { type: 'Heartbeat', from: id, term, leaderCommit: 0, readRound: 0 } as const;
+    for (const { member } of this.node.progress())
+      if (member !== id) this.#parts.transport.send(member, { ...heartbeat, to: member });
+  }
+
   status(): ReturnType<ReplicaEngine['status']> {
     const { node } = this;
     const conf = node.confState();

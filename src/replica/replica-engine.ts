@@ -63,6 +63,8 @@ export interface ReplicaEngine {
   look?(nowMs: number): void;
   /** At the beginning of a turn, before proposals and reads go out. */
   beginTurn(): void;
+  /** Tells those who would else replace this server that it lives. Called in the middle of an entry: it changes nothing. */
+  giveSignOfLife(): void;
   status(): Pick<ReplicaStatus, 'role' | 'voters' | 'learners' | 'members' | 'waiting'>;
   /** As `Replica.handOver`. */
   handOver(): boolean;

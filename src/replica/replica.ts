@@ -15,6 +15,7 @@ import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './repl
 import type { ReplicaStatus } from './replica-status.ts';
 import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder } from './replicator.ts';
 import { Requests, stoppedError } from './requests.ts';
+import { SignsOfLife } from './signs-of-life.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 import { StateHolds } from './state-holds.ts';
@@ -42,6 +43,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #requests: Requests<Result>;
   readonly #snapshots: SnapshotTraffic;
   readonly #unapplied: Unapplied;
+  readonly #signs: SignsOfLife;
   readonly #holds: StateHolds;
   readonly #writer: LogWriter;
   readonly #compaction: LogCompaction;
@@ -86,6 +88,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       return save(bytesMax);
     };
     this.#unapplied = new Unapplied(parts, (entry) => this.#execute(entry));
+    this.#signs = new SignsOfLife(parts, () => {
+      this.engine.giveSignOfLife();
+      parts.transport.flush?.();
+    });
+    store.onGet = () => this.#signs.step();
     this.#holds = new StateHolds(store, (...read) => this.readBarrier(...read), schedule);
     const append = (data: Uint8Array): boolean => typeof node.propose(data, logTime.nowMs()) === 'number';
     const release = new ClusterRelease({ ...parts, append });
@@ -299,10 +306,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests.send(this.#parts.space.refusal);
     while (node.hasReady()) {
       this.#process(node.ready());
-      this.#unapplied.apply();
+      this.#signs.during(this.#apply);
       this.#watchLeadership();
     }
-    this.#unapplied.apply();
+    this.#signs.during(this.#apply);
     this.#logTime.observe(node.lastStampMs, node.lastTerm);
     this.#requests.applied();
     this.#tellExecuted();
@@ -311,6 +318,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       this.#compaction.run(this.#snapshots.heldIndex);
     this.#requests.next();
   };
+
+  readonly #apply = (): void => this.#unapplied.apply();
 
   #tellExecuted(): void {
     const { index } = this.#parts.store.position;

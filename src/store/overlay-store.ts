@@ -88,6 +88,7 @@ export interface StoreOptions {
 export class OverlayStore implements Store {
   beforeFreeze: (bytesMax: number) => boolean = () => true;
   onCheckpoint: () => void = () => undefined;
+  onGet: () => void = () => undefined;
   onFatal: (error: Error) => void = (error) => {
     throw error;
   };
@@ -183,6 +184,7 @@ export class OverlayStore implements Store {
   }
 
   get(key: StateKey, isToGo = false): Uint8Array | undefined {
+    this.onGet();
     const hash = hashKey(key);
     const active = this.#active.get(key, hash, isToGo);
     if (active !== undefined) return active ?? undefined;

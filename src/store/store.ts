@@ -137,6 +137,8 @@ export interface Store extends StateStorage {
   beforeFreeze: (bytesMax: number) => boolean;
   /** Called after a checkpoint changed `durablePosition`. */
   onCheckpoint: () => void;
+  /** Called for each key that is looked up, which may have to wait for the disk. Nothing may be done to the store in it. */
+  onGet: () => void;
   /** A damaged or failing disk below the store: the process must end. */
   onFatal: (error: Error) => void;
   /** The state now speaks of this position: all writes up to here belong to it. */

@@ -128,6 +128,11 @@ export class ProcessCluster {
     return [...this.#children.keys()];
   }
 
+  /** Of a server that runs. */
+  pid(id: number): number | undefined {
+    return this.#children.get(id)?.pid;
+  }
+
   start(...ids: number[]): void {
     for (const id of ids) this.#spawn(id);
   }
