@@ -65,7 +65,7 @@ for (const [release, recordsMax, restMs] of [
   [1, 1_000, 20],
   [2, 200, 4],
 ] as const) {
-  test(`in release ${release} a leader asks for pieces of ${recordsMax} records, ${restMs} ms apart`, () => {
+  test(`beside writes, in release ${release} a leader asks for pieces of ${recordsMax} records, ${restMs} ms apart`, () => {
     const { machine, storage } = open();
     machine.upgrade(release, 0);
     const client = new Client(machine);
@@ -79,6 +79,16 @@ for (const [release, recordsMax, restMs] of [
     assert.equal(records(storage), Math.max(0, 1_500 - 2 * recordsMax));
   });
 }
+
+test('while nobody writes, a leader asks for whole pieces', () => {
+  const { machine, storage } = open();
+  machine.upgrade(2, 0);
+  const client = new Client(machine);
+  for (const from of [0, 500, 1_000]) client.batch(0, keys(1_500).slice(from, from + 500));
+  client.do(0, flush);
+  expire(machine, 1_000);
+  assert.equal(records(storage), 500);
+});
 
 test('a purge looks at a bounded number of bytes', () => {
   const { machine, storage } = open({ purgedBytesMax: 3_000 });

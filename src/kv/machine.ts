@@ -3,13 +3,7 @@ import { Access, type AccessView } from './access/access.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
 import { type ChangeEvent, ChangeLog } from './change-log.ts';
-import {
-  type Command,
-  type ExpireCommand,
-  type ManagingCommand,
-  decodeCommand,
-  encodeCommand,
-} from './commands.ts';
+import { type Command, type ManagingCommand, decodeCommand, encodeCommand } from './commands.ts';
 import { describeCommand } from './describe-command.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { changesOfKey, type KeyChange } from './history/changes.ts';
@@ -29,13 +23,14 @@ import { Quotas, type QuotaView } from './quotas.ts';
 import type { RangePage, RangeQuery, ReadOptions } from './range.ts';
 import type { RecordView } from './records.ts';
 import { decodeRecord, decodeWithHistory, lastingRecord, passingRecords } from './records.ts';
-import { PURGED_AT_ONCE, Removal } from './removal.ts';
+import { Removal } from './removal.ts';
 import { Restore } from './restore.ts';
 import type { OpResult, Reply } from './replies.ts';
 import { runBatch } from './batch.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import { type SessionVerdict, Sessions } from './sessions.ts';
 import { StateHash } from './state-hash.ts';
+import { Upkeep } from './upkeep.ts';
 
 /**
  * The replicated key-value state. Its only inputs are commands and the stamps of their entries, which never fall.
@@ -57,6 +52,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly #sessions: Sessions;
   readonly #access: Access;
   readonly #quotas: Quotas;
+  readonly #upkeep: Upkeep;
   readonly #passingRecord = passingRecords();
   /**
    * Atomic batches have one of their own, as one that needs much would find no room beside others. It counts only what has them hold
@@ -66,8 +62,6 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Of the last entry since `load`. */
   #stampMs = 0;
   #release = 1;
-  /** The next deadline of what few writes change, and whether those of walks counted. */
-  #found = { nextMs: Infinity, mayWalk: true };
 
   /** Called when `version` has changed, within the call that changed it: `apply` or `load`. */
   onChange: () => void = () => undefined;
@@ -116,6 +110,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.holdings = new Holdings(storage, this.#leases, this.#sessions);
     this.#access = new Access(storage, this.#hash);
     this.access = this.#access;
+    this.#upkeep = new Upkeep({
+      ...{ storage, options: this.#options, keys: this.#keys, history: this.#history, known: this.#known },
+      ...{ removal: this.#removal, migration: this.#migration, quotas: this.#quotas },
+      ...{ sessions: this.#sessions, access: this.#access },
+    });
     this.#restore = new Restore({
       storage,
       hash: this.#hash,
@@ -371,33 +370,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   nextDeadlineMs(): number | null {
-    const mayWalk = this.#mayWalk;
-    if (this.#keys.hasNewDeadlines || mayWalk !== this.#found.mayWalk) {
-      const nextMs = earliest(this.#keys.nextDueMs, this.#removal.nextMs, this.#access.nextMs());
-      const walks = [this.#removal.nextPurgeMs, this.#migration.nextMs, this.#quotas.nextMs];
-      this.#found = { nextMs: mayWalk ? earliest(nextMs, ...walks) : nextMs, mayWalk };
-      this.#keys.hasNewDeadlines = false;
-    }
-    // Every write moves these two.
-    const nextMs = earliest(this.#found.nextMs, this.#sessions.nextMs(), this.#history.nextMs());
-    return nextMs === Infinity ? null : nextMs;
+    return this.#upkeep.nextMs();
   }
 
   deadlineCommand(nowMs = this.#stampMs): Uint8Array {
-    const oldest = this.#history.dueVersion(nowMs);
-    const waits = !this.#mayWalk && this.#release >= 2;
-    const purges = this.#removal.nextPurgeMs !== null && this.#release >= 2;
-    return encodeCommand({
-      command: 'expire',
-      ...(waits ? { walks: false } : {}),
-      ...(oldest === null ? {} : { oldest }),
-      ...(purges ? { purges: PURGED_AT_ONCE } : {}),
-    });
-  }
-
-  /** Whether the storage here takes no longer for a piece of a walk than for what it finds. */
-  get #mayWalk(): boolean {
-    return this.#storage.isPrepared !== false;
+    return encodeCommand(this.#upkeep.command(nowMs, this.#release));
   }
 
   #execute(command: Command, stampMs: number): Reply {
@@ -416,7 +393,7 @@ export class KvStateMachine implements StateMachine<Reply> {
         if (this.#mayUse(command)) this.#sessions.end(command.session);
         return { status: 'ended' };
       case 'expire':
-        return this.#expire(command, stampMs);
+        return this.#upkeep.run(command, stampMs);
       default:
         return this.#manage(command, stampMs);
     }
@@ -438,26 +415,13 @@ export class KvStateMachine implements StateMachine<Reply> {
     return new OldKeys(this.#past, this.#history.after(version));
   }
 
-  #expire({ walks: mayWalk, oldest, purges = Infinity }: ExpireCommand, stampMs: number): Reply {
-    if (oldest !== undefined) this.#known.compact(oldest);
-    const walks = mayWalk ?? true;
-    const before = this.#keys.count;
-    this.#removal.run(stampMs, this.#options, walks ? purges : 0);
-    this.#access.expireDue(stampMs);
-    if (walks) {
-      this.#migration.run(stampMs, this.#options);
-      this.#quotas.run(stampMs, this.#options, (record) => this.#keys.isFlushed(record));
-    }
-    const keys = before - this.#keys.count;
-    return { status: 'expired', keys, sessions: this.#sessions.expireDue(stampMs) };
-  }
-
   /** Nobody uses another one's session, once everybody is asked who he is. */
   #mayUse({ session, user = 0 }: { readonly session: number; readonly user?: number }): boolean {
     return !this.#access.isOn || (user !== 0 && this.#sessions.belongsTo(session, user));
   }
 
   #batch(batch: BatchCommand, stampMs: number): Reply {
+    this.#upkeep.writtenMs = stampMs;
     if (this.isHalfRestored) return { status: 'half-restored' };
     const { session, number, lowest, access } = batch;
     if (!this.#mayUse({ session, user: access?.user ?? 0 })) {
@@ -503,9 +467,6 @@ export class KvStateMachine implements StateMachine<Reply> {
     };
   }
 }
-
-const earliest = (...deadlines: readonly (number | null)[]): number =>
-  Math.min(...deadlines.map((deadline) => deadline ?? Infinity));
 
 const NOW: ReadOptions = {};
 const ENDLESS: HistoryLimits = { bytesMax: Infinity, msMax: Infinity };

@@ -26,12 +26,6 @@ export interface RemovalState {
 /** How long the removal of what is gone rests after a whole piece, in log time: others go between. */
 const REMOVAL_INTERVAL_MS = 20;
 
-/**
- * Leaders ask for pieces of so many records when they purge. Writes wait behind two pieces at times, and the first ones, whose code is
- * not compiled yet, take 40 µs a record.
- */
-export const PURGED_AT_ONCE = 200;
-
 const RECORDS = prefixRange(namespaces.record);
 
 /** How much may still be removed at once. */
