@@ -22,6 +22,7 @@ import type {
   StoreInstall,
   StoreSnapshot,
 } from './store.ts';
+import { WalkWait } from './walk-wait.ts';
 
 const MIB = 1024 * 1024;
 /**
@@ -43,8 +44,6 @@ const SAVED_PER_WRITTEN = 2;
  * it takes a second, in which a leader would lose its place.
  */
 const WALKED_AT_ONCE_MAX = 10_000;
-/** A checkpoint that took longer had trouble of its own, such as a full disk. */
-const OTHERS_MS_MAX = 30_000;
 /** Longer than a sender waits for a follower that does not answer. */
 const SNAPSHOT_IDLE_MS_MAX = 60_000;
 /** Nothing applied for so long: a checkpoint disturbs few now, and a restart finds little to replay. */
@@ -118,10 +117,7 @@ export class OverlayStore implements Store {
   #checkpointTimer: Timer | null = null;
   readonly #prng: Prng;
   #checkpointShare: number;
-  /** Long walks wait until the state is on disk up to here: there, all is in order, and nothing of what was deleted is left. */
-  #walkIndex = 0;
-  /** Since when they wait, and until when at least, on the monotonic clock. */
-  readonly #walkWait = { sinceMs: 0, untilMs: -Infinity };
+  readonly #walkWait: WalkWait;
   #install: SnapshotInstall | null = null;
   #logDurableIndex = 0;
   #checkpointError: Error | null = null;
@@ -136,6 +132,7 @@ export class OverlayStore implements Store {
     this.#backend = backend;
     this.#clock = options.clock;
     this.#prng = options.prng;
+    this.#walkWait = new WalkWait(options.clock);
     this.#checkpointShare = drawCheckpointShare(options.prng);
     this.#checkpointBytes = options.checkpointBytes ?? CHECKPOINT_BYTES;
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? CHECKPOINT_INTERVAL_MS;
@@ -245,16 +242,14 @@ export class OverlayStore implements Store {
     const frozen = this.#checkpoint?.generation.countOf(namespace) ?? 0;
     if (this.#active.countOf(namespace) + frozen <= WALKED_AT_ONCE_MAX) return;
     this.#active.keepInOrder(namespace);
-    if (this.#isWalkOnDisk) this.#walkWait.sinceMs = this.#clock.monotonicMs();
     // With the entry that is being applied.
-    this.#walkIndex = this.#position.index + 1;
+    this.#walkWait.begin(this.#position.index + 1);
     this.#clock.defer(() => this.checkpoint());
   }
 
   get isPrepared(): boolean {
     // A full disk takes no checkpoint, and what is walked over may be what is to make room.
-    if (this.#checkpointError !== null) return true;
-    return this.#isWalkOnDisk && this.#clock.monotonicMs() >= this.#walkWait.untilMs;
+    return this.#walkWait.isOver || this.#checkpointError !== null;
   }
 
   advance(position: Position): void {
@@ -305,10 +300,6 @@ export class OverlayStore implements Store {
     this.#install?.abort();
     this.#snapshots.closeAll();
     if (this.#checkpoint?.isUnderWay !== true) this.#closeBackend();
-  }
-
-  get #isWalkOnDisk(): boolean {
-    return this.#durable.index >= this.#walkIndex;
   }
 
   /** What all writes cost a checkpoint. */
@@ -446,23 +437,16 @@ export class OverlayStore implements Store {
     assert(this.#checkpoint === checkpoint, 'one checkpoint at a time');
     this.#checkpoint = null;
     this.#checkpointError = null;
-    const wasAwaited = !this.#isWalkOnDisk;
     this.#durable = this.#frozenPosition;
-    if (wasAwaited) this.#leaveTimeToOthers();
+    this.#walkWait.durable(this.#durable.index);
     this.onCheckpoint();
     if (this.#closing !== null) {
       this.#closeBackend();
       return;
     }
-    if (this.#isWalkOnDisk) this.#freezeWhenFull();
-    else this.checkpoint();
+    if (this.#walkWait.wantsCheckpoint) this.checkpoint();
+    else this.#freezeWhenFull();
     if (!this.#active.isEmpty) this.#checkpointInTime();
-  }
-
-  /** The other servers walk when the leader does, and may be slower with their checkpoints: they get as much time again. */
-  #leaveTimeToOthers(): void {
-    const nowMs = this.#clock.monotonicMs();
-    this.#walkWait.untilMs = nowMs + Math.min(nowMs - this.#walkWait.sinceMs, OTHERS_MS_MAX);
   }
 
   /** Reported once. Nothing is written any more, and nothing is waited for. */
@@ -493,6 +477,7 @@ export class OverlayStore implements Store {
     this.#gaps.clear();
     this.#position = position;
     this.#durable = position;
+    this.#walkWait.durable(position.index);
     this.#frozenPosition = position;
     // What the log held durably was another one: the new one begins behind the snapshot, and holds nothing yet.
     this.#logDurableIndex = position.index;
