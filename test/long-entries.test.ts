@@ -8,33 +8,41 @@ process.env['NODE_OPTIONS'] = `--import=${new URL('support/slow-values.js', impo
 
 /** Of a millisecond each: longer than anybody waits for a server that is silent. */
 const WRITES = 1_200;
+/** Where other tests run, they may take longer than a disk may stall by default. */
+const PATIENT = { diskStallMsMax: 20_000 };
 
-/** Writes that go into the log together, and keep this server from everything else. */
-async function keepBusy(servers: ProcessCluster, id: number): Promise<void> {
-  const value = `slow in ${servers.pid(id)}`;
+/** Writes that go into the log together, and keep one server from everything else, or all. */
+async function keepBusy(servers: ProcessCluster, id: number, slowOnes: 'it' | 'all'): Promise<void> {
+  const value = `slow in ${slowOnes === 'all' ? 'all' : servers.pid(id)}`;
   await using client = await connect({ servers: `127.0.0.1:${servers.address(id).ClientPort}` });
   const beganMs = performance.now();
   await Promise.all(Array.from({ length: WRITES }, (_, i) => client.put(`k${i}`, value)));
   assert.ok(performance.now() - beganMs >= WRITES, 'it was kept busy');
+  // The others execute them later, and take this one when they are done.
+  await client.put('after', 'v');
+  await servers.converged();
 }
 
-test('a leader stays while it executes an entry for longer than the election timeout', async () => {
-  await using cluster = await ProcessCluster.create(3);
-  cluster.startAll();
-  const leader = await cluster.leader();
-  const { term } = await cluster.converged();
-  await keepBusy(cluster, leader);
-  assert.equal((await cluster.converged()).term, term);
-});
-
-test('a primary stays while it executes an entry for longer than the monitors wait for a ping', async () => {
-  await using cluster = await PrimaryBackupCluster.create(3, 1, undefined, {
-    pingIntervalMs: 100,
-    deadPings: 7,
+for (const [slowOnes, who] of [
+  ['it', 'it executes'],
+  ['all', 'all execute'],
+] as const) {
+  test(`a leader stays while ${who} an entry for longer than the election timeout`, async () => {
+    await using cluster = await ProcessCluster.create(3, PATIENT);
+    cluster.startAll();
+    const leader = await cluster.leader();
+    const { term } = await cluster.converged();
+    await keepBusy(cluster, leader, slowOnes);
+    assert.equal((await cluster.converged()).term, term);
   });
-  await cluster.startAll();
-  const { primary, view } = await cluster.inSync();
-  assert.ok(primary !== null);
-  await keepBusy(cluster.servers, primary);
-  assert.equal((await cluster.inSync()).view, view);
-});
+
+  test(`a primary stays while ${who} an entry for longer than the monitors wait for a ping`, async () => {
+    const timings = { ...PATIENT, pingIntervalMs: 100, deadPings: 7 };
+    await using cluster = await PrimaryBackupCluster.create(2, 1, undefined, timings);
+    await cluster.startAll();
+    const { primary, view } = await cluster.inSync();
+    assert.ok(primary !== null);
+    await keepBusy(cluster.servers, primary, slowOnes);
+    assert.equal((await cluster.inSync()).view, view);
+  });
+}

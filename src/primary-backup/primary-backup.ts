@@ -73,6 +73,17 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     };
   }
 
+  /** Messages that say no more than that this server lives: they commit nothing and confirm no read, and may be sent at any time. */
+  signsOfLife(): ServerMessage[] {
+    const { id: from, term: view, leads, leaderId, others, config } = this.#server;
+    const common = { from, view, round: 0 };
+    if (leads) return [...others.keys()].map((to) => ({ ...common, type: 'Commit', to, committed: 0 }));
+    const { folder, boot } = config.life;
+    return this.place === 'backup' && leaderId !== NO_MEMBER
+      ? [{ ...common, type: 'CommitOk', to: leaderId, folder, boot }]
+      : [];
+  }
+
   // What happens to a server.
 
   tick(): void {

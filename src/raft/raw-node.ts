@@ -5,6 +5,7 @@ import { CoreNode, type FollowerProgress } from './core-node.ts';
 import { countVote, hearsLeader, preCampaign } from './election.ts';
 import { Raft } from './raft.ts';
 import type { Ready } from './ready.ts';
+import { isVoteDurable } from './step-follower.ts';
 import { isAtRest, startReadRound, takeRead } from './step-leader.ts';
 import { step, tick } from './step.ts';
 import { NO_MEMBER, type ConfChange, type ConfState, type MemberId, type Message } from './types.ts';
@@ -101,6 +102,21 @@ export class RawNode extends CoreNode<Message> {
       isLearner: !isVoter(raft.conf, raft.id),
     });
     return rows.sort((a, b) => a.member - b.member);
+  }
+
+  /** Messages that say no more than that this member lives: they commit nothing and confirm no read, and may be sent at any time. */
+  signsOfLife(): Message[] {
+    const { id: from, role, term, leaderId, tracker } = this.#raft;
+    const common = { from, term, readRound: 0 };
+    if (role === 'leader')
+      return [...tracker.peers].map(({ member: to }) => ({
+        ...common,
+        type: 'Heartbeat',
+        to,
+        leaderCommit: 0,
+      }));
+    const mayAnswer = leaderId !== NO_MEMBER && isVoteDurable(this.#raft);
+    return mayAnswer ? [{ ...common, type: 'HeartbeatResponse', to: leaderId }] : [];
   }
 
   // What happens to a member.

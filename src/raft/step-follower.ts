@@ -40,8 +40,10 @@ function hear(raft: Raft, { from }: Message): boolean {
 
 /** The answer vouches for the term: once a later one was promised, it must not be given any more. */
 function answerHeartbeat(raft: Raft, to: number, readRound: number): void {
-  const { term, votedFor } = raft.durableVote;
-  const durable = term === raft.term && votedFor === raft.votedFor;
-  const queue = durable ? raft.messages : raft.messagesAfterAppend;
+  const queue = isVoteDurable(raft) ? raft.messages : raft.messagesAfterAppend;
   queue.push({ type: 'HeartbeatResponse', from: raft.id, to, term: raft.term, readRound });
+}
+
+export function isVoteDurable({ durableVote, term, votedFor }: Raft): boolean {
+  return durableVote.term === term && durableVote.votedFor === votedFor;
 }

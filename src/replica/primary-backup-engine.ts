@@ -62,7 +62,12 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     if (this.node.role === 'leader' && this.#isBlank) this.#loop.release.begin();
   }
 
+  get signIntervalMs(): number {
+    return this.#parts.pingIntervalMs;
+  }
+
   giveSignOfLife(): void {
+    for (const message of this.node.signsOfLife()) this.#parts.transport.send(message.to, message);
     this.#pinger.ping();
   }
 

@@ -119,12 +119,12 @@ export class RaftEngine implements ReplicaEngine {
     }
   }
 
+  get signIntervalMs(): number {
+    return this.#parts.options.heartbeatIntervalMs;
+  }
+
   giveSignOfLife(): void {
-    const { id, term } = this.node;
-    // As the first one of the term might have been: it commits nothing, and its answer confirms no read.
-    const heartbeat = { type: 'Heartbeat', from: id, term, leaderCommit: 0, readRound: 0 } as const;
-    for (const { member } of this.node.progress())
-      if (member !== id) this.#parts.transport.send(member, { ...heartbeat, to: member });
+    for (const message of this.node.signsOfLife()) this.#parts.transport.send(message.to, message);
   }
 
   status(): ReturnType<ReplicaEngine['status']> {

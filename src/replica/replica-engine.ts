@@ -55,6 +55,8 @@ export interface ReplicaEngine {
   readonly place?: OwnPlace | undefined;
   /** All that are to hold what this server writes. */
   readonly members: readonly MemberId[];
+  /** How often others expect a sign of life. */
+  readonly signIntervalMs: number;
   start(): void;
   stop?(): void;
   /** So many ticks have passed. */
@@ -63,7 +65,7 @@ export interface ReplicaEngine {
   look?(nowMs: number): void;
   /** At the beginning of a turn, before proposals and reads go out. */
   beginTurn(): void;
-  /** Tells those who would else replace this server that it lives. Called in the middle of an entry: it changes nothing. */
+  /** Tells those who would else give up on this server that it lives. Called in the middle of an entry: it changes nothing. */
   giveSignOfLife(): void;
   status(): Pick<ReplicaStatus, 'role' | 'voters' | 'learners' | 'members' | 'waiting'>;
   /** As `Replica.handOver`. */

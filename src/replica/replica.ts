@@ -88,11 +88,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       return save(bytesMax);
     };
     this.#unapplied = new Unapplied(parts, (entry) => this.#execute(entry));
-    this.#signs = new SignsOfLife(parts, () => {
-      this.engine.giveSignOfLife();
-      parts.transport.flush?.();
-    });
-    store.onGet = () => this.#signs.step();
     this.#holds = new StateHolds(store, (...read) => this.readBarrier(...read), schedule);
     const append = (data: Uint8Array): boolean => typeof node.propose(data, logTime.nowMs()) === 'number';
     const release = new ClusterRelease({ ...parts, append });
@@ -100,6 +95,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
     this.engine = engineOf({ requests: this.#requests, logTime, release, schedule });
+    const timings = { intervalMs: this.engine.signIntervalMs, durationMsMax: options.diskStallMsMax };
+    this.#signs = new SignsOfLife({ clock, ...timings }, () => {
+      this.engine.giveSignOfLife();
+      parts.transport.flush?.();
+    });
+    store.onGet = () => this.#signs.step();
     const onCheckpoint = store.onCheckpoint;
     store.onCheckpoint = () => {
       onCheckpoint();

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeClock } from '../base/node-clock.ts';
-import { defaultReplicaOptions as options } from './options.ts';
 import { SignsOfLife } from './signs-of-life.ts';
 
 /** Steps of a millisecond each, and when signs were given. */
@@ -9,7 +8,7 @@ function open() {
   let nowMs = 0;
   const givenMs: number[] = [];
   const clock = { ...nodeClock, monotonicMs: () => nowMs };
-  const signs = new SignsOfLife({ clock, options }, () => givenMs.push(nowMs));
+  const signs = new SignsOfLife({ clock, intervalMs: 125, durationMsMax: 2_000 }, () => givenMs.push(nowMs));
   const steps = (count: number): void => {
     for (const endMs = nowMs + count; nowMs < endMs; nowMs++) signs.step();
   };
