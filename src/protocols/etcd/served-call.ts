@@ -70,6 +70,11 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     return this.method.streams;
   }
 
+  /** Whether its answer may take any time. */
+  get takesLong(): boolean {
+    return this.method.streams || this.method.waits;
+  }
+
   /** It is known who sends it, or why it is not to be answered. */
   begin(visitor: Visitor | EtcdError | KvraftError): void {
     if (this.isOver) return;

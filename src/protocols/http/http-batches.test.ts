@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
-import { start } from './http.test-support.ts';
+import { head, RawClient, start } from './http.test-support.ts';
 
 async function open(t: TestContext, options: Parameters<typeof start>[1] = {}) {
   const running = await start(t, options);
@@ -141,4 +141,18 @@ test('a batch needs the right to each of its keys, and a lock to its name', asyn
     store.catchUp();
   }
   assert.equal(store.machine.leaseCount, 1, 'what was refused holds no lease');
+});
+
+test('a client who ends his side behind the request for a lock is answered, unless he has to wait', async (t) => {
+  const { listener } = await open(t);
+  const statusOf = async (body: string): Promise<string | undefined> => {
+    const client = new RawClient(listener.port);
+    const fields = ['Content-Type: application/json', `Content-Length: ${body.length}`];
+    client.socket.end(head('POST', '/v1/locks/l', ...fields) + body);
+    await client.closed;
+    return client.received.split(' ')[1];
+  };
+  assert.equal(await statusOf('{}'), '200');
+  assert.equal(await statusOf('{}'), '409');
+  assert.equal(await statusOf('{"wait":600}'), undefined);
 });

@@ -121,9 +121,13 @@ export class HttpExchange implements HttpSender {
 
   /** Calls back when the client has his answer or is gone, and when the server is about to stop: it waits for no long answer then. */
   whenOver(over: () => void, stopping: () => void): void {
-    this.#request.takesLong();
     this.#request.whenClosed(over);
     this.#connection.onStop = stopping;
+  }
+
+  /** See `Http1Request`. */
+  takesLong(): void {
+    this.#request.takesLong();
   }
 
   get hasBody(): boolean {

@@ -214,6 +214,7 @@ class Acquiring {
     const leftMs = this.#endMs - clock.monotonicMs();
     if (this.#exchange.isOver) return;
     if (leftMs <= 0) return this.#fail(held());
+    this.#exchange.takesLong();
     this.#patience = clock.setTimer(leftMs, () => this.#fail(held()));
     service.readBarrier(this.#endMs, (outcome) => {
       if (this.#exchange.isOver) return;

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { request as requestHttp, type IncomingMessage } from 'node:http';
 import { connect, type ClientHttp2Session } from 'node:http2';
 import { request as requestHttps } from 'node:https';
+import { connect as connectSocket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -95,7 +96,7 @@ async function open(t: TestContext, store = openStore()) {
     const answered = await ask('POST', path, typeof body === 'string' ? body : JSON.stringify(body), headers);
     return { status: answered.status, json: (await jsonOf(answered.body)) as Record<string, unknown> };
   };
-  return { ask, post, store, stop, admission, counts };
+  return { ask, post, store, stop, admission, counts, port: listener.port };
 }
 
 byAnyHttp('paths are found by the name that they had in etcd 3.3, too', async (t) => {
@@ -246,4 +247,19 @@ test('objects are cut apart wherever their text is cut', () => {
       `cut at ${at}`,
     );
   }
+});
+
+bothWays('a client who ends his side behind a call is answered, unless he asks for a lock', async (t) => {
+  way = { isHttp2: false, withTls: false };
+  const { port, post } = await open(t);
+  const answerTo = (path: string, json: object): Promise<string> => {
+    const body = JSON.stringify(json);
+    const head = `POST ${path} HTTP/1.1\r\nHost: here\r\nContent-Length: ${body.length}\r\n\r\n`;
+    return textOf(connectSocket(port, '127.0.0.1').end(head + body));
+  };
+  assert.match(await answerTo('/v3/kv/put', { key: 'aw==', value: 'dg==' }), /^HTTP\/1.1 200 /);
+  assert.match(await answerTo('/v3/kv/range', { key: 'aw==' }), /"value":"dg=="/);
+  for (const ID of [1, 2]) await post('/v3/lease/grant', { TTL: 600, ID });
+  assert.equal((await post('/v3/lock/lock', { name: 'bA==', lease: 1 })).status, 200);
+  assert.equal(await answerTo('/v3/lock/lock', { name: 'bA==', lease: 2 }), '');
 });

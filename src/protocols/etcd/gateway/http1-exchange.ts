@@ -72,8 +72,7 @@ export class Http1Exchange implements HttpReply, CallHost {
       received: (chunk) => call.received(chunk),
       ended: () => {
         call.ended();
-        // It may wait for a lock.
-        this.#request.takesLong();
+        if (call.takesLong) this.#request.takesLong();
       },
     });
     this.#request.onSent = () => this.#sent(call);

@@ -15,6 +15,8 @@ export interface Unary<Request = unknown, Response = unknown> {
   readonly response: Message<Response>;
   /** Paths of its JSON. */
   readonly paths: readonly string[];
+  /** It is answered when somebody else lets go, whenever that is. */
+  readonly waits?: boolean;
 }
 
 /** One that answers any number of times, and may be asked any number of times, too. */
@@ -162,11 +164,14 @@ export const services = {
     ),
   },
   'v3lockpb.Lock': {
-    Lock: unary(coordination.LockRequest, coordination.LockResponse, '/v3/lock/lock'),
+    Lock: { ...unary(coordination.LockRequest, coordination.LockResponse, '/v3/lock/lock'), waits: true },
     Unlock: unary(coordination.UnlockRequest, coordination.UnlockResponse, '/v3/lock/unlock'),
   },
   'v3electionpb.Election': {
-    Campaign: unary(coordination.CampaignRequest, coordination.CampaignResponse, '/v3/election/campaign'),
+    Campaign: {
+      ...unary(coordination.CampaignRequest, coordination.CampaignResponse, '/v3/election/campaign'),
+      waits: true,
+    },
     Proclaim: unary(coordination.ProclaimRequest, coordination.ProclaimResponse, '/v3/election/proclaim'),
     Leader: unary(coordination.LeaderRequest, coordination.LeaderResponse, '/v3/election/leader'),
     Observe: streaming(coordination.LeaderRequest, coordination.LeaderResponse, '/v3/election/observe'),
