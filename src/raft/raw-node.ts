@@ -226,10 +226,8 @@ export class RawNode extends CoreNode<Message> {
   override persisted(seq: number): void {
     super.persisted(seq);
     const raft = this.#raft;
-    const { term, votedFor } = raft.durableVote;
     if (raft.role === 'leader') raft.maybeCommit();
-    else if (raft.role === 'candidate' && term === raft.term && votedFor === raft.id)
-      countVote(raft, raft.id, true);
+    else if (raft.role === 'candidate' && isVoteDurable(raft)) countVote(raft, raft.id, true);
   }
 
   override compact(index: number): void {
