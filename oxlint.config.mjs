@@ -5,8 +5,8 @@
  * that fits a file counts. Folders that are not named, `cli` among them, may import whatever does not import them.
  */
 const uses = {
-  ui: [],
-  console: ['ui'],
+  'web/ui': [],
+  'web/console': ['web/ui'],
   base: [],
   tls: ['base'],
   raft: ['base'],
@@ -18,18 +18,33 @@ const uses = {
   replica: ['base', 'raft', 'primary-backup', 'wal', 'store', 'net'],
   wire: ['base', 'kv'],
   'protocols/*/wire': ['base', 'kv', 'wire'],
-  listeners: ['base', 'tls', 'kv', 'replica', 'wire'],
-  protocols: ['base', 'tls', 'kv', 'replica', 'wire', 'listeners'],
+  service: ['base', 'kv', 'replica', 'wire'],
+  listeners: ['base', 'tls', 'kv', 'replica', 'wire', 'service'],
+  protocols: ['base', 'tls', 'kv', 'replica', 'wire', 'service', 'listeners'],
   client: ['base', 'tls', 'wire', 'protocols/rpc/wire'],
-  server: ['base', 'tls', 'raft', 'kv', 'wal', 'store', 'net', 'replica', 'wire', 'listeners', 'protocols'],
-  embedded: ['base', 'wire', 'listeners', 'protocols', 'client', 'server'],
+  server: [
+    'base',
+    'tls',
+    'raft',
+    'kv',
+    'wal',
+    'store',
+    'net',
+    'replica',
+    'wire',
+    'service',
+    'listeners',
+    'protocols',
+  ],
+  embedded: ['base', 'wire', 'service', 'listeners', 'protocols', 'client', 'server'],
   library: ['base', 'tls', 'raft', 'wal', 'store', 'net', 'replica', 'client', 'server'],
   adapters: ['base', 'client', 'protocols/rpc/wire'],
-  testing: ['base', 'kv', 'client', 'proof/sim', 'proof/linearizability'],
-  'proof/linearizability': ['base'],
-  'proof/tester': ['base', 'tls', 'wire', 'protocols/text/wire', 'proof/linearizability'],
-  'proof/fuzz': ['base', 'kv', 'wire', 'listeners', 'protocols'],
-  'proof/sim': [
+  testing: ['base', 'kv', 'client', 'verification/sim', 'verification/linearizability'],
+  'verification/invariants': ['base', 'raft', 'primary-backup'],
+  'verification/linearizability': ['base'],
+  'verification/tester': ['base', 'tls', 'wire', 'protocols/text/wire', 'verification/linearizability'],
+  'verification/fuzz': ['base', 'kv', 'wire', 'service', 'listeners', 'protocols'],
+  'verification/sim': [
     ...[
       'base',
       'raft',
@@ -40,13 +55,14 @@ const uses = {
       'net',
       'replica',
       'wire',
+      'service',
       'listeners',
       'protocols',
     ],
-    ...['client', 'proof/linearizability'],
+    ...['client', 'verification/invariants', 'verification/linearizability'],
   ],
-  lab: ['base', 'raft', 'kv', 'net', 'replica', 'proof/sim'],
-  'lab/page': ['ui', 'lab', 'proof/sim/by-hand'],
+  'web/lab': ['base', 'raft', 'kv', 'net', 'replica', 'verification/sim'],
+  'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual'],
 };
 
 /** The folders whose insides the core of the second engine must not use: it shares the log and how it is replicated. */
@@ -74,7 +90,7 @@ const mayUse = {
   tls: ['node:net', 'node:fs', 'node:fs/promises'],
   server: ['node:fs', 'node:fs/promises'],
   cli: ['node:net', 'node:fs', 'node:fs/promises'],
-  'proof/fuzz': ['node:net', 'node:fs', 'node:fs/promises'],
+  'verification/fuzz': ['node:net', 'node:fs', 'node:fs/promises'],
 };
 
 const folders = [...new Set(Object.keys(uses).map((name) => name.replace('/*/wire', ''))), 'cli'];
@@ -129,16 +145,16 @@ const wrappers = {
     'src/listeners/threads/port-cop*.ts',
     'src/listeners/socket-stream.ts',
     'src/listeners/socket-port.ts',
-    'src/listeners/tls-entrance.ts',
+    'src/listeners/tls-acceptor.ts',
     'src/protocols/*/*-listener.ts',
-    'src/proof/tester/tcp-connection.ts',
+    'src/verification/tester/tcp-connection.ts',
     'src/server/config.ts',
     'src/server/config-fields.ts',
   ],
   time: [
-    'src/ui/**',
-    'src/lab/page/**',
-    'src/console/**',
+    'src/web/ui/**',
+    'src/web/lab/page/**',
+    'src/web/console/**',
     'src/base/node-clock.ts',
     'src/wal/node-vfs.ts',
     'src/cli/**',
@@ -149,13 +165,7 @@ const wrappers = {
     'test/**',
   ],
 };
-const tests = [
-  '**/*.test.ts',
-  '**/*.test-support.ts',
-  'src/store/conformance.ts',
-  'src/raft/test/**',
-  'test/**',
-];
+const tests = ['**/*.test.ts', '**/*.test-support.ts', 'src/raft/test/**', 'test/**'];
 
 const takeAClock = ['setTimeout', 'setInterval', 'setImmediate', 'Date', 'performance'];
 

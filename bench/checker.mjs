@@ -22,7 +22,7 @@ if (options.dist === undefined) {
 }
 const folder = join(
   resolve(options.dist ?? join(import.meta.dirname, '..', 'dist')),
-  'proof',
+  'verification',
   'linearizability',
 );
 const load = (file) => import(pathToFileURL(join(folder, file)).href);

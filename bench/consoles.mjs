@@ -20,7 +20,7 @@ const OPENING_MS = 1_500;
 
 const since = Date.now() - 10_000;
 
-/** What each view asks for, as `src/console` does while keys are changed: path, and milliseconds between; Infinity: a stream. */
+/** What each view asks for, as `src/web/console` does while keys are changed: path, and milliseconds between; Infinity: a stream. */
 const VIEWS = {
   cluster: [
     ['v1/cluster', 2_000],

@@ -107,7 +107,7 @@ export function build() {
   compile('src', '.');
   bundle();
   buildClientPackage();
-  for (const folder of ['test', 'bench', 'examples', ...BROWSER_FOLDERS, 'src/lab/page']) compile(folder);
+  for (const folder of ['test', 'bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page']) compile(folder);
   bundlePages();
   buildLabPage();
   const files = SOURCE_FOLDERS.flatMap((folder) =>

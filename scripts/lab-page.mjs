@@ -20,8 +20,8 @@ const shared = {
 
 /** What the servers need of Node, for the browser. */
 const NODE = {
-  alias: { 'node:crypto': './src/lab/node/crypto.ts', 'node:zlib': './src/lab/node/zlib.ts' },
-  inject: ['src/lab/node/buffer.ts'],
+  alias: { 'node:crypto': './src/web/lab/node/crypto.ts', 'node:zlib': './src/web/lab/node/zlib.ts' },
+  inject: ['src/web/lab/node/buffer.ts'],
   // A page that was opened as a file has none, and no other thread to share it with.
   define: { SharedArrayBuffer: 'ArrayBuffer' },
 };
@@ -37,12 +37,12 @@ export function buildLabPage() {
   const engine = buildSync({
     ...shared,
     ...NODE,
-    entryPoints: ['src/lab/engine/worker.ts'],
+    entryPoints: ['src/web/lab/engine/worker.ts'],
     format: 'iife',
   });
   const page = buildSync({
     ...shared,
-    entryPoints: ['src/lab/page/main.tsx'],
+    entryPoints: ['src/web/lab/page/main.tsx'],
     outdir: 'dist/lab',
     format: 'iife',
     jsx: 'automatic',
@@ -71,7 +71,7 @@ export function buildLabPage() {
     `<script>${script}</script>`,
     `<script type="text/plain" id="licenses">${scriptText(licenses)}</script>`,
   ];
-  const html = readFileSync(join(root, 'src/lab/page/index.html'), 'utf8')
+  const html = readFileSync(join(root, 'src/web/lab/page/index.html'), 'utf8')
     .replace('</head>', () => [...head, '</head>'].join('\n'))
     .replace('</body>', () => [...body, '</body>'].join('\n'));
   mkdirSync(join(root, 'dist/lab'), { recursive: true });

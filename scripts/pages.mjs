@@ -11,7 +11,7 @@ const PAGES = [
 ];
 
 /** Folders with sources for browsers, each of which is checked by its own `tsconfig.json`. */
-export const BROWSER_FOLDERS = ['src/ui', ...PAGES.map(({ name }) => `src/${name}`)];
+export const BROWSER_FOLDERS = ['src/web/ui', ...PAGES.map(({ name }) => `src/web/${name}`)];
 
 export function bundlePages() {
   // Loaded here: it may have been installed just now.
@@ -19,7 +19,7 @@ export function bundlePages() {
   for (const { name, files, address } of PAGES) {
     const { metafile } = buildSync({
       absWorkingDir: root,
-      entryPoints: files.map((file) => `src/${name}/${file}`),
+      entryPoints: files.map((file) => `src/web/${name}/${file}`),
       outdir: `dist/${name}`,
       assetNames: '[name]',
       publicPath: address,

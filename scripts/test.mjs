@@ -1,6 +1,5 @@
-// `npm test`: everything that a fresh clone needs, then the tests that take three minutes on two processors. `--long` runs
-// the others instead, `--full` all of them, and in whole what else is a fixed sample. Further arguments name test files (as a
-// part of their path).
+// `npm test`: installs, builds and runs the quick tests. `--long` runs the slow ones (`*.slow.test.ts`) instead. `--full` runs
+// both, with every case of the tests that otherwise take a fixed sample. Other arguments select test files by a part of their path.
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { build, install, run } from './build.mjs';
@@ -11,46 +10,7 @@ const isFull = process.argv.includes('--full');
 const isLong = process.argv.includes('--long');
 const words = process.argv.slice(2).filter((word) => !word.startsWith('--'));
 
-/**
- * Simulated clusters, processes that are killed, disks that fill up, damage to every byte of a log, commands that wait for time to
- * pass, and whatever else takes long and is seldom broken by somebody who is new here.
- */
-const LONG = [
-  'dist/proof/sim/',
-  'dist/proof/tester/',
-  'dist/lab/engine/',
-  ...names('allocations', 'dist/bench/guard/'),
-  ...names('create-server', 'dist/embedded/'),
-  ...names('paced-removal quotas', 'dist/kv/'),
-  ...names('ledger-world', 'dist/library/'),
-  ...names('tcp-hostile', 'dist/net/'),
-  ...names('brute-force', 'dist/proof/linearizability/'),
-  ...names('peer-input.fuzz', 'dist/raft/test/'),
-  ...names('conformance lmdb-backend lmdb-kill overlay-freeze', 'dist/store/'),
-  ...names('crash crash-steps damage torn-tail', 'dist/wal/'),
-  ...names('audit-log backup bad-input begin catch-up client-bad-input client-commands', 'dist/test/'),
-  ...names('cli client-concurrency client-cuts', 'dist/test/'),
-  ...names('client-crashes cluster-command cluster-page cluster-secret colours completion', 'dist/test/'),
-  ...names(
-    'console console-keys console-work coordination crashes dialects edit-command etcdctl',
-    'dist/test/',
-  ),
-  ...names('etcdctl-operations exit-codes explain fairness finding full-disk git-install', 'dist/test/'),
-  ...names('history history-restarts holders hostile import-etcd interfaces', 'dist/test/'),
-  ...names(
-    'joined-servers json-errors kubernetes lab list-command lock-command logs long-entries',
-    'dist/test/',
-  ),
-  ...names('member-moves members memcached-compare memcached-logins monitors next-cache', 'dist/test/'),
-  ...names('open-files package patroni platforms primary-backup primary-backup-clients', 'dist/test/'),
-  ...names('private-files probe programs quotas raft-library readme rebuild recipes', 'dist/test/'),
-  ...names('restarts scenarios sessions signals soak starting stored tester tls', 'dist/test/'),
-  ...names('users users-doc users-over-ports', 'dist/test/'),
-];
-function names(list, folder) {
-  return list.split(' ').map((name) => `${folder}${name}.`);
-}
-const fits = (file) => isFull || LONG.some((part) => file.startsWith(part)) === isLong;
+const fits = (file) => isFull || file.endsWith('.slow.test.js') === isLong;
 
 install();
 build();

@@ -1,5 +1,5 @@
-import type { KvReads } from '#dist/listeners/kv-reader.js';
-import type { Watcher, WatchHub } from '#dist/listeners/watch-hub.js';
+import type { KvReads } from '#dist/service/kv-reader.js';
+import type { Watcher, WatchHub } from '#dist/service/watch-hub.js';
 
 /** A watch that nothing happens to, and that counts how often its server looks at it all the same. */
 export class IdleWatch implements Watcher {

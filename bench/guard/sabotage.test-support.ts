@@ -1,6 +1,6 @@
 import { RingQueue } from '#dist/base/ring-queue.js';
-import type { KvReads } from '#dist/listeners/kv-reader.js';
-import type { KvService } from '#dist/listeners/kv-service.js';
+import type { KvReads } from '#dist/service/kv-reader.js';
+import type { KvService } from '#dist/service/kv-service.js';
 import type { Vfs, VfsFile } from '#dist/wal/vfs.js';
 
 /** No group commit: a write of a connection begins when that of the one before is done. */

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Command, type CommanderError } from 'commander';
 import type { KvraftError } from '../base/errors.ts';
-import { generateHistory } from '../proof/linearizability/generator.test-support.ts';
-import { formatHistory } from '../proof/linearizability/history-json.ts';
+import { generateHistory } from '../verification/linearizability/generator.test-support.ts';
+import { formatHistory } from '../verification/linearizability/history-json.ts';
 import { registerCheck } from './check-command.ts';
 
 const legal = [

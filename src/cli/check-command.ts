@@ -15,7 +15,7 @@ import {
   type KeyResult,
   type ModelName,
   type Operation,
-} from '../proof/linearizability/index.ts';
+} from '../verification/linearizability/index.ts';
 import { coloured } from './colours.ts';
 import { counted } from './counted.ts';
 import { durationOption } from './options.ts';

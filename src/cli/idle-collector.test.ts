@@ -15,8 +15,8 @@ class FakeProcess {
   readonly #scheduler;
 
   constructor() {
-    const { scheduler, startLife } = virtualTime();
-    const clock = startLife();
+    const { scheduler, startIncarnation } = virtualTime();
+    const clock = startIncarnation();
     this.#scheduler = scheduler;
     collectWhenIdle({
       clock,

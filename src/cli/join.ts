@@ -12,9 +12,9 @@ import type { Environment } from '../server/config-variables.ts';
 import { dataFolder, parseConfig, type ClusterConfig } from '../server/config.ts';
 import { openClusterKeys } from '../server/cluster-keys.ts';
 import { entryAt, type JoinAnswer, type JoinRequest } from '../server/members/join-answer.ts';
-import { lastPlace } from '../server/members/known-places.ts';
+import { lastPlace } from '../server/members/known-addresses.ts';
 import type { ToldConfig } from '../server/members/shared-settings.ts';
-import type { NewLife } from '../server/server.ts';
+import type { NewIncarnation } from '../server/server.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { askDescription } from './ask-description.ts';
 import { findCredentials } from './client/credentials.ts';
@@ -29,7 +29,7 @@ const ASK_EVERY_MS = 200;
 export interface JoinedCluster {
   readonly config: ClusterConfig;
   /** Null where the cluster did not answer: then the server has joined before. */
-  readonly joins: NewLife | null;
+  readonly joins: NewIncarnation | null;
   /** Why it did not; empty where it did. */
   readonly silence: string;
 }

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { formatPlay, playOf, type Script } from '../lab/play.ts';
+import { formatPlay, playOf, type Script } from '../web/lab/play.ts';
 
 /** The page of the lab: one file, which opens without any server. */
 export const labPage = join(import.meta.dirname, '..', 'lab', 'index.html');

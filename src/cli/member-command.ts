@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
-import type { ServerPlace } from '../net/server-place.ts';
-import type { NamedPorts } from '../server/members/next-place.ts';
+import type { ServerEndpoints } from '../net/server-address.ts';
+import type { NamedPorts } from '../server/members/next-address.ts';
 import { planChange } from '../server/members/plan.ts';
 import type { ServerOptions } from './client/servers.ts';
-import { addPlaceOptions } from './member-place.ts';
+import { addPlaceOptions } from './member-address.ts';
 import { addClusterOptions, parseServerId } from './options.ts';
 import { change, findRaftMembers } from './raft-members.ts';
 import { addRemove } from './remove-command.ts';
@@ -74,10 +74,10 @@ async function list(options: ServerOptions & { readonly json?: true }): Promise<
             : at === null
               ? 'expected'
               : 'does not vote';
-    const next = to === undefined ? '' : `${at === null ? '' : ', expected'} at ${placeText(to)}`;
-    console.log(`server ${id} ${part}${at === null ? '' : ` at ${placeText(at)}`}${next}`);
+    const next = to === undefined ? '' : `${at === null ? '' : ', expected'} at ${endpointsText(to)}`;
+    console.log(`server ${id} ${part}${at === null ? '' : ` at ${endpointsText(at)}`}${next}`);
   }
 }
 
-const placeText = ({ host, logPort, clients }: ServerPlace): string =>
+const endpointsText = ({ host, logPort, clients }: ServerEndpoints): string =>
   `${host}: ${clients.join(' ')}, LogPort ${logPort}`;

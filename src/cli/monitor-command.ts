@@ -4,7 +4,7 @@ import { startViewServer } from '../server/view-server.ts';
 import { createLogger } from './logger.ts';
 import { configOption, logLevelOption, parseServerId } from './options.ts';
 import { ownId } from './own-id.ts';
-import { die, stopOnSignals, tellVariables } from './process-life.ts';
+import { die, stopOnSignals, tellVariables } from './process-lifecycle.ts';
 
 interface MonitorOptions {
   readonly config: string;

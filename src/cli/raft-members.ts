@@ -2,7 +2,7 @@ import { KvraftError } from '../base/errors.ts';
 import type { Address } from '../net/tcp-sockets.ts';
 import { askLeader, atServers } from '../server/members/ask-leader.ts';
 import type { ChangePlan } from '../server/members/plan.ts';
-import type { KnownPlace } from '../server/status.ts';
+import type { KnownAddress } from '../server/status.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { findMembers } from './members.ts';
 import { placesOf } from './status-rows.ts';
@@ -11,7 +11,7 @@ import { placesOf } from './status-rows.ts';
 export interface RaftMembers {
   /** Their LogPorts. */
   readonly addresses: readonly (Address & { readonly id: number })[];
-  readonly places: readonly KnownPlace[];
+  readonly places: readonly KnownAddress[];
   /** The ids of those that answer. */
   readonly running: readonly number[];
   /** The ids of those that vote. */

@@ -5,16 +5,16 @@ import { nodeClock } from '../base/node-clock.ts';
 import type { RunningServer, ServerSetup } from '../server/server.ts';
 import { collectWhenIdle } from './idle-collector.ts';
 import { createLogger } from './logger.ts';
-import { die, stopOnSignals } from './process-life.ts';
+import { die, stopOnSignals } from './process-lifecycle.ts';
 
 /** What a server is given by the process that it runs in. */
-export type ServerLife = Pick<ServerSetup, 'logger' | 'onFatal'>;
+export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
 
 /** Has this process be a server until it is told to stop, or the server cannot go on. */
 export async function serve(
   id: number,
   logLevel: string,
-  start: (life: ServerLife) => Promise<RunningServer>,
+  start: (life: ServerIncarnation) => Promise<RunningServer>,
 ): Promise<void> {
   const logger = await createLogger({ server: id, level: logLevel });
   // What is wrong with the data may show only when it is read: that ends the server like a disk that failed.

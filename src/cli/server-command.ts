@@ -15,8 +15,8 @@ import {
   parseServerId,
 } from './options.ts';
 import { ownId } from './own-id.ts';
-import { tellVariables } from './process-life.ts';
-import { serve, type ServerLife } from './serve.ts';
+import { tellVariables } from './process-lifecycle.ts';
+import { serve, type ServerIncarnation } from './serve.ts';
 
 interface ServerOptions {
   readonly config: string;
@@ -88,8 +88,8 @@ async function runJoining(given: number | undefined, target: string, options: Se
 
 async function started(
   { adminToken }: ServerOptions,
-  life: ServerLife,
-  setup: Omit<ServerSetup, keyof ServerLife>,
+  life: ServerIncarnation,
+  setup: Omit<ServerSetup, keyof ServerIncarnation>,
 ): Promise<RunningServer> {
   const server = await startServer({ ...setup, ...life });
   if (adminToken !== undefined) {

@@ -2,11 +2,14 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
-import { runScenario, scenarios, type ScenarioResult } from '../proof/sim/scenarios/index.ts';
-import { Totals } from '../proof/sim/totals.ts';
-import { primaryBackupScenarios, runPrimaryBackupScenario } from '../proof/sim/primary-backup/scenarios.ts';
-import { runPrimaryBackupWorld } from '../proof/sim/primary-backup/world.ts';
-import { runWorld } from '../proof/sim/world.ts';
+import { runScenario, scenarios, type ScenarioResult } from '../verification/sim/scenarios/index.ts';
+import { Totals } from '../verification/sim/totals.ts';
+import {
+  primaryBackupScenarios,
+  runPrimaryBackupScenario,
+} from '../verification/sim/primary-backup/scenarios.ts';
+import { runPrimaryBackupWorld } from '../verification/sim/primary-backup/world.ts';
+import { runWorld } from '../verification/sim/world.ts';
 import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
 import { parseCount } from './options.ts';

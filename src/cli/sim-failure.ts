@@ -1,7 +1,7 @@
-import { scenarios } from '../proof/sim/scenarios/index.ts';
+import { scenarios } from '../verification/sim/scenarios/index.ts';
 import { labAddress } from './lab-page.ts';
-import type { ScenarioResult } from '../proof/sim/scenarios/index.ts';
-import type { RunResult } from '../proof/sim/world.ts';
+import type { ScenarioResult } from '../verification/sim/scenarios/index.ts';
+import type { RunResult } from '../verification/sim/world.ts';
 
 /** What somebody needs who wants to see a world's failure happen again. */
 export function describeFailure(result: RunResult, wasTraced: boolean): string {

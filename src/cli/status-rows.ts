@@ -3,7 +3,7 @@ import { askAdmin } from '../net/admin-client.ts';
 import { isRefusedByMachine, type Address, type ClusterKeys } from '../net/tcp-sockets.ts';
 import { monitorAddress, serverAddress } from '../server/addresses.ts';
 import type { Members } from '../server/description.ts';
-import type { KnownPlace, MonitorStatus, ServerStatus } from '../server/status.ts';
+import type { KnownAddress, MonitorStatus, ServerStatus } from '../server/status.ts';
 
 const TIMEOUT_MS = 2_000;
 
@@ -52,7 +52,7 @@ async function ask<Status extends object>(
 }
 
 /** Where the servers are, as the one knows that has committed the most; nothing where none says it. */
-export function placesOf(rows: readonly StatusRow[]): readonly KnownPlace[] {
+export function placesOf(rows: readonly StatusRow[]): readonly KnownAddress[] {
   const told = rows.flatMap((row) => (row.up && row.places !== undefined ? [row] : []));
   return told.toSorted((a, b) => b.commitIndex - a.commitIndex)[0]?.places ?? [];
 }

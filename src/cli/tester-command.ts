@@ -18,7 +18,7 @@ import {
   System,
   type CheckResult,
   type Server,
-} from '../proof/tester/index.ts';
+} from '../verification/tester/index.ts';
 import { openTls } from '../tls/open-tls.ts';
 import {
   textDialectNames,

@@ -1,4 +1,4 @@
-import { gateTo } from '../listeners/access/gate.test-support.ts';
+import { gateTo } from '../service/access/gate.test-support.ts';
 import { KvraftError } from '../base/errors.ts';
 import { createPrng, type Prng } from '../base/prng.ts';
 import { KvStateMachine } from '../kv/machine.ts';
@@ -6,7 +6,7 @@ import { MemoryStorage } from '../kv/memory-storage.ts';
 import type { KvOptions } from '../kv/options.ts';
 import type { Reply } from '../kv/replies.ts';
 import { Admission } from '../listeners/admission.ts';
-import { KvReader } from '../listeners/kv-reader.ts';
+import { KvReader } from '../service/kv-reader.ts';
 import { RpcService, type EngineStatus } from '../protocols/rpc/rpc-service.ts';
 import type {
   HoldOutcome,
@@ -16,8 +16,8 @@ import type {
   StateHolder,
 } from '../replica/replicator.ts';
 import type { RpcServerAddress } from '../protocols/rpc/wire/rpc-handshake.ts';
-import { SimProcess } from '../proof/sim/process.ts';
-import { Scheduler } from '../proof/sim/scheduler.ts';
+import { SimProcess } from '../verification/sim/process.ts';
+import { Scheduler } from '../verification/sim/scheduler.ts';
 import type { ServerAddress } from './address.ts';
 import { ClientCore, type CoreOptions } from './core.ts';
 import type { ClientStream, Dial, StreamHandler } from './dial.ts';

@@ -1,6 +1,6 @@
 import type { Prng } from '../base/prng.ts';
 import type { ConnectionStream } from '../listeners/client-connection.ts';
-import type { Scheduler } from '../proof/sim/scheduler.ts';
+import type { Scheduler } from '../verification/sim/scheduler.ts';
 import type { ClientStream, StreamHandler } from './dial.ts';
 
 interface ServerSide {

@@ -130,7 +130,7 @@ export class Session implements WriteSource {
     if (window === null) return this.#register();
     if (window.isEmpty && this.#idle.elapsedMs >= window.ttlMs) return this.#askWhetherAlive(window);
     const mayGo = (): boolean => !this.#isDeferred || this.#batches.size === 0 || this.#queue.isPressing;
-    while (window.hasRoom && !this.#queue.isEmpty && mayGo()) {
+    while (window.hasCapacity && !this.#queue.isEmpty && mayGo()) {
       const batch = new WriteBatch(window, this.#queue.take());
       this.#batches.add(batch);
       this.#send(batch);

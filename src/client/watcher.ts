@@ -29,7 +29,7 @@ export class Watcher implements Watch {
   readonly #events: AsyncGenerator<WatchEvent>;
   #from: number;
   /** What the servers said that may be read: they tell when that is not so any more. */
-  #sight = 0;
+  #scope = 0;
   #pending: PendingCall | null = null;
   #isEnded = false;
 
@@ -70,7 +70,7 @@ export class Watcher implements Watch {
   }
 
   async #poll(): Promise<RpcWatchPage> {
-    const request = { type: 'watch', ...this.#asked, from: this.#from, sight: this.#sight } as const;
+    const request = { type: 'watch', ...this.#asked, from: this.#from, scope: this.#scope } as const;
     const options = { request, parse: parseReply.watch, deadlineMs: Infinity, waits: true, only: null };
     const page = await promised<RpcWatchPage>(this.#core, this.#signal, (done) => {
       this.#pending = this.#core.call(options, done);
@@ -80,7 +80,7 @@ export class Watcher implements Watch {
     const fault = this.#faultOf(page);
     if (fault !== null) throw fault;
     this.#from = page.next;
-    this.#sight = page.sight ?? 0;
+    this.#scope = page.scope ?? 0;
     return page;
   }
 

@@ -167,7 +167,7 @@ export class SessionWindow {
     return this.#numbers.size === 0;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     if (this.isEmpty) return true;
     return this.#nextNumber < this.lowest + DISTANCE_MAX && this.#ops < OPS_MAX && this.#bytes < BYTES_MAX;
   }

@@ -1,6 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { RingQueue } from '../base/ring-queue.ts';
-import type { ConnectionStream, Peer } from '../listeners/client-connection.ts';
+import type { ConnectionStream } from '../listeners/client-connection.ts';
+import type { Peer } from '../service/access/peer.ts';
 import type { AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
 import { ownCopy, type PortMessage } from './port-messages.ts';
 

@@ -26,7 +26,7 @@ class Pair {
       closed: () => this.#see('server: closed'),
       stop: () => undefined,
       pressureChanged: () => undefined,
-      roomAgain: () => undefined,
+      onCapacity: () => undefined,
       shed: () => undefined,
     };
     this.server = PortConnectionStream.serve(port2, () =>

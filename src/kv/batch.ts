@@ -75,7 +75,7 @@ function runPlan(keys: KeySpace, plan: Uint8Array, context: BatchContext, room: 
   if (transaction === null) return { status: 'not-applied', version: 0 };
   const result = runTransaction(keys, transaction, context, {
     replyBytesMax: context.replyBytesMax,
-    hasRoomFor: (bytes) => room.has(bytes),
+    hasCapacityFor: (bytes) => room.has(bytes),
     rewrites: context.rewrites,
   });
   room.add(result.value?.length ?? 0);

@@ -166,7 +166,7 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** Whether there is only a part of a backup as yet, which is not to be read. */
   get isHalfRestored(): boolean {
-    return this.#restore.isUnderWay;
+    return this.#restore.isInFlight;
   }
 
   /** The wall time of the last backup that somebody has, in milliseconds; null: none is known. */

@@ -4,7 +4,7 @@
  */
 import { KvraftError } from '../base/errors.ts';
 import { versionFor } from '../base/releases.ts';
-import type { Right } from './access/rights.ts';
+import type { Right } from './access/permissions.ts';
 import {
   boolean,
   change,

@@ -1,4 +1,4 @@
-import { growthOf, hasRoom, type Quota, type Quotas } from './quotas.ts';
+import { growthOf, hasCapacity, type Quota, type Quotas } from './quotas.ts';
 
 /** What changes that are made together add to each quota: only that counts, whatever their order. */
 export class QuotaGrowth {
@@ -23,7 +23,9 @@ export class QuotaGrowth {
 
   /** The place of a change for which there is no room; null: there is room for all. */
   get excess(): number | null {
-    const places = [...this.#added].flatMap(([quota, added]) => (hasRoom(quota, added) ? [] : [added.last]));
+    const places = [...this.#added].flatMap(([quota, added]) =>
+      hasCapacity(quota, added) ? [] : [added.last],
+    );
     return places.length === 0 ? null : Math.min(...places);
   }
 }

@@ -132,7 +132,7 @@ export class Quotas {
   /** Whether the key's record, which was `old`, may become `next`. What takes no more than before always may. */
   allow(key: string, old: Uint8Array | undefined, next: Uint8Array): boolean {
     const growth = growthOf(key, old, next);
-    return this.matching(key).every((quota) => hasRoom(quota, growth));
+    return this.matching(key).every((quota) => hasCapacity(quota, growth));
   }
 
   /** The key's record `old` became `next`; undefined where there is none. */
@@ -241,7 +241,7 @@ export function quotaOf(key: StateKey, bytes: Uint8Array): QuotaChange | null {
 }
 
 /** What takes no more than before always has. */
-export function hasRoom({ limits, keys, bytes }: Quota, growth: Usage): boolean {
+export function hasCapacity({ limits, keys, bytes }: Quota, growth: Usage): boolean {
   if (growth.keys > 0 && limits.keys !== undefined && keys + growth.keys > limits.keys) return false;
   return growth.bytes <= 0 || limits.bytes === undefined || bytes + growth.bytes <= limits.bytes;
 }

@@ -92,7 +92,7 @@ export class Restore {
   }
 
   /** Whether there is a part of a backup, and no whole. */
-  get isUnderWay(): boolean {
+  get isInFlight(): boolean {
     return this.#noted.value?.isOver === false;
   }
 
@@ -109,7 +109,7 @@ export class Restore {
         this.#lastBackup.value = { takenAtMs: Math.max(command.takenAtMs, this.lastBackupMs ?? 0) };
         return { status: 'noted' };
       case 'raise-versions':
-        if (this.isUnderWay) return { status: 'half-restored' };
+        if (this.isInFlight) return { status: 'half-restored' };
         keys.raise(command.above);
         return { status: 'noted' };
       case 'restore-begin':
@@ -131,7 +131,7 @@ export class Restore {
     const state = this.#noted.value;
     if (state !== null && !state.isOver && state.backup === backup) return this.#reply();
     if (state?.attempt === attempt) return this.#reply();
-    if (this.isUnderWay) return { status: 'other-restore' };
+    if (this.isInFlight) return { status: 'other-restore' };
     if (keys.count > 0) {
       return {
         status: 'not-empty',

@@ -35,7 +35,7 @@ interface UpkeepParts {
 export class Upkeep {
   readonly #parts: UpkeepParts;
   /** The next deadline of what few writes change, and whether those of walks counted. */
-  #found = { nextMs: Infinity, mayWalk: true };
+  #found = { nextMs: Infinity, mayScan: true };
   /** The log time of the last batch. Not the same on all servers. */
   writtenMs = -Infinity;
 
@@ -46,11 +46,11 @@ export class Upkeep {
   /** The log time at which something is due, or null. */
   nextMs(): number | null {
     const { keys, removal, access, migration, quotas, sessions, history } = this.#parts;
-    const mayWalk = this.#mayWalk;
-    if (keys.hasNewDeadlines || mayWalk !== this.#found.mayWalk) {
+    const mayScan = this.#mayScan;
+    if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
       const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs());
       const walks = [removal.nextPurgeMs, migration.nextMs, quotas.nextMs];
-      this.#found = { nextMs: mayWalk ? earliest(nextMs, ...walks) : nextMs, mayWalk };
+      this.#found = { nextMs: mayScan ? earliest(nextMs, ...walks) : nextMs, mayScan };
       keys.hasNewDeadlines = false;
     }
     // Every write moves these two.
@@ -66,7 +66,7 @@ export class Upkeep {
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;
     return {
       command: 'expire',
-      ...(this.#mayWalk ? {} : { walks: false }),
+      ...(this.#mayScan ? {} : { walks: false }),
       ...(oldest === null ? {} : { oldest }),
       ...(purgesLess ? { purges: PURGED_BESIDE_WRITES } : {}),
     };
@@ -86,7 +86,7 @@ export class Upkeep {
   }
 
   /** Whether the storage here takes no longer for a piece of a walk than for what it finds. */
-  get #mayWalk(): boolean {
+  get #mayScan(): boolean {
     return this.#parts.storage.isPrepared !== false;
   }
 }

@@ -7,9 +7,9 @@ import type { Wal } from '../wal/wal-types.ts';
 import { Guard } from './guard.ts';
 
 test('whoever calls a replica is spared its errors', () => {
-  const { scheduler, startLife } = virtualTime();
+  const { scheduler, startIncarnation } = virtualTime();
   const errors: unknown[] = [];
-  const guard = new Guard(startLife(), (error) => errors.push(error));
+  const guard = new Guard(startIncarnation(), (error) => errors.push(error));
   const failWith = (error: string) => (): never => {
     throw error;
   };

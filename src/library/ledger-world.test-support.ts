@@ -1,20 +1,20 @@
 import { KvraftError } from '../base/errors.ts';
 import { createPrng, type Prng } from '../base/prng.ts';
 import { openReplica, type OpenReplica } from '../replica/open-replica.ts';
-import { SimFailure } from '../proof/sim/failure.ts';
-import { FaultInjector, type FaultTarget } from '../proof/sim/fault-injector.ts';
+import { SimFailure } from '../verification/sim/failure.ts';
+import { FaultInjector, type FaultTarget } from '../verification/sim/fault-injector.ts';
 import {
   SimMachine,
   type MachineEvents,
   type MachineOptions,
   type Surroundings,
-} from '../proof/sim/machine.ts';
-import { SimNetwork } from '../proof/sim/network.ts';
-import type { SimProcess } from '../proof/sim/process.ts';
-import { Scheduler } from '../proof/sim/scheduler.ts';
-import { Transcript } from '../proof/sim/transcript.ts';
-import { peerWireFormat } from '../proof/sim/wire-format.ts';
-import { drawWorld, type WorldOptions } from '../proof/sim/world-options.ts';
+} from '../verification/sim/machine.ts';
+import { SimNetwork } from '../verification/sim/network.ts';
+import type { SimProcess } from '../verification/sim/process.ts';
+import { Scheduler } from '../verification/sim/scheduler.ts';
+import { Transcript } from '../verification/sim/transcript.ts';
+import { peerWireFormat } from '../verification/sim/wire-format.ts';
+import { drawWorld, type WorldOptions } from '../verification/sim/world-options.ts';
 import { Ledger } from './ledger.test-support.ts';
 import { Proposer } from './proposer.ts';
 import { ReplicatedMachine } from './replicated-machine.ts';

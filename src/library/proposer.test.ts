@@ -9,7 +9,7 @@ import type { Execution } from './replicated-machine.ts';
 
 /** A proposer on a replicator that the test answers for. */
 function setUp() {
-  const { scheduler, startLife } = virtualTime();
+  const { scheduler, startIncarnation } = virtualTime();
   const sent = new Map<number, (outcome: ProposeOutcome<Execution<string>>) => void>();
   const lowest = new Map<number, number>();
   const replicator: Replicator<Execution<string>> = {
@@ -23,7 +23,7 @@ function setUp() {
     leaderServer: () => null,
   };
   const run = { member: 0, boot: 1 };
-  const proposer = new Proposer({ replicator, run, clock: startLife(), timeoutMs: 1_000 });
+  const proposer = new Proposer({ replicator, run, clock: startIncarnation(), timeoutMs: 1_000 });
   const answers: Answer<string>[] = [];
   const propose = (count = 1, data: Uint8Array = new Uint8Array(0)): void => {
     for (let i = 0; i < count; i++) proposer.propose(data, (answer) => answers.push(answer));

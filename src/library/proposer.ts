@@ -67,7 +67,7 @@ export class Proposer<Result> {
   }
 
   #send(): void {
-    while (this.#waiting.length > 0 && this.#hasRoom()) {
+    while (this.#waiting.length > 0 && this.#hasCapacity()) {
       const call = this.#waiting.shift();
       if (call !== undefined) this.#submit(call);
     }
@@ -77,7 +77,7 @@ export class Proposer<Result> {
    * A command says which numbers are still awaited: the open one is refused from then on, if it is below all of them.
    * So nothing goes out before it is.
    */
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return this.#openNumber < this.#lowest && this.#lastNumber + 1 - this.#lowest < DISTANCE_MAX;
   }
 

@@ -19,7 +19,7 @@ export interface AdmittedConnection {
   /** `Admission.underPressure` has changed. */
   pressureChanged(): void;
   /** `Admission.hasRoom` is true again. Called in a turn of its own. */
-  roomAgain(): void;
+  onCapacity(): void;
   /**
    * Asks a connection to go that has only waited for its client since `sinceMs`, to send the rest or to take replies.
    */
@@ -88,7 +88,7 @@ export class Admission {
   #underPressure = false;
   /** Of the bytes, those of replies that are made and not sent. */
   #unsentBytes = 0;
-  #hasRoom = true;
+  #hasCapacity = true;
   /** When nobody had to wait any more. */
   #relievedMs = -Infinity;
   #patienceMs = patienceMsMax;
@@ -126,13 +126,13 @@ export class Admission {
   }
 
   /** Replies of any length may be made. If not, only clients that read, or are cut off, change that: requests wait for it. */
-  get hasRoom(): boolean {
-    return this.#hasRoom;
+  get hasCapacity(): boolean {
+    return this.#hasCapacity;
   }
 
   /** Whether a reply of so many bytes may be made. */
-  hasRoomFor(bytes: number): boolean {
-    if (this.#hasRoom) return true;
+  hasCapacityFor(bytes: number): boolean {
+    if (this.#hasCapacity) return true;
     const max = this.#inFlightBytesMax;
     return bytes <= max * shortPart && this.#unsentBytes <= max * unsentWithShortPart;
   }
@@ -178,7 +178,7 @@ export class Admission {
 
   /** While somebody waits for what others hold, those are cut off that do nothing about it. */
   #updatePatience(): void {
-    const isNeeded = this.#underPressure || !this.#hasRoom;
+    const isNeeded = this.#underPressure || !this.#hasCapacity;
     if (isNeeded === (this.#shedTimer !== null)) return;
     if (isNeeded) {
       const isCalm = this.#clock.monotonicMs() - this.#relievedMs > calmMs;
@@ -201,13 +201,13 @@ export class Admission {
 
   #updateRoom(): void {
     const unsentBytesMax = this.#inFlightBytesMax * unsentPart;
-    if (this.#hasRoom) {
-      this.#hasRoom = this.#unsentBytes <= unsentBytesMax;
+    if (this.#hasCapacity) {
+      this.#hasCapacity = this.#unsentBytes <= unsentBytesMax;
     } else if (this.#unsentBytes <= unsentBytesMax * (1 - freedPart)) {
-      this.#hasRoom = true;
+      this.#hasCapacity = true;
       // Later: connections that make replies now call this themselves.
       this.#clock.defer(() => {
-        for (const connection of this.#connections.keys()) connection.roomAgain();
+        for (const connection of this.#connections.keys()) connection.onCapacity();
       });
     }
   }

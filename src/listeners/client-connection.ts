@@ -1,17 +1,6 @@
+import type { Peer } from '../service/access/peer.ts';
 import type { AdmittedConnection } from './admission.ts';
 import type { Http1Request } from './http1/http1-request.ts';
-
-/** Who is at the other end of a connection. */
-export interface Peer {
-  /** Empty where there is none. */
-  readonly address: string;
-  /** The common name of the certificate that the client has shown; null: none that the server trusts. */
-  readonly certificate: string | null;
-  /** The program that the server is a part of: it may do everything, unless it says that it is somebody else. */
-  readonly isOwner?: true;
-}
-
-export const UNKNOWN_PEER: Peer = { address: '', certificate: null };
 
 /** The two directions of a connection, as its logic sees them. None of these calls back before it returns. */
 export interface ConnectionStream {

@@ -1,4 +1,5 @@
-import type { ClientConnection, ConnectionStream, Peer } from './client-connection.ts';
+import type { ClientConnection, ConnectionStream } from './client-connection.ts';
+import type { Peer } from '../service/access/peer.ts';
 import type { Http1Options } from './http1/http1-server.ts';
 
 /** What a connection is told of by its stream. */

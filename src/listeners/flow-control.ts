@@ -108,10 +108,10 @@ export class FlowControl extends HeldBytes {
    * Whether a reply of so many bytes may be made now; `heldBytes` are those that were not given to the stream yet. How long a reply will
    * be is asked only where that matters.
    */
-  hasRoom(heldBytes: number, replyBytes = Infinity): boolean {
+  hasCapacity(heldBytes: number, replyBytes = Infinity): boolean {
     if (this.#isGone) return true;
-    const hasRoom = heldBytes + this.#stream.unsentBytes < this.#limits.unsentBytesMax;
-    return hasRoom && this.admission.hasRoomFor(replyBytes);
+    const hasCapacity = heldBytes + this.#stream.unsentBytes < this.#limits.unsentBytesMax;
+    return hasCapacity && this.admission.hasCapacityFor(replyBytes);
   }
 
   /** Bytes of what the client has started and not finished, of unanswered requests, and of replies held back. */

@@ -1,10 +1,10 @@
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import type { KvraftError } from '../base/errors.ts';
-import type { Gate } from './access/gate.ts';
+import type { Gate } from '../service/access/gate.ts';
 import { longAnswerBytes, type Admission } from './admission.ts';
-import type { Visitor } from './access/visitor.ts';
-import type { KvService, ReadOutcome, WriteOp, WriteOutcome } from './kv-service.ts';
+import type { Principal } from '../service/access/principal.ts';
+import type { KvService, ReadOutcome, WriteOp, WriteOutcome } from '../service/kv-service.ts';
 import type { RequestHandler } from './request-handler.ts';
 import { OpGroup, type Planner, type RequestGroup, type RequestQueue } from './request-queue.ts';
 
@@ -22,7 +22,7 @@ export interface GroupExecutionSetup {
 /** What the connection does for the execution of its requests. */
 export interface GroupExecutionHost {
   /** Whether a reply of so many bytes may be made now; without a number, of any length. */
-  hasRoom(replyBytes?: number): boolean;
+  hasCapacity(replyBytes?: number): boolean;
   /** Requests were answered in a callback of the service: the replies are to be sent, and `run` called. */
   progressed(): void;
   /** Nothing more is taken from the client. */
@@ -38,7 +38,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   readonly #queue: RequestQueue<Request>;
   readonly #handler: RequestHandler<Request, Route>;
   readonly #host: GroupExecutionHost;
-  readonly #visitor: Visitor;
+  readonly #principal: Principal;
   #group: RequestGroup<Request> | null = null;
   /** Of the group. */
   #route: Route | null = null;
@@ -50,7 +50,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   #next = 0;
   /** Reads of the group wait for room. */
   #readsWait = false;
-  #hadRoom = true;
+  #hadCapacity = true;
   /**
    * Since when nothing but the cluster keeps what waits here: a request's timeout counts neither while its own client does not
    * read, nor while those before it are served.
@@ -63,13 +63,13 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
     queue: RequestQueue<Request>,
     handler: RequestHandler<Request, Route>,
     host: GroupExecutionHost,
-    visitor: Visitor,
+    principal: Principal,
   ) {
     this.#setup = setup;
     this.#queue = queue;
     this.#handler = handler;
     this.#host = host;
-    this.#visitor = visitor;
+    this.#principal = principal;
   }
 
   /** Everything that was received is answered. */
@@ -78,8 +78,8 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   }
 
   /** What waited for room can go on: `run` is to be called. */
-  get hasRoomAgain(): boolean {
-    return !this.#hadRoom && (this.#readsWait ? this.#hasRoomForRead() : this.#hasRoomToBegin());
+  get hasCapacityAgain(): boolean {
+    return !this.#hadCapacity && (this.#readsWait ? this.#hasCapacityForRead() : this.#hasCapacityToBegin());
   }
 
   /** Nobody hears the replies: writes that were received are still executed, reads are not. */
@@ -89,11 +89,11 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
 
   /** Goes on with what waits, if nothing is under way. */
   run(): void {
-    if (this.#readsWait && this.#hasRoomForRead()) {
+    if (this.#readsWait && this.#hasCapacityForRead()) {
       this.#readsWait = false;
       this.#startReads();
     }
-    while (this.#group === null && !this.#queue.isEmpty && this.#hasRoomToBegin() && this.#findRoute()) {
+    while (this.#group === null && !this.#queue.isEmpty && this.#hasCapacityToBegin() && this.#findRoute()) {
       this.#group = this.#queue.takeGroup(this);
       this.#next = 0;
       this.#startGroup();
@@ -108,13 +108,15 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   readonly readBackBytes = (key: string): number => this.#setup.service.get(key)?.value.length ?? 0;
 
   /** For the answer to the next read: a short one may be made where long ones have to wait. */
-  #hasRoomForRead(): boolean {
-    return this.#noted(this.#clientIsGone || this.#host.hasRoom() || this.#host.hasRoom(this.#nextBytes()));
+  #hasCapacityForRead(): boolean {
+    return this.#noted(
+      this.#clientIsGone || this.#host.hasCapacity() || this.#host.hasCapacity(this.#nextBytes()),
+    );
   }
 
   /** For writes, whose answers are short, and to find out what reads ask for. */
-  #hasRoomToBegin(): boolean {
-    return this.#noted(this.#clientIsGone || this.#host.hasRoom(0));
+  #hasCapacityToBegin(): boolean {
+    return this.#noted(this.#clientIsGone || this.#host.hasCapacity(0));
   }
 
   /** Of the value that the next request asks for; more where that is not known. */
@@ -127,10 +129,10 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
     return this.#setup.service.stored(need.key)?.value.length ?? 0;
   }
 
-  #noted(hasRoom: boolean): boolean {
-    if (hasRoom && !this.#hadRoom) this.#waitsSinceMs = this.#setup.clock.monotonicMs();
-    this.#hadRoom = hasRoom;
-    return hasRoom;
+  #noted(hasCapacity: boolean): boolean {
+    if (hasCapacity && !this.#hadCapacity) this.#waitsSinceMs = this.#setup.clock.monotonicMs();
+    this.#hadCapacity = hasCapacity;
+    return hasCapacity;
   }
 
   /** Whether a group can be taken now: where it is to be executed is known, or has not become known in time. */
@@ -158,7 +160,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   #login(): void {
     const { requests, receivedMs } = this.#current();
     const credentials = this.#handler.credentials(requests[0] as Request);
-    this.#setup.gate.enter(this.#visitor, credentials, this.#deadlineMs(receivedMs), (refusal) => {
+    this.#setup.gate.enter(this.#principal, credentials, this.#deadlineMs(receivedMs), (refusal) => {
       if (this.#handler.answerLogin(this.#take(), refusal) === 'go-on') this.#finish();
       else this.#end();
       this.#host.progressed();
@@ -170,7 +172,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
     this.#writes = ops.length;
     this.#writesEnd = end;
     const deadlineMs = this.#deadlineMs(this.#current().receivedMs);
-    this.#setup.service.write(ops, deadlineMs, this.#onWritten, this.#visitor);
+    this.#setup.service.write(ops, deadlineMs, this.#onWritten, this.#principal);
   }
 
   // One callback each for all requests: to make one for every request is a good part of what a short one costs.
@@ -239,7 +241,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
 
   #startReads(): void {
     if (this.#next === this.#current().requests.length || this.#clientIsGone) return this.#finish();
-    if (!this.#hasRoomForRead()) {
+    if (!this.#hasCapacityForRead()) {
       this.#readsWait = true;
       return;
     }
@@ -251,7 +253,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
     const { requests, plans } = this.#current();
     if (outcome.ok) this.#served(this.#next + 1);
     // Who is gone always has room: all that he asked for would be put together in one go, for nobody.
-    while (this.#next < requests.length && !this.#clientIsGone && this.#hasRoomForRead()) {
+    while (this.#next < requests.length && !this.#clientIsGone && this.#hasCapacityForRead()) {
       if (plans[this.#next] === 'other') {
         if (!this.#answerOther()) return;
         continue;
@@ -288,13 +290,13 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
 
   /** Why the client may not have the answer to a request that is no operation. */
   #refusal(request: Request, plan: 'read' | 'other'): KvraftError | null {
-    if (this.#visitor.isFree) return null;
+    if (this.#principal.isFree) return null;
     const need = this.#handler.needs(request, plan);
     if (need === null) return null;
     if (need === 'name' || need.key === null)
-      return this.#visitor.refusalOfAny(need === 'name' ? undefined : need.right);
-    const refusal = this.#visitor.refusal(need.right, need.key) ?? this.#visitor.rateRefusal([need.key]);
-    this.#visitor.witness?.sawRead(need.key, refusal);
+      return this.#principal.refusalOfAny(need === 'name' ? undefined : need.right);
+    const refusal = this.#principal.refusal(need.right, need.key) ?? this.#principal.rateRefusal([need.key]);
+    this.#principal.auditor?.sawRead(need.key, refusal);
     return refusal;
   }
 

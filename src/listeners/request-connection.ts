@@ -3,7 +3,7 @@ import type { ReplyBuffer } from '../wire/reply-buffer.ts';
 import { longAnswerBytes } from './admission.ts';
 import type { ClientConnection, ConnectionStream } from './client-connection.ts';
 import { FlowControl, type FlowLimits } from './flow-control.ts';
-import type { Visitor } from './access/visitor.ts';
+import type { Principal } from '../service/access/principal.ts';
 import { GroupExecution, type GroupExecutionHost, type GroupExecutionSetup } from './group-execution.ts';
 import type { RequestHandler } from './request-handler.ts';
 import { RequestQueue } from './request-queue.ts';
@@ -33,7 +33,7 @@ export interface Speech<Request, Route> {
   readonly replies: ReplyBuffer;
   readonly handler: RequestHandler<Request, Route>;
   /** Who speaks. */
-  readonly visitor: Visitor;
+  readonly principal: Principal;
 }
 
 /** What a request takes of the heap, about, besides the bytes that it came in. */
@@ -45,7 +45,7 @@ const requestOverheadBytes = 128;
  */
 export class RequestConnection<Request, Route> implements ClientConnection, GroupExecutionHost {
   /** Who speaks. */
-  readonly client: Visitor;
+  readonly client: Principal;
   readonly #setup: RequestConnectionSetup;
   readonly #stream: ConnectionStream;
   readonly #flow: FlowControl;
@@ -58,15 +58,15 @@ export class RequestConnection<Request, Route> implements ClientConnection, Grou
   constructor(
     setup: RequestConnectionSetup,
     stream: ConnectionStream,
-    { parser, replies, handler, visitor }: Speech<Request, Route>,
+    { parser, replies, handler, principal }: Speech<Request, Route>,
   ) {
-    this.client = visitor;
+    this.client = principal;
     this.#setup = setup;
     this.#stream = stream;
     this.#flow = new FlowControl(stream, setup, setup);
     this.#parser = parser;
     this.#replies = replies;
-    this.#execution = new GroupExecution(setup, this.#queue, handler, this, visitor);
+    this.#execution = new GroupExecution(setup, this.#queue, handler, this, principal);
   }
 
   /** The next piece of the client's input; the buffer is the connection's from now on. */
@@ -116,7 +116,7 @@ export class RequestConnection<Request, Route> implements ClientConnection, Grou
     this.#flow.pressureChanged();
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     this.progressed();
   }
 
@@ -124,8 +124,8 @@ export class RequestConnection<Request, Route> implements ClientConnection, Grou
     this.#flow.shed(sinceMs);
   }
 
-  hasRoom(replyBytes?: number): boolean {
-    return this.#flow.hasRoom(this.#replies.length, replyBytes);
+  hasCapacity(replyBytes?: number): boolean {
+    return this.#flow.hasCapacity(this.#replies.length, replyBytes);
   }
 
   closeInput(): void {
@@ -136,7 +136,7 @@ export class RequestConnection<Request, Route> implements ClientConnection, Grou
     do {
       this.#execution.run();
       this.#sendWaiting();
-    } while (this.#execution.hasRoomAgain);
+    } while (this.#execution.hasCapacityAgain);
     const parser = this.#parser;
     this.#flow.count(parser?.announcedBytes ?? 0, this.#queue.bytes, this.#replies.length);
     this.#flow.regulate(parser !== null, parser?.isInValue ?? false);

@@ -1,7 +1,7 @@
 import type { Credentials } from '../wire/credentials.ts';
 import type { KvraftError } from '../base/errors.ts';
-import type { Right } from '../kv/access/rights.ts';
-import type { ReadOutcome, WriteOp, WriteResult } from './kv-service.ts';
+import type { Right } from '../kv/access/permissions.ts';
+import type { ReadOutcome, WriteOp, WriteResult } from '../service/kv-service.ts';
 
 /**
  * What is to become of a request: an operation for the store; an answer read under a barrier; for `login`, the client shows who he is;

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { leavesNothing, readsBack } from '../kv/operations.ts';
 import { isKeyOp } from '../kv/ops.ts';
-import type { WriteOp } from './kv-service.ts';
+import type { WriteOp } from '../service/kv-service.ts';
 import type { Plan } from './request-handler.ts';
 
 /** The requests that one piece of input completed. */

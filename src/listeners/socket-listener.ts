@@ -6,7 +6,7 @@ import type { ClientPort, ClientPortOptions, ClientStream, StreamHandler } from 
 import type { Listener } from './listener.ts';
 import { SocketPort } from './socket-port.ts';
 import type { ClientThreads } from './threads/client-threads.ts';
-import type { TlsEntrance } from './tls-entrance.ts';
+import type { TlsEntrance } from './tls-acceptor.ts';
 
 interface PortOptions extends ClientPortOptions {
   readonly clock: Clock;

@@ -8,7 +8,7 @@ import { acceptedConnection } from '../base/node-clock.ts';
 import type { Accept, ClientPort, ClientPortOptions } from './client-port.ts';
 import { Http1Server } from './http1/http1-server.ts';
 import { SocketStream } from './socket-stream.ts';
-import type { TlsEntrance } from './tls-entrance.ts';
+import type { TlsEntrance } from './tls-acceptor.ts';
 
 export interface SocketPortOptions extends ClientPortOptions {
   readonly clock: Clock;

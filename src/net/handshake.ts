@@ -7,7 +7,7 @@ import { unpack } from '../base/msgpack.ts';
 import { KEY_NAME_CHARS, NONCE_BYTES, NO_OFFER, type SecretOffer } from './cluster-secret.ts';
 import { netLimits } from './net-limits.ts';
 import { protocolError } from '../base/protocol-error.ts';
-import { isPlace, type OwnPlace } from './server-place.ts';
+import { isPlace, type OwnAddress } from './server-address.ts';
 
 export const MAGIC = 'KVRP';
 /** Spoken first. Who calls a server that knows it not is told so, and calls again with the one before. */
@@ -71,18 +71,18 @@ function identityFields(identity: PeerIdentity, version: SpokenVersion): unknown
   return [...fields, release, needs.release, needs.version, place === undefined ? null : placeFields(place)];
 }
 
-const placeFields = ({ host, logPort, clients, isReplicated }: OwnPlace): unknown[] => [
+const placeFields = ({ host, logPort, clients, isReplicated }: OwnAddress): unknown[] => [
   host,
   logPort,
   clients,
   isReplicated,
 ];
 
-function parsePlace(list: readonly unknown[]): OwnPlace {
+function parsePlace(list: readonly unknown[]): OwnAddress {
   const f = new PeerFields(list, 'place of a server');
   const [host, logPort, ports] = [f.text(HOST_CHARS_MAX), f.uint(), f.list()];
   const clients = new PeerFields(ports, 'ports for clients');
-  const place: OwnPlace = {
+  const place: OwnAddress = {
     host,
     logPort,
     clients: ports.map(() => clients.text(PORT_CHARS_MAX)),

@@ -2,7 +2,7 @@ import { bufferOf } from '../base/buffer-of.ts';
 import { assert } from '../base/assert.ts';
 import { limits } from '../base/limits.ts';
 import { Slabs } from '../base/slabs.ts';
-import type { Life, Prepare, ServerMessage } from '../primary-backup/types.ts';
+import type { Incarnation, Prepare, ServerMessage } from '../primary-backup/types.ts';
 import type { AppendEntries, AppendEntriesResponse, Entry, EntryType, Message } from '../raft/types.ts';
 import { PeerFields } from './peer-fields.ts';
 import { checksumOf, deriveChecksum } from '../base/checksum.ts';
@@ -40,9 +40,9 @@ const parseViewEnvelope = (f: PeerFields): { from: number; to: number; view: num
   to: f.member(),
   view: f.uint(),
 });
-const lifeFields = (life: Life | null): unknown[] =>
+const lifeFields = (life: Incarnation | null): unknown[] =>
   life === null ? [] : [life.server, life.folder, life.boot];
-function parseLife(value: unknown): Life | null {
+function parseLife(value: unknown): Incarnation | null {
   if (Array.isArray(value) && value.length === 0) return null;
   const f = new PeerFields(value, 'life');
   const life = { server: f.member(), folder: f.hex(16), boot: f.uint() };

@@ -77,11 +77,11 @@ test('a full queue has no room until it is sent', () => {
   sender.push([Buffer.alloc(netLimits.socketBytesMax)]);
   sender.send();
   sender.push([Buffer.alloc(netLimits.controlQueueBytesMax - 1)]);
-  assert.equal(sender.hasRoom, true);
+  assert.equal(sender.hasCapacity, true);
   sender.push([Buffer.of(1)]);
-  assert.equal(sender.hasRoom, false);
+  assert.equal(sender.hasCapacity, false);
   socket.take();
-  assert.equal(sender.hasRoom, true);
+  assert.equal(sender.hasCapacity, true);
 });
 
 test('a sign of life is asked for once a second, again when it came and something was sent', () => {

@@ -40,7 +40,7 @@ export class FrameSender {
     this.#counters = counters;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#queue.bytes < this.#queueBytesMax;
   }
 

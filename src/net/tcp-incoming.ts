@@ -30,7 +30,7 @@ export class PeerConversation {
   onFrame(payload: Buffer): void {
     const { counters, handler } = this.#context;
     counters.bytesReceived += FRAME_HEADER_BYTES + payload.length;
-    if (payload.length === 0) return this.#giveSignOfLife();
+    if (payload.length === 0) return this.#sendHeartbeats();
     const message = decoded(() => this.#decode(payload));
     if (message instanceof KvraftError) return this.#socket.destroy(message);
     counters.messagesReceived++;
@@ -48,7 +48,7 @@ export class PeerConversation {
     return message;
   }
 
-  #giveSignOfLife(): void {
+  #sendHeartbeats(): void {
     if (this.#socket.unsentBytes > netLimits.unreadAnswerBytesMax) {
       return this.#socket.destroy(
         protocolError(`server ${serverOf(this.#peer)} does not read what it asks for`),

@@ -172,7 +172,7 @@ export class TcpTransport implements Transport {
       this.counters.messagesDroppedUnconnected++;
       return false;
     }
-    if (!sender.hasRoom) {
+    if (!sender.hasCapacity) {
       this.counters.messagesDroppedFull++;
       return false;
     }

@@ -1,7 +1,7 @@
 import type { ReleaseNeed } from '../base/releases.ts';
 import type { Ping, ServerMessage, ViewNotice } from '../primary-backup/types.ts';
 import type { MemberId, Message } from '../raft/types.ts';
-import type { OwnPlace } from './server-place.ts';
+import type { OwnAddress } from './server-address.ts';
 import { limits } from '../base/limits.ts';
 import { netLimits } from './net-limits.ts';
 
@@ -92,7 +92,7 @@ export interface PeerIdentity {
   /** What its cluster needs, as far as it has been told. */
   readonly needs: ReleaseNeed;
   /** Absent: it does not say, as a monitor or a server of release 1. */
-  readonly place?: OwnPlace;
+  readonly place?: OwnAddress;
 }
 
 export interface TransportHandler {

@@ -1,6 +1,7 @@
-import type { Life, Ping, ServerMessage, View, ViewNotice } from './types.ts';
+import type { Incarnation, Ping, ServerMessage, View, ViewNotice } from './types.ts';
 
-const describeLife = (life: Life | null): string => (life === null ? '-' : `${life.server}#${life.boot}`);
+const describeLife = (life: Incarnation | null): string =>
+  life === null ? '-' : `${life.server}#${life.boot}`;
 
 /** A view in one line, for people. */
 export const describeView = ({ number, primary, backup }: View): string =>

@@ -74,7 +74,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   }
 
   /** Messages that say no more than that this server lives: they commit nothing and confirm no read, and may be sent at any time. */
-  signsOfLife(): ServerMessage[] {
+  applyHeartbeats(): ServerMessage[] {
     const { id: from, term: view, leads, leaderId, others, config } = this.#server;
     const common = { from, view, round: 0 };
     if (leads) return [...others.keys()].map((to) => ({ ...common, type: 'Commit', to, committed: 0 }));

@@ -4,7 +4,7 @@ import { accepted, heard, refused } from '../raft/replication.ts';
 import { Progress } from '../raft/tracker/progress.ts';
 import { Reading } from './reading.ts';
 import type { ServerState } from './server-state.ts';
-import { sameLife, type CommitOk, type Life, type PrepareOk } from './types.ts';
+import { sameIncarnation, type CommitOk, type Incarnation, type PrepareOk } from './types.ts';
 
 /** Operations that a backup may be behind for the primary to wait for it. */
 const BEHIND_MAX = 1_000;
@@ -39,7 +39,7 @@ export class Primacy {
   readonly server: ServerState;
   readonly #reading: Reading;
   /** Whose answers the progress of each server speaks of. */
-  readonly #lives = new Map<MemberId, Life>();
+  readonly #lives = new Map<MemberId, Incarnation>();
   sync: Sync = 'alone';
   #ticks = 0;
   /** When the backup was heard last, in ticks of this view. */
@@ -116,7 +116,7 @@ export class Primacy {
     const { from, folder, boot } = message;
     let peer = others.get(from);
     if (peer === undefined) return undefined;
-    const life: Life = { server: from, folder, boot };
+    const life: Incarnation = { server: from, folder, boot };
     if (this.#isBackup(message)) {
       this.#heardAt = this.#ticks;
     } else if (this.server.view.backup?.server === from) {
@@ -125,7 +125,7 @@ export class Primacy {
     }
     const known = this.#lives.get(from) ?? life;
     this.#lives.set(from, life);
-    if (!sameLife(known, life)) {
+    if (!sameIncarnation(known, life)) {
       // Perhaps another folder with other data: nothing is known of it, so it is asked about the last operation.
       peer = new Progress(from, log.lastIndex, config);
       others.set(from, peer);
@@ -136,7 +136,7 @@ export class Primacy {
 
   /** The answer comes from the life that the view names. */
   #isBackup({ from, folder, boot }: PrepareOk | CommitOk): boolean {
-    return sameLife({ server: from, folder, boot }, this.server.view.backup);
+    return sameIncarnation({ server: from, folder, boot }, this.server.view.backup);
   }
 
   /** The backup holds more than before. */

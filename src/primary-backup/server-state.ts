@@ -4,8 +4,8 @@ import type { Progress } from '../raft/tracker/progress.ts';
 import { NO_MEMBER, type MemberId, type Role } from '../raft/types.ts';
 import {
   NO_VIEW,
-  sameLife,
-  type Life,
+  sameIncarnation,
+  type Incarnation,
   type Operation,
   type Place,
   type ServerMessage,
@@ -13,7 +13,7 @@ import {
 } from './types.ts';
 
 export interface ServerConfig extends LogTuning {
-  readonly life: Life;
+  readonly life: Incarnation;
   /** All servers of the configuration, this one included. */
   readonly servers: readonly MemberId[];
   /** Its terms are views. Nobody votes. */
@@ -44,8 +44,8 @@ export class ServerState extends CoreState<ServerMessage> {
   }
 
   get place(): Place {
-    if (sameLife(this.config.life, this.view.primary)) return 'primary';
-    return sameLife(this.config.life, this.view.backup) ? 'backup' : 'spare';
+    if (sameIncarnation(this.config.life, this.view.primary)) return 'primary';
+    return sameIncarnation(this.config.life, this.view.backup) ? 'backup' : 'spare';
   }
 
   /** Whether it may act as the primary: as far as it knows, there is no later view. */

@@ -3,7 +3,7 @@ import type { Ready as CoreReady } from '../raft/ready.ts';
 import { NO_MEMBER, type Entry, type HardState, type MemberId, type SnapshotMeta } from '../raft/types.ts';
 import { NO_CONF } from '../raft/config.ts';
 import { PrimaryBackup } from './primary-backup.ts';
-import type { Life, ServerMessage, View } from './types.ts';
+import type { Incarnation, ServerMessage, View } from './types.ts';
 
 type Ready = CoreReady<ServerMessage>;
 
@@ -49,7 +49,7 @@ export class TestServer {
     this.core = this.#open();
   }
 
-  get life(): Life {
+  get life(): Incarnation {
     return { server: this.id, folder: FOLDER, boot: this.boot };
   }
 

@@ -4,7 +4,7 @@ import type { Entry, InstallSnapshot, MemberId } from '../raft/types.ts';
  * One life of a server's process. Views name lives, so a server that restarted has lost its place in them. Lives of
  * the same data folder are ordered: the folder is locked, so when a later one speaks, the earlier one has ended.
  */
-export interface Life {
+export interface Incarnation {
   readonly server: MemberId;
   /** The data folder: drawn when it was made, 16 hexadecimal digits. Another folder holds other data. */
   readonly folder: string;
@@ -15,18 +15,18 @@ export interface Life {
 /** Who replicates for whom. Views are numbered from 1; number 0 stands for "none was made yet". */
 export interface View {
   readonly number: number;
-  readonly primary: Life | null;
-  readonly backup: Life | null;
+  readonly primary: Incarnation | null;
+  readonly backup: Incarnation | null;
 }
 
 export const NO_VIEW: View = { number: 0, primary: null, backup: null };
 
-export const sameLife = (a: Life | null, b: Life | null): boolean =>
+export const sameIncarnation = (a: Incarnation | null, b: Incarnation | null): boolean =>
   a === b ||
   (a !== null && b !== null && a.server === b.server && a.folder === b.folder && a.boot === b.boot);
 
 /** Whether `later` is a restart of `life`, with the same data. */
-export const isSuccessor = (later: Life, life: Life): boolean =>
+export const isSuccessor = (later: Incarnation, life: Incarnation): boolean =>
   later.server === life.server && later.folder === life.folder && later.boot > life.boot;
 
 /** A server's place in the view that it knows: `spare` also when it knows none. */

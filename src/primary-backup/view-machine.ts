@@ -1,6 +1,6 @@
 import type { StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
-import type { Life } from './types.ts';
+import type { Incarnation } from './types.ts';
 import { applyViewCommand, NO_VIEW_STATE, type ViewCommand, type ViewState } from './view-state.ts';
 
 const FNV_OFFSET = 0xcbf29ce484222325n;
@@ -87,8 +87,8 @@ export function decodeViewCommand(bytes: Uint8Array): ViewCommand | null {
 
 const isUint = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 
-function isLife(value: unknown): value is Life {
+function isLife(value: unknown): value is Incarnation {
   if (typeof value !== 'object' || value === null) return false;
-  const { server, folder, boot } = value as Partial<Record<keyof Life, unknown>>;
+  const { server, folder, boot } = value as Partial<Record<keyof Incarnation, unknown>>;
   return isUint(server) && isUint(boot) && typeof folder === 'string' && /^[0-9a-f]{16}$/.test(folder);
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../base/prng.ts';
-import type { Life, Ping, View } from './types.ts';
+import type { Incarnation, Ping, View } from './types.ts';
 import { ViewService } from './view-service.ts';
 import { applyViewCommand, NO_VIEW_STATE, type ViewState } from './view-state.ts';
 
@@ -32,7 +32,7 @@ class Scene {
     this.up.delete(server);
   }
 
-  life(server: number): Life {
+  life(server: number): Incarnation {
     return { server, folder: FOLDER, boot: this.boots.get(server) ?? 1 };
   }
 

@@ -1,6 +1,6 @@
 import type { Prng } from '../base/prng.ts';
 import type { MemberId } from '../raft/types.ts';
-import { isSuccessor, sameLife, type Life, type Ping, type ViewNotice } from './types.ts';
+import { isSuccessor, sameIncarnation, type Incarnation, type Ping, type ViewNotice } from './types.ts';
 import { isAcknowledged, mayFollow, type ViewCommand, type ViewState } from './view-state.ts';
 
 export interface ViewServiceOptions {
@@ -20,7 +20,7 @@ const SHUN_INTERVALS = 20;
 const QUESTIONS_MAX = 2 ** 32;
 
 interface Heard {
-  readonly life: Life;
+  readonly life: Incarnation;
   readonly ping: Ping;
   /** The interval in which it was heard last. */
   at: number;
@@ -64,12 +64,12 @@ export class ViewService {
 
   /** Takes a ping; gives the command that it calls for, if any. */
   ping(state: ViewState, server: MemberId, ping: Ping): ViewCommand | null {
-    const life: Life = { server, folder: ping.folder, boot: ping.boot };
+    const life: Incarnation = { server, folder: ping.folder, boot: ping.boot };
     const known = this.#heard.get(server);
     // Late, from a life that has ended.
     if (known !== undefined && isSuccessor(known.life, life)) return null;
     const { view } = state;
-    const isPrimary = sameLife(life, view.primary) && ping.acknowledged === view.number;
+    const isPrimary = sameIncarnation(life, view.primary) && ping.acknowledged === view.number;
     const shunnedUntil = known?.shunnedUntil ?? 0;
     this.#heard.set(server, { life, ping, at: this.#interval, shunnedUntil });
     if (!isPrimary) return null;
@@ -127,7 +127,7 @@ export class ViewService {
     return { type: 'ViewNotice', view: state.view, waiting, question, clusterId };
   }
 
-  #nextPrimary(state: ViewState): Life | null {
+  #nextPrimary(state: ViewState): Incarnation | null {
     const { view } = state;
     const { primary, backup } = view;
     if (primary === null) return this.#first();
@@ -144,7 +144,7 @@ export class ViewService {
    * whose primary is dead from its beginning could be followed by nothing but a restart of that very server, while
    * before it a restart of either copy will do.
    */
-  #isThere({ server: to }: Life): boolean {
+  #isThere({ server: to }: Incarnation): boolean {
     if (this.#question?.to !== to) {
       this.#question = { to, number: 1 + this.#options.prng.below(QUESTIONS_MAX - 1) };
     }
@@ -155,7 +155,7 @@ export class ViewService {
     const { view } = state;
     const primary = this.#nextPrimary(state);
     if (primary === null || !mayFollow(state, primary)) return null;
-    const staying = sameLife(primary, view.primary);
+    const staying = sameIncarnation(primary, view.primary);
     if (staying && view.backup !== null && this.#serves(view.backup)) return null;
     const backup = this.#spare(primary, staying ? view.backup : null);
     // A primary that leaves keeps a backup that leaves or is gone: either of them may come back.
@@ -164,7 +164,7 @@ export class ViewService {
   }
 
   /** Any server may be the first primary, if none of them knows of a view: else this service has lost its own data. */
-  #first(): Life | null {
+  #first(): Incarnation | null {
     return this.#stray() === null ? (this.#live()[0]?.life ?? null) : null;
   }
 
@@ -179,7 +179,7 @@ export class ViewService {
   }
 
   /** The restart of that life, if it is there and holds what that one held. */
-  #restarted(life: Life | null, { acknowledged }: ViewState): Life | null {
+  #restarted(life: Incarnation | null, { acknowledged }: ViewState): Incarnation | null {
     if (life === null) return null;
     const heard = this.#heard.get(life.server);
     if (heard === undefined || !isSuccessor(heard.life, life) || !this.#isLive(heard.life)) return null;
@@ -187,12 +187,12 @@ export class ViewService {
   }
 
   /** A backup for the primary: a live server that it does not shun, the present one last; the most advanced first. */
-  #spare(primary: Life, former: Life | null): Life | null {
+  #spare(primary: Incarnation, former: Incarnation | null): Incarnation | null {
     const candidates = this.#live().filter(
       ({ life, ping }) => life.server !== primary.server && !ping.leaving && !this.#isShunned(life),
     );
     const rank = ({ life, ping }: Heard): [number, number, number] => [
-      sameLife(life, former) ? 0 : 1,
+      sameIncarnation(life, former) ? 0 : 1,
       ping.lastView,
       ping.lastIndex,
     ];
@@ -206,23 +206,23 @@ export class ViewService {
   }
 
   /** Whether the life itself is there: not silent for too long, and not followed by another life of its server. */
-  #isLive(life: Life): boolean {
+  #isLive(life: Incarnation): boolean {
     const heard = this.#heard.get(life.server);
     const at = heard?.at ?? 0;
-    if (heard !== undefined && !sameLife(heard.life, life)) return false;
+    if (heard !== undefined && !sameIncarnation(heard.life, life)) return false;
     return this.#interval - at < this.#options.deadPings;
   }
 
   /** Whether the backup can stay. */
-  #serves(backup: Life): boolean {
+  #serves(backup: Incarnation): boolean {
     return this.#isLive(backup) && !this.#isShunned(backup) && !this.#leaves(backup);
   }
 
-  #isShunned({ server }: Life): boolean {
+  #isShunned({ server }: Incarnation): boolean {
     return (this.#heard.get(server)?.shunnedUntil ?? 0) > this.#interval;
   }
 
-  #leaves({ server }: Life): boolean {
+  #leaves({ server }: Incarnation): boolean {
     return this.#heard.get(server)?.ping.leaving ?? false;
   }
 }

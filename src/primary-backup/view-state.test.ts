@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Life } from './types.ts';
+import type { Incarnation } from './types.ts';
 import {
   applyViewCommand,
   isAcknowledged,
@@ -10,21 +10,29 @@ import {
   type ViewState,
 } from './view-state.ts';
 
-const life = (server: number, boot = 1, folder = 'a'): Life => ({ server, boot, folder: folder.repeat(16) });
+const life = (server: number, boot = 1, folder = 'a'): Incarnation => ({
+  server,
+  boot,
+  folder: folder.repeat(16),
+});
 const run = (...commands: readonly ViewCommand[]): ViewState =>
   commands.reduce((state, command) => applyViewCommand(state, command), NO_VIEW_STATE);
-const change = (after: number, primary: Life, backup: Life | null = null): ViewCommand => ({
+const change = (after: number, primary: Incarnation, backup: Incarnation | null = null): ViewCommand => ({
   command: 'change',
   after,
   primary,
   backup,
 });
-const acknowledge = (number: number, primary: Life): ViewCommand => ({
+const acknowledge = (number: number, primary: Incarnation): ViewCommand => ({
   command: 'acknowledge',
   number,
   primary,
 });
-const inSync = (number: number, primary: Life): ViewCommand => ({ command: 'in-sync', number, primary });
+const inSync = (number: number, primary: Incarnation): ViewCommand => ({
+  command: 'in-sync',
+  number,
+  primary,
+});
 
 /** Primary 1 and backup 2 in view 2, acknowledged. */
 const pair = [

@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.ts';
-import { isSuccessor, NO_VIEW, sameLife, type Life, type View } from './types.ts';
+import { isSuccessor, NO_VIEW, sameIncarnation, type Incarnation, type View } from './types.ts';
 
 /** What the view service must not forget: its replicated, durable state. */
 export interface ViewState {
@@ -14,14 +14,14 @@ export const NO_VIEW_STATE: ViewState = { view: NO_VIEW, acknowledged: 0, inSync
 
 /** What changes that state. Pings do not. */
 export type ViewCommand =
-  | { readonly command: 'acknowledge'; readonly number: number; readonly primary: Life }
-  | { readonly command: 'in-sync'; readonly number: number; readonly primary: Life }
+  | { readonly command: 'acknowledge'; readonly number: number; readonly primary: Incarnation }
+  | { readonly command: 'in-sync'; readonly number: number; readonly primary: Incarnation }
   | {
       readonly command: 'change';
       /** The view that this one follows. */
       readonly after: number;
-      readonly primary: Life;
-      readonly backup: Life | null;
+      readonly primary: Incarnation;
+      readonly backup: Incarnation | null;
     };
 
 export const isAcknowledged = ({ view, acknowledged }: ViewState): boolean => view.number === acknowledged;
@@ -34,10 +34,10 @@ export function applyViewCommand(state: ViewState, command: ViewCommand): ViewSt
   const { view } = state;
   switch (command.command) {
     case 'acknowledge':
-      if (command.number !== view.number || !sameLife(command.primary, view.primary)) return state;
+      if (command.number !== view.number || !sameIncarnation(command.primary, view.primary)) return state;
       return isAcknowledged(state) ? state : { ...state, acknowledged: view.number };
     case 'in-sync':
-      if (command.number !== view.number || !sameLife(command.primary, view.primary)) return state;
+      if (command.number !== view.number || !sameIncarnation(command.primary, view.primary)) return state;
       if (!isAcknowledged(state) || view.backup === null || state.inSync) return state;
       return { ...state, inSync: true };
     case 'change': {
@@ -54,13 +54,13 @@ export function applyViewCommand(state: ViewState, command: ViewCommand): ViewSt
 }
 
 /** Whether a view with this primary may follow the current one: only who holds everything that was ever answered. */
-export function mayFollow(state: ViewState, primary: Life): boolean {
+export function mayFollow(state: ViewState, primary: Incarnation): boolean {
   const { view, inSync } = state;
   if (view.number === 0) return true;
   assert(view.primary !== null, 'every view but the first has a primary');
   // Before the primary has acknowledged its view, nobody but a restart of itself is known to hold what it may have answered.
   if (!isAcknowledged(state)) return isSuccessor(primary, view.primary);
-  if (sameLife(primary, view.primary) || isSuccessor(primary, view.primary)) return true;
+  if (sameIncarnation(primary, view.primary) || isSuccessor(primary, view.primary)) return true;
   if (view.backup === null || !inSync) return false;
-  return sameLife(primary, view.backup) || isSuccessor(primary, view.backup);
+  return sameIncarnation(primary, view.backup) || isSuccessor(primary, view.backup);
 }

@@ -65,8 +65,8 @@ export class FirstByteConnection implements ClientConnection {
     else this.#stream.resume();
   }
 
-  roomAgain(): void {
-    this.#connection?.roomAgain();
+  onCapacity(): void {
+    this.#connection?.onCapacity();
   }
 
   shed(sinceMs: number): void {

@@ -105,7 +105,7 @@ export class RawNode extends CoreNode<Message> {
   }
 
   /** Messages that say no more than that this member lives: they commit nothing and confirm no read, and may be sent at any time. */
-  signsOfLife(): Message[] {
+  applyHeartbeats(): Message[] {
     const { id: from, role, term, leaderId, tracker } = this.#raft;
     const common = { from, term, readRound: 0 };
     if (role === 'leader')

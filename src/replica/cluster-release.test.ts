@@ -6,7 +6,7 @@ import { RELEASE_1, versionFor } from '../base/releases.ts';
 import { MemoryStorage } from '../kv/memory-storage.ts';
 import { ManualClock } from '../net/transport.test-support.ts';
 import type { Entry } from '../raft/types.ts';
-import { SimDisk } from '../proof/sim/disk.ts';
+import { SimDisk } from '../verification/sim/disk.ts';
 import { ClusterRelease, releaseNeeded } from './cluster-release.ts';
 import { decodeEntry, encodeRecord, releaseNeededBy, type ReleaseRecord } from './envelope.ts';
 import { Identity } from './members/identity.ts';

@@ -7,7 +7,7 @@ import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
 import type { ReleaseNeed } from '../base/releases.ts';
 import { Slabs } from '../base/slabs.ts';
-import type { ServerPlace } from '../net/server-place.ts';
+import type { ServerEndpoints } from '../net/server-address.ts';
 import type { Entry, MemberId } from '../raft/types.ts';
 
 const KIND_PROPOSALS = 1;
@@ -59,9 +59,9 @@ export interface ReleaseRecord extends ReleaseNeed {
 /** What the replicated state says of one server. */
 export interface ServerEntry {
   /** Where it is; null: it has not come yet. */
-  readonly at: ServerPlace | null;
+  readonly at: ServerEndpoints | null;
   /** Where it is expected, too. */
-  readonly to?: ServerPlace;
+  readonly to?: ServerEndpoints;
   /** It only copies, and never votes. */
   readonly copy?: true;
 }

@@ -3,10 +3,10 @@ import { silentLogger } from '../base/logger.ts';
 import { createPrng } from '../base/prng.ts';
 import { KvStateMachine } from '../kv/machine.ts';
 import type { PeerMessage } from '../net/transport.ts';
-import { SimDisk } from '../proof/sim/disk.ts';
-import { SimProcess } from '../proof/sim/process.ts';
-import { Scheduler } from '../proof/sim/scheduler.ts';
-import { openSimStore } from '../proof/sim/store/backend.ts';
+import { SimDisk } from '../verification/sim/disk.ts';
+import { SimProcess } from '../verification/sim/process.ts';
+import { Scheduler } from '../verification/sim/scheduler.ts';
+import { openSimStore } from '../verification/sim/store/backend.ts';
 import { openReplica, type OpenReplica } from './open-replica.ts';
 import { defaultReplicaOptions } from './options.ts';
 

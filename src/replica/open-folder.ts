@@ -13,7 +13,7 @@ import { releaseNeeded } from './cluster-release.ts';
 import { DiskSpace } from './disk-space.ts';
 import { Identity, type EngineName } from './members/identity.ts';
 import { assertOptions, type ReplicaOptions } from './options.ts';
-import type { ConfiguredPlaces } from './members/places.ts';
+import type { ConfiguredAddresses } from './members/address-book.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 
 /** What the machine answers. */
@@ -25,7 +25,7 @@ export interface ReplicaSetup<Machine extends StateMachine> {
   /** The server ids of the configuration; they found the cluster when the folder is new. */
   readonly servers: readonly number[];
   /** Where they are; absent: nobody is told, and no command moves them. */
-  readonly places?: ConfiguredPlaces;
+  readonly places?: ConfiguredAddresses;
   /** As of `IdentitySetup`. */
   readonly release?: number;
   /** The data folder of this server alone. */

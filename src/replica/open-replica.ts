@@ -3,7 +3,7 @@ import { RawNode } from '../raft/raw-node.ts';
 import { generationOf, type ConfState } from '../raft/types.ts';
 import type { Identity } from './members/identity.ts';
 import { foundingConf, Membership } from './members/membership.ts';
-import { Places } from './members/places.ts';
+import { AddressBook } from './members/address-book.ts';
 import { openFolder, type OpenFolder, type ReplicaSetup, type ResultOf } from './open-folder.ts';
 import { RaftEngine, type RaftReplica } from './raft-engine.ts';
 import { Replica } from './replica.ts';
@@ -16,7 +16,7 @@ export type OpenReplicaOptions<Machine extends StateMachine> = ReplicaSetup<Mach
 
 export interface OpenReplica<Machine extends StateMachine> extends OpenFolder<Machine> {
   readonly replica: RaftReplica<ResultOf<Machine>>;
-  readonly places: Places;
+  readonly places: AddressBook;
 }
 
 /** Recovers a server of a Raft cluster from its data folder. Throws as `openFolder` does. */
@@ -40,7 +40,7 @@ export function openReplica<Machine extends StateMachine>(
     heartbeatTicks: Math.ceil(options.heartbeatIntervalMs / options.tickMs),
     uncommittedBytesMax: options.uncommittedBytesMax,
   });
-  const places = new Places(store, configured);
+  const places = new AddressBook(store, configured);
   const parts = { ...setup, ...folder, node, membership, places };
   return { ...folder, places, replica: new Replica(parts, (loop) => new RaftEngine(parts, loop)) };
 }

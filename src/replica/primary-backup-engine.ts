@@ -66,8 +66,8 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     return this.#parts.pingIntervalMs;
   }
 
-  giveSignOfLife(): void {
-    for (const message of this.node.signsOfLife()) this.#parts.transport.send(message.to, message);
+  sendHeartbeats(): void {
+    for (const message of this.node.applyHeartbeats()) this.#parts.transport.send(message.to, message);
     this.#pinger.ping();
   }
 

@@ -10,7 +10,7 @@ import { mustWaitForStore } from './unapplied.ts';
 import { LostEntries } from './lost-entries.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from './members/membership.ts';
 import { Moving } from './members/moving.ts';
-import type { Places } from './members/places.ts';
+import type { AddressBook } from './members/address-book.ts';
 import { beginRemoval, type Removal } from './members/removal.ts';
 import { Settling } from './members/settling.ts';
 import type { Replica } from './replica.ts';
@@ -19,7 +19,7 @@ import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 export interface RaftParts extends EngineParts {
   readonly node: RawNode;
   readonly membership: Membership;
-  readonly places: Places;
+  readonly places: AddressBook;
 }
 
 export type RaftReplica<Result> = Replica<Result, RaftEngine>;
@@ -71,7 +71,7 @@ export class RaftEngine implements ReplicaEngine {
     return this.#moving.isReplaced;
   }
 
-  get place(): Places['own'] {
+  get place(): AddressBook['own'] {
     return this.#parts.places.own;
   }
 
@@ -123,8 +123,8 @@ export class RaftEngine implements ReplicaEngine {
     return this.#parts.options.heartbeatIntervalMs;
   }
 
-  giveSignOfLife(): void {
-    for (const message of this.node.signsOfLife()) this.#parts.transport.send(message.to, message);
+  sendHeartbeats(): void {
+    for (const message of this.node.applyHeartbeats()) this.#parts.transport.send(message.to, message);
   }
 
   status(): ReturnType<ReplicaEngine['status']> {

@@ -77,13 +77,13 @@ export class Reads {
   }
 
   /** Whether the leader was asked and has not answered yet. */
-  get isUnderWay(): boolean {
+  get isInFlight(): boolean {
     return this.#asked.size > 0;
   }
 
   /** Milliseconds until the reads that wait are to be asked for, 0: now; Infinity when none waits. */
   askInMs(nowMs: number): number {
-    return this.hasUnasked ? this.#pace.waitMs(this.isUnderWay, nowMs) : Infinity;
+    return this.hasUnasked ? this.#pace.waitMs(this.isInFlight, nowMs) : Infinity;
   }
 
   add(deadlineMs: number, done: (outcome: ReadOutcome) => void, refusal?: ReadRefusal): void {

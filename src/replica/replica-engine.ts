@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Prng } from '../base/prng.ts';
-import type { OwnPlace } from '../net/server-place.ts';
+import type { OwnAddress } from '../net/server-address.ts';
 import type { PeerIdentity, PeerMessage, Transport } from '../net/transport.ts';
 import type { ServerMessage } from '../primary-backup/types.ts';
 import type { CoreNode } from '../raft/core-node.ts';
@@ -52,7 +52,7 @@ export interface ReplicaEngine {
   /** Empty until the cluster is founded: then proposals are taken. */
   readonly clusterId: string;
   /** Where this server is, as far as that is for others to know. */
-  readonly place?: OwnPlace | undefined;
+  readonly place?: OwnAddress | undefined;
   /** All that are to hold what this server writes. */
   readonly members: readonly MemberId[];
   /** How often others expect a sign of life. */
@@ -66,7 +66,7 @@ export interface ReplicaEngine {
   /** At the beginning of a turn, before proposals and reads go out. */
   beginTurn(): void;
   /** Tells those who would else give up on this server that it lives. Called in the middle of an entry: it changes nothing. */
-  giveSignOfLife(): void;
+  sendHeartbeats(): void;
   status(): Pick<ReplicaStatus, 'role' | 'voters' | 'learners' | 'members' | 'waiting'>;
   /** As `Replica.handOver`. */
   handOver(): boolean;

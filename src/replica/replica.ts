@@ -15,7 +15,7 @@ import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './repl
 import type { ReplicaStatus } from './replica-status.ts';
 import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder } from './replicator.ts';
 import { Requests, stoppedError } from './requests.ts';
-import { SignsOfLife } from './signs-of-life.ts';
+import { ApplyHeartbeats } from './apply-heartbeats.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 import { StateHolds } from './state-holds.ts';
@@ -43,7 +43,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #requests: Requests<Result>;
   readonly #snapshots: SnapshotTraffic;
   readonly #unapplied: Unapplied;
-  readonly #signs: SignsOfLife;
+  readonly #signs: ApplyHeartbeats;
   readonly #holds: StateHolds;
   readonly #writer: LogWriter;
   readonly #compaction: LogCompaction;
@@ -96,8 +96,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
     this.engine = engineOf({ requests: this.#requests, logTime, release, schedule });
     const timings = { intervalMs: this.engine.signIntervalMs, durationMsMax: options.diskStallMsMax };
-    this.#signs = new SignsOfLife({ clock, ...timings }, () => {
-      this.engine.giveSignOfLife();
+    this.#signs = new ApplyHeartbeats({ clock, ...timings }, () => {
+      this.engine.sendHeartbeats();
       parts.transport.flush?.();
     });
     store.onGet = () => this.#signs.step();

@@ -5,7 +5,7 @@ import { Rounds } from './rounds.ts';
 /** Rounds whose waits the test sets, on a clock that it moves. */
 function setUp() {
   const bench = {
-    ...{ sendInMs: Infinity, askInMs: Infinity, isUnderWay: false, turns: 0 },
+    ...{ sendInMs: Infinity, askInMs: Infinity, isInFlight: false, turns: 0 },
     timers: [] as [number, () => void][],
   };
   const rounds = new Rounds({
@@ -13,8 +13,8 @@ function setUp() {
     reads: {
       count: 1,
       askInMs: () => bench.askInMs,
-      get isUnderWay() {
-        return bench.isUnderWay;
+      get isInFlight() {
+        return bench.isInFlight;
       },
     },
     clock: {
@@ -102,7 +102,7 @@ test('a wait that is too short for a clock to tell is a little longer', () => {
 test('reads that come while others wait for the end of a round take no turn of their own', () => {
   const { bench, rounds } = setUp();
   rounds.due();
-  bench.isUnderWay = true;
+  bench.isInFlight = true;
   rounds.readWaits();
   assert.equal(bench.turns, 1, 'the first one that waits has the timer set');
   bench.askInMs = 0.5;
@@ -110,7 +110,7 @@ test('reads that come while others wait for the end of a round take no turn of t
   rounds.next();
   for (let i = 0; i < 10; i++) rounds.readWaits();
   assert.equal(bench.turns, 1);
-  bench.isUnderWay = false;
+  bench.isInFlight = false;
   rounds.readWaits();
   assert.equal(bench.turns, 2, 'the round has ended: it need not wait for the timer');
 });

@@ -5,7 +5,7 @@ import type { Reads } from './reads.ts';
 
 export interface RoundsOptions {
   readonly router: Pick<ProposalRouter<unknown>, 'sendInMs'>;
-  readonly reads: Pick<Reads, 'count' | 'askInMs' | 'isUnderWay'>;
+  readonly reads: Pick<Reads, 'count' | 'askInMs' | 'isInFlight'>;
   readonly clock: Clock;
   /** Longer waits are left to the tick, which comes every so many milliseconds. */
   readonly tickMs: number;
@@ -37,7 +37,7 @@ export class Rounds {
    */
   readWaits(): void {
     const { reads, schedule } = this.#options;
-    if (!this.#heldReads || !reads.isUnderWay) schedule();
+    if (!this.#heldReads || !reads.isInFlight) schedule();
   }
 
   /** At the beginning of a turn. */

@@ -6,9 +6,9 @@ import { Ticks } from './ticks.ts';
 const TICK_MS = 10;
 
 function setUp() {
-  const { scheduler, startLife } = virtualTime();
+  const { scheduler, startIncarnation } = virtualTime();
   const state = { passed: 0, looks: 0, coming: 1 };
-  const ticks = new Ticks(startLife(), TICK_MS, {
+  const ticks = new Ticks(startIncarnation(), TICK_MS, {
     pass: (count) => (state.passed += count),
     look: () => {
       state.looks++;

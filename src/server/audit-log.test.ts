@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { silentLogger, type Logger } from '../base/logger.ts';
-import type { AuditEntry } from '../listeners/access/audit.ts';
+import type { AuditEntry } from '../service/access/audit.ts';
 import { ManualClock, until } from '../net/transport.test-support.ts';
 import { AuditLog } from './audit-log.ts';
 

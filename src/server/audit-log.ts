@@ -4,7 +4,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { ReasonLog } from '../base/reason-log.ts';
-import type { Audit, AuditEntry } from '../listeners/access/audit.ts';
+import type { Audit, AuditEntry } from '../service/access/audit.ts';
 import type { AuditConfig } from './config-audit.ts';
 
 /** What waits for a slow or full disk at most, in characters; further entries are lost, and counted. */

@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
 import type { PortSharing } from '../listeners/threads/shared-ports.ts';
-import { isLoopback } from '../net/server-place.ts';
+import { isLoopback } from '../net/server-address.ts';
 import { coresMax, openFilesMax } from './process-limits.ts';
 
 /** So many threads for clients keep the serving thread busy, whatever clients speak. */

@@ -1,4 +1,4 @@
-import { isLoopback } from '../net/server-place.ts';
+import { isLoopback } from '../net/server-address.ts';
 import type { ConfigFields } from './config-fields.ts';
 
 /** What the entry of a server or a monitor says of where it is; empty where it says nothing. */

@@ -125,7 +125,7 @@ export function parseConfig(
   const path = top.path('path', DEFAULT_PATH);
   const dialect = parseDialect(top, surroundings.dialect ?? 'kvraft');
   const bind = top.host('bind', '');
-  const places: ServerPlaces[] = [];
+  const places: ServerAddresses[] = [];
   const servers = top
     .list('servers', 1, limits.serversMax)
     .map((fields) => parseServer(fields, dialect, bind, places));
@@ -178,7 +178,7 @@ function parseJson(text: string, file: string, errors: ParseError[]): unknown {
 }
 
 /** Where a server's entry names the ports that it takes, beside the ports. */
-type ServerPlaces = readonly { readonly place: string; readonly port: number }[];
+type ServerAddresses = readonly { readonly place: string; readonly port: number }[];
 
 type ServerEntry = Omit<ServerConfig, 'bind' | 'isOpenUnasked'> & HostEntry;
 
@@ -186,7 +186,7 @@ function parseServer(
   fields: ConfigFields,
   dialect: TextDialectName,
   bind: string,
-  places: ServerPlaces[],
+  places: ServerAddresses[],
 ): ServerEntry {
   const id = fields.integer('Id', 0, SERVER_ID_MAX);
   const host = parseHost(fields, bind);
@@ -230,7 +230,7 @@ function parseReplicaOptions(top: TopFields): ReplicaOptions {
 function checkServers(
   top: TopFields,
   { engine, servers, monitors }: ClusterConfig,
-  places: readonly ServerPlaces[],
+  places: readonly ServerAddresses[],
 ): void {
   const ids = new Map<number, number>();
   const addresses = new Map<string, string>();

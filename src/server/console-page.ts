@@ -5,7 +5,7 @@ import type { HttpExchange } from '../protocols/http/http-exchange.ts';
 import { route, type HttpRoute } from '../protocols/http/http-route.ts';
 import { installed, PageFile, pageTypes } from './page-file.ts';
 
-/** What the build makes of `src/console`: it stands beside the folder, or the bundle, that this file is compiled into. */
+/** What the build makes of `src/web/console`: it stands beside the folder, or the bundle, that this file is compiled into. */
 const FOLDER = join(import.meta.dirname, '..', 'console');
 
 /** The page runs its own files alone, and talks with nobody but this server. Pictures are made of stored values. */

@@ -1,19 +1,19 @@
 import type { Clock } from '../base/clock.ts';
 import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
 import type { Peers } from '../net/tcp-transport.ts';
-import type { Places } from '../replica/members/places.ts';
+import type { AddressBook } from '../replica/members/address-book.ts';
 import { monitorAddress, serverAddress } from './addresses.ts';
 import type { ClusterConfig } from './config.ts';
 import { monitorNode } from './config-monitors.ts';
-import { placeOf, serverAt, type NamedServer } from './places.ts';
-import type { KnownPlace } from './status.ts';
+import { placeOf, serverAt, type NamedServer } from './configured-address.ts';
+import type { KnownAddress } from './status.ts';
 
 export interface DirectoryOptions {
   readonly config: ClusterConfig;
   readonly keys: ClusterKeys;
   readonly clock: Pick<Clock, 'defer'>;
   /** Null under the engine primary-backup: there the configuration holds. */
-  readonly places: Places | null;
+  readonly places: AddressBook | null;
 }
 
 /** Where all servers are, for everything in a server that has to know it. Servers may come, go and move at any time. */
@@ -52,7 +52,7 @@ export class Directory {
   }
 
   /** The same for people, with what is to come. */
-  get places(): KnownPlace[] {
+  get places(): KnownAddress[] {
     const { places } = this.#options;
     if (places?.isReplicated === true) return [...places.entries].map(([id, entry]) => ({ id, ...entry }));
     return this.#servers.map((server) => ({ id: server.id, at: placeOf(server) }));
@@ -93,7 +93,7 @@ export class Directory {
 export function peersOf(
   config: ClusterConfig,
   keys: ClusterKeys,
-  places: Places['addresses'] = new Map(config.servers.map((server) => [server.id, [placeOf(server)]])),
+  places: AddressBook['addresses'] = new Map(config.servers.map((server) => [server.id, [placeOf(server)]])),
 ): Peers {
   const peers = new Map<number, readonly Address[]>();
   for (const [server, all] of places)

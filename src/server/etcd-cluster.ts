@@ -1,9 +1,9 @@
 import { KvraftError } from '../base/errors.ts';
 import type { EtcdCluster, EtcdMember, EtcdMemberChange } from '../protocols/etcd/etcd-cluster.ts';
-import type { ServerPlace } from '../net/server-place.ts';
+import type { ServerEndpoints } from '../net/server-address.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { askForChange, askForRemoval } from './members/ask-leader.ts';
-import { placeOf, type NamedServer } from './places.ts';
+import { placeOf, type NamedServer } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
 
 /** The members of the cluster for etcd's clients, and what these may change of them: through the leader, as the command line does. */
@@ -24,7 +24,7 @@ export function etcdCluster(context: ListenerContext): EtcdCluster {
   };
 
   /** A new server has the ports of this one, unless etcd's clients say another: they know of no others. */
-  const placeFor = (host: string, logPort: number, { listeners }: NamedServer): ServerPlace =>
+  const placeFor = (host: string, logPort: number, { listeners }: NamedServer): ServerEndpoints =>
     placeOf({ hostname: host, logPort, clientPort: own.clientPort, listeners });
 
   async function change(wanted: EtcdMemberChange): Promise<number> {

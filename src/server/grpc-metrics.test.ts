@@ -21,7 +21,7 @@ test('requests by gRPC are counted by their methods, and by how they ended', asy
           received: () => stream.send({}),
           ended: () => stream.end(),
           abandoned: () => undefined,
-          roomAgain: () => undefined,
+          onCapacity: () => undefined,
         }),
       },
     },

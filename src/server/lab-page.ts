@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { route, type HttpRoute } from '../protocols/http/http-route.ts';
 import { PageFile } from './page-file.ts';
 
-/** What the build makes of `src/lab`: it stands beside the folder, or the bundle, that this file is compiled into. */
+/** What the build makes of `src/web/lab`: it stands beside the folder, or the bundle, that this file is compiled into. */
 const FILE = join(import.meta.dirname, '..', 'lab', 'index.html');
 
 /** The page says itself what it may load and run, by the hash of its script; only this cannot stand in a page. */

@@ -1,10 +1,10 @@
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
-import type { Gate } from '../listeners/access/gate.ts';
+import type { Gate } from '../service/access/gate.ts';
 import type { Admission } from '../listeners/admission.ts';
-import type { KvReads } from '../listeners/kv-reader.ts';
-import type { KvService } from '../listeners/kv-service.ts';
+import type { KvReads } from '../service/kv-reader.ts';
+import type { KvService } from '../service/kv-service.ts';
 import type { RpcService, RpcServiceOptions } from '../protocols/rpc/rpc-service.ts';
 import type { Tls } from '../tls/tls.ts';
 import type { Insight } from './cluster/insight.ts';

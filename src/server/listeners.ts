@@ -12,7 +12,7 @@ import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
 import { textListener } from '../protocols/text/text-listener.ts';
 import { ClientThreads } from '../listeners/threads/client-threads.ts';
 import { portSharing } from '../listeners/threads/shared-ports.ts';
-import { TlsEntrance } from '../listeners/tls-entrance.ts';
+import { TlsEntrance } from '../listeners/tls-acceptor.ts';
 import { textDialects, type TextDialect } from '../protocols/text/wire/text-dialects.ts';
 import { checkClientThreads } from './client-threads.ts';
 import { listenerName, type ListenerConfig, type Protocol } from './config-listeners.ts';

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkOpenFiles, clientRoom } from './open-files.ts';
+import { checkOpenFiles, clientCapacity } from './open-files.ts';
 
 const config = { connectionsMax: 20_000, clientThreads: 0 };
 
 test('there is room for as many clients as are configured, unless the process may not open so many files', () => {
-  assert.equal(clientRoom(config, Infinity).connectionsMax, 20_000);
-  assert.match(clientRoom(config, Infinity).fullMessage, /20000 are connected, and connectionsMax/);
-  const { connectionsMax, fullMessage } = clientRoom(config, 1_024);
+  assert.equal(clientCapacity(config, Infinity).connectionsMax, 20_000);
+  assert.match(clientCapacity(config, Infinity).fullMessage, /20000 are connected, and connectionsMax/);
+  const { connectionsMax, fullMessage } = clientCapacity(config, 1_024);
   assert.ok(connectionsMax > 500 && connectionsMax < 800, `${connectionsMax} clients`);
   assert.ok(
-    clientRoom({ ...config, clientThreads: 4 }, 1_024).connectionsMax < connectionsMax - 50,
+    clientCapacity({ ...config, clientThreads: 4 }, 1_024).connectionsMax < connectionsMax - 50,
     'threads need some',
   );
   assert.match(fullMessage, /may open only 1024 files and sockets: raise that limit \(`ulimit -n`/);
@@ -23,5 +23,5 @@ test('a process that may open too few files for a server is told so, and one tha
   });
   checkOpenFiles(config, 320);
   assert.throws(() => checkOpenFiles({ ...config, clientThreads: 4 }, 320), /a server needs 352/);
-  assert.ok(clientRoom(config, 320).connectionsMax > 50);
+  assert.ok(clientCapacity(config, 320).connectionsMax > 50);
 });

@@ -36,12 +36,12 @@ export function checkOpenFiles(settings: Settings, filesMax = openFilesMax()): v
 }
 
 /** How many clients may be connected, and what the log says when there are more. */
-export interface ClientRoom {
+export interface ClientCapacity {
   readonly connectionsMax: number;
   readonly fullMessage: string;
 }
 
-export function clientRoom(settings: Settings, filesMax = openFilesMax()): ClientRoom {
+export function clientCapacity(settings: Settings, filesMax = openFilesMax()): ClientCapacity {
   const configured = settings.connectionsMax;
   const room = Math.floor((filesMax - ownFiles(settings)) / (1 + refusedPart));
   const connectionsMax = Math.min(configured, room);

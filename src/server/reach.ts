@@ -1,5 +1,5 @@
 import type { Logger } from '../base/logger.ts';
-import { isLoopback } from '../net/server-place.ts';
+import { isLoopback } from '../net/server-address.ts';
 import { listenerName, type ListenerConfig } from './config-listeners.ts';
 import type { SecretConfig } from './config-secret.ts';
 import type { TlsConfig } from './config-tls.ts';

@@ -6,17 +6,17 @@ import { KvStateMachine } from '../kv/machine.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { Admission } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
-import { Gate } from '../listeners/access/gate.ts';
-import { KvReader } from '../listeners/kv-reader.ts';
+import { Gate } from '../service/access/gate.ts';
+import { KvReader } from '../service/kv-reader.ts';
 import { RpcService, type AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
 import { halfRestored } from '../kv/restore.ts';
-import { ServerSession } from '../listeners/server-session.ts';
-import type { ServerPlace } from '../net/server-place.ts';
+import { ServerSession } from '../service/server-session.ts';
+import type { ServerEndpoints } from '../net/server-address.ts';
 import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
 import { TcpTransport, type TcpTransportOptions } from '../net/tcp-transport.ts';
 import { openPrimaryBackup, type OpenPrimaryBackup } from '../replica/open-primary-backup.ts';
 import { Identity, type IdentitySetup } from '../replica/members/identity.ts';
-import type { Places } from '../replica/members/places.ts';
+import type { AddressBook } from '../replica/members/address-book.ts';
 import { openReplica, type OpenReplica } from '../replica/open-replica.ts';
 import { isRaft } from '../replica/raft-engine.ts';
 import { generationOf } from '../raft/types.ts';
@@ -36,23 +36,23 @@ import { AuditLog } from './audit-log.ts';
 import { closeMember, handOver, listen } from './member.ts';
 import { metricsOf, type MeasuredParts } from './metrics.ts';
 import { Insight } from './cluster/insight.ts';
-import { checkOpenFiles, clientRoom } from './open-files.ts';
-import { witnessOperator } from './operator-witness.ts';
+import { checkOpenFiles, clientCapacity } from './open-files.ts';
+import { auditOperator } from './operator-audit.ts';
 import { randomPrng } from './random-prng.ts';
 import { answerJoin, isJoinRequest } from './members/join-answer.ts';
-import { KnownPlaces } from './members/known-places.ts';
+import { KnownAddresses } from './members/known-addresses.ts';
 import { tellReach } from './reach.ts';
 import { isProcessRequest, NewName } from './members/new-name.ts';
 import { prepareRebuild, startOver } from './members/rebuild.ts';
 import { answerAtLeader, isLeaderRequest } from './members/at-leader.ts';
-import { configuredAt, placeOf } from './places.ts';
+import { configuredAt, placeOf } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
 import { answerServing, isServingRequest } from './serving.ts';
 import { finishUpgrade, isFinishRequest } from './finish-upgrade.ts';
 import type { ServerStatus } from './status.ts';
 
 /** Of a server that a cluster has not had yet, or not with this folder. */
-export interface NewLife {
+export interface NewIncarnation {
   readonly clusterId: string;
   readonly generation: number;
 }
@@ -66,7 +66,7 @@ export interface ServerSetup {
   /** Start over with empty data, as a new member that gets everything from the others. */
   readonly rebuild: boolean;
   /** What it begins with where its folder is empty: it joins a cluster that expects it. */
-  readonly joins?: NewLife;
+  readonly joins?: NewIncarnation;
   /** The server cannot go on; nothing more is acknowledged. The process (or worker) must end. */
   readonly onFatal: (error: Error) => void;
 }
@@ -96,21 +96,24 @@ export interface OpenServer extends RunningServer {
 }
 
 /**
- * Opens the data folder of a server and has it serve. `newLife` takes the place of what a folder holds that nobody counts on.
+ * Opens the data folder of a server and has it serve. `newIncarnation` takes the place of what a folder holds that nobody counts on.
  */
-export async function openServer(setup: OpenSetup, newLife: NewLife | null = null): Promise<OpenServer> {
+export async function openServer(
+  setup: OpenSetup,
+  newIncarnation: NewIncarnation | null = null,
+): Promise<OpenServer> {
   const { config, serverId } = setup;
   checkOpenFiles(config);
   const configured = ownConfig(setup);
   const folder = dataFolder(config, serverId);
   const lock = await lockFolder(folder);
-  const known = knownPlaces(setup, folder);
+  const known = knownAddresses(setup, folder);
   const own = known === null ? configured : ownAt(known.own, configured, setup);
   const transport = new TcpTransport(transportOptions(setup, own, () => server));
   let server: Server | null = null;
   try {
     await listen(transport);
-    const begins = newLife ?? (Identity.exists(nodeVfs, folder) ? null : setup.joins) ?? null;
+    const begins = newIncarnation ?? (Identity.exists(nodeVfs, folder) ? null : setup.joins) ?? null;
     if (begins !== null) Identity.create(nodeVfs, folder, identitySetup(setup), begins);
     else if (setup.rebuild) await rebuild(setup, folder);
     server = new Server(setup, { own, folder, known }, lock, transport);
@@ -143,14 +146,14 @@ function ownConfig({ config, serverId, logger, listen = [] }: ServerSetup): Serv
 }
 
 /** Null under the engine primary-backup: there the configuration holds. */
-function knownPlaces({ config, serverId, logger }: ServerSetup, folder: string): KnownPlaces | null {
+function knownAddresses({ config, serverId, logger }: ServerSetup, folder: string): KnownAddresses | null {
   if (config.engine !== 'raft') return null;
   const configured = new Map(config.servers.map((server) => [server.id, placeOf(server)]));
-  return new KnownPlaces({ vfs: nodeVfs, folder, serverId, configured, logger });
+  return new KnownAddresses({ vfs: nodeVfs, folder, serverId, configured, logger });
 }
 
 /** What this server runs by at its place: besides, it listens at the ports of the command line, which no other one knows. */
-function ownAt(place: ServerPlace, configured: ServerConfig, { listen = [] }: ServerSetup): ServerConfig {
+function ownAt(place: ServerEndpoints, configured: ServerConfig, { listen = [] }: ServerSetup): ServerConfig {
   const own = configuredAt(configured, place);
   return { ...own, listeners: addListeners(own, listen) };
 }
@@ -192,14 +195,14 @@ function transportOptions(
 
 type OpenEngine = OpenReplica<KvStateMachine> | OpenPrimaryBackup<KvStateMachine>;
 
-const placesOf = (open: OpenEngine): Places | null => ('places' in open ? open.places : null);
+const placesOf = (open: OpenEngine): AddressBook | null => ('places' in open ? open.places : null);
 
 /** What a server runs by, besides its setup. */
 interface ServerGround {
   readonly own: ServerConfig;
   readonly folder: string;
   /** Null under the engine primary-backup. */
-  readonly known: KnownPlaces | null;
+  readonly known: KnownAddresses | null;
 }
 
 function openEngine(
@@ -260,14 +263,10 @@ class Server implements OpenServer {
     this.#transport = transport;
     this.#open = openEngine(setup, ground, transport);
     const { replica, machine } = this.#open;
-    const directory = new Directory({
-      config,
-      keys: setup,
-      clock: nodeClock,
-      places: placesOf(this.#open),
-    });
+    const places = placesOf(this.#open);
+    const directory = new Directory({ config, keys: setup, clock: nodeClock, places });
     this.#directory = directory;
-    const { connectionsMax, fullMessage } = clientRoom(config);
+    const { connectionsMax, fullMessage } = clientCapacity(config);
     const onFull = (): void => logger.warn({}, fullMessage);
     this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull });
     const reads = new KvReader(machine, nodeClock);
@@ -334,7 +333,7 @@ class Server implements OpenServer {
   }
 
   /** From now on this server finds the others wherever they go, and tells its clients. */
-  #followPlaces(known: KnownPlaces | null): void {
+  #followPlaces(known: KnownAddresses | null): void {
     const places = placesOf(this.#open);
     if (places === null) return;
     const follow = (): void => {
@@ -454,7 +453,7 @@ class Server implements OpenServer {
     if (this.#askedEarly !== null) return void this.#askedEarly.push(() => this.answer(request, send, from));
     const { replica } = this.#open;
     const respond = (answer: unknown): void => {
-      if (this.#audit !== null) witnessOperator(this.#audit, nodeClock, { request, answer, from });
+      if (this.#audit !== null) auditOperator(this.#audit, nodeClock, { request, answer, from });
       send(answer);
     };
     if (isServingRequest(request)) return answerServing(replica, respond);

@@ -9,7 +9,7 @@ export interface ListenerStatus {
 }
 
 /** Where a server is. */
-export interface KnownPlace extends ServerEntry {
+export interface KnownAddress extends ServerEntry {
   readonly id: number;
 }
 
@@ -57,7 +57,7 @@ export interface ServerStatus {
   /** Whether records of an earlier release are still being rewritten in the form of this one. */
   readonly migrating?: boolean;
   /** Where all servers are, as this one knows it. */
-  readonly places?: readonly KnownPlace[];
+  readonly places?: readonly KnownAddress[];
   /** Whether all servers go by these, or each by its own configuration. */
   readonly arePlacesReplicated?: boolean;
   /** Where the configuration that it has read has servers at other places than the cluster. */

@@ -65,7 +65,7 @@ export class Checkpoint {
   }
 
   /** Whether it ends by itself soon: neither the log nor the disk holds it up. */
-  get isUnderWay(): boolean {
+  get isInFlight(): boolean {
     return this.#state === 'encoding' || this.#state === 'writing';
   }
 

@@ -7,8 +7,8 @@ import { bytes, virtualTime } from './store.test-support.ts';
 /** A store over a backend whose writes end when the test says, in virtual time. */
 export function makeStore(checkpointBytes = 10_000, checkpointIntervalMs = 30_000) {
   const backend = new FakeBackend();
-  const { scheduler, startLife } = virtualTime();
-  const options = { clock: startLife(), prng: createPrng(1), checkpointBytes, checkpointIntervalMs };
+  const { scheduler, startIncarnation } = virtualTime();
+  const options = { clock: startIncarnation(), prng: createPrng(1), checkpointBytes, checkpointIntervalMs };
   const store = new OverlayStore(backend, options);
   const fatal: Error[] = [];
   const checkpoints: number[] = [];

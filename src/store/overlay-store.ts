@@ -22,7 +22,7 @@ import type {
   StoreInstall,
   StoreSnapshot,
 } from './store.ts';
-import { WalkWait } from './walk-wait.ts';
+import { ScanDelay } from './scan-delay.ts';
 
 const MIB = 1024 * 1024;
 /**
@@ -117,7 +117,7 @@ export class OverlayStore implements Store {
   #checkpointTimer: Timer | null = null;
   readonly #prng: Prng;
   #checkpointShare: number;
-  readonly #walkWait: WalkWait;
+  readonly #scanDelay: ScanDelay;
   #install: SnapshotInstall | null = null;
   #logDurableIndex = 0;
   #checkpointError: Error | null = null;
@@ -132,7 +132,7 @@ export class OverlayStore implements Store {
     this.#backend = backend;
     this.#clock = options.clock;
     this.#prng = options.prng;
-    this.#walkWait = new WalkWait(options.clock);
+    this.#scanDelay = new ScanDelay(options.clock);
     this.#checkpointShare = drawCheckpointShare(options.prng);
     this.#checkpointBytes = options.checkpointBytes ?? CHECKPOINT_BYTES;
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? CHECKPOINT_INTERVAL_MS;
@@ -243,13 +243,13 @@ export class OverlayStore implements Store {
     if (this.#active.countOf(namespace) + frozen <= WALKED_AT_ONCE_MAX) return;
     this.#active.keepInOrder(namespace);
     // With the entry that is being applied.
-    this.#walkWait.begin(this.#position.index + 1);
+    this.#scanDelay.begin(this.#position.index + 1);
     this.#clock.defer(() => this.checkpoint());
   }
 
   get isPrepared(): boolean {
     // A full disk takes no checkpoint, and what is walked over may be what is to make room.
-    return this.#walkWait.isOver || this.#checkpointError !== null;
+    return this.#scanDelay.isOver || this.#checkpointError !== null;
   }
 
   advance(position: Position): void {
@@ -299,7 +299,7 @@ export class OverlayStore implements Store {
     this.#checkpointTimer?.cancel();
     this.#install?.abort();
     this.#snapshots.closeAll();
-    if (this.#checkpoint?.isUnderWay !== true) this.#closeBackend();
+    if (this.#checkpoint?.isInFlight !== true) this.#closeBackend();
   }
 
   /** What all writes cost a checkpoint. */
@@ -438,13 +438,13 @@ export class OverlayStore implements Store {
     this.#checkpoint = null;
     this.#checkpointError = null;
     this.#durable = this.#frozenPosition;
-    this.#walkWait.durable(this.#durable.index);
+    this.#scanDelay.durable(this.#durable.index);
     this.onCheckpoint();
     if (this.#closing !== null) {
       this.#closeBackend();
       return;
     }
-    if (this.#walkWait.wantsCheckpoint) this.checkpoint();
+    if (this.#scanDelay.wantsCheckpoint) this.checkpoint();
     else this.#freezeWhenFull();
     if (!this.#active.isEmpty) this.#checkpointInTime();
   }
@@ -477,7 +477,7 @@ export class OverlayStore implements Store {
     this.#gaps.clear();
     this.#position = position;
     this.#durable = position;
-    this.#walkWait.durable(position.index);
+    this.#scanDelay.durable(position.index);
     this.#frozenPosition = position;
     // What the log held durably was another one: the new one begins behind the snapshot, and holds nothing yet.
     this.#logDurableIndex = position.index;

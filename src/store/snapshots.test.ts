@@ -9,9 +9,9 @@ function* endless(): Generator<[StateKey, Uint8Array]> {
 }
 
 test('a snapshot stays for as long as somebody reads on, and goes soon after', () => {
-  const { scheduler, startLife } = virtualTime();
+  const { scheduler, startIncarnation } = virtualTime();
   let closed = 0;
-  const snapshot = new OpenSnapshots(startLife(), 1_000).open(() => ({
+  const snapshot = new OpenSnapshots(startIncarnation(), 1_000).open(() => ({
     position: at(1),
     isWhole: true,
     get: () => undefined,

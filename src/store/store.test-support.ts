@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Clock } from '../base/clock.ts';
-import { Scheduler } from '../proof/sim/scheduler.ts';
+import { Scheduler } from '../verification/sim/scheduler.ts';
 import { recordBytes, writeRecord } from './batch-format.ts';
 import type { Layered } from './byte-map.ts';
 import type { StoreOptions } from './overlay-store.ts';
@@ -19,11 +19,11 @@ export const realClock: Clock = {
   nextTurn: (callback) => void setImmediate(callback),
 };
 
-/** Virtual time. `startLife` gives a process its clock; what was set through an older one does not happen any more. */
-export function virtualTime(): { readonly scheduler: Scheduler; readonly startLife: () => Clock } {
+/** Virtual time. `startIncarnation` gives a process its clock; what was set through an older one does not happen any more. */
+export function virtualTime(): { readonly scheduler: Scheduler; readonly startIncarnation: () => Clock } {
   const scheduler = new Scheduler();
   let life = 0;
-  const startLife = (): Clock => {
+  const startIncarnation = (): Clock => {
     life++;
     const own = life;
     const schedule = (delayMs: number, callback: () => void) =>
@@ -36,7 +36,7 @@ export function virtualTime(): { readonly scheduler: Scheduler; readonly startLi
       nextTurn: (callback) => void schedule(0, callback),
     };
   };
-  return { scheduler, startLife };
+  return { scheduler, startIncarnation };
 }
 
 /** One backend, on one disk, over several lives of the process that uses it. */

@@ -4,6 +4,10 @@ export {
   type TestCluster,
   type TestClusterOptions,
 } from './cluster.ts';
-export { checkHistory, type CheckOptions, type CheckResult } from '../proof/linearizability/checker.ts';
-export type { History, Invocation, OperationResult } from '../proof/linearizability/history.ts';
-export { HistoryRecorder, type RecordedCall } from '../proof/linearizability/recorder.ts';
+export {
+  checkHistory,
+  type CheckOptions,
+  type CheckResult,
+} from '../verification/linearizability/checker.ts';
+export type { History, Invocation, OperationResult } from '../verification/linearizability/history.ts';
+export { HistoryRecorder, type RecordedCall } from '../verification/linearizability/recorder.ts';

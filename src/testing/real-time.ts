@@ -1,5 +1,5 @@
 import { nodeClock } from '../base/node-clock.ts';
-import type { Scheduling } from '../proof/sim/scheduler.ts';
+import type { Scheduling } from '../verification/sim/scheduler.ts';
 
 /** A timer of the event loop takes a millisecond at least; what is sooner runs in its next turn. */
 const TIMER_MS_MIN = 1;

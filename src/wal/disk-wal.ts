@@ -10,7 +10,7 @@ import {
   comparePlaces,
   recordBytes,
   type LogRecord,
-  type Place,
+  type LogPosition,
 } from './format.ts';
 import type { HardStateSlots } from './hard-state-slots.ts';
 import type { LogState } from './log-state.ts';
@@ -57,7 +57,7 @@ export interface DiskWalParts {
   readonly spares: readonly string[];
   readonly state: LogState;
   /** The end of the log, all of which is durable. */
-  readonly durable: Place;
+  readonly durable: LogPosition;
 }
 
 /** What one write to one segment carries. */
@@ -94,7 +94,7 @@ export class DiskWal implements Wal {
   #queuedIndex: number;
   /** The compaction that was asked for last and is not on record yet. */
   #cut: { readonly index: number; readonly term: number } | null = null;
-  #durable: Place;
+  #durable: LogPosition;
   #synced: { readonly hardState: HardState; readonly lastIndex: number };
   #durableIndex: number;
   /** Whether something was written since the last sync. */

@@ -1,6 +1,6 @@
 import { messageOf } from '../base/errors.ts';
 import { NO_MEMBER, serverOf, type HardState } from '../raft/types.ts';
-import { SEGMENT_HEADER_BYTES, decodeSegmentHeader, type LogRecord, type Place } from './format.ts';
+import { SEGMENT_HEADER_BYTES, decodeSegmentHeader, type LogRecord, type LogPosition } from './format.ts';
 import { SLOTS_FILE, decodeSlots, type Slot } from './hard-state-slots.ts';
 import { readLog } from './recovery.ts';
 import { scanSegment, type FoundEntry, type ScannedRecord } from './scan.ts';
@@ -60,7 +60,7 @@ function* dumpFile(bytes: SegmentBytes, name: string): Generator<string> {
   for (const record of records) yield `  ${at(record.offset)}  ${recordText(record)}`;
   yield records.length + strays.length === 0 ? '  not used yet' : `  ${at(end)}  end: ${problem}`;
   for (const { offset, durable } of strays) {
-    yield `  ${at(offset)}  the header of a record is intact here; durable to ${placeText(durable)}`;
+    yield `  ${at(offset)}  the header of a record is intact here; durable to ${endpointsText(durable)}`;
   }
 }
 
@@ -78,7 +78,7 @@ function verdict(vfs: Vfs, folder: string): string {
 }
 
 function recordText({ record, durable }: ScannedRecord): string {
-  return `${recordBody(record)}; durable to ${placeText(durable)}`;
+  return `${recordBody(record)}; durable to ${endpointsText(durable)}`;
 }
 
 function recordBody(record: LogRecord<FoundEntry>): string {
@@ -99,7 +99,7 @@ function recordBody(record: LogRecord<FoundEntry>): string {
 }
 
 function slotText({ counter, hardState, durable }: Slot): string {
-  return `save ${counter}, ${hardStateText(hardState)}; durable to ${placeText(durable)}`;
+  return `save ${counter}, ${hardStateText(hardState)}; durable to ${endpointsText(durable)}`;
 }
 
 function hardStateText({ term, votedFor, commitIndex }: HardState): string {
@@ -108,7 +108,7 @@ function hardStateText({ term, votedFor, commitIndex }: HardState): string {
   return `term ${term}, ${vote}, commit ${commitIndex}`;
 }
 
-const placeText = ({ segment, offset }: Place): string =>
+const endpointsText = ({ segment, offset }: LogPosition): string =>
   segment === 0 ? 'nowhere' : `segment ${segment} byte ${offset}`;
 const hex = (id: number): string => id.toString(16).padStart(8, '0');
 const at = (offset: number): string => String(offset).padStart(10);

@@ -12,7 +12,7 @@ import {
   recordBytes,
   type LogRecord,
 } from './format.ts';
-import { readerOf } from '../proof/sim/disk-file.ts';
+import { readerOf } from '../verification/sim/disk-file.ts';
 import { scanSegment, type FoundEntry, type SegmentScan } from './scan.ts';
 import { SegmentBytes } from './segment-bytes.ts';
 import { textOf } from './wal-bench.test-support.ts';

@@ -29,17 +29,17 @@ export type LogRecord<E = Entry> =
   | { readonly type: 'reset'; readonly index: number; readonly term: number; readonly hardState: HardState };
 
 /** A position in the log over all its segments. Ordered by segment, then offset. */
-export interface Place {
+export interface LogPosition {
   /** Sequence number of the segment, from 1; 0 where there is none. */
   readonly segment: number;
   /** Bytes from the start of its file. */
   readonly offset: number;
 }
 
-export const NOWHERE: Place = { segment: 0, offset: 0 };
+export const NOWHERE: LogPosition = { segment: 0, offset: 0 };
 
 /** Negative, zero or positive, as `a` lies before, at or behind `b`. */
-export function comparePlaces(a: Place, b: Place): number {
+export function comparePlaces(a: LogPosition, b: LogPosition): number {
   return a.segment === b.segment ? a.offset - b.offset : a.segment - b.segment;
 }
 
@@ -113,12 +113,12 @@ export class RecordEncoder {
   /** Checksum of the last record, which the next one repeats. */
   lastCrc: number;
   readonly #segmentId: number;
-  readonly #durable: Place;
+  readonly #durable: LogPosition;
   /** Padding that the last record still needs. */
   #padding = 0;
 
   /** `durable` is the place up to which the log is known to be synced while these records are written. */
-  constructor(segmentId: number, lastCrc: number, durable: Place) {
+  constructor(segmentId: number, lastCrc: number, durable: LogPosition) {
     this.#segmentId = segmentId;
     this.lastCrc = lastCrc;
     this.#durable = durable;
@@ -159,7 +159,7 @@ export interface RecordHeader {
   readonly crc: number;
   readonly previousCrc: number;
   /** How far the log was durable when the record was written. */
-  readonly durable: Place;
+  readonly durable: LogPosition;
 }
 
 /** The header of the record at `offset`, or null when there is no intact one of this segment. */

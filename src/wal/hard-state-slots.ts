@@ -11,7 +11,7 @@ import {
   readUint64,
   writeHardState,
   writeUint64,
-  type Place,
+  type LogPosition,
 } from './format.ts';
 import { NO_HARD_STATE } from './log-state.ts';
 import type { Done, Vfs, VfsFile } from './vfs.ts';
@@ -32,7 +32,7 @@ export interface Slot {
   readonly openings: number;
   readonly hardState: HardState;
   /** The log was durable up to here when the slot was written. */
-  readonly durable: Place;
+  readonly durable: LogPosition;
 }
 
 export function encodeSlot({ counter, openings, hardState, durable }: Slot): Uint8Array {
@@ -135,7 +135,7 @@ export class HardStateSlots {
   }
 
   /** Writes and syncs, blocking. */
-  saveNow(hardState: HardState, durable: Place): void {
+  saveNow(hardState: HardState, durable: LogPosition): void {
     assert(this.#busySinceMs === null, 'one slot is written at a time');
     this.last = { ...this.last, counter: this.last.counter + 1, hardState, durable };
     this.#file.writeSync([encodeSlot(this.last)], positionOf(this.last));
@@ -143,7 +143,7 @@ export class HardStateSlots {
   }
 
   /** Writes and syncs in the background; saves take their turns. `done` may tell an error; nothing is saved after one. */
-  save(hardState: HardState, durable: Place, done: Done): void {
+  save(hardState: HardState, durable: LogPosition, done: Done): void {
     this.last = { ...this.last, counter: this.last.counter + 1, hardState, durable };
     this.#queue.push({ slot: this.last, done });
     if (this.#busySinceMs === null) this.#next();

@@ -8,7 +8,7 @@ import {
   SEGMENT_HEADER_BYTES,
   comparePlaces,
   decodeSegmentHeader,
-  type Place,
+  type LogPosition,
   type SegmentHeader,
 } from './format.ts';
 import { SLOTS_FILE, readSlots, type Slot } from './hard-state-slots.ts';
@@ -43,7 +43,7 @@ export interface FoundLog {
   readonly segments: readonly FoundSegment[];
   readonly newestSlot: Slot | null;
   /** The furthest place that is known to have been durable; what stands behind it may only lie in the page cache. */
-  readonly knownDurable: Place;
+  readonly knownDurable: LogPosition;
 }
 
 interface ScannedSegment extends SegmentScan {
@@ -109,7 +109,11 @@ function scanFile(bytes: SegmentBytes, path: string, name: string): SegmentScan 
 }
 
 /** Every place that something knew to be durable must lie within the intact records. Returns the furthest. */
-function checkDurable(folder: string, scans: readonly ScannedSegment[], newestSlot: Slot | null): Place {
+function checkDurable(
+  folder: string,
+  scans: readonly ScannedSegment[],
+  newestSlot: Slot | null,
+): LogPosition {
   const claims = scans.flatMap((segment) =>
     durableClaims(segment).map((place) => ({ place, by: `a later record in ${segment.path}` })),
   );
@@ -267,7 +271,7 @@ class Walk {
 }
 
 /** Where the log ends, and the next record is written unless it needs a new segment. */
-export function endOfLog(segments: readonly FoundSegment[]): Place {
+export function endOfLog(segments: readonly FoundSegment[]): LogPosition {
   const last = segments.findLast(({ started }) => started);
   return last === undefined ? NOWHERE : { segment: last.header.sequence, offset: last.end };
 }

@@ -7,7 +7,7 @@ import {
   decodeRecord,
   decodeRecordHeader,
   type LogRecord,
-  type Place,
+  type LogPosition,
   type RecordHeader,
 } from './format.ts';
 import type { SegmentBytes } from './segment-bytes.ts';
@@ -81,7 +81,7 @@ function withoutData(record: LogRecord, offset: number): LogRecord<FoundEntry> {
  * The places that the segment knew to be durable: from its last record the furthest in the segment itself, from
  * its first the end of the segment before, and whatever the strays say.
  */
-export function durableClaims({ records, strays }: SegmentScan): Place[] {
+export function durableClaims({ records, strays }: SegmentScan): LogPosition[] {
   return [...endsOf(records), ...strays].map(({ durable }) => durable);
 }
 

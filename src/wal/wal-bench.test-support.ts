@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import type { Clock } from '../base/clock.ts';
 import { createPrng, type Prng } from '../base/prng.ts';
 import { NO_MEMBER, type Entry, type HardState } from '../raft/types.ts';
-import { readerOf } from '../proof/sim/disk-file.ts';
-import { SimDisk, type CrashChoices, type SimDiskOptions } from '../proof/sim/disk.ts';
-import { Scheduler } from '../proof/sim/scheduler.ts';
+import { readerOf } from '../verification/sim/disk-file.ts';
+import { SimDisk, type CrashChoices, type SimDiskOptions } from '../verification/sim/disk.ts';
+import { Scheduler } from '../verification/sim/scheduler.ts';
 import type { Vfs } from './vfs.ts';
 import type { RecoveredLog, Wal, WalBatch } from './wal-types.ts';
 import { openWal } from './wal.ts';
@@ -74,7 +74,7 @@ export function imageVfs(image: ReadonlyMap<string, Uint8Array>): Vfs {
   return reading as Vfs;
 }
 
-export interface Life {
+export interface Incarnation {
   readonly vfs: Vfs;
   readonly wal: Wal;
   readonly recovered: RecoveredLog;
@@ -92,7 +92,7 @@ export class WalBench {
   readonly prng: Prng;
   readonly disk: SimDisk;
   readonly segmentBytes: number;
-  life: Life;
+  life: Incarnation;
 
   constructor(
     options: {
@@ -187,7 +187,7 @@ export class WalBench {
     return { clock, end: () => (alive = false) };
   }
 
-  start(): Life {
+  start(): Incarnation {
     const { clock, end } = this.clock();
     const vfs = this.disk.mount();
     const fatal: Error[] = [];

@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Prng } from '../base/prng.ts';
 import { DiskWal, SEGMENT_OVERHEAD_BYTES } from './disk-wal.ts';
-import { SEGMENT_HEADER_BYTES, type Place } from './format.ts';
+import { SEGMENT_HEADER_BYTES, type LogPosition } from './format.ts';
 import { HardStateSlots } from './hard-state-slots.ts';
 import { endOfLog, readLog, type FoundLog, type FoundSegment } from './recovery.ts';
 import { SPARE_SUFFIX, UNFINISHED_SUFFIX } from './segment-reserver.ts';
@@ -109,7 +109,7 @@ function repair(
  * Records that nobody knew to be durable are written again before the sync: when a sync failed in the process
  * before, the system holds their pages for clean, and a sync alone would prove nothing.
  */
-function openRepaired(vfs: Vfs, segment: FoundSegment, knownDurable: Place): OpenSegment {
+function openRepaired(vfs: Vfs, segment: FoundSegment, knownDurable: LogPosition): OpenSegment {
   const { header, path, end, lastCrc, tailEnd, lastIndex } = segment;
   const file = vfs.open(path, false);
   const from = knownDurable.segment === header.sequence ? knownDurable.offset : SEGMENT_HEADER_BYTES;

@@ -1,4 +1,4 @@
-import type { Invocation, OperationKind, OperationResult } from '#dist/proof/linearizability/index.js';
+import type { Invocation, OperationKind, OperationResult } from '#dist/verification/linearizability/index.js';
 
 /** How clients of one protocol do what a history knows. A caller does one call after the other. */
 export interface Caller {

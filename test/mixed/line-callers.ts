@@ -1,5 +1,5 @@
 import type { Prng } from '#dist/base/prng.js';
-import type { Invocation, OperationKind, OperationResult } from '#dist/proof/linearizability/index.js';
+import type { Invocation, OperationKind, OperationResult } from '#dist/verification/linearizability/index.js';
 import { TextClient, type TextReply } from '../support/text-client.ts';
 import type { Caller } from './caller.ts';
 

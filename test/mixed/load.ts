@@ -9,7 +9,7 @@ import {
   parseHistory,
   type History,
   type Operation,
-} from '#dist/proof/linearizability/index.js';
+} from '#dist/verification/linearizability/index.js';
 import { ClientProcess, type ClientJob } from './client-process.ts';
 import { faultsOfHolds } from './lockers.ts';
 import { nowMs } from './player.ts';

@@ -1,6 +1,6 @@
 import { appendFileSync } from 'node:fs';
 import type { Prng } from '#dist/base/prng.js';
-import { formatHistory, HistoryRecorder, type Invocation } from '#dist/proof/linearizability/index.js';
+import { formatHistory, HistoryRecorder, type Invocation } from '#dist/verification/linearizability/index.js';
 import type { Caller } from './caller.ts';
 
 /** Begins the names of all keys that players use. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { join } from 'node:path';
 import { connect, type Client } from '#dist/client/index.js';
-import type { Operation } from '#dist/proof/linearizability/index.js';
+import type { Operation } from '#dist/verification/linearizability/index.js';
 import { kvraft } from '../support/command.ts';
 import { until } from '../support/processes.ts';
 import { RELEASE_1, releasedBuild } from '../support/released.ts';

@@ -1,5 +1,5 @@
 import type { Client } from '#dist/client/index.js';
-import type { Invocation, KeyInvocation, OperationResult } from '#dist/proof/linearizability/index.js';
+import type { Invocation, KeyInvocation, OperationResult } from '#dist/verification/linearizability/index.js';
 import type { Caller } from './caller.ts';
 
 /** Of a call with a condition that did not hold. Codes, not classes: the client may be that of another build. */

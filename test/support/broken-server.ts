@@ -1,7 +1,7 @@
 // `kvraft` with a fault: the first argument says which, the rest is the command line.
 import { main } from '#dist/cli/main.js';
-import { ServerSession } from '#dist/listeners/server-session.js';
-import type { WriteOp } from '#dist/listeners/kv-service.js';
+import { ServerSession } from '#dist/service/server-session.js';
+import type { WriteOp } from '#dist/service/kv-service.js';
 import { TextReplies } from '#dist/protocols/text/wire/text-replies.js';
 
 // oxlint-disable-next-line typescript/unbound-method -- called with the session that it belongs to

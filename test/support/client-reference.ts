@@ -2,8 +2,7 @@
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
 import { DeclarationFiles, type Node } from '../released/interfaces/declaration-files.ts';
-
-const root = join(import.meta.dirname, '..', '..', '..');
+import { root } from './root.ts';
 
 export const CLIENT_REFERENCE = join(root, 'docs', 'client-reference.md');
 

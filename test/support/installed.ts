@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { Program } from './command.ts';
-import { root } from './pages.ts';
+import { root } from './root.ts';
 import { platforms } from './platforms.ts';
 import { ProcessCluster, until } from './processes.ts';
 

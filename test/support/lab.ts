@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
 import type { Browser, Page } from 'playwright-core';
-import type { News, Order } from '#dist/lab/protocol.js';
+import type { News, Order } from '#dist/web/lab/protocol.js';
 import { labPage } from '#dist/cli/lab-page.js';
 
 /** Without a graphics card, every frame costs what it is large. */

@@ -1,11 +1,11 @@
 import { build } from 'esbuild';
 import { join } from 'node:path';
-import { root } from './pages.ts';
+import { root } from './root.ts';
 
 /** Loads a module of the pages for browsers that needs no browser. */
 export async function loadPageModule<Module>(file: string): Promise<Module> {
   const { outputFiles } = await build({
-    entryPoints: [join(root, 'src', file)],
+    entryPoints: [join(root, 'src', 'web', file)],
     bundle: true,
     format: 'esm',
     write: false,

@@ -1,8 +1,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-
-export const root = join(import.meta.dirname, '..', '..', '..');
+import { root } from './root.ts';
 
 /** What stands in documents between fences of one language. */
 export function blocks(language: string, ...documents: string[]): string[] {

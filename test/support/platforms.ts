@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from './pages.ts';
+import { root } from './root.ts';
 
 /** Where `npm ci --prefix test/platforms` puts the programs that kvraft is to run on. */
 export const platforms = join(root, 'test', 'platforms');

@@ -7,12 +7,12 @@ import { promisify } from 'node:util';
 import { lockFolder, type FolderLock } from '#dist/wal/folder-lock.js';
 import { KvraftError } from '#dist/base/errors.js';
 import { until } from './processes.ts';
+import { root } from './root.ts';
 
 /** The commit that counts as release 1. */
 export const RELEASE_1 = '448f3f4818f74a3e16b02687ac76387d9e1a4696';
 
 const run = promisify(execFile);
-const root = join(import.meta.dirname, '..', '..', '..');
 /** Outside of the sources, and kept: it is made once for all checkouts of this user. */
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'kvraft', 'releases');
 /** An installation and a build, of somebody else on a busy machine. */

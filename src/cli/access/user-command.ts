@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { AccessInfo, Bytes, UserInfo } from '../../client/index.ts';
 import { bytesText } from '../../client/input.ts';
-import { Rights, type Right } from '../../kv/access/rights.ts';
+import { Permissions, type Right } from '../../kv/access/permissions.ts';
 import { jsonOption } from '../client/arguments.ts';
 import type { ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
@@ -127,5 +127,5 @@ function mayDo({ users, roles }: AccessInfo, name: string, right: Right, key: st
         end: end === null ? null : prefixText(end),
       })),
     }));
-  return new Rights(grants).may(right, bytesText(key, 'a key'));
+  return new Permissions(grants).may(right, bytesText(key, 'a key'));
 }

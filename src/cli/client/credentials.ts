@@ -6,7 +6,7 @@ import { addressText, parseAddress } from '../../client/address.ts';
 import type { Credentials } from '../../client/index.ts';
 import type { Environment } from '../../server/config-variables.ts';
 import { askSecret } from '../secret-input.ts';
-import type { ClusterPlace } from './servers.ts';
+import type { ClusterLocation } from './servers.ts';
 
 /** Whoever else may read the file may do what its owner may. */
 const OTHERS = 0o077;
@@ -21,7 +21,7 @@ const unusable = (message: string): KvraftError => new KvraftError('INVALID_CONF
  * one of the servers. Null: nobody. Where a user is named without a password, it is asked for at a terminal.
  */
 export async function findCredentials(
-  servers: ClusterPlace['servers'],
+  servers: ClusterLocation['servers'],
   environment: Environment,
 ): Promise<Credentials | null> {
   const { KVRAFT_TOKEN: token = '', KVRAFT_USER: user = '', KVRAFT_PASSWORD: password = '' } = environment;

@@ -14,7 +14,7 @@ export interface ServerOptions extends TlsFiles {
 }
 
 /** Where a cluster is, and how to talk to it. */
-export interface ClusterPlace {
+export interface ClusterLocation {
   readonly servers: readonly (string | ServerAddress)[];
   /** Left out where nobody speaks TLS. */
   readonly tls?: TlsFiles;
@@ -24,7 +24,7 @@ export interface ClusterPlace {
  * The servers to ask: `--servers`, else `--config`, else KVRAFT_SERVERS, else KVRAFT_CONFIG, else a config.json that is here. The files for
  * TLS are those of the command line, else what comes from where the servers do.
  */
-export function findCluster(options: ServerOptions, environment: Environment): ClusterPlace {
+export function findCluster(options: ServerOptions, environment: Environment): ClusterLocation {
   return { ...findServers(options, environment), ...tlsOf(options) };
 }
 
@@ -37,11 +37,11 @@ export function findConfig({ servers, config }: ServerOptions, environment: Envi
   return existsSync(DEFAULT_CONFIG) ? DEFAULT_CONFIG : null;
 }
 
-function findServers(options: ServerOptions, environment: Environment): ClusterPlace {
+function findServers(options: ServerOptions, environment: Environment): ClusterLocation {
   const { KVRAFT_SERVERS = '', KVRAFT_CA: ca, KVRAFT_CERT: cert, KVRAFT_KEY: key } = environment;
   const config = findConfig(options, environment);
   if (config !== null) return configuredServers(config, environment);
-  const named = (text: string, where: string): ClusterPlace => ({
+  const named = (text: string, where: string): ClusterLocation => ({
     servers: splitServers(text, where),
     ...(text.includes('https://') && { tls: {} }),
     ...tlsOf({ ca, cert, key }),
@@ -60,7 +60,7 @@ function splitServers(text: string, where: string): string[] {
   return servers;
 }
 
-function configuredServers(file: string, environment: Environment): ClusterPlace {
+function configuredServers(file: string, environment: Environment): ClusterLocation {
   const { servers, tls } = readConfig(file, { environment });
   const addresses = servers.map(({ hostname, clientPort, listeners }) => {
     const port = listeners.find(({ protocol }) => protocol === 'rpc')?.port ?? clientPort;
@@ -71,7 +71,7 @@ function configuredServers(file: string, environment: Environment): ClusterPlace
 
 /** The files that are named; nothing where none is. */
 export function tlsOf(named: { readonly [File in keyof TlsFiles]: string | undefined }): Pick<
-  ClusterPlace,
+  ClusterLocation,
   'tls'
 > {
   const { ca = '', cert = '', key = '' } = named;

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { Totals } from '../../proof/sim/totals.ts';
+import { Totals } from '../../verification/sim/totals.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { parseCount, parsePositive } from '../options.ts';
 import { onSignals } from '../signals.ts';

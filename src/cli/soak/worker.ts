@@ -1,7 +1,7 @@
 /** A process of its own that runs one seed after the other, as it is told. */
-import { runScenario, scenarios } from '../../proof/sim/scenarios/index.ts';
-import type { RunSummary } from '../../proof/sim/totals.ts';
-import { runWorld } from '../../proof/sim/world.ts';
+import { runScenario, scenarios } from '../../verification/sim/scenarios/index.ts';
+import type { RunSummary } from '../../verification/sim/totals.ts';
+import { runWorld } from '../../verification/sim/world.ts';
 import { describeFailure, describeScenarioFailure } from '../sim-failure.ts';
 
 /** What a worker says of a seed. */

@@ -63,14 +63,14 @@ test('users and roles are made, changed and removed, and survive a restart', () 
   assert.deepEqual(bench.change(bob), ['not-found'], 'there is no such role yet');
   assert.deepEqual(bench.change(makeApp, bob, { ...bob, when: 'absent' }), ['ok', 'ok', 'exists']);
   bench.restart();
-  const rights = bench.access.rightsOf('Jürgen 🦊');
+  const rights = bench.access.permissionsOf('Jürgen 🦊');
   assert.deepEqual(
     [rights.may('read', 'config/a'), rights.may('write', 'config/a'), rights.may('read', 'other')],
     [true, false, false],
   );
   assert.deepEqual([rights.may('read', 'sessions/a'), rights.may('write', 'sessions/a')], [true, true]);
   assert.deepEqual(bench.change({ action: 'remove-role', role: 'app' }), ['ok']);
-  assert.equal(bench.access.rightsOf('Jürgen 🦊').mayAny('read'), false);
+  assert.equal(bench.access.permissionsOf('Jürgen 🦊').mayAny('read'), false);
   assert.deepEqual(bench.change({ action: 'remove-user', user: 'Jürgen 🦊' }), ['ok']);
   assert.deepEqual(bench.change({ action: 'remove-user', user: 'Jürgen 🦊' }), ['not-found']);
   bench.restart();
@@ -222,7 +222,7 @@ test('a role may grant ranges of keys, and writing without reading', () => {
   );
   bench.restart();
   assert.deepEqual(bench.access.roles.get('r'), grants);
-  const rights = bench.access.rightsOf('u');
+  const rights = bench.access.permissionsOf('u');
   const may = (right: 'read' | 'write'): string =>
     ['a', 'b', 'c\xff', 'd', 'd\xff', 'e', 'x', '\xff'].filter((key) => rights.may(right, key)).join(' ');
   assert.equal(may('read'), 'b c\xff x \xff');

@@ -5,7 +5,7 @@ import { namespaces, prefixRange } from '../namespaces.ts';
 import type { OpStatus } from '../replies.ts';
 import type { StateHash } from '../state-hash.ts';
 import { accessLimits, type UserChange, type Grants } from './access-change.ts';
-import { NO_RIGHTS, Rights } from './rights.ts';
+import { NO_PERMISSIONS, Permissions } from './permissions.ts';
 
 export interface Token {
   /** SHA-256 of its secret, as base64. */
@@ -54,7 +54,7 @@ export class Access {
   version = initial.version;
   #lastUser = initial.lastUser;
   /** Of users, as long as nothing changes. */
-  readonly #rights = new Map<string, Rights>();
+  readonly #rights = new Map<string, Permissions>();
   /** When the next token ends: log time, or Infinity; undefined where that is to be found out. */
   #nextMs: number | undefined = undefined;
 
@@ -77,12 +77,12 @@ export class Access {
     return this.#tokens.get(token);
   }
 
-  rightsOf(user: string): Rights {
+  permissionsOf(user: string): Permissions {
     const known = this.#rights.get(user);
     if (known !== undefined) return known;
     const entry = this.#users.get(user);
-    if (entry === undefined) return NO_RIGHTS;
-    const rights = new Rights(entry.roles.flatMap((role) => this.#grantsOf(role) ?? []));
+    if (entry === undefined) return NO_PERMISSIONS;
+    const rights = new Permissions(entry.roles.flatMap((role) => this.#grantsOf(role) ?? []));
     this.#rights.set(user, rights);
     return rights;
   }
@@ -309,7 +309,7 @@ export class Access {
 
 /** What may be known of it outside of the state machine. */
 export type AccessView = Readonly<
-  Pick<Access, 'isOn' | 'version' | 'users' | 'roles' | 'ownerOf' | 'rightsOf'>
+  Pick<Access, 'isOn' | 'version' | 'users' | 'roles' | 'ownerOf' | 'permissionsOf'>
 >;
 
 /** A user who gets other roles, or a role that gets other grants, or none. */

@@ -26,7 +26,7 @@ export interface TransactionRoom {
   /** Bytes of one answer. */
   readonly replyBytesMax: number;
   /** Whether the answers of the batch have room for so many bytes. */
-  hasRoomFor(replyBytes: number): boolean;
+  hasCapacityFor(replyBytes: number): boolean;
   readonly rewrites: Pick<RewriteBudget, 'costOf' | 'take'>;
 }
 
@@ -52,7 +52,7 @@ export function runTransaction(
     way.checkSize();
     const result = staged.run(chosen);
     const value = encodeResult(result);
-    if (!room.hasRoomFor(value.length)) return refused('reply-too-large');
+    if (!room.hasCapacityFor(value.length)) return refused('reply-too-large');
     staged.checkRoom();
     staged.carryOut();
     return { status: 'ok', version: keys.version, value, flags: 0 };

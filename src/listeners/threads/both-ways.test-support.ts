@@ -3,10 +3,10 @@ import type { Clock } from '../../base/clock.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Tls } from '../../tls/tls.ts';
-import type { TlsEntrance } from '../tls-entrance.ts';
+import type { TlsEntrance } from '../tls-acceptor.ts';
 import { ClientSockets } from './client-sockets.ts';
 import { ClientThreads } from './client-threads.ts';
-import { SocketPlaces } from './socket-places.ts';
+import { SocketSlots } from './socket-slots.ts';
 import type { StartThread } from './thread-worker.ts';
 
 /** Whether a thread for clients holds the sockets in the test that runs now. */
@@ -28,7 +28,7 @@ export const startLocally =
   (setup, host) => {
     const sockets = new ClientSockets({
       ...setup,
-      places: new SocketPlaces(setup.places, setup.thread),
+      places: new SocketSlots(setup.places, setup.thread),
       clock: { ...nodeClock, monotonicMs: () => clock.monotonicMs(), setTimer: clock.setTimer.bind(clock) },
       tls,
       wake: () => setImmediate(() => host.woken()),

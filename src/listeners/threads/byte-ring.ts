@@ -71,7 +71,7 @@ export class RingWriter extends RingEnd {
     const size = sizeOf(payload.length);
     let place = this.#at & MASK;
     const left = RING_BYTES - place;
-    if (!this.#hasRoom((size > left ? left + size : size) + spareBytes)) return false;
+    if (!this.#hasCapacity((size > left ? left + size : size) + spareBytes)) return false;
     if (size > left) {
       this.words[place >> 2] = SKIP;
       this.#at = (this.#at + left) | 0;
@@ -90,7 +90,7 @@ export class RingWriter extends RingEnd {
     return Atomics.exchange(this.control, word.readerSleeps, 0) === 1;
   }
 
-  #hasRoom(bytes: number): boolean {
+  #hasCapacity(bytes: number): boolean {
     if (this.#free() >= bytes) return true;
     this.#read = Atomics.load(this.control, word.read);
     if (this.#free() >= bytes) return true;

@@ -16,14 +16,14 @@ import {
   type Listening,
   type LogLine,
 } from './records.ts';
-import type { SocketPlaces } from './socket-places.ts';
+import type { SocketSlots } from './socket-slots.ts';
 import { ThreadPipe, type PipeMemory } from './thread-pipe.ts';
 
 /** What a thread for clients works with. */
 export interface ClientSocketsOptions {
   readonly clock: Clock;
   readonly memory: PipeMemory;
-  readonly places: SocketPlaces;
+  readonly places: SocketSlots;
   /** Wakes the serving thread. */
   readonly wake: () => void;
   /** Null: clients do not speak TLS. */

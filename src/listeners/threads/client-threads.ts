@@ -3,11 +3,11 @@ import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Accept, ClientPort, ClientPortOptions } from '../client-port.ts';
 import { SocketPort } from '../socket-port.ts';
-import type { TlsEntrance } from '../tls-entrance.ts';
+import type { TlsEntrance } from '../tls-acceptor.ts';
 import { ringMemory } from './byte-ring.ts';
 import type { Listen } from './records.ts';
 import type { PortSharing } from './shared-ports.ts';
-import { openPlaces, SocketPlaces, type PlacesSetup } from './socket-places.ts';
+import { openPlaces, SocketSlots, type AddressBookSetup } from './socket-slots.ts';
 import { ThreadLink } from './thread-link.ts';
 import { startWorker, type StartedThread, type StartThread, type ThreadSetup } from './thread-worker.ts';
 
@@ -50,7 +50,7 @@ export class ClientThreads {
   readonly #threads = new Set<RunningThread>();
   /** Where they listen, by numbers that the threads know, too. */
   readonly #ports = new Map<number, { readonly listen: Listen; readonly accept: Accept }>();
-  readonly #places: PlacesSetup;
+  readonly #places: AddressBookSetup;
   #lastPort = 0;
   #isStopping = false;
 
@@ -189,7 +189,7 @@ export class ClientThreads {
     this.#threads.delete(thread);
     thread.retry?.cancel();
     thread.link.lost();
-    new SocketPlaces(this.#places, thread.number).leaveAll();
+    new SocketSlots(this.#places, thread.number).leaveAll();
     if (this.#isStopping) return;
     const { clock, logger } = this.#options;
     logger.error({}, `a thread for clients ended, and its connections did with it: ${reason}`);

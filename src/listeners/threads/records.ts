@@ -1,5 +1,5 @@
 import type { OutgoingHttpHeaders } from 'node:http';
-import type { Peer } from '../client-connection.ts';
+import type { Peer } from '../../service/access/peer.ts';
 import type { ClientPortOptions } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
 

@@ -3,7 +3,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ClientStream } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
-import type { TlsEntrance } from '../tls-entrance.ts';
+import type { TlsEntrance } from '../tls-acceptor.ts';
 import {
   decode,
   encode,

@@ -51,8 +51,8 @@ test('what is sent in one turn arrives as one batch, and wakes the other end onc
 test('more than there is room for waits, and arrives in its order', async () => {
   const prng = createPrng(5);
   const { near, got } = pair();
-  let hadRoom = 0;
-  near.onRoom = () => hadRoom++;
+  let hadCapacity = 0;
+  near.onRoom = () => hadCapacity++;
   const sent: Buffer[] = [];
   for (let i = 0; i < 300; i++) {
     const payload = Buffer.alloc(prng.below(3 * PAYLOAD_BYTES_MAX), i);
@@ -65,7 +65,7 @@ test('more than there is room for waits, and arrives in its order', async () => 
   while (got.reduce((sum, { length }) => sum + length, 0) < bytes) await turn();
   assert.ok(Buffer.concat(got).equals(Buffer.concat(sent)));
   assert.equal(near.waitingBytes, 0);
-  assert.ok(hadRoom > 0);
+  assert.ok(hadCapacity > 0);
 });
 
 test('nothing is told of an end that is no more', async () => {

@@ -1,5 +1,5 @@
 import { RingQueue } from '../../base/ring-queue.ts';
-import type { Peer } from '../client-connection.ts';
+import type { Peer } from '../../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
 import { toClients, TOLD_BYTES_MIN } from './records.ts';

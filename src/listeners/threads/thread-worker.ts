@@ -1,13 +1,13 @@
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import type { TlsFiles } from '../../tls/tls-files.ts';
-import type { PlacesSetup } from './socket-places.ts';
+import type { AddressBookSetup } from './socket-slots.ts';
 import type { PipeMemory } from './thread-pipe.ts';
 
 /** What a thread for clients is started with. */
 export interface ThreadSetup {
   readonly memory: PipeMemory;
-  readonly places: PlacesSetup;
+  readonly places: AddressBookSetup;
   /** Which thread it is, from 0 on. */
   readonly thread: number;
   /** Null: clients do not speak TLS. */

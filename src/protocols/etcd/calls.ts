@@ -1,17 +1,17 @@
 import type { KvraftError } from '../../base/errors.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import type { EtcdError } from './etcd-error.ts';
 import type { Draft } from './wire/message.ts';
 import type { ServiceName, Services, Streaming, Unary } from './wire/services.ts';
 
 /** A request that is answered once, whatever it came by. */
 export interface Call<Response> {
-  readonly visitor: Visitor;
+  readonly principal: Principal;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   answer(response: Draft<Response>): void;
   /** Calls back as soon as there is room for an answer that may be large. */
-  whenRoom(callback: () => void): void;
+  whenCapacity(callback: () => void): void;
   /** Has an answer made that may be large, as soon as there is room for it. An `EtcdError` or `KvraftError` that it throws is the answer. */
   produce(make: () => Draft<Response>): void;
   fail(error: EtcdError | KvraftError): void;
@@ -21,9 +21,9 @@ export interface Call<Response> {
 
 /** A client that is answered as often as there is something to say. Nothing is said after `end` and `fail`. */
 export interface Stream<Response> {
-  readonly visitor: Visitor;
+  readonly principal: Principal;
   /** Whether more may be sent now; if not, its receiver is told when it may. */
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
   send(response: Draft<Response>): void;
   end(): void;
   fail(error: EtcdError | KvraftError): void;
@@ -36,7 +36,7 @@ export interface Receiver<Request> {
   ended(): void;
   /** The client is gone, or does not want answers any more. Nothing is told after this. */
   abandoned(): void;
-  roomAgain(): void;
+  onCapacity(): void;
 }
 
 export type Answer<M> =

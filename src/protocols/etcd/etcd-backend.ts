@@ -1,9 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import type { Reply } from '../../kv/replies.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import type { KvService } from '../../listeners/kv-service.ts';
+import type { Gate } from '../../service/access/gate.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import type { EtcdCluster } from './etcd-cluster.ts';
 import type { ProposeOutcome } from '../../replica/replicator.ts';
 import type { ValueOf } from './wire/message.ts';

@@ -3,13 +3,13 @@ import type { Admission } from '../../listeners/admission.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import { SocketListener } from '../../listeners/socket-listener.ts';
 import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
-import type { TlsEntrance } from '../../listeners/tls-entrance.ts';
+import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
 import type { HttpHosts } from '../http/http-hosts.ts';
 import { etcdAnswers } from './etcd-answers.ts';
 import type { EtcdBackend } from './etcd-backend.ts';
 import { FirstByteConnection } from '../first-byte-connection.ts';
 import { PREFACE } from './wire/http2-frames.ts';
-import { EtcdVisitors } from './etcd-visitors.ts';
+import { EtcdPrincipals } from './etcd-principals.ts';
 import { Gateway, type GatewayPage } from './gateway/gateway.ts';
 import { Http1Connection } from './gateway/http1-connection.ts';
 import { GrpcConnection, type GrpcConnectionSetup } from './grpc/grpc-connection.ts';
@@ -56,7 +56,7 @@ export function etcdListener(options: EtcdListenerOptions): Listener {
         stream,
         admission,
         () => new GrpcConnection(setup, stream),
-        () => new Http1Connection(stream, gateway, new EtcdVisitors(gate, stream.peer)),
+        () => new Http1Connection(stream, gateway, new EtcdPrincipals(gate, stream.peer)),
       ),
     // Whoever is refused hears nothing: it would have to be in two protocols.
     refusal: new Uint8Array(0),

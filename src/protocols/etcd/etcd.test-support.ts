@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test';
 import { KvraftError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { Admission } from '../../listeners/admission.ts';
 import { SocketListener } from '../../listeners/socket-listener.ts';
 import { threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';

@@ -1,5 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import type { Call, Receiver, Stream } from './calls.ts';
 import { EtcdError, etcdErrorOf, grpcCode } from './etcd-error.ts';
 import type { GrpcMethod } from './grpc/grpc-method.ts';
@@ -17,15 +17,15 @@ export interface CallHost {
   identify(
     token: string | undefined,
     deadlineMs: number,
-    done: (visitor: Visitor | EtcdError | KvraftError) => void,
+    done: (principal: Principal | EtcdError | KvraftError) => void,
   ): void;
   started(call: ServedCall): void;
   /** It is answered, or not wanted any more. */
   finished(call: ServedCall): void;
   /** Whether an answer may be made that is large. */
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
   /** Calls back when there is room. */
-  whenRoom(callback: () => void): void;
+  whenCapacity(callback: () => void): void;
   /** So many bytes more are held for a request, or less. */
   holds(bytes: number): void;
   /** So many bytes more belong to a request that has begun to come, or less. */
@@ -40,7 +40,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   protected isOver = false;
   readonly #host: CallHost;
   /** Null: it is being found out who that is. */
-  #visitor: Visitor | null = null;
+  #principal: Principal | null = null;
   /** What has come before its sender was known, or, where one request has one answer, before its end. */
   #waiting: unknown[] = [];
   #hasEnded = false;
@@ -57,12 +57,12 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     host.started(this);
   }
 
-  get visitor(): Visitor {
-    return this.#visitor as Visitor;
+  get principal(): Principal {
+    return this.#principal as Principal;
   }
 
-  get hasRoom(): boolean {
-    return this.#host.hasRoom;
+  get hasCapacity(): boolean {
+    return this.#host.hasCapacity;
   }
 
   /** Whether it may go on for ever. */
@@ -76,10 +76,10 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   }
 
   /** It is known who sends it, or why it is not to be answered. */
-  begin(visitor: Visitor | EtcdError | KvraftError): void {
+  begin(principal: Principal | EtcdError | KvraftError): void {
     if (this.isOver) return;
-    if (visitor instanceof Error) return this.fail(visitor);
-    this.#visitor = visitor;
+    if (principal instanceof Error) return this.fail(principal);
+    this.#principal = principal;
     const { streams, answer } = this.method;
     if (answer === null) return this.fail(new EtcdError('unimplemented', 'kvraft does not have this method'));
     if (streams) this.#receiver = answer(this);
@@ -104,12 +104,12 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   }
 
   drained(): void {
-    this.#receiver?.roomAgain();
+    this.#receiver?.onCapacity();
   }
 
   /** Others of its connection have left it room. */
-  roomAgain(): void {
-    this.#receiver?.roomAgain();
+  onCapacity(): void {
+    this.#receiver?.onCapacity();
   }
 
   /** It cannot go on, through no doing of who answers it: he is told, too. */
@@ -135,7 +135,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   }
 
   #goOn(): void {
-    if (this.#visitor === null || this.isOver) return;
+    if (this.#principal === null || this.isOver) return;
     const { streams, answer } = this.method;
     if (!streams) {
       if (!this.#hasEnded) return;
@@ -156,14 +156,14 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   abstract end(): void;
   abstract fail(error: EtcdError | KvraftError): void;
 
-  whenRoom(callback: () => void): void {
+  whenCapacity(callback: () => void): void {
     if (this.isOver) return;
-    if (this.#host.hasRoom) callback();
-    else this.#host.whenRoom(() => this.whenRoom(callback));
+    if (this.#host.hasCapacity) callback();
+    else this.#host.whenCapacity(() => this.whenCapacity(callback));
   }
 
   produce(make: () => Draft<unknown>): void {
-    this.whenRoom(() => {
+    this.whenCapacity(() => {
       let response: Draft<unknown>;
       try {
         response = make();
@@ -177,7 +177,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
 
   /** As its client is told. */
   protected errorOf(error: EtcdError | KvraftError): EtcdError {
-    return etcdErrorOf(error, this.#visitor?.isSilent);
+    return etcdErrorOf(error, this.#principal?.isSilent);
   }
 
   /** Nothing more is received or said; `code` is how it ended. */

@@ -9,18 +9,18 @@ export interface StreamPlace {
   /** The version of the first change; 0: of the next one that there is. */
   readonly from: number;
   /** What the client might see then; undefined: that does not matter. */
-  readonly sight?: number | undefined;
+  readonly scope?: number | undefined;
 }
 
-/** `sight` belongs to it where the client does not see all changes; else null. */
-export const idLine = (version: number, sight: number | null): string =>
-  sight === null ? `id: ${version}\n` : `id: ${version}-${sight}\n`;
+/** `scope` belongs to it where the client does not see all changes; else null. */
+export const idLine = (version: number, scope: number | null): string =>
+  scope === null ? `id: ${version}\n` : `id: ${version}-${scope}\n`;
 
 /** What an id says; null: it is none that a server has given. */
 export function placeBehind(id: string): StreamPlace | null {
-  const [, version, sight] = /^(\d{1,15})(?:-(\d{1,15}))?$/.exec(id) ?? [];
+  const [, version, scope] = /^(\d{1,15})(?:-(\d{1,15}))?$/.exec(id) ?? [];
   if (version === undefined) return null;
-  return { from: Number(version) + 1, sight: sight === undefined ? undefined : Number(sight) };
+  return { from: Number(version) + 1, scope: scope === undefined ? undefined : Number(scope) };
 }
 
 /** How a value is written; undefined: not at all. */
@@ -44,5 +44,5 @@ export function dataOf({ version, type, key, record, previous }: ChangeEvent, wr
   };
 }
 
-export const eventText = (change: ChangeEvent, sight: number | null, write: Writing): string =>
-  `${idLine(change.version, sight)}event: ${change.type}\ndata: ${JSON.stringify(dataOf(change, write))}\n\n`;
+export const eventText = (change: ChangeEvent, scope: number | null, write: Writing): string =>
+  `${idLine(change.version, scope)}event: ${change.type}\ndata: ${JSON.stringify(dataOf(change, write))}\n\n`;

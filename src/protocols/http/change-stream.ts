@@ -1,6 +1,6 @@
 import type { KvraftError } from '../../base/errors.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
-import { Watching, type Find, type Found, type WatchingParts } from '../../listeners/watching.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import { Watching, type Find, type Found, type WatchingParts } from '../../service/watching.ts';
 import { idLine, type StreamPlace } from './change-events.ts';
 import type { HttpStream, HttpStreamHost } from './http-stream.ts';
 import type { ValueStyle } from './http-values.ts';
@@ -14,7 +14,7 @@ const SLOW = `event: slow\ndata: ${JSON.stringify({
 
 /** What a client wants to follow. */
 export interface StreamQuery {
-  readonly visitor: Visitor;
+  readonly principal: Principal;
   readonly prefixes: readonly string[];
   readonly values: ValueStyle | undefined;
   /** Whether he is told what was there before. */
@@ -88,7 +88,7 @@ export class ChangeStream implements HttpStreamHost {
     }
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     if (!this.#isPostponed) return;
     this.#isPostponed = false;
     this.#watching?.tryAgain();
@@ -104,29 +104,29 @@ export class ChangeStream implements HttpStreamHost {
     this.#watching?.end();
   }
 
-  #follow({ from, sight }: StreamPlace): void {
+  #follow({ from, scope }: StreamPlace): void {
     if (this.#isOver) return;
     const { parts } = this.#host;
-    const { visitor, prefixes, previous: withPrevious, everyMs } = this.#query;
+    const { principal, prefixes, previous: withPrevious, everyMs } = this.#query;
     const first = from === 0 ? parts.reads.version + 1 : from;
     const watching: Watching<News> = new Watching(
       { ...parts, withPrevious },
-      { visitor, prefixes, from: first, sight },
+      { principal, prefixes, from: first, scope },
       this.#host.finderFor(this.#query),
       {
         deadlineMs: () => this.#host.deadlineMs(),
-        hasRoom: () => this.#stream?.hasRoom === true,
+        hasCapacity: () => this.#stream?.hasCapacity === true,
         postponed: () => {
           this.#isPostponed = this.#stream?.isFull === true;
           if (!this.#isPostponed) this.#host.rest(everyMs, () => watching.tryAgain());
         },
         tell: ({ isEmpty, isPart, text, next }) => {
-          const { seesAll, sight } = watching;
-          if (isEmpty) this.#write(`${idLine(next - 1, seesAll ? null : sight)}\n`);
+          const { seesAll, scope } = watching;
+          if (isEmpty) this.#write(`${idLine(next - 1, seesAll ? null : scope)}\n`);
           else this.#stream?.write(text);
           this.#host.rest(isPart ? 0 : everyMs, () => watching.goOn());
         },
-        fail: (error) => this.#failed(error, { from: watching.next, sight: watching.sight || sight }),
+        fail: (error) => this.#failed(error, { from: watching.next, scope: watching.scope || scope }),
       },
     );
     this.#watching = watching;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Sight } from '../../listeners/access/sight.ts';
-import { KvReader } from '../../listeners/kv-reader.ts';
-import { MachineService } from '../../listeners/machine-service.test-support.ts';
+import type { ReadScope } from '../../service/access/read-scope.ts';
+import { KvReader } from '../../service/kv-reader.ts';
+import { MachineService } from '../../service/machine-service.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 import { ChangeSummaries } from './change-summaries.ts';
 import { fill } from './http.test-support.ts';
@@ -11,8 +11,8 @@ test('streams that want to know the same at about the same time share a summary'
   const service = new MachineService();
   const clock = new ManualClock();
   const summaries = new ChangeSummaries(new KvReader(service.machine, clock), clock, () => service.stampMs);
-  const all = { number: 1, isWhole: true, has: () => true } as unknown as Sight;
-  const some = { number: 7, isWhole: false, has: (key: string) => key !== 'secret' } as unknown as Sight;
+  const all = { number: 1, isWhole: true, has: () => true } as unknown as ReadScope;
+  const some = { number: 7, isWhole: false, has: (key: string) => key !== 'secret' } as unknown as ReadScope;
   const query = { prefixes: [''], values: undefined, newest: 5, ago: false };
   fill(service, ['secret', 'open']);
   const first = summaries.since(1, query, all);

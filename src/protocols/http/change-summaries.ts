@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
 import { Shared } from '../../base/shared.ts';
-import type { Sight } from '../../listeners/access/sight.ts';
+import type { ReadScope } from '../../service/access/read-scope.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
 import { dataOf, idLine, type Writing } from './change-events.ts';
 import type { News } from './change-stream.ts';
 import { beginningOf, type ValueStyle } from './http-values.ts';
@@ -36,10 +36,10 @@ export class ChangeSummaries {
   }
 
   /** Of the changes from a version on; `compacted` if the first of them is no longer kept. */
-  since(from: number, query: SummaryQuery, sight: Sight): News | 'compacted' {
+  since(from: number, query: SummaryQuery, scope: ReadScope): News | 'compacted' {
     const { prefixes, values, newest, ago } = query;
-    const name = JSON.stringify([from, sight.number, newest, values, ago, prefixes]);
-    return this.#made.get(name, () => summarize(this.#reads, from, query, sight, this.#logTimeMs()));
+    const name = JSON.stringify([from, scope.number, newest, values, ago, prefixes]);
+    return this.#made.get(name, () => summarize(this.#reads, from, query, scope, this.#logTimeMs()));
   }
 }
 
@@ -47,14 +47,14 @@ function summarize(
   reads: KvReads,
   from: number,
   { prefixes, values, newest, ago }: SummaryQuery,
-  sight: Sight,
+  scope: ReadScope,
   logTimeMs: number,
 ): News | 'compacted' {
   const keys = reads.changedKeys(from, CHANGES_MAX);
   if (keys === 'compacted') return keys;
   const write: Writing = values && ((value) => beginningOf(value, VALUE_BYTES, values));
   const events = prefixes.flatMap((prefix) => {
-    const places = placesOf(keys, prefix, sight);
+    const places = placesOf(keys, prefix, scope);
     if (places.length === 0) return [];
     const listed = newestOf(keys, places, prefix, newest).flatMap((at) => {
       const changes = reads.changes(from + at, 1, Infinity);
@@ -72,7 +72,7 @@ function summarize(
   const next = from + keys.length;
   const last = events.pop();
   // The last one has the id: if the connection breaks before it has come, all are told once more.
-  const id = idLine(next - 1, sight.isWhole ? null : sight.number);
+  const id = idLine(next - 1, scope.isWhole ? null : scope.number);
   return {
     text: Buffer.from(last === undefined ? '' : `${events.join('')}${id}${last}`),
     isEmpty: last === undefined,
@@ -85,10 +85,10 @@ const ageOf = (madeAtMs: number | null, logTimeMs: number): object =>
   madeAtMs === null ? {} : { ago: Math.max(0, Math.round(logTimeMs - madeAtMs)) };
 
 /** Where the keys stand that begin so, and that the client may read. A flush, whose key is empty, is about all of them. */
-function placesOf(keys: readonly string[], prefix: string, sight: Sight): number[] {
+function placesOf(keys: readonly string[], prefix: string, scope: ReadScope): number[] {
   const places: number[] = [];
   for (const [at, key] of keys.entries()) {
-    if (key === '' || (key.startsWith(prefix) && sight.has(key))) places.push(at);
+    if (key === '' || (key.startsWith(prefix) && scope.has(key))) places.push(at);
   }
   return places;
 }

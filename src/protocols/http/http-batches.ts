@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Fence, KeyOp } from '../../kv/ops.ts';
-import type { KvService } from '../../listeners/kv-service.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { duration, keyBytes, version } from './http-json-fields.ts';
@@ -114,7 +114,7 @@ function execute(
       assert(outcome.results.length === ops.length, 'each operation has a result');
       exchange.answerJson({ versions: outcome.results.map(({ version }) => version) });
     },
-    exchange.visitor,
+    exchange.principal,
     { isAtomic: true, fence },
   );
 }

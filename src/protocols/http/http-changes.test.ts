@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { bothWays as test } from '../../listeners/threads/both-ways.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 import { fill, head, RawClient, start } from './http.test-support.ts';
@@ -273,10 +273,10 @@ test('no stream is kept for a client who has left before it was known who he is'
   const subscribe = t.mock.method(store.reads, 'subscribe');
   const client = new RawClient(listener.port);
   client.send(head('GET', '/v1/changes', `Authorization: Basic ${btoa('ada:secret')}`));
-  const [visitor, credentials, deadlineMs, done] = await asked;
+  const [principal, credentials, deadlineMs, done] = await asked;
   client.socket.resetAndDestroy();
   while (admission.connections > 0) await new Promise(setImmediate);
-  done(await new Promise((resolve) => enter(visitor, credentials, deadlineMs, resolve)));
+  done(await new Promise((resolve) => enter(principal, credentials, deadlineMs, resolve)));
   await new Promise((resolve) => store.session.readBarrier(deadlineMs, resolve));
   assert.equal(subscribe.mock.callCount(), 0);
 });

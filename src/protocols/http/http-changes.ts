@@ -1,11 +1,11 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ChangeEvent } from '../../kv/change-log.ts';
-import type { Sight } from '../../listeners/access/sight.ts';
-import { everyChange } from '../../listeners/every-change.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import type { KvService } from '../../listeners/kv-service.ts';
-import type { WatchHub } from '../../listeners/watch-hub.ts';
-import { noHistory, type Find } from '../../listeners/watching.ts';
+import type { ReadScope } from '../../service/access/read-scope.ts';
+import { everyChange } from '../../service/every-change.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import type { KvService } from '../../service/kv-service.ts';
+import type { WatchHub } from '../../service/watch-hub.ts';
+import { noHistory, type Find } from '../../service/watching.ts';
 import { eventText, placeBehind, wholeValues } from './change-events.ts';
 import { ChangeStream, type News, type StreamQuery, type StreamsHost } from './change-stream.ts';
 import { ChangeSummaries } from './change-summaries.ts';
@@ -71,7 +71,7 @@ export class HttpChanges implements StreamsHost {
 
   start(query: ChangesQuery, exchange: HttpExchange): void {
     const { prefix: prefixes, from = 0, values, previous, newest, ago, every: everyMs } = query;
-    const { visitor, headers } = exchange;
+    const { principal, headers } = exchange;
     const id = headers['last-event-id'];
     const place = typeof id === 'string' && id !== '' ? placeBehind(id) : { from };
     if (place === null) throw invalid(`Last-Event-ID is the id of an event, not ${String(id)}`);
@@ -82,9 +82,9 @@ export class HttpChanges implements StreamsHost {
     const refusal =
       this.parts.hub.refusal() ?? (previous && !this.parts.reads.hasHistory ? noHistory() : null);
     if (refusal !== null) throw refusal;
-    const changes = new ChangeStream(this, { visitor, prefixes, values, previous, newest, ago, everyMs });
+    const changes = new ChangeStream(this, { principal, prefixes, values, previous, newest, ago, everyMs });
     const stream = exchange.stream('text/event-stream', {
-      roomAgain: () => changes.roomAgain(),
+      onCapacity: () => changes.onCapacity(),
       stopping: () => changes.stopping(),
       ended: () => {
         this.#streams.delete(changes);
@@ -118,21 +118,21 @@ export class HttpChanges implements StreamsHost {
 
   finderFor({ newest, ...query }: StreamQuery): Find<News> {
     if (newest !== undefined)
-      return (from, sight) => this.#summaries.since(from, { ...query, newest }, sight);
+      return (from, scope) => this.#summaries.since(from, { ...query, newest }, scope);
     const find = everyChange({ ...this.parts, withPrevious: query.previous }, query, TOLD_MAX);
-    return (from, sight) => {
-      const found = find(from, sight);
+    return (from, scope) => {
+      const found = find(from, scope);
       if (found === 'compacted') return found;
-      return { ...found, text: this.#textOf(found.changes, query.values, sight), isPart: false };
+      return { ...found, text: this.#textOf(found.changes, query.values, scope), isPart: false };
     };
   }
 
   /** Whoever sees all of these changes is told the same. */
-  #textOf(changes: readonly ChangeEvent[], values: ValueStyle | undefined, sight: Sight): Buffer {
+  #textOf(changes: readonly ChangeEvent[], values: ValueStyle | undefined, scope: ReadScope): Buffer {
     const write = wholeValues(values);
     const textFor = (part: number | null): Buffer =>
       Buffer.from(changes.map((change) => eventText(change, part, write)).join(''));
-    if (!sight.isWhole) return textFor(sight.number);
+    if (!scope.isWhole) return textFor(scope.number);
     let texts = this.#texts.get(changes);
     if (texts === undefined) {
       texts = new Map();

@@ -1,11 +1,11 @@
 import type { Clock } from '../../base/clock.ts';
 import type { AdmittedConnection, Admission, ConnectedClient } from '../../listeners/admission.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
+import type { Gate } from '../../service/access/gate.ts';
 import type { ClientStream } from '../../listeners/client-port.ts';
 import { HeldBytes } from '../../listeners/flow-control.ts';
 import type { Http1Request } from '../../listeners/http1/http1-request.ts';
 import type { LoginCookie } from './http-login-cookie.ts';
-import { HttpVisitors } from './http-visitors.ts';
+import { HttpPrincipals } from './http-principals.ts';
 
 export interface HttpConnectionSetup {
   readonly gate: Gate;
@@ -21,7 +21,7 @@ export interface HttpConnectionSetup {
 export class HttpConnection implements AdmittedConnection {
   /** Whether the server has room for the connection; if not, it is for one request. */
   readonly isAdmitted: boolean;
-  readonly visitors: HttpVisitors;
+  readonly principals: HttpPrincipals;
   /** Nobody on the way can read what is sent. */
   readonly isEncrypted: boolean;
   readonly #stream: ClientStream;
@@ -37,7 +37,7 @@ export class HttpConnection implements AdmittedConnection {
 
   constructor(stream: ClientStream, setup: HttpConnectionSetup, isEncrypted: boolean) {
     const { admission, clock } = setup;
-    this.visitors = new HttpVisitors(setup, () => stream.peer);
+    this.principals = new HttpPrincipals(setup, () => stream.peer);
     this.isEncrypted = isEncrypted;
     this.#stream = stream;
     this.#admission = admission;
@@ -47,12 +47,12 @@ export class HttpConnection implements AdmittedConnection {
   }
 
   get client(): ConnectedClient {
-    return this.visitors.current;
+    return this.principals.current;
   }
 
   /** Whether the server may hold so much more for its clients, this one among them. */
-  hasRoomFor(bytes: number): boolean {
-    return this.isAdmitted && !this.#admission.underPressure && this.#admission.hasRoomFor(bytes);
+  hasCapacityFor(bytes: number): boolean {
+    return this.isAdmitted && !this.#admission.underPressure && this.#admission.hasCapacityFor(bytes);
   }
 
   /** Whether the connection ends with the answer that is being made. */
@@ -109,7 +109,7 @@ export class HttpConnection implements AdmittedConnection {
     // Requests are refused meanwhile.
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     // Nothing has waited for it.
   }
 

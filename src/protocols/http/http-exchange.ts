@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { KvraftError, messageOf, type ErrorCode } from '../../base/errors.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
 import { etagOf } from './http-conditions.ts';
@@ -9,7 +9,7 @@ import { challengesFor, type HttpSender } from './http-credentials.ts';
 import type { HttpConnection } from './http-connection.ts';
 import type { HttpHosts } from './http-hosts.ts';
 import { HttpStream, type HttpStreamHost } from './http-stream.ts';
-import type { HttpNeed } from './http-visitors.ts';
+import type { HttpNeed } from './http-principals.ts';
 
 /** Of errors that say that the request surely was not executed; of all others it may be sent again: 503. */
 const statuses: Partial<Record<ErrorCode, number>> = {
@@ -46,7 +46,7 @@ export class HttpExchange implements HttpSender {
   readonly query: string;
   /** As the target or the header field of that name has it. */
   readonly host: string;
-  #visitor: Visitor;
+  #principal: Principal;
   /** The request shows who sends it, but nobody was asked for that when it came: it was not looked at. */
   #isUnchecked = false;
   readonly #request: Http1Request;
@@ -61,7 +61,7 @@ export class HttpExchange implements HttpSender {
     this.method = method;
     this.path = path === '' ? '/' : path;
     this.query = target.slice(path.length + 1);
-    this.#visitor = connection.visitors.silent;
+    this.#principal = connection.principals.silent;
     this.#request = request;
     this.#connection = connection;
     this.#hosts = hosts;
@@ -78,16 +78,16 @@ export class HttpExchange implements HttpSender {
   }
 
   /** Who sends the request. */
-  get visitor(): Visitor {
-    return this.#visitor;
+  get principal(): Principal {
+    return this.#principal;
   }
 
   /** Calls back if whoever sends the request may have what needs this; if not, the request was refused. */
   admit(need: HttpNeed, deadlineMs: number, done: () => void): void {
-    this.#connection.visitors.identify(this, need, deadlineMs, (visitor) => {
-      if (visitor instanceof KvraftError) return this.fail(visitor);
-      this.#visitor = visitor;
-      this.#isUnchecked = visitor.isSilent && this.#connection.visitors.shownBy(this) !== null;
+    this.#connection.principals.identify(this, need, deadlineMs, (principal) => {
+      if (principal instanceof KvraftError) return this.fail(principal);
+      this.#principal = principal;
+      this.#isUnchecked = principal.isSilent && this.#connection.principals.shownBy(this) !== null;
       done();
     });
   }
@@ -107,8 +107,8 @@ export class HttpExchange implements HttpSender {
   }
 
   /** Whether the server may hold a value for this client, of so many bytes where that is known; if not, the request was refused. */
-  hasRoom(bytes = 0): boolean {
-    if (this.#connection.hasRoomFor(bytes)) return true;
+  hasCapacity(bytes = 0): boolean {
+    if (this.#connection.hasCapacityFor(bytes)) return true;
     const message = 'this server has as many clients, or holds as much for them, as it may';
     this.fail(new KvraftError('OVERLOADED', message));
     return false;

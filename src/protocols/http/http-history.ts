@@ -1,6 +1,6 @@
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KeyChange } from '../../kv/history/changes.ts';
-import { noHistory } from '../../listeners/watching.ts';
+import { noHistory } from '../../service/watching.ts';
 import { valuesField } from './http-fields.ts';
 import { checkKey, type HttpKeys, type HttpKeysOptions } from './http-keys.ts';
 import { invalid, limitOf } from './http-key-requests.ts';
@@ -66,9 +66,9 @@ export const historyRoute = ({ reads }: HttpKeysOptions, keys: HttpKeys): HttpRo
       checkKey(key);
       keys.read(false, exchange, (stampMs) =>
         exchange.orFail(() => {
-          const { visitor } = exchange;
-          const refusal = visitor.refusal('read', key) ?? visitor.rateRefusal([key]);
-          visitor.witness?.sawRead(key, refusal);
+          const { principal } = exchange;
+          const refusal = principal.refusal('read', key) ?? principal.rateRefusal([key]);
+          principal.auditor?.sawRead(key, refusal);
           if (refusal !== null) throw refusal;
           if (!reads.hasHistory) throw noHistory();
           const found = reads.changesOf(key, before, limit);

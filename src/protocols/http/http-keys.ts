@@ -7,14 +7,8 @@ import { etagOf, HttpConditions, NO_VERSION, type KeyState } from './http-condit
 import type { HttpExchange } from './http-exchange.ts';
 import { fenceOf } from './http-fields.ts';
 import { receiveOperation } from './http-operations.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import type {
-  KvService,
-  ReadRecord,
-  WriteOp,
-  WriteOutcome,
-  WriteResult,
-} from '../../listeners/kv-service.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import type { KvService, ReadRecord, WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
 
 export interface HttpKeysOptions {
   readonly service: KvService;
@@ -40,13 +34,13 @@ export class HttpKeys {
     checkKey(key);
     const { service } = this.#options;
     this.read(isStale, exchange, (stampMs) => {
-      const { visitor } = exchange;
-      const refusal = visitor.refusal('read', key) ?? visitor.rateRefusal([key]);
-      visitor.witness?.sawRead(key, refusal);
+      const { principal } = exchange;
+      const refusal = principal.refusal('read', key) ?? principal.rateRefusal([key]);
+      principal.auditor?.sawRead(key, refusal);
       if (refusal !== null) return exchange.fail(refusal);
       const record = service.get(key);
       if (record === undefined) exchange.fail(new KvraftError('NOT_FOUND', 'there is no such key'));
-      else if (exchange.hasRoom(record.value.length)) answerRead(record, stampMs, exchange);
+      else if (exchange.hasCapacity(record.value.length)) answerRead(record, stampMs, exchange);
     });
   }
 
@@ -122,7 +116,7 @@ export class HttpKeys {
     };
     const fence = fenceOf(exchange.headers);
     const terms = fence === undefined ? undefined : { fence };
-    this.#options.service.write(ops, deadlineMs, answer, exchange.visitor, terms);
+    this.#options.service.write(ops, deadlineMs, answer, exchange.principal, terms);
   }
 
   /** Calls `answer` when the local state may be read: at once, if it need not be the newest. */
@@ -131,7 +125,7 @@ export class HttpKeys {
     this.#options.service.readBarrier(this.#deadlineMs(), (outcome) => {
       if (!outcome.ok) exchange.fail(outcome.error);
       // Others may have taken the room since.
-      else if (exchange.hasRoom()) answer(outcome.stampMs);
+      else if (exchange.hasCapacity()) answer(outcome.stampMs);
     });
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { fill, start } from './http.test-support.ts';
 
 test('a list tells values and what is known of each key', async (t) => {

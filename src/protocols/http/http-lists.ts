@@ -1,14 +1,14 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { prefixEnd, type RangeEntry, type RangeQuery } from '../../kv/range.ts';
-import { denied } from '../../listeners/access/caller.ts';
-import { readableRange } from '../../listeners/access/readable-range.ts';
+import { denied } from '../../service/access/caller.ts';
+import { readableRange } from '../../service/access/readable-range.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import type { KvService, WriteOutcome } from '../../listeners/kv-service.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import type { KvService, WriteOutcome } from '../../service/kv-service.ts';
 import { PacedWork } from '../../listeners/paced-work.ts';
-import { RangeCounts } from '../../listeners/range-counts.ts';
-import { FolderWalk } from './folder-walk.ts';
+import { RangeCounts } from '../../service/range-counts.ts';
+import { FolderScan } from './folder-scan.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import type { HttpKeys } from './http-keys.ts';
 import { writtenValue, type ValueStyle } from './http-values.ts';
@@ -76,7 +76,7 @@ export class HttpLists {
   count(query: Pick<ListQuery, 'prefix' | 'start' | 'consistency'>, exchange: HttpExchange): void {
     this.#read(query, exchange, () => {
       const { reads } = this.#options;
-      const { rights } = exchange.visitor;
+      const { rights } = exchange.principal;
       const counting = new KeyCount({ reads, counts: this.#counts, rights }, boundsOf(query));
       this.#inPieces(
         exchange,
@@ -96,7 +96,7 @@ export class HttpLists {
     let deleted = 0;
     const deleteNext = (): void =>
       this.#inPieces(exchange, () => {
-        const { rights, user } = exchange.visitor;
+        const { rights, user } = exchange.principal;
         if (rights !== null && !rights.mayRange('write', prefix, bounds.end))
           throw stopped(deleted, denied(user, `delete all keys that begin with ${JSON.stringify(prefix)}`));
         const limits = { limit: DELETED_MAX, bytesMax: Infinity, keysOnly: true };
@@ -125,15 +125,15 @@ export class HttpLists {
   ): void {
     const { service, clock, requestTimeoutMs } = this.#options;
     const ops = entries.map(({ key }) => ({ op: 'delete', key, version: 0 }) as const);
-    service.write(ops, clock.monotonicMs() + requestTimeoutMs, done, exchange.visitor);
+    service.write(ops, clock.monotonicMs() + requestTimeoutMs, done, exchange.principal);
   }
 
   #listFolders(query: ListQuery, stampMs: number, exchange: HttpExchange): void {
     const pin = this.#options.reads.openSnapshot();
-    const { rights } = exchange.visitor;
+    const { rights } = exchange.principal;
     const { values } = query;
     const bytesMax = values === undefined ? Infinity : pageBytesMax;
-    const walk = new FolderWalk({ ...query, bytesMax }, (part) =>
+    const walk = new FolderScan({ ...query, bytesMax }, (part) =>
       readableRange(rights, part, (part) => pin.range(part)),
     );
     const valueOf = (key: string): Uint8Array =>
@@ -181,17 +181,17 @@ export class HttpLists {
   ): void {
     this.#keys.read(query.consistency, exchange, (stampMs) =>
       exchange.orFail(() => {
-        const { visitor } = exchange;
-        const refusal = visitor.refusalOfAny('read');
+        const { principal } = exchange;
+        const refusal = principal.refusalOfAny('read');
         if (refusal !== null) throw refusal;
-        visitor.witness?.sawReads('range', boundsOf(query).start);
+        principal.auditor?.sawReads('range', boundsOf(query).start);
         done(stampMs);
       }),
     );
   }
 
-  #range(query: RangeQuery, { visitor }: HttpExchange): ReturnType<KvReads['range']> {
-    return readableRange(visitor.rights, query, (part) => this.#options.reads.range(part));
+  #range(query: RangeQuery, { principal }: HttpExchange): ReturnType<KvReads['range']> {
+    return readableRange(principal.rights, query, (part) => this.#options.reads.range(part));
   }
 
   /** As long as there is somebody who waits for it; then calls `end`. */

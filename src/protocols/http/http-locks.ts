@@ -1,9 +1,9 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { KeyTurns, Waiter } from '../../listeners/key-turns.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import type { KvService, WriteOp, WriteResult, WriteTerms } from '../../listeners/kv-service.ts';
-import type { WatchHub } from '../../listeners/watch-hub.ts';
+import type { KeyTurns, Waiter } from '../../service/key-turns.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import type { KvService, WriteOp, WriteResult, WriteTerms } from '../../service/kv-service.ts';
+import type { WatchHub } from '../../service/watch-hub.ts';
 import { failureOf } from '../../wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
@@ -96,7 +96,7 @@ export class HttpLocks {
         if (refusal !== undefined) exchange.fail(refusal);
         else if (outcome.ok) done(outcome.results);
       },
-      exchange.visitor,
+      exchange.principal,
       terms,
     );
   }
@@ -118,7 +118,7 @@ export class HttpLocks {
   #ifHeld(lock: string, token: number, exchange: HttpExchange, done: (lease: number) => void): void {
     const { service, reads, clock, requestTimeoutMs } = this.#options;
     service.readBarrier(clock.monotonicMs() + requestTimeoutMs, (outcome) => {
-      const refusal = outcome.ok ? exchange.visitor.refusal('write', lock) : outcome.error;
+      const refusal = outcome.ok ? exchange.principal.refusal('write', lock) : outcome.error;
       if (refusal !== null) return exchange.fail(refusal);
       const record = reads.get(lock);
       if (record?.version === token && record.lease !== 0) done(record.lease);
@@ -151,7 +151,7 @@ class Acquiring {
     this.#endMs = options.clock.monotonicMs() + query.waitMs;
     this.#waiter = {
       key: query.key,
-      who: exchange.visitor,
+      who: exchange.principal,
       sinceMs: options.clock.monotonicMs(),
       tell: () => {
         this.#patience?.cancel();
@@ -184,7 +184,7 @@ class Acquiring {
     const { key, value, ttlMs } = this.#query;
     const op = { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent', lease } as const;
     const { service, clock, requestTimeoutMs } = this.#options;
-    const { visitor } = this.#exchange;
+    const { principal } = this.#exchange;
     service.write(
       [op],
       clock.monotonicMs() + requestTimeoutMs,
@@ -197,20 +197,20 @@ class Acquiring {
         }
         // Nobody is left who would keep the lease, or it is not needed yet. If this fails, its time ends it.
         const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
-        service.write([{ op: 'lease-revoke', lease }], deadlineMs, () => undefined, visitor);
+        service.write([{ op: 'lease-revoke', lease }], deadlineMs, () => undefined, principal);
         if (refusal !== undefined) this.#fail(refusal);
         else if (result?.status === 'exists') this.#wait();
         else if (result?.status === 'lease-not-found') this.#grant();
         else if (result !== undefined) this.#fail(failureOf(op, result) ?? lost());
       },
-      visitor,
+      principal,
     );
   }
 
   /** Waits until the key is gone, and those who came before have had their turn. */
   #wait(): void {
     const { service, hub, turns, clock } = this.#options;
-    const { visitor } = this.#exchange;
+    const { principal } = this.#exchange;
     const leftMs = this.#endMs - clock.monotonicMs();
     if (this.#exchange.isOver) return;
     if (leftMs <= 0) return this.#fail(held());
@@ -219,7 +219,7 @@ class Acquiring {
     service.readBarrier(this.#endMs, (outcome) => {
       if (this.#exchange.isOver) return;
       const refusal = outcome.ok
-        ? (visitor.refusal('write', this.#query.key) ?? hub.refusal())
+        ? (principal.refusal('write', this.#query.key) ?? hub.refusal())
         : outcome.error;
       if (refusal === null) turns.add(this.#waiter);
       else this.#fail(refusal);

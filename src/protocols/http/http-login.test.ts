@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore, passwordHash } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore, passwordHash } from '../../service/access/guarded-store.test-support.ts';
 import { isFromOtherSite } from './http-credentials.ts';
 import { RawClient, start } from './http.test-support.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { start } from './http.test-support.ts';
 
 const json = { 'content-type': 'application/json' };

@@ -2,13 +2,13 @@ import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { makeToken, parseToken } from '../../base/token.ts';
 import { encodeAccessChange, type AccessChange } from '../../kv/access/access-change.ts';
-import type { Right, Rights } from '../../kv/access/rights.ts';
+import type { Right, Permissions } from '../../kv/access/permissions.ts';
 import { prefixEnd } from '../../kv/range.ts';
-import { insider, unauthenticated } from '../../listeners/access/caller.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import { insider, unauthenticated } from '../../service/access/caller.ts';
+import type { Gate } from '../../service/access/gate.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KvService } from '../../listeners/kv-service.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { setCookie, type KeptToken, type LoginCookie } from './http-login-cookie.ts';
 
@@ -36,16 +36,16 @@ export class HttpLogins {
 
   login(user: string, password: string, exchange: HttpExchange): void {
     const { gate } = this.#options;
-    const visitor = gate.visitor(exchange.visitor.peer, 'http');
-    gate.enter(visitor, { user, password }, this.#deadlineMs(), (refusal) => {
+    const principal = gate.principal(exchange.principal.peer, 'http');
+    gate.enter(principal, { user, password }, this.#deadlineMs(), (refusal) => {
       if (refusal !== null) return exchange.fail(refusal);
       const { id: token, hash, text } = makeToken(KIND);
       const added = { action: 'add-token', user, token, hash, ttlMs: LOGIN_S * 1_000 } as const;
-      this.#change([...this.#excessOf(user), added], visitor, (error) => {
+      this.#change([...this.#excessOf(user), added], principal, (error) => {
         if (error !== null) return exchange.fail(error);
         const kept = { name: this.#options.cookie.name, token: text };
         const headers = { 'Set-Cookie': setCookie(kept, LOGIN_S, exchange.isEncrypted) };
-        exchange.answerJson(this.#describe(visitor), headers);
+        exchange.answerJson(this.#describe(principal), headers);
       });
     });
   }
@@ -63,7 +63,7 @@ export class HttpLogins {
     };
     const endNext = ([kept, ...others]: readonly KeptToken[]): void => {
       if (kept === undefined) return answer(null);
-      this.#endToken(kept.token, exchange.visitor, (error) => {
+      this.#endToken(kept.token, exchange.principal, (error) => {
         // It has ended before, or is that of another cluster, which needs its cookie.
         if (error?.code === 'UNAUTHENTICATED') return endNext(others);
         if (!ended.includes(kept.name)) ended.push(kept.name);
@@ -74,25 +74,25 @@ export class HttpLogins {
     endNext(cookie.allIn(exchange.headers));
   }
 
-  #endToken(token: string, { peer }: Visitor, done: (error: KvraftError | null) => void): void {
+  #endToken(token: string, { peer }: Principal, done: (error: KvraftError | null) => void): void {
     const id = parseToken(token)?.id;
     if (id === undefined) return done(unauthenticated('the cookie holds no token'));
     const { gate } = this.#options;
-    const visitor = gate.visitor(peer, 'http');
-    gate.enter(visitor, { token }, this.#deadlineMs(), (refusal) => {
-      if (refusal === null) this.#change([{ action: 'remove-token', token: id }], visitor, done);
+    const principal = gate.principal(peer, 'http');
+    gate.enter(principal, { token }, this.#deadlineMs(), (refusal) => {
+      if (refusal === null) this.#change([{ action: 'remove-token', token: id }], principal, done);
       else done(refusal);
     });
   }
 
   /** Who asks, and what he may do. */
   tell(exchange: HttpExchange): void {
-    exchange.answerJson(this.#describe(exchange.visitor));
+    exchange.answerJson(this.#describe(exchange.principal));
   }
 
-  #describe(visitor: Visitor): object {
+  #describe(principal: Principal): object {
     const { access } = this.#options.gate;
-    const { user, rights } = visitor;
+    const { user, rights } = principal;
     return {
       user: user === '' ? null : user,
       asksForUsers: access.isOn,
@@ -114,13 +114,13 @@ export class HttpLogins {
   /** The visitor has shown who he is. The server does it, as he need not have the right to manage users. */
   #change(
     changes: readonly AccessChange[],
-    { user, peer }: Visitor,
+    { user, peer }: Principal,
     done: (error: KvraftError | null) => void,
   ): void {
     const { service, gate } = this.#options;
     const ops = changes.map((change) => ({ op: 'access', change: encodeAccessChange(change) }) as const);
     // Who logs out is nobody any more once that is done.
-    const witness = gate.witnessOf({ user, peer }, 'http');
+    const auditor = gate.auditorOf({ user, peer }, 'http');
     service.write(
       ops,
       this.#deadlineMs(),
@@ -129,7 +129,7 @@ export class HttpLogins {
         const isDone = outcome.results.at(-1)?.status !== 'too-large';
         done(isDone ? null : new KvraftError('TOO_LARGE', 'this user has as many tokens as he may'));
       },
-      { ...insider, witness },
+      { ...insider, auditor },
     );
   }
 
@@ -142,7 +142,7 @@ export class HttpLogins {
 const ALL = { start: '', end: null };
 
 /** The keys on which somebody has each right, and no higher one: by what they begin with, where that says it, else from one up to another. */
-function grantsOf(rights: Rights): object[] {
+function grantsOf(rights: Permissions): object[] {
   const higher: Right[] = [];
   return (['manage', 'write', 'read'] as const).flatMap((right) => {
     const ranges = rights

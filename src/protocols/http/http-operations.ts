@@ -5,7 +5,7 @@
 import { countOp } from '../../kv/counting.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { changeOf, invalid, queryFields, ttlMsOf } from './http-key-requests.ts';
-import type { WriteOp } from '../../listeners/kv-service.ts';
+import type { WriteOp } from '../../service/kv-service.ts';
 
 const fieldNames = ['by', 'ttl'] as const;
 type FieldName = (typeof fieldNames)[number];

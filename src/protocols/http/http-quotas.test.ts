@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { start } from './http.test-support.ts';
 
 test('507 says that a quota leaves no room, and 429 that there are too many requests', async (t) => {

@@ -1,6 +1,6 @@
 import type { HttpExchange } from './http-exchange.ts';
 import type { Schema, Shape } from './http-shapes.ts';
-import type { HttpNeed } from './http-visitors.ts';
+import type { HttpNeed } from './http-principals.ts';
 
 /** What may stand behind the question mark under one name. */
 export interface QueryField<T = unknown> {

@@ -56,7 +56,7 @@ export class HttpRouter {
     if (prepared === undefined) return exchange.refuseMethod([...routes.keys()]);
     const { route } = prepared;
     if (route.isForAnyHost !== true && !exchange.isForThisServer()) return;
-    if (route.needsRoom === true && !exchange.hasRoom()) return;
+    if (route.needsRoom === true && !exchange.hasCapacity()) return;
     const deadlineMs = this.#clock.monotonicMs() + this.#requestTimeoutMs;
     exchange.admit(route.needs, deadlineMs, () =>
       exchange.orFail(() => this.#ask(prepared, path.slice(place.start.length), exchange)),

@@ -3,7 +3,7 @@ import type { HttpConnection } from './http-connection.ts';
 
 export interface HttpStreamHost {
   /** The client has taken what there was. */
-  roomAgain(): void;
+  onCapacity(): void;
   /** The server is about to stop. */
   stopping(): void;
   /** Nothing can be written any more. */
@@ -39,8 +39,8 @@ export class HttpStream {
   }
 
   /** Whether the server may make something for the client now. */
-  get hasRoom(): boolean {
-    return !this.isFull && this.#connection.hasRoomFor(0);
+  get hasCapacity(): boolean {
+    return !this.isFull && this.#connection.hasCapacityFor(0);
   }
 
   write(bytes: Buffer): void {
@@ -61,7 +61,7 @@ export class HttpStream {
     const wasFull = this.#isFull;
     this.taken++;
     this.#count();
-    if (wasFull && !this.#isFull) this.#host.roomAgain();
+    if (wasFull && !this.#isFull) this.#host.onCapacity();
   }
 
   #count(): void {

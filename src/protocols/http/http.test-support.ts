@@ -1,5 +1,5 @@
-import { gateTo } from '../../listeners/access/gate.test-support.ts';
-import type { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { gateTo } from '../../service/access/gate.test-support.ts';
+import type { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -13,12 +13,12 @@ import { HttpHosts } from './http-hosts.ts';
 import { HttpListener } from './http-listener.ts';
 import { LoginCookie } from './http-login-cookie.ts';
 import { route } from './http-route.ts';
-import { KeyTurns } from '../../listeners/key-turns.ts';
-import { KvReader } from '../../listeners/kv-reader.ts';
-import { WatchHub } from '../../listeners/watch-hub.ts';
-import type { KvService } from '../../listeners/kv-service.ts';
+import { KeyTurns } from '../../service/key-turns.ts';
+import { KvReader } from '../../service/kv-reader.ts';
+import { WatchHub } from '../../service/watch-hub.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import { threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
-import { MachineService } from '../../listeners/machine-service.test-support.ts';
+import { MachineService } from '../../service/machine-service.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 
 interface Options {

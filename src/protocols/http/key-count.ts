@@ -1,10 +1,10 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { Rights } from '../../kv/access/rights.ts';
+import type { Permissions } from '../../kv/access/permissions.ts';
 import type { RangePage, RangeQuery } from '../../kv/range.ts';
 import type { KeyRange } from '../../kv/transactions/transaction.ts';
-import { readableRange, seesAllOf } from '../../listeners/access/readable-range.ts';
-import type { KvReads, Pin } from '../../listeners/kv-reader.ts';
-import type { RangeCounts } from '../../listeners/range-counts.ts';
+import { readableRange, seesAllOf } from '../../service/access/readable-range.ts';
+import type { KvReads, Pin } from '../../service/kv-reader.ts';
+import type { RangeCounts } from '../../service/range-counts.ts';
 
 /** Keys that are counted at a time. */
 const COUNTED_MAX = 1_000;
@@ -16,7 +16,7 @@ export interface KeyCountParts {
   readonly reads: KvReads;
   readonly counts: RangeCounts;
   /** Of who asks: he is told of the keys that he may read. */
-  readonly rights: Rights | null;
+  readonly rights: Permissions | null;
 }
 
 /**

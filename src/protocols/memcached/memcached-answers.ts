@@ -1,7 +1,7 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { OpStatus } from '../../kv/replies.ts';
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
-import type { WriteResult } from '../../listeners/kv-service.ts';
+import type { WriteResult } from '../../service/kv-service.ts';
 import type { Stat } from './memcached-stats.ts';
 
 const tooLarge = 'SERVER_ERROR object too large for cache';

@@ -13,9 +13,9 @@ import type {
 } from './wire/memcached-binary-requests.ts';
 import { binaryStatus } from './wire/memcached-binary-requests.ts';
 import { memcachedVersion } from './wire/memcached-requests.ts';
-import type { KvService, ReadOutcome, ReadRecord, WriteResult } from '../../listeners/kv-service.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import type { KvService, ReadOutcome, ReadRecord, WriteResult } from '../../service/kv-service.ts';
+import type { Gate } from '../../service/access/gate.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { overtaken } from './memcached-answers.ts';
 import {
   faultOf,
@@ -40,16 +40,16 @@ export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
   readonly #stats: MemcachedStats;
   readonly #replies: BinaryReplies;
   readonly #gate: Gate;
-  readonly #visitor: Visitor;
+  readonly #principal: Principal;
 
   constructor(
     { service, gate, clock, stats }: MemcachedHandlerSetup,
     replies: BinaryReplies,
-    visitor: Visitor,
+    principal: Principal,
   ) {
     this.#service = service;
     this.#gate = gate;
-    this.#visitor = visitor;
+    this.#principal = principal;
     this.#clock = clock;
     this.#stats = stats;
     this.#replies = replies;
@@ -110,7 +110,7 @@ export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
   #sasl(request: BinaryRequest, answer: { readonly value: Uint8Array } | null): void {
     if (!this.#gate.access.isOn) {
       const credentials = request.kind === 'sasl-auth' ? credentialsOf(request) : null;
-      if (credentials !== null) this.#gate.greet(this.#visitor, credentials);
+      if (credentials !== null) this.#gate.greet(this.#principal, credentials);
       this.#replies.fail(request, binaryStatus.unknownCommand, 'Unknown command');
     } else if (answer === null) this.#refuse(request, unauthenticated);
     else this.#replies.answer(request, answer);

@@ -1,6 +1,6 @@
 import type { BinaryWrite } from './wire/memcached-binary-requests.ts';
 import { ttlOf } from './wire/memcached-requests.ts';
-import type { WriteOp } from '../../listeners/kv-service.ts';
+import type { WriteOp } from '../../service/kv-service.ts';
 import { flushOp, whens } from './memcached-ops.ts';
 
 /** What a request in the binary protocol does to the store: what the command of that name in text does. */

@@ -27,15 +27,15 @@ export const connectMemcached = (
 function textConnection(setup: MemcachedConnectionSetup, stream: ConnectionStream): ClientConnection {
   const replies = new MemcachedReplies();
   const parser = new MemcachedParser(setup.requestLimits);
-  const visitor = setup.gate.visitor(stream.peer, 'memcached');
-  const handler = new MemcachedHandler(setup, replies, visitor);
-  return new RequestConnection(setup, stream, { parser, replies, handler, visitor });
+  const principal = setup.gate.principal(stream.peer, 'memcached');
+  const handler = new MemcachedHandler(setup, replies, principal);
+  return new RequestConnection(setup, stream, { parser, replies, handler, principal });
 }
 
 function binaryConnection(setup: MemcachedConnectionSetup, stream: ConnectionStream): ClientConnection {
   const replies = new BinaryReplies();
   const parser = new BinaryParser(setup.requestLimits);
-  const visitor = setup.gate.visitor(stream.peer, 'memcached');
-  const handler = new BinaryHandler(setup, replies, visitor);
-  return new RequestConnection(setup, stream, { parser, replies, handler, visitor });
+  const principal = setup.gate.principal(stream.peer, 'memcached');
+  const handler = new BinaryHandler(setup, replies, principal);
+  return new RequestConnection(setup, stream, { parser, replies, handler, principal });
 }

@@ -2,9 +2,9 @@ import type { Clock } from '../../base/clock.ts';
 import type { DumpRequest } from './wire/memcached-requests.ts';
 import type { MemcachedReplies } from './wire/memcached-replies.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import { readableRange } from '../../listeners/access/readable-range.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
+import { readableRange } from '../../service/access/readable-range.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
 import type { AfterAnswer } from '../../listeners/request-handler.ts';
 
 export interface DumpedKey {
@@ -52,7 +52,7 @@ export class MemcachedDump {
   readonly #reads: Pick<KvReads, 'range' | 'endsAtMs'>;
   readonly #clock: Clock;
   readonly #replies: MemcachedReplies;
-  readonly #visitor: Visitor;
+  readonly #principal: Principal;
   /** Where the next page begins, and how many keys have gone before it. */
   #next = '';
   #count = 0;
@@ -61,12 +61,12 @@ export class MemcachedDump {
     reads: Pick<KvReads, 'range' | 'endsAtMs'>,
     clock: Clock,
     replies: MemcachedReplies,
-    visitor: Visitor,
+    principal: Principal,
   ) {
     this.#reads = reads;
     this.#clock = clock;
     this.#replies = replies;
-    this.#visitor = visitor;
+    this.#principal = principal;
   }
 
   /** Answers with one page. */
@@ -78,7 +78,7 @@ export class MemcachedDump {
       limit: Math.min(pageKeysMax, limit - this.#count),
       bytesMax: pageBytesMax,
     };
-    const { entries, next } = readableRange(this.#visitor.rights, query, (part) => this.#reads.range(part));
+    const { entries, next } = readableRange(this.#principal.rights, query, (part) => this.#reads.range(part));
     const lines = entries.map(({ key, record }) => {
       const endsAtMs = this.#reads.endsAtMs(record);
       const expiresAtS = endsAtMs === 0 ? 0 : Math.round((this.#clock.wallMs() + endsAtMs - stampMs) / 1_000);

@@ -4,11 +4,11 @@ import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { MemcachedReplies } from './wire/memcached-replies.ts';
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
-import type { KvService, ReadOutcome, ReadRecord, WriteOp, WriteResult } from '../../listeners/kv-service.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import { unauthenticated } from '../../listeners/access/caller.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import type { KvService, ReadOutcome, ReadRecord, WriteOp, WriteResult } from '../../service/kv-service.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import { unauthenticated } from '../../service/access/caller.ts';
+import type { Gate } from '../../service/access/gate.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { errorLine, lineOf, overtaken, statsLines } from './memcached-answers.ts';
 import { credentialsOfSet } from './memcached-credentials.ts';
 import { MemcachedDump } from './memcached-dump.ts';
@@ -35,7 +35,7 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
   readonly #stats: MemcachedStats;
   readonly #meta: MemcachedMetaAnswers;
   readonly #dump: MemcachedDump;
-  readonly #visitor: Visitor;
+  readonly #principal: Principal;
   readonly #gate: Gate;
   /** The client has logged in here. If that does not hold any more, its values must not be taken for passwords. */
   #hasLoggedIn = false;
@@ -45,16 +45,16 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
   constructor(
     { service, gate, reads, clock, stats }: MemcachedHandlerSetup,
     replies: MemcachedReplies,
-    visitor: Visitor,
+    principal: Principal,
   ) {
     this.#service = service;
     this.#gate = gate;
-    this.#visitor = visitor;
+    this.#principal = principal;
     this.#clock = clock;
     this.#replies = replies;
     this.#stats = stats;
     this.#meta = new MemcachedMetaAnswers(service, replies, stats);
-    this.#dump = new MemcachedDump(reads, clock, replies, visitor);
+    this.#dump = new MemcachedDump(reads, clock, replies, principal);
   }
 
   route(): 'here' {
@@ -75,7 +75,7 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
 
   /** Whether a `set` is to show who the client is, as in a memcached that was started with `-Y`. */
   get #awaitsLogin(): boolean {
-    return this.#gate.access.isOn && this.#visitor.userId === 0 && !this.#hasLoggedIn;
+    return this.#gate.access.isOn && this.#principal.userId === 0 && !this.#hasLoggedIn;
   }
 
   answerOther(request: MemcachedRequest): AfterAnswer {

@@ -1,17 +1,17 @@
-import type { Gate } from '../../listeners/access/gate.ts';
+import type { Gate } from '../../service/access/gate.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { memcachedLimits } from './wire/memcached-requests.ts';
 import type { Admission } from '../../listeners/admission.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import type { KvService } from '../../listeners/kv-service.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import { connectMemcached, type MemcachedConnectionSetup } from './memcached-connection.ts';
 import { MemcachedStats, type MemcachedFacts } from './memcached-stats.ts';
 import { defaultInFlightBytesMax, defaultUnsentBytesMax } from '../../listeners/request-connection.ts';
 import { SocketListener } from '../../listeners/socket-listener.ts';
 import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
-import type { TlsEntrance } from '../../listeners/tls-entrance.ts';
+import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
 
 export interface MemcachedListenerOptions {
   readonly service: KvService;

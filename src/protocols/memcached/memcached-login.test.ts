@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GuardedStore, passwordHash } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore, passwordHash } from '../../service/access/guarded-store.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 import { MemcachedBench } from './memcached.test-support.ts';
 import { packet, packets } from './wire/memcached-binary.test-support.ts';

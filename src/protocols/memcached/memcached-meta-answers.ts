@@ -2,7 +2,7 @@ import { remainingSeconds } from '../../kv/expiry.ts';
 import { mark } from '../../kv/records.ts';
 import type { MetaRequest, MetaSetRequest } from './wire/memcached-requests.ts';
 import type { MemcachedReplies } from './wire/memcached-replies.ts';
-import type { KvService, ReadRecord, WriteResult } from '../../listeners/kv-service.ts';
+import type { KvService, ReadRecord, WriteResult } from '../../service/kv-service.ts';
 import { metaCodeOf } from './memcached-answers.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
 

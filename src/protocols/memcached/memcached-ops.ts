@@ -8,7 +8,7 @@ import type {
   StoreRequest,
 } from './wire/memcached-requests.ts';
 import { ttlOf } from './wire/memcached-requests.ts';
-import type { ReadRecord, WriteOp } from '../../listeners/kv-service.ts';
+import type { ReadRecord, WriteOp } from '../../service/kv-service.ts';
 
 /**
  * What a request does to the store; null if it is a read, or does nothing. `wallMs` is the server's wall clock, by

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 import { faultOf } from './memcached-binary-answers.ts';
 import { MemcachedBench } from './memcached.test-support.ts';

@@ -1,5 +1,5 @@
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
-import type { WriteResult } from '../../listeners/kv-service.ts';
+import type { WriteResult } from '../../service/kv-service.ts';
 
 export type Stat = readonly [name: string, value: number | string];
 

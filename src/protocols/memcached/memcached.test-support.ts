@@ -1,11 +1,11 @@
-import { gateTo } from '../../listeners/access/gate.test-support.ts';
+import { gateTo } from '../../service/access/gate.test-support.ts';
 import { memcachedLimits } from './wire/memcached-requests.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection } from '../../listeners/client-connection.ts';
-import { KvReader } from '../../listeners/kv-reader.ts';
+import { KvReader } from '../../service/kv-reader.ts';
 import { connectMemcached, type MemcachedConnectionSetup } from './memcached-connection.ts';
 import { MemcachedStats } from './memcached-stats.ts';
-import { MachineService } from '../../listeners/machine-service.test-support.ts';
+import { MachineService } from '../../service/machine-service.test-support.ts';
 import { FakeStream, ManualClock } from '../text/connection.test-support.ts';
 
 /** One connection to a memcached port, on a state machine that answers when it is told to. */

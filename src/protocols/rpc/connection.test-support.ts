@@ -1,4 +1,4 @@
-import { gateTo } from '../../listeners/access/gate.test-support.ts';
+import { gateTo } from '../../service/access/gate.test-support.ts';
 import { assert } from '../../base/assert.ts';
 import { FrameDecoder } from '../../base/frame.ts';
 import { RELEASE } from '../../base/releases.ts';
@@ -18,7 +18,7 @@ import { decodeReply, parseReply } from './wire/rpc-replies.ts';
 import { encodeRequest, type Op, type RpcRequest } from './wire/rpc-requests.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
-import { KvReader } from '../../listeners/kv-reader.ts';
+import { KvReader } from '../../service/kv-reader.ts';
 import { RpcService, type EngineStatus } from './rpc-service.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 

@@ -2,9 +2,9 @@ import type { OpResult, Reply } from '../../kv/replies.ts';
 import type { ProposeOutcome, StateHolder } from '../../replica/replicator.ts';
 import type { RpcServerAddress } from './wire/rpc-handshake.ts';
 import type { RpcStatus } from './wire/rpc-replies.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import type { ClusterFacts } from '../../listeners/proposal-check.ts';
+import type { Gate } from '../../service/access/gate.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import type { ClusterFacts } from '../../service/proposal-check.ts';
 
 /**
  * What the RPC protocol asks of the server. Callbacks are never called inside the call that took them, and each is

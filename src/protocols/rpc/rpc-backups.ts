@@ -36,11 +36,11 @@ export class RpcBackups {
 
   next(call: RpcCall, backup: number): void {
     this.#waiting.push({ call, backup });
-    this.roomAgain();
+    this.onCapacity();
   }
 
-  roomAgain(): void {
-    while (this.#waiting.length > 0 && this.#host.hasRoom()) {
+  onCapacity(): void {
+    while (this.#waiting.length > 0 && this.#host.hasCapacity()) {
       const next = this.#waiting.shift();
       if (next !== undefined) this.#answer(next);
     }

@@ -5,7 +5,7 @@ export interface RpcExecutionHost {
   /** Whether the client can read what the first release could not: a bit of `clientFeature`. */
   canRead(feature: number): boolean;
   /** Whether replies that may be large may be made now. */
-  hasRoom(replyBytes?: number): boolean;
+  hasCapacity(replyBytes?: number): boolean;
   /** A request that holds so many bytes is answered; null: without a reply. */
   reply(bytes: number, frame: Buffer | null): void;
 }

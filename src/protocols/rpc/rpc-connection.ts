@@ -23,8 +23,8 @@ import type { RpcBackend } from './rpc-backend.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
 import { RpcExecution } from './rpc-execution.ts';
 import type { RpcExecutionHost } from './rpc-call.ts';
-import type { KeyTurns } from '../../listeners/key-turns.ts';
-import type { WatchHub } from '../../listeners/watch-hub.ts';
+import type { KeyTurns } from '../../service/key-turns.ts';
+import type { WatchHub } from '../../service/watch-hub.ts';
 
 /** What the RPC connections of one server have in common. */
 export interface RpcConnectionSetup {
@@ -80,14 +80,14 @@ export class RpcConnection implements ClientConnection {
     this.#flow = new FlowControl(stream, setup, flowLimits);
     const host: RpcExecutionHost = {
       canRead: (feature) => (this.#clientFeatures & feature) !== 0,
-      hasRoom: (replyBytes) => this.#hasRoom(replyBytes),
+      hasCapacity: (replyBytes) => this.#hasCapacity(replyBytes),
       reply: (bytes, frame) => this.#reply(bytes, frame),
     };
     this.#execution = new RpcExecution(setup, host, stream.peer);
   }
 
   get client(): ConnectedClient {
-    return this.#execution.visitor;
+    return this.#execution.principal;
   }
 
   received(chunk: Buffer): void {
@@ -142,7 +142,7 @@ export class RpcConnection implements ClientConnection {
     this.#flow.pressureChanged();
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     this.#settle();
   }
 
@@ -244,9 +244,9 @@ export class RpcConnection implements ClientConnection {
 
   #settle(): void {
     this.#send();
-    if (this.#lacksRoom && this.#flow.hasRoom(this.#outBytes, 0)) {
+    if (this.#lacksRoom && this.#flow.hasCapacity(this.#outBytes, 0)) {
       this.#lacksRoom = false;
-      this.#execution.roomAgain();
+      this.#execution.onCapacity();
     }
     this.#count();
     this.#flow.regulate(this.#isOpen, this.#decoder.announcedBytes > 0);
@@ -266,10 +266,10 @@ export class RpcConnection implements ClientConnection {
   }
 
   /** Whether so much, or anything at all, may be read from the store for this client. */
-  #hasRoom(replyBytes?: number): boolean {
-    const hasRoom = this.#flow.hasRoom(this.#outBytes, replyBytes);
-    if (!hasRoom) this.#lacksRoom = true;
-    return hasRoom;
+  #hasCapacity(replyBytes?: number): boolean {
+    const hasCapacity = this.#flow.hasCapacity(this.#outBytes, replyBytes);
+    if (!hasCapacity) this.#lacksRoom = true;
+    return hasCapacity;
   }
 
   #count(): void {

@@ -10,18 +10,18 @@ import { clientFeature } from './wire/rpc-handshake.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
 import { encodeReply } from './wire/rpc-replies.ts';
 import type { AccessRequest, BatchRequest, RpcRequest, RpcRequestType } from './wire/rpc-requests.ts';
-import { accessPage } from '../../listeners/access/access-pages.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
-import type { Peer } from '../../listeners/client-connection.ts';
-import { checkedNow, confirmRefusal, keysOf, refusalOf, withOwner } from '../../listeners/proposal-check.ts';
+import { accessPage } from '../../service/access/access-pages.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { Peer } from '../../service/access/peer.ts';
+import { checkedNow, confirmRefusal, keysOf, refusalOf, withOwner } from '../../service/proposal-check.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { RpcBackend } from './rpc-backend.ts';
 import { RpcBackups } from './rpc-backups.ts';
 import { RpcReads } from './rpc-reads.ts';
 import { restore } from './rpc-restores.ts';
 import { RpcResults } from './rpc-results.ts';
-import type { KeyTurns } from '../../listeners/key-turns.ts';
-import type { WatchHub } from '../../listeners/watch-hub.ts';
+import type { KeyTurns } from '../../service/key-turns.ts';
+import type { WatchHub } from '../../service/watch-hub.ts';
 import { RpcWatches } from './rpc-watches.ts';
 
 /**
@@ -82,7 +82,7 @@ const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
 export class RpcExecution {
   readonly #setup: RpcExecutionSetup;
   readonly #host: RpcExecutionHost;
-  readonly visitor: Visitor;
+  readonly principal: Principal;
   readonly #reads: RpcReads;
   readonly #watches: RpcWatches;
   readonly #backups: RpcBackups;
@@ -92,9 +92,9 @@ export class RpcExecution {
   constructor(setup: RpcExecutionSetup, host: RpcExecutionHost, peer?: Peer) {
     this.#setup = setup;
     this.#host = host;
-    this.visitor = setup.backend.gate.visitor(peer);
-    this.#reads = new RpcReads(setup, host, this.visitor);
-    this.#watches = new RpcWatches(setup, host, this.visitor);
+    this.principal = setup.backend.gate.principal(peer);
+    this.#reads = new RpcReads(setup, host, this.principal);
+    this.#watches = new RpcWatches(setup, host, this.principal);
     this.#backups = new RpcBackups(setup, host);
     this.#results = new RpcResults(setup, host);
   }
@@ -107,11 +107,11 @@ export class RpcExecution {
   /** Takes a request that holds `bytes` until it is answered. */
   start(id: number, request: RpcRequest, bytes: number): void {
     const call = this.#call(id, bytes);
-    const refusal = openToAll[request.type] ? null : this.visitor.refusalOfAny();
+    const refusal = openToAll[request.type] ? null : this.principal.refusalOfAny();
     if (refusal === null) return this.#execute(call, request);
     // A server that is behind may not know him yet.
     this.#setup.backend.readBarrier(call.deadlineMs, (outcome) => {
-      const reason = outcome.ok ? this.visitor.refusalOfAny() : outcome.error;
+      const reason = outcome.ok ? this.principal.refusalOfAny() : outcome.error;
       if (reason !== null) return call.fail(reason);
       this.#execute(call, request);
       this.turn();
@@ -122,7 +122,7 @@ export class RpcExecution {
     const { id } = call;
     switch (request.type) {
       case 'login':
-        return this.#setup.backend.gate.enter(this.visitor, request, call.deadlineMs, (refusal) => {
+        return this.#setup.backend.gate.enter(this.principal, request, call.deadlineMs, (refusal) => {
           if (refusal === null) call.answer(encodeReply.done(id));
           else call.fail(refusal);
         });
@@ -190,9 +190,9 @@ export class RpcExecution {
 
   /** A backup holds all keys, and the users: who may not manage everything gets none, and brings none back. */
   #ifManager(call: RpcCall, { type }: RpcRequest, execute: () => void): void {
-    const refusal = (): KvraftError | null => this.visitor.refusal('manage', '');
+    const refusal = (): KvraftError | null => this.principal.refusal('manage', '');
     const decide = (reason: KvraftError | null): void => {
-      this.visitor.witness?.sawManager(type, reason);
+      this.principal.auditor?.sawManager(type, reason);
       if (reason === null) execute();
       else call.fail(reason);
     };
@@ -208,11 +208,11 @@ export class RpcExecution {
   }
 
   /** The client has taken replies. */
-  roomAgain(): void {
-    this.#reads.roomAgain();
-    this.#watches.roomAgain();
-    this.#backups.roomAgain();
-    this.#results.roomAgain();
+  onCapacity(): void {
+    this.#reads.onCapacity();
+    this.#watches.onCapacity();
+    this.#backups.onCapacity();
+    this.#results.onCapacity();
   }
 
   /** Ends what would wait for long; nothing more is started. */
@@ -253,9 +253,9 @@ export class RpcExecution {
     const { backend } = this.#setup;
     backend.readBarrier(call.deadlineMs, (outcome) => {
       const { gate } = backend;
-      const refusal = outcome.ok ? (gate.access.isOn ? this.visitor.refusalOfAny() : null) : outcome.error;
+      const refusal = outcome.ok ? (gate.access.isOn ? this.principal.refusalOfAny() : null) : outcome.error;
       if (refusal !== null) return call.fail(refusal);
-      call.answer(encodeReply.access(call.id, accessPage(gate, this.visitor, after, backend.logTimeMs())));
+      call.answer(encodeReply.access(call.id, accessPage(gate, this.principal, after, backend.logTimeMs())));
     });
   }
 
@@ -266,7 +266,7 @@ export class RpcExecution {
 
   /** To whom a session belongs: servers of earlier releases do not know that, and there are no users then. */
   #user(): { readonly user?: number } {
-    const { userId } = this.visitor;
+    const { userId } = this.principal;
     return userId === 0 ? {} : { user: userId };
   }
 
@@ -276,37 +276,37 @@ export class RpcExecution {
     if (fault !== null) return call.fail(fault);
     const { backend } = this.#setup;
     if (this.#refusalOf(request) === null) return this.#proposeBatch(call, request);
-    confirmRefusal(ops, this.visitor, backend, call.deadlineMs, (refusal) => {
+    confirmRefusal(ops, this.principal, backend, call.deadlineMs, (refusal) => {
       const reason = refusal ?? this.#refusalOf(request);
       if (reason === null) return this.#proposeBatch(call, request);
-      this.visitor.witness?.sawOps(ops, reason);
+      this.principal.auditor?.sawOps(ops, reason);
       call.fail(reason);
     });
   }
 
   #refusalOf({ ops, fence }: BatchRequest): KvraftError | null {
-    const visitor = this.visitor;
+    const principal = this.principal;
     return (
-      refusalOf(ops, visitor, this.#setup.backend) ??
-      (fence === null ? null : visitor.refusal('read', fence.lock))
+      refusalOf(ops, principal, this.#setup.backend) ??
+      (fence === null ? null : principal.refusal('read', fence.lock))
     );
   }
 
   #proposeBatch(call: RpcCall, request: BatchRequest): void {
     const { session, number, lowest, atomic, ops: sent, fence } = request;
-    const tooMany = this.visitor.isFree ? null : this.visitor.rateRefusal(keysOf(sent));
+    const tooMany = this.principal.isFree ? null : this.principal.rateRefusal(keysOf(sent));
     if (tooMany !== null) return call.fail(tooMany);
-    const ops = withOwner(sent, this.visitor);
+    const ops = withOwner(sent, this.principal);
     if (this.#setup.backend.windowIsFull(session, number, lowest)) {
       return call.answer(encodeReply.batch(call.id, 'window-full', []));
     }
-    this.visitor.witness?.sawOps(ops);
-    this.visitor.session = session;
-    const access = checkedNow(this.visitor, this.#setup.backend);
+    this.principal.auditor?.sawOps(ops);
+    this.principal.session = session;
+    const access = checkedNow(this.principal, this.#setup.backend);
     const batch = { command: 'batch', session, number, lowest, atomic, ops, ...access } as const;
     this.#propose(call, fence === null ? batch : { ...batch, fence }, (reply) => {
       if (reply.status === 'ok') {
-        this.visitor.sawDone(ops, reply.results);
+        this.principal.sawDone(ops, reply.results);
         this.#results.answer({ call, session, number }, reply.results);
       }
       // What was sent will never be executed: whether he may do it has to be looked at anew.

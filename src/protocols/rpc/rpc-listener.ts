@@ -6,7 +6,7 @@ import type { Listener } from '../../listeners/listener.ts';
 import type { RpcService } from './rpc-service.ts';
 import { SocketListener } from '../../listeners/socket-listener.ts';
 import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
-import type { TlsEntrance } from '../../listeners/tls-entrance.ts';
+import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
 
 export interface RpcListenerOptions {
   readonly service: RpcService;

@@ -2,9 +2,9 @@ import { KvraftError } from '../../base/errors.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
 import type { RpcRangePage } from './wire/rpc-replies.ts';
 import type { RangeRequest } from './wire/rpc-requests.ts';
-import { readableRange, seesAllOf } from '../../listeners/access/readable-range.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
-import type { KvReads, Pin } from '../../listeners/kv-reader.ts';
+import { readableRange, seesAllOf } from '../../service/access/readable-range.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { KvReads, Pin } from '../../service/kv-reader.ts';
 import { oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
 
 /** A range that is read page by page. */
@@ -22,12 +22,12 @@ interface OpenRange {
 /** The ranges that one connection reads, each from a state of the store that is held for it. */
 export class RpcRanges {
   readonly #reads: KvReads;
-  readonly #visitor: Visitor;
+  readonly #principal: Principal;
   readonly #ranges = new Map<number, OpenRange>();
 
-  constructor(reads: KvReads, visitor: Visitor) {
+  constructor(reads: KvReads, principal: Principal) {
     this.#reads = reads;
-    this.#visitor = visitor;
+    this.#principal = principal;
   }
 
   /** The first page of a range that goes by the id of its request. Throws `OVERLOADED` when too many are open. */
@@ -88,7 +88,7 @@ export class RpcRanges {
     const { version } = snapshot;
     try {
       // What he may read now, whatever it was when he began.
-      const { rights } = this.#visitor;
+      const { rights } = this.#principal;
       const query = { start, end, reverse, keysOnly, limit, bytesMax: rpcLimits.pageBytesMax };
       const { entries, next } = readableRange(rights, query, (part) => snapshot.range(part));
       const isPartial = !seesAllOf(rights, range.asked);

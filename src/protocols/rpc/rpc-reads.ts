@@ -9,7 +9,7 @@ import { longAnswerBytes, type Admission } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';
 import type { RpcBackend } from './rpc-backend.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { RpcRanges } from './rpc-ranges.ts';
 import { oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
 
@@ -33,7 +33,7 @@ export class RpcReads {
   readonly #backend: RpcBackend;
   readonly #longAnswers: PacedWork;
   readonly #host: RpcExecutionHost;
-  readonly #visitor: Visitor;
+  readonly #principal: Principal;
   readonly #ranges: RpcRanges;
   /** Came in this turn, or wait for room. Without any, there is no `turn`. */
   waiting: Read[] = [];
@@ -41,12 +41,12 @@ export class RpcReads {
   readonly #opening = new Set<number>();
   #isAbandoned = false;
 
-  constructor({ backend, admission }: RpcReadsSetup, host: RpcExecutionHost, visitor: Visitor) {
+  constructor({ backend, admission }: RpcReadsSetup, host: RpcExecutionHost, principal: Principal) {
     this.#backend = backend;
     this.#longAnswers = admission.longAnswers;
     this.#host = host;
-    this.#visitor = visitor;
-    this.#ranges = new RpcRanges(backend.reads, visitor);
+    this.#principal = principal;
+    this.#ranges = new RpcRanges(backend.reads, principal);
   }
 
   /** The read begins with `turn`, or when there is room. */
@@ -56,7 +56,7 @@ export class RpcReads {
   }
 
   turn(): void {
-    if (this.waiting.length === 0 || !this.#host.hasRoom(0)) return;
+    if (this.waiting.length === 0 || !this.#host.hasCapacity(0)) return;
     const reads = this.#takeWaiting();
     const linearizable: Read[] = [];
     for (const read of reads) {
@@ -73,13 +73,13 @@ export class RpcReads {
   #takeWaiting(): readonly Read[] {
     const waiting = this.waiting;
     this.waiting = [];
-    if (this.#host.hasRoom()) return waiting;
+    if (this.#host.hasCapacity()) return waiting;
     const reads: Read[] = [];
-    for (const read of waiting) (this.#hasRoomFor(read) ? reads : this.waiting).push(read);
+    for (const read of waiting) (this.#hasCapacityFor(read) ? reads : this.waiting).push(read);
     return reads;
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     this.turn();
   }
 
@@ -125,8 +125,8 @@ export class RpcReads {
   }
 
   /** A short answer may be made where long ones have to wait. */
-  #hasRoomFor({ request }: Read): boolean {
-    return this.#host.hasRoom() || this.#host.hasRoom(this.#bytesOf(request));
+  #hasCapacityFor({ request }: Read): boolean {
+    return this.#host.hasCapacity() || this.#host.hasCapacity(this.#bytesOf(request));
   }
 
   /** Of what is asked for; more where that is not known. */
@@ -139,7 +139,7 @@ export class RpcReads {
   #answer(read: Read, stampMs: number): void {
     const { call, request } = read;
     if (this.#isAbandoned) return call.answer(null);
-    if (!this.#hasRoomFor(read)) {
+    if (!this.#hasCapacityFor(read)) {
       this.waiting.push(read);
       return;
     }
@@ -158,7 +158,7 @@ export class RpcReads {
       case 'range':
         if (!this.#opening.delete(id))
           throw new KvraftError('ABORTED', 'the client does not want the range any more');
-        this.#visitor.witness?.sawReads('range', request.start);
+        this.#principal.auditor?.sawReads('range', request.start);
         return this.#rangeReply(id, this.#ranges.open(id, request, stampMs));
       case 'range-next':
         return this.#rangeReply(id, this.#ranges.next(request.range, request.entriesMax));
@@ -173,8 +173,8 @@ export class RpcReads {
   }
 
   #history(id: number, { key, before, changesMax }: HistoryRequest, stampMs: number): Buffer {
-    const refusal = this.#visitor.refusal('read', key) ?? this.#visitor.rateRefusal([key]);
-    this.#visitor.witness?.sawRead(key, refusal);
+    const refusal = this.#principal.refusal('read', key) ?? this.#principal.rateRefusal([key]);
+    this.#principal.auditor?.sawRead(key, refusal);
     if (refusal !== null) throw refusal;
     const limit = Math.min(changesMax, rpcLimits.historyChangesMax);
     let bytes = 0;
@@ -204,19 +204,19 @@ export class RpcReads {
       );
     }
     for (const key of keys) {
-      const refusal = this.#visitor.refusal('read', key);
+      const refusal = this.#principal.refusal('read', key);
       if (refusal === null) continue;
-      this.#visitor.witness?.sawRead(key, refusal);
+      this.#principal.auditor?.sawRead(key, refusal);
       throw refusal;
     }
     // Only now: who may not read them takes nothing from those who may.
-    const tooMany = this.#visitor.rateRefusal(keys);
+    const tooMany = this.#principal.rateRefusal(keys);
     if (tooMany !== null) throw tooMany;
     let bytes = 0;
     const { reads } = this.#backend;
     const at = past === undefined ? {} : { at: versionOf(past, stampMs, reads) };
     const records = keys.map((key) => {
-      this.#visitor.witness?.sawRead(key, null);
+      this.#principal.auditor?.sawRead(key, null);
       const record = reads.get(key, at);
       if (record === undefined) return null;
       bytes += record.value.length;

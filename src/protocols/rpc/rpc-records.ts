@@ -2,7 +2,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { RecordView } from '../../kv/records.ts';
 import type { RpcRecord } from './wire/rpc-replies.ts';
 import type { Past } from './wire/rpc-requests.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
 
 /** The version that is meant. Throws `COMPACTED` where that is longer ago than what is known. */
 export function versionOf(past: Past, stampMs: number, reads: KvReads): number {

@@ -34,13 +34,13 @@ export class RpcResults {
   answer(executed: Executed, results: readonly OpResult[]): void {
     const { call } = executed;
     if (this.#isAbandoned) call.answer(null);
-    else if (this.#host.hasRoom() || !results.some(({ value }) => value !== undefined))
+    else if (this.#host.hasCapacity() || !results.some(({ value }) => value !== undefined))
       call.answer(this.#reply(call, results));
     else this.#waiting.push(executed);
   }
 
-  roomAgain(): void {
-    while (this.#host.hasRoom()) {
+  onCapacity(): void {
+    while (this.#host.hasCapacity()) {
       const executed = this.#waiting.shift();
       if (executed === undefined) return;
       const { call, session, number } = executed;

@@ -5,13 +5,13 @@ import type { Replicator, StateHolder } from '../../replica/replicator.ts';
 import type { RpcServerAddress } from './wire/rpc-handshake.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
-import { unlessHalfRestored } from '../../listeners/proposal-check.ts';
+import type { Gate } from '../../service/access/gate.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
+import { unlessHalfRestored } from '../../service/proposal-check.ts';
 import type { RpcBackend } from './rpc-backend.ts';
 import { RpcConnection, type RpcConnectionSetup } from './rpc-connection.ts';
-import { KeyTurns } from '../../listeners/key-turns.ts';
-import { WatchHub } from '../../listeners/watch-hub.ts';
+import { KeyTurns } from '../../service/key-turns.ts';
+import { WatchHub } from '../../service/watch-hub.ts';
 
 /** What an engine tells of itself. -1 where there is no leader. */
 export interface EngineStatus {

@@ -4,16 +4,16 @@ import type { ChangeEvent } from '../../kv/change-log.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
 import { encodeReply, type RpcEvent } from './wire/rpc-replies.ts';
 import type { WatchRequest } from './wire/rpc-requests.ts';
-import { bytesOf, everyChange } from '../../listeners/every-change.ts';
-import { Sight } from '../../listeners/access/sight.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
-import type { KvReads } from '../../listeners/kv-reader.ts';
+import { bytesOf, everyChange } from '../../service/every-change.ts';
+import { ReadScope } from '../../service/access/read-scope.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
 import type { RpcBackend } from './rpc-backend.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import { oldRecordOf, recordOf } from './rpc-records.ts';
-import type { KeyTurns, Waiter } from '../../listeners/key-turns.ts';
-import type { WatchHub } from '../../listeners/watch-hub.ts';
-import { Watching, type WatchingParts } from '../../listeners/watching.ts';
+import type { KeyTurns, Waiter } from '../../service/key-turns.ts';
+import type { WatchHub } from '../../service/watch-hub.ts';
+import { Watching, type WatchingParts } from '../../service/watching.ts';
 
 /** Of one answer: more would hold up everybody else while they are encoded. */
 const EVENTS_MAX = 1_024;
@@ -36,12 +36,16 @@ export class RpcWatches {
   readonly #parts: WatchingParts;
   readonly #turns: KeyTurns;
   readonly #host: RpcExecutionHost;
-  readonly #visitor: Visitor;
+  readonly #principal: Principal;
   readonly #waiting = new Map<number, { fail(error: KvraftError): void }>();
   /** For want of room, they were not told of changes. */
   readonly #behind = new Set<Watching>();
 
-  constructor({ backend, clock, watchHub, turns }: WatchesSetup, host: RpcExecutionHost, visitor: Visitor) {
+  constructor(
+    { backend, clock, watchHub, turns }: WatchesSetup,
+    host: RpcExecutionHost,
+    principal: Principal,
+  ) {
     this.#backend = backend;
     this.#clock = clock;
     this.#parts = {
@@ -51,7 +55,7 @@ export class RpcWatches {
     };
     this.#turns = turns;
     this.#host = host;
-    this.#visitor = visitor;
+    this.#principal = principal;
   }
 
   start(call: RpcCall, request: WatchRequest): void {
@@ -66,13 +70,13 @@ export class RpcWatches {
       end();
       call.fail(error);
     };
-    const { prefix, from, sight, previous: withPrevious = false } = request;
+    const { prefix, from, scope, previous: withPrevious = false } = request;
     const limits = { changesMax: EVENTS_MAX, bytesMax: rpcLimits.pageBytesMax };
-    const watched = { visitor: this.#visitor, prefixes: [prefix], from, sight };
+    const watched = { principal: this.#principal, prefixes: [prefix], from, scope };
     const parts = { ...this.#parts, withPrevious };
     const watching = new Watching(parts, watched, everyChange(parts, watched, limits), {
       deadlineMs: () => call.deadlineMs,
-      hasRoom: () => this.#host.hasRoom(),
+      hasCapacity: () => this.#host.hasCapacity(),
       postponed: () => this.#behind.add(watching),
       tell: ({ changes }) => {
         const [first] = changes;
@@ -81,7 +85,7 @@ export class RpcWatches {
         const { reads } = this.#backend;
         const logTimeMs = this.#backend.logTimeMs();
         const events = changes.map((change) => eventOf(change, logTimeMs, reads));
-        const page = { next: watching.next, events, ...sightFor(request, watching.sight) };
+        const page = { next: watching.next, events, ...sightFor(request, watching.scope) };
         call.answer(encodeReply.watch(call.id, page));
       },
       fail,
@@ -103,7 +107,7 @@ export class RpcWatches {
     };
     const waiter: Waiter = {
       key,
-      who: this.#visitor,
+      who: this.#principal,
       sinceMs: this.#clock.monotonicMs(),
       tell: () => {
         end();
@@ -114,7 +118,7 @@ export class RpcWatches {
     this.#waiting.set(call.id, waiting);
     this.#backend.readBarrier(call.deadlineMs, (outcome) => {
       if (this.#waiting.get(call.id) !== waiting) return;
-      const refusal = outcome.ok ? this.#visitor.refusal('read', key) : outcome.error;
+      const refusal = outcome.ok ? this.#principal.refusal('read', key) : outcome.error;
       if (refusal === null) this.#turns.add(waiter);
       else fail(refusal);
     });
@@ -133,7 +137,7 @@ export class RpcWatches {
     return refusal === null;
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     for (const watching of this.#behind) watching.tryAgain();
     this.#behind.clear();
   }
@@ -151,18 +155,18 @@ export class RpcWatches {
   /** Answers at once, from which version on changes are to come. */
   #startNow(call: RpcCall, request: WatchRequest): void {
     this.#backend.readBarrier(call.deadlineMs, (outcome) => {
-      const sight = new Sight(this.#visitor, [request.prefix]);
-      const refusal = outcome.ok ? sight.refusal() : outcome.error;
+      const scope = new ReadScope(this.#principal, [request.prefix]);
+      const refusal = outcome.ok ? scope.refusal() : outcome.error;
       if (refusal !== null) return call.fail(refusal);
       const next = this.#backend.reads.version + 1;
-      call.answer(encodeReply.watch(call.id, { next, events: [], ...sightFor(request, sight.number) }));
+      call.answer(encodeReply.watch(call.id, { next, events: [], ...sightFor(request, scope.number) }));
     });
   }
 }
 
 /** Clients of the first release cannot read it. */
-const sightFor = (request: WatchRequest, sight: number): { readonly sight?: number } =>
-  request.sight === undefined ? {} : { sight };
+const sightFor = (request: WatchRequest, scope: number): { readonly scope?: number } =>
+  request.scope === undefined ? {} : { scope };
 
 const eventOf = (
   { version, type, key, record, previous }: ChangeEvent,

@@ -1,4 +1,4 @@
-import { gateTo } from '../../listeners/access/gate.test-support.ts';
+import { gateTo } from '../../service/access/gate.test-support.ts';
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
@@ -13,7 +13,7 @@ import type {
   WriteOp,
   WriteOutcome,
   WriteResult,
-} from '../../listeners/kv-service.ts';
+} from '../../service/kv-service.ts';
 import { TextConnection, type TextConnectionSetup } from './text-connection.ts';
 
 /** Time that passes when a test says so. */

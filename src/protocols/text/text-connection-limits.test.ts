@@ -202,7 +202,7 @@ test('clients that do not read hold no more together than a part of the limit, a
     heldBytes > 2_000 && heldBytes <= 2_700,
     `${heldBytes} bytes are held: half of the limit, and one reply`,
   );
-  assert.equal(admission.hasRoom, false);
+  assert.equal(admission.hasCapacity, false);
   const late = new TestClient(server);
   late.send('get k\r\n');
   service.finishAll();
@@ -227,7 +227,7 @@ test('clients that do not read hold no more together than a part of the limit, a
   }
   slow.vanish();
   assert.equal(admission.inFlightBytes, 0);
-  assert.ok(admission.hasRoom);
+  assert.ok(admission.hasCapacity);
 });
 
 test('who asks for little has his answer while long ones wait for clients that do not read', () => {
@@ -242,7 +242,7 @@ test('who asks for little has his answer while long ones wait for clients that d
     deaf.send('get long\r\n');
     service.finishAll();
   }
-  assert.deepEqual([admission.hasRoom, admission.underPressure], [false, false]);
+  assert.deepEqual([admission.hasCapacity, admission.underPressure], [false, false]);
   const client = new TestClient(server);
   client.send('get short\r\n');
   service.finishAll();
@@ -266,11 +266,11 @@ test('where ever more clients do not read, each lot of them is dropped sooner th
       client.send('get k\r\n');
     }
     service.finishAll();
-    assert.equal(server.admission.hasRoom, false);
+    assert.equal(server.admission.hasCapacity, false);
     const sinceMs = clock.monotonicMs();
     while (!deaf.every(({ stream }) => stream.destroyed)) clock.advance(25);
     for (const client of deaf) client.vanish();
-    assert.equal(server.admission.hasRoom, true);
+    assert.equal(server.admission.hasCapacity, true);
     return clock.monotonicMs() - sinceMs;
   };
   assert.deepEqual([lastsMs(), lastsMs(), lastsMs(), lastsMs(), lastsMs()], [3_000, 1_500, 750, 500, 500]);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { makeServer, requestTimeoutMs, TestClient } from './connection.test-support.ts';
 import { textDialects } from './wire/text-dialects.ts';
-import type { WriteOp } from '../../listeners/kv-service.ts';
+import type { WriteOp } from '../../service/kv-service.ts';
 
 const keysOf = (ops: readonly WriteOp[] | undefined): string[] | undefined =>
   ops?.map((op) => ('key' in op ? op.key : ''));

@@ -23,7 +23,7 @@ export class TextConnection extends RequestConnection<TextRequest, TextRoute> {
       parser: new TextParser(setup.requestLimits),
       replies,
       handler: new TextHandler(setup, replies),
-      visitor: setup.gate.visitor(stream.peer, 'text'),
+      principal: setup.gate.principal(stream.peer, 'text'),
     });
   }
 }

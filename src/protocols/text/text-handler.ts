@@ -4,8 +4,8 @@ import { KvraftError } from '../../base/errors.ts';
 import type { TextDialect } from './wire/text-dialects.ts';
 import type { TextReplies } from './wire/text-replies.ts';
 import type { TextReadRequest, TextRequest, TextWriteRequest } from './wire/text-requests.ts';
-import type { KvService, ReadOutcome, ReadRecord, WriteOp, WriteResult } from '../../listeners/kv-service.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
+import type { KvService, ReadOutcome, ReadRecord, WriteOp, WriteResult } from '../../service/kv-service.ts';
+import type { Gate } from '../../service/access/gate.ts';
 import type { Redirects, TextRoute } from '../../listeners/redirects.ts';
 import type { AfterAnswer, Need, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 

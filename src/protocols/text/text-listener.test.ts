@@ -1,4 +1,4 @@
-import { gateTo } from '../../listeners/access/gate.test-support.ts';
+import { gateTo } from '../../service/access/gate.test-support.ts';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { FakeService, ManualClock } from './connection.test-support.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import { textListener } from './text-listener.ts';
 import { bothWays, threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
-import { TlsEntrance } from '../../listeners/tls-entrance.ts';
+import { TlsEntrance } from '../../listeners/tls-acceptor.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true, force: true }));

@@ -5,8 +5,8 @@ import type { TextDialect } from './wire/text-dialects.ts';
 import { textRequestLimits } from './wire/text-requests.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
-import type { KvService } from '../../listeners/kv-service.ts';
+import type { Gate } from '../../service/access/gate.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import type { Redirects } from '../../listeners/redirects.ts';
 import { defaultInFlightBytesMax, defaultUnsentBytesMax } from '../../listeners/request-connection.ts';
@@ -15,7 +15,7 @@ import { FirstByteConnection } from '../first-byte-connection.ts';
 import { SocketListener } from '../../listeners/socket-listener.ts';
 import { TextConnection, type TextConnectionSetup } from './text-connection.ts';
 import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
-import type { TlsEntrance } from '../../listeners/tls-entrance.ts';
+import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
 
 export interface TextListenerOptions {
   readonly service: KvService;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GuardedStore } from '../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { makeServer, ManualClock, TestClient } from './connection.test-support.ts';
 import { textDialects } from './wire/text-dialects.ts';
 

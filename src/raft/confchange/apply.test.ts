@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { checkConfState, checkConfStep } from '../invariants.ts';
+import { checkConfState, checkConfStep } from '../../verification/invariants/raft-node.ts';
 import { jointVoteResult } from '../quorum.ts';
 import { change, conf } from '../test/messages.ts';
 import type { ConfChangeStep, ConfState, MemberId } from '../types.ts';

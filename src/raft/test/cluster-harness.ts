@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { createPrng } from '../../base/prng.ts';
-import { ClusterInvariants } from '../cluster-invariants.ts';
+import { ClusterInvariants } from '../../verification/invariants/raft-cluster.ts';
 import type { Tuning } from '../config.ts';
 import { describeMember } from '../describe.ts';
 import type { RawNode } from '../raw-node.ts';

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { InitialState, RaftConfig, Tuning } from '../config.ts';
-import type { DurableState } from '../invariants.ts';
+import type { DurableState } from '../../verification/invariants/raft-node.ts';
 import { RawNode } from '../raw-node.ts';
 import type { Ready } from '../ready.ts';
 import type { ConfState, Entry, HardState, MemberId, Message, ReadState, SnapshotMeta } from '../types.ts';

@@ -1,7 +1,13 @@
 import { createPrng } from '../../base/prng.ts';
 import type { InitialState, Tuning } from '../config.ts';
-import { checkDurable, checkLog, checkNode, checkStep, summaryOf } from '../invariants.ts';
-import type { NodeSummary } from '../invariants.ts';
+import {
+  checkDurable,
+  checkLog,
+  checkNode,
+  checkStep,
+  summaryOf,
+} from '../../verification/invariants/raft-node.ts';
+import type { NodeSummary } from '../../verification/invariants/raft-node.ts';
 import type { RawNode } from '../raw-node.ts';
 import { TestNode, testTuning } from './node.ts';
 import type { AppliedState, World } from './node.ts';

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryStorage } from '../../kv/memory-storage.ts';
-import type { ServerPlace } from '../../net/server-place.ts';
+import type { ServerEndpoints } from '../../net/server-address.ts';
 import { memberId, type ConfState } from '../../raft/types.ts';
 import { beginChange, isMemberChange, type ChangeAnswer, type MemberChange } from './changes.ts';
 import type { ServersRecord } from '../envelope.ts';
-import { Places } from './places.ts';
+import { AddressBook } from './address-book.ts';
 
-const at = (host: string, logPort = 9_000): ServerPlace => ({ host, logPort, clients: ['kvraft:8000'] });
+const at = (host: string, logPort = 9_000): ServerEndpoints => ({ host, logPort, clients: ['kvraft:8000'] });
 
 /** The leader of some servers, which go by their configuration so far. What it writes is executed at once. */
 function leaderOf(voters: readonly number[], release = 2, hosts: readonly string[] = []) {
   const servers = new Map(voters.map((server) => [server, at(hosts[server] ?? `kv-${server}`)]));
-  const places = new Places(new MemoryStorage(), { own: at('kv-0'), servers, changed: new Set() });
+  const places = new AddressBook(new MemoryStorage(), { own: at('kv-0'), servers, changed: new Set() });
   const conf: ConfState = { voters, votersOutgoing: [], learners: [], learnersNext: [] };
   const transfers: number[] = [];
   const node = {
@@ -24,7 +24,7 @@ function leaderOf(voters: readonly number[], release = 2, hosts: readonly string
     transferLeadership: (to: number) => transfers.push(to) > 0,
   };
   const settling = {
-    isUnderWay: false,
+    isInFlight: false,
     write: (entries: ServersRecord['entries']) => places.apply({ record: 'servers', entries }),
   };
   const change = (wish: MemberChange): ChangeAnswer => beginChange(wish, { node, places, settling, release });
@@ -59,7 +59,7 @@ test('what cannot be is refused, with the reason', () => {
   assert.match(reasonOf(change({ ...add, place: at('kv-1', 7_000) })), /server 1 has port 8000 of kv-1/);
   assert.match(reasonOf(change({ kind: 'move', server: 7, place: at('x') })), /no server 7.*member add/);
   assert.match(reasonOf(change({ kind: 'forget', server: 1 })), /remove it/);
-  settling.isUnderWay = true;
+  settling.isInFlight = true;
   assert.equal(change({ ...add, place: at('x') }).state, 'not-yet');
   const alone = leaderOf([0]);
   assert.match(reasonOf(alone.change({ kind: 'move', server: 0, place: at('x') })), /no other server votes/);

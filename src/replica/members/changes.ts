@@ -1,15 +1,21 @@
-import { isLoopback, isPlace, isSamePlace, portOf, type ServerPlace } from '../../net/server-place.ts';
+import {
+  isLoopback,
+  isPlace,
+  isSameEndpoints,
+  portOf,
+  type ServerEndpoints,
+} from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState } from '../../raft/types.ts';
 import { membersOf } from './membership.ts';
 import type { ServerEntry } from '../envelope.ts';
-import type { Places } from './places.ts';
+import type { AddressBook } from './address-book.ts';
 import type { Settling } from './settling.ts';
 
 /** What somebody wants of the members. To remove one is a request of its own. */
 export type MemberChange =
-  | { readonly kind: 'add'; readonly server: number; readonly place: ServerPlace; readonly copy: boolean }
-  | { readonly kind: 'move'; readonly server: number; readonly place: ServerPlace }
+  | { readonly kind: 'add'; readonly server: number; readonly place: ServerEndpoints; readonly copy: boolean }
+  | { readonly kind: 'move'; readonly server: number; readonly place: ServerEndpoints }
   /** It was to be added, and has not come. */
   | { readonly kind: 'forget'; readonly server: number }
   | { readonly kind: 'transfer'; readonly server: number };
@@ -36,15 +42,15 @@ export type ChangeAnswer =
   | { readonly state: 'refused'; readonly reason: string };
 
 /** A server is to be at a place. */
-type Placing = Extract<MemberChange, { readonly place: ServerPlace }>;
+type Placing = Extract<MemberChange, { readonly place: ServerEndpoints }>;
 
 export interface ChangeOptions {
   readonly node: Pick<
     RawNode,
     'id' | 'appliedIndex' | 'confState' | 'confStateAt' | 'progress' | 'transferLeadership'
   >;
-  readonly places: Places;
-  readonly settling: Pick<Settling, 'isUnderWay' | 'write'>;
+  readonly places: AddressBook;
+  readonly settling: Pick<Settling, 'isInFlight' | 'write'>;
   /** Of the cluster. */
   readonly release: number;
 }
@@ -63,7 +69,7 @@ export function beginChange(change: MemberChange, options: ChangeOptions): Chang
         'see kvraft upgrade, or change the configuration',
     );
   }
-  if (settling.isUnderWay) return { state: 'not-yet', reason: 'another change is under way' };
+  if (settling.isInFlight) return { state: 'not-yet', reason: 'another change is under way' };
   const conf = node.confStateAt(node.appliedIndex);
   if (change.kind === 'forget') return forget(change.server, conf, options);
   const entry = entryFor(change, conf, options);
@@ -77,7 +83,7 @@ export function beginChange(change: MemberChange, options: ChangeOptions): Chang
 }
 
 /** The first change has the state say where all members are. */
-function adopted(conf: ConfState, places: Places): Record<string, ServerEntry> {
+function adopted(conf: ConfState, places: AddressBook): Record<string, ServerEntry> {
   const members = new Set(membersOf(conf).map(serverOf));
   const known = [...places.servers].filter(([server]) => members.has(server));
   return Object.fromEntries(known.map(([server, at]) => [server, { at }]));
@@ -92,8 +98,8 @@ function entryFor(
   const { server, place } = change;
   const entry = places.entryOf(server);
   const isMember = membersOf(conf).some((member) => serverOf(member) === server);
-  const isExpected = entry?.to !== undefined && isSamePlace(entry.to, place);
-  const isThere = entry?.to === undefined && entry?.at != null && isSamePlace(entry.at, place);
+  const isExpected = entry?.to !== undefined && isSameEndpoints(entry.to, place);
+  const isThere = entry?.to === undefined && entry?.at != null && isSameEndpoints(entry.at, place);
   if (change.kind === 'add') {
     const copies = entry?.copy === true;
     if ((isExpected || isThere) && copies === change.copy) return DONE;
@@ -115,15 +121,15 @@ function entryFor(
     );
   }
   // Back to where it is: nothing more is expected.
-  const isBack = at !== null && isSamePlace(at, place);
+  const isBack = at !== null && isSameEndpoints(at, place);
   return { at, ...(!isBack && { to: place }), ...(entry?.copy === true && { copy: true }) };
 }
 
 /** Why nobody else can be at this place, or null. */
 export function takenBy(
   server: number,
-  place: ServerPlace,
-  addresses: Iterable<readonly [number, readonly (ServerPlace | null | undefined)[]]>,
+  place: ServerEndpoints,
+  addresses: Iterable<readonly [number, readonly (ServerEndpoints | null | undefined)[]]>,
 ): string | null {
   const ports = portsOf(place);
   for (const [other, known] of addresses) {
@@ -138,7 +144,7 @@ export function takenBy(
 }
 
 /** Why servers on other machines could not find one of them, or null. */
-function foreignLoopback(change: Placing, places: Places): string | null {
+function foreignLoopback(change: Placing, places: AddressBook): string | null {
   const others = [...places.servers].filter(([server]) => server !== change.server);
   const hosts = others.map(([, { host }]) => host);
   if (change.kind === 'add') hosts.push(change.place.host);
@@ -151,7 +157,7 @@ function foreignLoopback(change: Placing, places: Places): string | null {
   );
 }
 
-const portsOf = ({ logPort, clients }: ServerPlace): number[] => [logPort, ...clients.map(portOf)];
+const portsOf = ({ logPort, clients }: ServerEndpoints): number[] => [logPort, ...clients.map(portOf)];
 
 /** Is granted, too, where nobody expects the server. */
 function forget(server: number, conf: ConfState, { places, settling }: ChangeOptions): ChangeAnswer {

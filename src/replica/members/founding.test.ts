@@ -5,7 +5,7 @@ import type { PeerIdentity } from '../../net/transport.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { createPrng } from '../../base/prng.ts';
 import { MemoryStorage } from '../../kv/memory-storage.ts';
-import { SimDisk } from '../../proof/sim/disk.ts';
+import { SimDisk } from '../../verification/sim/disk.ts';
 import { Founding } from './founding.ts';
 import { Identity } from './identity.ts';
 import { Membership } from './membership.ts';

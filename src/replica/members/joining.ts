@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { PeerProgress, RawNode } from '../../raft/raw-node.ts';
 import { generationOf, serverOf, type ConfChangeStep, type MemberId } from '../../raft/types.ts';
 import type { Transport } from '../../net/transport.ts';
-import { isLaterLife, isLatest, membersOf } from './membership.ts';
+import { isLaterIncarnation, isLatest, membersOf } from './membership.ts';
 
 const ASK_EVERY_MS = 500;
 /** Entries that a member may be behind when its vote is to count: the rest takes it a moment. */
@@ -124,7 +124,7 @@ export class Joining {
       const { member, isLearner } = peer;
       if (!isLearner || generationOf(member) === 0 || !keepsUp(peer, node.lastIndex)) continue;
       if (!isLatest(member, conf)) continue;
-      const former = membersOf(conf).filter((life) => isLaterLife(member, life));
+      const former = membersOf(conf).filter((life) => isLaterIncarnation(member, life));
       const isCopy = copies(serverOf(member));
       if (isCopy && former.length === 0) continue;
       const steps = former.map((life): ConfChangeStep => {

@@ -138,12 +138,12 @@ export const membersOf = (conf: ConfState): MemberId[] => [
   ...new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners, ...conf.learnersNext]),
 ];
 
-export const isLaterLife = (later: MemberId, member: MemberId): boolean =>
+export const isLaterIncarnation = (later: MemberId, member: MemberId): boolean =>
   serverOf(later) === serverOf(member) && generationOf(later) > generationOf(member);
 
 /** Whether none of the members is a later life of the same server. */
 export const isLatest = (member: MemberId, conf: ConfState): boolean =>
-  !membersOf(conf).some((other) => isLaterLife(other, member));
+  !membersOf(conf).some((other) => isLaterIncarnation(other, member));
 
 /**
  * Why not to talk with a peer that introduced itself, or null. `pinned` is the incarnation that this server saw

@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { MemoryStorage } from '../../kv/memory-storage.ts';
-import type { ServerPlace } from '../../net/server-place.ts';
+import type { ServerEndpoints } from '../../net/server-address.ts';
 import { applyConfChange } from '../../raft/confchange/apply.ts';
 import { memberId, type ConfChange, type ConfState, type MemberId } from '../../raft/types.ts';
 import { Joining } from './joining.ts';
 import { Moving } from './moving.ts';
 import type { ServerEntry } from '../envelope.ts';
-import { Places } from './places.ts';
+import { AddressBook } from './address-book.ts';
 import { Settling } from './settling.ts';
 
-const at = (host: string): ServerPlace => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });
+const at = (host: string): ServerEndpoints => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });
 const NEXT = memberId(1, 1);
 
 /** Server 0 leads servers 0, 1 and 2, and a next life of server 1 has caught up. Changes count at once. */
@@ -26,7 +26,11 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   let nowMs = 10_000;
   const silent = new Set<MemberId>();
   const transfers: MemberId[] = [];
-  const places = new Places(new MemoryStorage(), { own: at('a'), servers: new Map(), changed: new Set() });
+  const places = new AddressBook(new MemoryStorage(), {
+    own: at('a'),
+    servers: new Map(),
+    changed: new Set(),
+  });
   places.apply({ record: 'servers', entries: { 0: { at: at('a') }, 1: entry } });
   const node = {
     id: 0,
@@ -59,7 +63,7 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
     },
     transferLeadership: (to: MemberId) => transfers.push(to) > 0,
     propose: (data: Uint8Array) => {
-      const record = JSON.parse(Buffer.from(data).toString('utf8', 1)) as Parameters<Places['apply']>[0];
+      const record = JSON.parse(Buffer.from(data).toString('utf8', 1)) as Parameters<AddressBook['apply']>[0];
       places.apply(record);
       return 9;
     },
@@ -141,7 +145,7 @@ test('a server introduces itself anew when it learns that others go by what it s
   const dismissedBy = (id: MemberId, host: string): number[] => {
     const dismissed: number[] = [];
     const servers = new Map([0, 1, 2].map((server) => [server, at(`kv-${server}`)]));
-    const places = new Places(new MemoryStorage(), { own: at(host), servers, changed: new Set() });
+    const places = new AddressBook(new MemoryStorage(), { own: at(host), servers, changed: new Set() });
     const conf: ConfState = { voters: [0, 1, 2], votersOutgoing: [], learners: [NEXT], learnersNext: [] };
     const node = { id, term: 1, role: 'follower' as const, appliedIndex: 9 };
     const settling = new Settling({

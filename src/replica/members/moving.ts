@@ -1,10 +1,10 @@
 import type { Clock } from '../../base/clock.ts';
-import { isSamePlace } from '../../net/server-place.ts';
+import { isSameEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
 import { handOver } from '../disk-space.ts';
-import { isLaterLife, isLatest } from './membership.ts';
-import type { Places } from './places.ts';
+import { isLaterIncarnation, isLatest } from './membership.ts';
+import type { AddressBook } from './address-book.ts';
 
 /** How long a life of a server that has lost its vote to the next one goes on learning: its clients leave it meanwhile. */
 const FAREWELL_MS = 2_000;
@@ -24,7 +24,7 @@ export interface MovingOptions {
     | 'proposeConfChange'
     | 'transferLeadership'
   >;
-  readonly places: Places;
+  readonly places: AddressBook;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logTimeMs: () => number;
 }
@@ -79,7 +79,7 @@ export class Moving {
   #leave(nowMs: number): void {
     const { node, places } = this.#options;
     const { to } = places.entryOf(serverOf(node.id)) ?? {};
-    const isElsewhere = to !== undefined && places.own !== undefined && !isSamePlace(to, places.own);
+    const isElsewhere = to !== undefined && places.own !== undefined && !isSameEndpoints(to, places.own);
     if (!isElsewhere || nowMs - this.#handedOverMs < HAND_OVER_EVERY_MS) return;
     const stays = (member: MemberId): boolean => places.entryOf(serverOf(member))?.to === undefined;
     const hadItsTurn = nowMs - (this.#leadsSinceMs ?? nowMs) >= TURN_MS && !this.#teaches;
@@ -113,4 +113,4 @@ export class Moving {
 
 /** Whether a later life of the same server votes. */
 const isReplaced = (member: MemberId, { voters }: ConfState): boolean =>
-  !voters.includes(member) && voters.some((voter) => isLaterLife(voter, member));
+  !voters.includes(member) && voters.some((voter) => isLaterIncarnation(voter, member));

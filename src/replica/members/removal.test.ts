@@ -37,11 +37,11 @@ function leaderOf(
     progress: () => [...applied.voters, ...applied.learners].map(progress),
     proposeConfChange: (change: ConfChange) => changes.push(change) + 5_000,
   };
-  const { moving = -1, isUnderWay = false } = more;
+  const { moving = -1, isInFlight = false } = more;
   const entryOf = (server: number): ServerEntry | undefined =>
     server === moving ? { at: PLACE, to: { ...PLACE, host: 'new' } } : undefined;
   const remove = (server: number, known: readonly MemberId[] = []): Removal =>
-    beginRemoval(server, { node, known, places: { entryOf }, settling: { isUnderWay }, logTimeMs: 0 });
+    beginRemoval(server, { node, known, places: { entryOf }, settling: { isInFlight }, logTimeMs: 0 });
   return { remove, steps: () => changes.flatMap(({ steps }) => steps) };
 }
 
@@ -53,7 +53,7 @@ interface LeaderOptions {
   /** A server that is expected elsewhere. */
   readonly moving: number;
   /** What was written of the places of servers last is not executed yet. */
-  readonly isUnderWay: boolean;
+  readonly isInFlight: boolean;
 }
 
 test('all lives of a server go in one change, also those of the leader', () => {
@@ -113,7 +113,7 @@ test('nothing is done beside another change, nor by a server that leads no more'
   const three = conf([0, 1, 2]);
   for (const options of [
     { active: conf([0, 1, 2, 3]) },
-    { isUnderWay: true },
+    { isInFlight: true },
     { role: 'follower' as const },
   ]) {
     const server = leaderOf(three, options);

@@ -2,7 +2,7 @@ import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
 import { keepsUp } from './joining.ts';
 import { membersOf } from './membership.ts';
-import type { Places } from './places.ts';
+import type { AddressBook } from './address-book.ts';
 import type { Settling } from './settling.ts';
 
 /** What became of the wish that a server be no member any more. Who has it asks until it is granted or refused. */
@@ -25,8 +25,8 @@ interface RemovalOptions {
   >;
   /** Lives of servers that the log knows, besides those of members. */
   readonly known: readonly MemberId[];
-  readonly places: Pick<Places, 'entryOf'>;
-  readonly settling: Pick<Settling, 'isUnderWay'>;
+  readonly places: Pick<AddressBook, 'entryOf'>;
+  readonly settling: Pick<Settling, 'isInFlight'>;
   readonly logTimeMs: number;
 }
 
@@ -46,7 +46,7 @@ export function beginRemoval(server: number, options: RemovalOptions): Removal {
   }
   const active = node.confState();
   if (membersOf(active).every(isOther)) return { state: 'begun' };
-  if (node.role !== 'leader' || active !== conf || settling.isUnderWay) return UNDER_WAY;
+  if (node.role !== 'leader' || active !== conf || settling.isInFlight) return UNDER_WAY;
   const staying = conf.voters.filter(isOther);
   if (staying.length === 0) {
     return { state: 'refused', reason: `no other server votes than ${server}: add one before` };

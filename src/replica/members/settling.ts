@@ -1,14 +1,14 @@
-import { isSamePlace, type ServerPlace } from '../../net/server-place.ts';
+import { isSameEndpoints, type ServerEndpoints } from '../../net/server-address.ts';
 import type { Transport } from '../../net/transport.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
 import { encodeRecord } from '../envelope.ts';
 import type { ServerEntry, ServersRecord } from '../envelope.ts';
-import type { Places } from './places.ts';
+import type { AddressBook } from './address-book.ts';
 
 export interface SettlingOptions {
   readonly node: Pick<RawNode, 'id' | 'role' | 'term' | 'appliedIndex' | 'confStateAt' | 'propose'>;
-  readonly places: Places;
+  readonly places: AddressBook;
   readonly transport: Pick<Transport, 'dismiss'>;
   readonly logTimeMs: () => number;
 }
@@ -20,7 +20,7 @@ export interface SettlingOptions {
 export class Settling {
   readonly #options: SettlingOptions;
   /** What members said of themselves. */
-  readonly #told = new Map<MemberId, ServerPlace>();
+  readonly #told = new Map<MemberId, ServerEndpoints>();
   /** What this leader wrote last, and in which term. */
   #written = { index: 0, term: 0 };
   /** Whether others can go by what this server has said of its own place. */
@@ -32,12 +32,12 @@ export class Settling {
   }
 
   /** Whether what was written last may not be executed yet. */
-  get isUnderWay(): boolean {
+  get isInFlight(): boolean {
     const { node } = this.#options;
     return this.#written.term === node.term && this.#written.index > node.appliedIndex;
   }
 
-  hear(member: MemberId, place: ServerPlace): void {
+  hear(member: MemberId, place: ServerEndpoints): void {
     this.#told.set(member, place);
   }
 
@@ -45,7 +45,7 @@ export class Settling {
     const { node, places } = this.#options;
     if (!places.isReplicated) return;
     if (!this.#isBelieved) this.#introduceAnew();
-    if (node.role !== 'leader' || this.isUnderWay) return;
+    if (node.role !== 'leader' || this.isInFlight) return;
     const { own } = places;
     if (own !== undefined && places.believes(serverOf(node.id), own)) this.#told.set(node.id, own);
     const entries = this.#news(node.confStateAt(node.appliedIndex));
@@ -63,7 +63,7 @@ export class Settling {
     const { own } = places;
     const { at } = places.entryOf(server) ?? {};
     const isVoter = node.confStateAt(node.appliedIndex).voters.includes(node.id);
-    if (isVoter && own !== undefined && at != null && isSamePlace(at, own)) return;
+    if (isVoter && own !== undefined && at != null && isSameEndpoints(at, own)) return;
     for (const other of places.addresses.keys()) if (other !== server) transport.dismiss(other);
   }
 
@@ -83,9 +83,9 @@ export class Settling {
       const entry: ServerEntry = places.entryOf(server) ?? { at: null };
       if (lifeThatCounts(conf, server, entry) !== member) continue;
       const at = { host, logPort, clients };
-      if (entry.at !== null && isSamePlace(entry.at, at)) continue;
+      if (entry.at !== null && isSameEndpoints(entry.at, at)) continue;
       const { to, ...rest } = entry;
-      const isElsewhere = to !== undefined && !isSamePlace(to, at);
+      const isElsewhere = to !== undefined && !isSameEndpoints(to, at);
       news[server] = { ...rest, at, ...(isElsewhere && { to }) };
     }
     return news;

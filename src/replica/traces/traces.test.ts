@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { insider } from '../../listeners/access/caller.ts';
-import { Stage, RELIABLE_NETWORK } from '../../proof/sim/scenarios/stage.ts';
-import type { SimServer } from '../../proof/sim/sim-server.ts';
+import { insider } from '../../service/access/caller.ts';
+import { Stage, RELIABLE_NETWORK } from '../../verification/sim/scenarios/stage.ts';
+import type { SimServer } from '../../verification/sim/sim-server.ts';
 import { joinRequests, type ExplainedRequest } from '../../server/cluster/slow-requests.ts';
 import type { StepName } from './slow-request.ts';
 

@@ -1,6 +1,6 @@
 import { KvraftError } from '../../base/errors.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { route, type HttpRoute, type QueryField } from '../../protocols/http/http-route.ts';
 import { object, objects, whole } from './answers.ts';
 import { kindsOfHolding, type KindOfHolding } from './holders.ts';
@@ -100,7 +100,7 @@ export function clusterRoutes(insight: Insight, serverId: number): readonly Http
           const wanted = requests.filter((request) => server === undefined || request.server === server);
           return {
             silent,
-            requests: wanted.slice(0, REQUESTS_MAX).map((request) => shownTo(exchange.visitor, request)),
+            requests: wanted.slice(0, REQUESTS_MAX).map((request) => shownTo(exchange.principal, request)),
           };
         }),
     }),
@@ -127,7 +127,7 @@ export function clusterRoutes(insight: Insight, serverId: number): readonly Http
         },
       },
       answer: (exchange, { query: { what, after } }) =>
-        answers.answer(exchange, () => insight.holders.page(what, after, exchange.visitor)),
+        answers.answer(exchange, () => insight.holders.page(what, after, exchange.principal)),
     }),
     memberRoute(insight),
   ];
@@ -140,7 +140,7 @@ function kindOf(text: string | undefined): KindOfHolding {
 }
 
 /** Without the name of a key that the visitor may not read. */
-function shownTo(visitor: Visitor, { key, ...request }: ExplainedRequest): object {
-  const isSeen = key !== undefined && visitor.refusal('read', key) === null;
+function shownTo(principal: Principal, { key, ...request }: ExplainedRequest): object {
+  const isSeen = key !== undefined && principal.refusal('read', key) === null;
   return isSeen ? { ...request, key: escapeBytes(key) } : request;
 }

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { SERVER } from '../../kv/commands.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
-import type { Visitor } from '../../listeners/access/visitor.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { escapeBytes, unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { GivenOut } from './given-out.ts';
 import { findLocks } from './locks.ts';
@@ -80,7 +80,7 @@ export class Holders {
   }
 
   /** `after` is the `next` of the page before, or empty. */
-  page(kind: KindOfHolding, after: string, reader: Visitor): Promise<HoldingPage> {
+  page(kind: KindOfHolding, after: string, reader: Principal): Promise<HoldingPage> {
     switch (kind) {
       case 'locks':
         return this.#locks(after, reader);
@@ -93,7 +93,7 @@ export class Holders {
     }
   }
 
-  async #locks(after: string, reader: Visitor): Promise<HoldingPage> {
+  async #locks(after: string, reader: Principal): Promise<HoldingPage> {
     const { machine, given, clock } = this.#parts;
     const [, lease = '0', name = ''] = /^(\d{1,15})\.(.*)$/s.exec(after) ?? [];
     const place = { lease: Number(lease), key: unescapeBytes(name) };
@@ -123,7 +123,7 @@ export class Holders {
     return { rows, next: next === null ? null : `${next.lease}.${escapeBytes(next.key)}`, silent };
   }
 
-  async #leases(after: number, reader: Visitor): Promise<HoldingPage> {
+  async #leases(after: number, reader: Principal): Promise<HoldingPage> {
     const { machine, given } = this.#parts;
     const found = machine.holdings.leases(after, ROWS_MAX);
     const seen = found.filter(({ id, owner }) => machine.lease(id) !== undefined && isHis(owner, reader));
@@ -143,7 +143,7 @@ export class Holders {
     return { rows, next: nextOf(found), silent };
   }
 
-  async #sessions(after: number, reader: Visitor): Promise<HoldingPage> {
+  async #sessions(after: number, reader: Principal): Promise<HoldingPage> {
     const { machine, given } = this.#parts;
     const found = machine.holdings.sessions(after, ROWS_MAX);
     const seen = found.filter(({ owner }) => isHis(owner, reader));
@@ -162,7 +162,7 @@ export class Holders {
   }
 
   /** Server by server, each connection by its number there. */
-  async #clients(after: string, reader: Visitor): Promise<HoldingPage> {
+  async #clients(after: string, reader: Principal): Promise<HoldingPage> {
     const [, from = '0', number = '0'] = /^(\d{1,5})\.(\d{1,15})$/.exec(after) ?? [];
     const servers = this.#parts
       .servers()
@@ -209,7 +209,7 @@ export class Holders {
   }
 
   /** Clients move from one server to another: the last that was heard of him counts. */
-  #holderOf(lease: number, { leases }: Presence, reader: Visitor): Pick<Holder, 'holder' | 'address'> {
+  #holderOf(lease: number, { leases }: Presence, reader: Principal): Pick<Holder, 'holder' | 'address'> {
     const owner = this.#nameOf(this.#parts.machine.lease(lease)?.owner ?? 0);
     const client = leases.find((one) => one.lease === lease);
     return {
@@ -218,7 +218,7 @@ export class Holders {
     };
   }
 
-  #shown(client: Client, reader: Visitor): Holder {
+  #shown(client: Client, reader: Principal): Holder {
     return {
       holder: client.user,
       address: addressFor(reader, client),
@@ -243,13 +243,13 @@ export class Holders {
   }
 }
 
-const manages = ({ rights }: Visitor): boolean => rights === null || rights.mayAll('manage');
+const manages = ({ rights }: Principal): boolean => rights === null || rights.mayAll('manage');
 
-const isHis = (owner: number, reader: Visitor): boolean =>
+const isHis = (owner: number, reader: Principal): boolean =>
   manages(reader) || (owner !== 0 && owner === reader.userId);
 
 /** Where people work from is for those to know who manage the cluster, and for themselves. */
-const addressFor = (reader: Visitor, { address, user }: Client): string | null =>
+const addressFor = (reader: Principal, { address, user }: Client): string | null =>
   manages(reader) || (user !== '' && user === reader.user) ? address : null;
 
 function numberOf(after: string): number {

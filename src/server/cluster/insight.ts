@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { Shared } from '../../base/shared.ts';
-import type { Gate } from '../../listeners/access/gate.ts';
+import type { Gate } from '../../service/access/gate.ts';
 import { askAdmin } from '../../net/admin-client.ts';
 import type { Address } from '../../net/tcp-sockets.ts';
 import type { RpcService } from '../../protocols/rpc/rpc-service.ts';

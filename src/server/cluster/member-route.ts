@@ -54,11 +54,11 @@ export const memberRoute = (insight: Insight): HttpRoute =>
       },
     },
     answer(exchange, { body: { isTrial = false, ...body } }) {
-      const { visitor } = exchange;
-      const refusal = visitor.refusal('manage', '');
+      const { principal } = exchange;
+      const refusal = principal.refusal('manage', '');
       const wanted = wantedOf(body);
       if (!isTrial || refusal !== null)
-        visitor.witness?.sawManager(`${body.change}-server`, refusal, String(body.id));
+        principal.auditor?.sawManager(`${body.change}-server`, refusal, String(body.id));
       if (refusal !== null) return exchange.fail(refusal);
       answerWith(
         exchange,

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import type { LeaseHolders } from '../../listeners/access/lease-holders.ts';
+import type { LeaseHolders } from '../../service/access/lease-holders.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { RpcService } from '../../protocols/rpc/rpc-service.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Durations, durationPercentile } from '../../base/durations.ts';
-import { SimProcess } from '../../proof/sim/process.ts';
-import { Scheduler } from '../../proof/sim/scheduler.ts';
+import { SimProcess } from '../../verification/sim/process.ts';
+import { Scheduler } from '../../verification/sim/scheduler.ts';
 import { pointsSince, SeriesLog, type Counts } from './series.ts';
 
 const WALL_MS = 5_000_000;

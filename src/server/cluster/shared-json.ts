@@ -19,9 +19,9 @@ export class SharedJson {
 
   /** Answers with what comes of it, or with why nothing does. */
   answer(exchange: HttpExchange, make: () => Promise<object>): void {
-    const { path, query, visitor } = exchange;
+    const { path, query, principal } = exchange;
     // As long as nobody is asked who he is, everybody sees all.
-    const reader = visitor.rights === null ? null : [visitor.user, this.#access.version];
+    const reader = principal.rights === null ? null : [principal.user, this.#access.version];
     const json = async (): Promise<Buffer> => Buffer.from(`${JSON.stringify(await make())}\n`);
     this.#made
       .get(JSON.stringify([path, query, reader]), json)

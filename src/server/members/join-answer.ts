@@ -1,12 +1,12 @@
 import { nodeClock } from '../../base/node-clock.ts';
 import { generationOf, serverOf } from '../../raft/types.ts';
 import type { Transport } from '../../net/transport.ts';
-import type { ServerPlace } from '../../net/server-place.ts';
-import type { Places } from '../../replica/members/places.ts';
+import type { ServerEndpoints } from '../../net/server-address.ts';
+import type { AddressBook } from '../../replica/members/address-book.ts';
 import type { RaftReplica } from '../../replica/raft-engine.ts';
 import type { ServerInput } from '../config-input.ts';
 import type { ClusterConfig } from '../config.ts';
-import { serverAt } from '../places.ts';
+import { serverAt } from '../configured-address.ts';
 import { listenerName } from '../config-listeners.ts';
 import { sharedSettings, type ToldConfig } from './shared-settings.ts';
 
@@ -42,7 +42,7 @@ export const isJoinRequest = (request: unknown): request is JoinRequest =>
 
 interface Joined {
   readonly config: ClusterConfig;
-  readonly places: Places;
+  readonly places: AddressBook;
   readonly replica: Pick<RaftReplica<unknown>, 'readBarrier' | 'status'>;
   readonly transport: Pick<Transport, 'connected'>;
 }
@@ -79,7 +79,7 @@ export function answerJoin(
 }
 
 /** The entry of a configuration for a server at a place. */
-export function entryAt(server: number, place: ServerPlace): ServerInput {
+export function entryAt(server: number, place: ServerEndpoints): ServerInput {
   const { id, hostname, clientPort, logPort, listeners } = serverAt(server, place);
   const [first, ...others] = listeners;
   return {

@@ -1,10 +1,10 @@
 import type { Timer } from '../../base/clock.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { askAdmin } from '../../net/admin-client.ts';
-import { hasSamePorts, isSamePlace, type ServerPlace } from '../../net/server-place.ts';
+import { hasSamePorts, isSameEndpoints, type ServerEndpoints } from '../../net/server-address.ts';
 import type { ClusterKeys } from '../../net/tcp-sockets.ts';
 import { randomHex } from '../../replica/members/identity.ts';
-import type { Places } from '../../replica/members/places.ts';
+import type { AddressBook } from '../../replica/members/address-book.ts';
 import { serverAddress } from '../addresses.ts';
 import { randomPrng } from '../random-prng.ts';
 
@@ -21,7 +21,7 @@ export const isProcessRequest = (request: unknown): request is ProcessRequest =>
 
 export interface NewNameOptions {
   readonly serverId: number;
-  readonly places: Places;
+  readonly places: AddressBook;
   readonly keys: ClusterKeys;
   /** This server is reached at another place than it has told the others. */
   readonly onFound: () => void;
@@ -66,15 +66,16 @@ export class NewName {
   }
 
   /** Where this server may be: with other ports it would have to be started anew. */
-  get #expected(): ServerPlace | null {
+  get #expected(): ServerEndpoints | null {
     const { serverId, places } = this.#options;
     const { own } = places;
     const { to } = places.entryOf(serverId) ?? {};
-    if (to === undefined || own === undefined || !hasSamePorts(to, own) || isSamePlace(to, own)) return null;
+    if (to === undefined || own === undefined || !hasSamePorts(to, own) || isSameEndpoints(to, own))
+      return null;
     return to;
   }
 
-  async #isHere({ host, logPort }: ServerPlace): Promise<boolean> {
+  async #isHere({ host, logPort }: ServerEndpoints): Promise<boolean> {
     const address = serverAddress({ hostname: host, logPort }, this.#options.keys);
     const request: ProcessRequest = { ask: 'process' };
     const answer = await askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, request).catch(() => null);

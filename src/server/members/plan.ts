@@ -1,11 +1,11 @@
 import { KvraftError } from '../../base/errors.ts';
 import { bearable, bearableWith } from '../cluster/resilience.ts';
-import { isSamePlace, type ServerPlace } from '../../net/server-place.ts';
+import { isSameEndpoints, type ServerEndpoints } from '../../net/server-address.ts';
 import { addressText } from '../../net/tcp-sockets.ts';
 import { takenBy } from '../../replica/members/changes.ts';
-import type { KnownPlace } from '../status.ts';
+import type { KnownAddress } from '../status.ts';
 import type { LeaderRequest } from './at-leader.ts';
-import { newPlace, nextPlace, type NamedPorts } from './next-place.ts';
+import { newPlace, nextPlace, type NamedPorts } from './next-address.ts';
 
 /** What somebody wants of the members. */
 export type WantedChange =
@@ -22,7 +22,7 @@ export type WantedChange =
 
 /** The members as they are. */
 export interface PresentMembers {
-  readonly places: readonly KnownPlace[];
+  readonly places: readonly KnownAddress[];
   /** The ids of those that vote, and of those that run. */
   readonly voters: readonly number[];
   readonly running: readonly number[];
@@ -64,7 +64,7 @@ export function planChange(wanted: WantedChange, members: PresentMembers): Chang
       const place = nextPlace(wanted.host, wanted.ports, known);
       refuseTaken(server, place, places);
       const request = { ask: 'change-members', change: { kind: 'move', server, place } } as const;
-      if (at !== null && isSamePlace(at, place)) {
+      if (at !== null && isSameEndpoints(at, place)) {
         return {
           costs: [`server ${server} is there already: it is not moved`],
           request,
@@ -111,7 +111,7 @@ function planRemoval(server: number, { places, voters }: PresentMembers): Change
   };
 }
 
-function placeOf(server: number, places: readonly KnownPlace[]): ServerPlace {
+function placeOf(server: number, places: readonly KnownAddress[]): ServerEndpoints {
   const known = places.find(({ id }) => id === server);
   const place = known?.at ?? known?.to;
   if (place !== undefined) return place;
@@ -120,14 +120,14 @@ function placeOf(server: number, places: readonly KnownPlace[]): ServerPlace {
 }
 
 /** Here, so that whoever asks learns it before anything is agreed on; the leader looks again. */
-function refuseTaken(server: number, place: ServerPlace, places: readonly KnownPlace[]): void {
+function refuseTaken(server: number, place: ServerEndpoints, places: readonly KnownAddress[]): void {
   const others = places.map(({ id, at, to }) => [id, [at, to]] as const);
   const taken = takenBy(server, place, others);
   if (taken !== null) throw new KvraftError('INVALID_ARGUMENT', taken);
 }
 
 /** Somebody may have meant to replace a server on its own machine, as it has lost its data. */
-const whatHelpsInPlace = (server: number, { host }: ServerPlace, running: readonly number[]): string =>
+const whatHelpsInPlace = (server: number, { host }: ServerEndpoints, running: readonly number[]): string =>
   running.includes(server)
     ? `server ${server} stays at ${host}`
     : [
@@ -138,7 +138,7 @@ const whatHelpsInPlace = (server: number, { host }: ServerPlace, running: readon
 /** What is left to do until a server is where it is expected, in words; commands stand in lines of their own. */
 export function whatRemains(
   server: number,
-  { at, to }: { readonly at: ServerPlace | null; readonly to: ServerPlace },
+  { at, to }: { readonly at: ServerEndpoints | null; readonly to: ServerEndpoints },
   members: Omit<PresentMembers, 'voters'>,
 ): string {
   const isMove = at !== null;

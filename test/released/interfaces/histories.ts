@@ -1,4 +1,6 @@
-import type * as Linearizability from '#dist/proof/linearizability/index.js';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type * as Linearizability from '#dist/verification/linearizability/index.js';
 import { moduleOf, type Interface } from './interface.ts';
 
 const lines = (...values: readonly object[]): string =>
@@ -48,9 +50,11 @@ export const checkedHistories: Interface<string> = {
   users: 'whoever has histories checked',
   requests: () => histories,
   async open({ build }) {
+    // Releases 1 and 2 have the checker in `proof/`.
+    const directory = existsSync(join(build, 'dist', 'proof')) ? 'proof' : 'verification';
     const { checkHistory, parseHistory } = await moduleOf<typeof Linearizability>(
       build,
-      'proof/linearizability/index.js',
+      `${directory}/linearizability/index.js`,
     );
     return {
       answer(text) {

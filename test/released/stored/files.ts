@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Client } from 'kvraft';
-import { checkHistory, parseHistory } from '#dist/proof/linearizability/index.js';
+import { checkHistory, parseHistory } from '#dist/verification/linearizability/index.js';
 import { listed, shown } from './shown.ts';
 
 /** What an export keeps of all keys. Times to live go on. */

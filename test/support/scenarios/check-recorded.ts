@@ -1,4 +1,4 @@
-import { checkHistory, type HistoryRecorder } from '#dist/proof/linearizability/index.js';
+import { checkHistory, type HistoryRecorder } from '#dist/verification/linearizability/index.js';
 
 const STEPS_MAX = 20_000_000;
 

@@ -1,5 +1,9 @@
 import { connect, KvraftError, type Client } from '#dist/client/index.js';
-import { HistoryRecorder, type Invocation, type OperationResult } from '#dist/proof/linearizability/index.js';
+import {
+  HistoryRecorder,
+  type Invocation,
+  type OperationResult,
+} from '#dist/verification/linearizability/index.js';
 import { checkRecorded } from './check-recorded.ts';
 import type { KvClient, KvClients, KvClientsOptions } from './kv-clients.ts';
 

@@ -1,4 +1,8 @@
-import { HistoryRecorder, type Invocation, type OperationResult } from '#dist/proof/linearizability/index.js';
+import {
+  HistoryRecorder,
+  type Invocation,
+  type OperationResult,
+} from '#dist/verification/linearizability/index.js';
 import type { Prng } from '#dist/base/prng.js';
 import { TextClient, type TextReply } from '../text-client.ts';
 import { checkRecorded } from './check-recorded.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../../../base/node-clock.ts';
-import { GuardedStore, passwordHash } from '../../../listeners/access/guarded-store.test-support.ts';
+import { GuardedStore, passwordHash } from '../../../service/access/guarded-store.test-support.ts';
 import { backendOf, bytesOf, openStore, serve } from '../etcd.test-support.ts';
 import { authAnswers } from './auth-answers.ts';
 
@@ -69,7 +69,7 @@ test('nobody has to make the role root', async (t) => {
   assert.equal(store.machine.access.isOn, false);
   await client.ask(AUTH, 'UserChangePassword', { name: 'ada', password: 'secret' });
   await client.ask(AUTH, 'AuthEnable', {});
-  assert.ok(store.machine.access.rightsOf('ada').mayAll('manage'));
+  assert.ok(store.machine.access.permissionsOf('ada').mayAll('manage'));
 });
 
 test('users come, get roles and passwords, and go', async (t) => {

@@ -7,7 +7,7 @@ import {
 } from '../../../kv/access/access-change.ts';
 import { ADMIN, ADMIN_GRANTS, type User } from '../../../kv/access/access.ts';
 import type { OpStatus } from '../../../kv/replies.ts';
-import { insider } from '../../../listeners/access/caller.ts';
+import { insider } from '../../../service/access/caller.ts';
 import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend, Header } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
@@ -56,7 +56,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
         wanted = { ...make(), version: access.version };
       } catch (error) {
         if (!(error instanceof EtcdError)) throw error;
-        if (isNewest) return call.fail(call.visitor.refusal('manage', '') ?? error);
+        if (isNewest) return call.fail(call.principal.refusal('manage', '') ?? error);
         return read(
           backend,
           call,
@@ -78,7 +78,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     read(
       backend,
       call,
-      () => (isAllowed() ? null : call.visitor.refusal('manage', '')),
+      () => (isAllowed() ? null : call.principal.refusal('manage', '')),
       () => {
         try {
           answer();
@@ -95,7 +95,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
   const canManagerLogIn = (): boolean =>
     [...access.users].some(
       ([name, { password, tokens }]) =>
-        (password !== null || Object.keys(tokens).length > 0) && access.rightsOf(name).mayAll('manage'),
+        (password !== null || Object.keys(tokens).length > 0) && access.permissionsOf(name).mayAll('manage'),
     );
 
   /** Calls back with the hash that is kept; null where the user is to have no password. */
@@ -109,24 +109,24 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       read(
         backend,
         call,
-        () => call.visitor.refusalOfAny(),
+        () => call.principal.refusalOfAny(),
         () => {
           if (access.isOn) return call.answer({ header: header() });
           const root = access.users.get(ROOT);
           if (root === undefined) return call.fail(refusal('rootUserNotExist'));
-          if (!access.rightsOf(ROOT).mayAll('manage')) return call.fail(refusal('rootRoleNotExist'));
+          if (!access.permissionsOf(ROOT).mayAll('manage')) return call.fail(refusal('rootRoleNotExist'));
           // Where clients show certificates, names are enough.
-          if (call.visitor.peer.certificate === null && !canManagerLogIn()) return call.fail(LOCKED_OUT);
+          if (call.principal.peer.certificate === null && !canManagerLogIn()) return call.fail(LOCKED_OUT);
           const op = {
             op: 'access',
             change: encodeAccessChange({ action: 'switch', on: true, version: access.version }),
           } as const;
-          call.visitor.witness?.sawOps([op]);
+          call.principal.auditor?.sawOps([op]);
           // Whoever can enable it in etcd has not said who he is; root can disable it again.
           write(
             backend,
             op,
-            { deadlineMs: call.deadlineMs, fail: (error) => call.fail(error), visitor: insider },
+            { deadlineMs: call.deadlineMs, fail: (error) => call.fail(error), principal: insider },
             ({ status }) => {
               if (status === 'ok') call.answer({ header: header() });
               else call.fail(refusal('oldAuthRevision'));
@@ -144,7 +144,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       read(
         backend,
         call,
-        () => call.visitor.refusalOfAny(),
+        () => call.principal.refusalOfAny(),
         () => call.answer({ header: header(), enabled: access.isOn, authRevision: access.version + 1 }),
       );
     },
@@ -152,8 +152,8 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     Authenticate({ name, password }, call) {
       const logIn = (): void => {
         if (!access.isOn) return call.fail(refusal('authNotEnabled'));
-        const visitor = gate.visitor(call.visitor.peer, 'etcd');
-        gate.enter(visitor, { user: name, password }, call.deadlineMs, (reason) => {
+        const principal = gate.principal(call.principal.peer, 'etcd');
+        gate.enter(principal, { user: name, password }, call.deadlineMs, (reason) => {
           if (reason?.code === 'UNAUTHENTICATED') return call.fail(refusal('authFailed'));
           if (reason !== null) return call.fail(reason);
           logins.tokenFor(name, call.deadlineMs, (token) => {
@@ -180,7 +180,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     UserGet({ name }, call) {
       show(
         call,
-        () => call.visitor.user === name,
+        () => call.principal.user === name,
         () => call.answer({ header: header(), roles: userOf(name).roles.toSorted() }),
       );
     },
@@ -249,7 +249,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     },
 
     RoleGet({ role }, call) {
-      const isOwn = (): boolean => access.users.get(call.visitor.user)?.roles.includes(role) === true;
+      const isOwn = (): boolean => access.users.get(call.principal.user)?.roles.includes(role) === true;
       show(call, isOwn, () => {
         hasRole(role);
         const grants = grantsOf(role) ?? NOTHING;

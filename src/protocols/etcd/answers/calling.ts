@@ -1,7 +1,7 @@
 import { KvraftError } from '../../../base/errors.ts';
-import type { Caller } from '../../../listeners/access/caller.ts';
-import type { Visitor } from '../../../listeners/access/visitor.ts';
-import type { WriteOp, WriteResult } from '../../../listeners/kv-service.ts';
+import type { Caller } from '../../../service/access/caller.ts';
+import type { Principal } from '../../../service/access/principal.ts';
+import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
 import type { Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';
@@ -9,7 +9,7 @@ import type { Draft, Message } from '../wire/message.ts';
 
 /** What every call has, whatever it asks for. */
 export interface Asked {
-  readonly visitor: Visitor;
+  readonly principal: Principal;
   readonly deadlineMs: number;
   fail(error: EtcdError | KvraftError): void;
 }
@@ -18,7 +18,7 @@ export interface Asked {
 export function write(
   { service }: Pick<EtcdBackend, 'service'>,
   op: WriteOp,
-  call: Pick<Asked, 'deadlineMs' | 'fail'> & { readonly visitor: Caller },
+  call: Pick<Asked, 'deadlineMs' | 'fail'> & { readonly principal: Caller },
   done: (result: WriteResult) => void,
 ): void {
   service.write(
@@ -30,7 +30,7 @@ export function write(
       if (refusal === undefined) done(outcome.results[0] as WriteResult);
       else call.fail(refusal);
     },
-    call.visitor,
+    call.principal,
   );
 }
 
@@ -58,9 +58,9 @@ export function ifManager(
   call: Asked,
   done: () => void,
 ): void {
-  const refusal = (): KvraftError | null => call.visitor.refusal('manage', '');
+  const refusal = (): KvraftError | null => call.principal.refusal('manage', '');
   const decide = (reason: KvraftError | null): void => {
-    call.visitor.witness?.sawManager(action, reason);
+    call.principal.auditor?.sawManager(action, reason);
     if (reason === null) done();
     else call.fail(reason);
   };
@@ -74,13 +74,13 @@ export const filled = <T>({ empty }: Message<T>, said: Partial<T>): T => ({ ...e
 /** A call of the server's own on behalf of another one, which fails with it. */
 export const within = <Response>(
   { clock, requestTimeoutMs }: Pick<EtcdBackend, 'clock' | 'requestTimeoutMs'>,
-  call: Pick<Asked, 'visitor' | 'fail'>,
+  call: Pick<Asked, 'principal' | 'fail'>,
   done: (response: Draft<Response>) => void,
 ): Call<Response> => ({
-  visitor: call.visitor,
+  principal: call.principal,
   deadlineMs: clock.monotonicMs() + requestTimeoutMs,
   answer: done,
-  whenRoom: (callback) => callback(),
+  whenCapacity: (callback) => callback(),
   produce(make) {
     let response: Draft<Response>;
     try {

@@ -121,15 +121,15 @@ export class Candidacy {
   #wait(name: string, standing: Standing, call: Waiting, done: (standing: Standing) => void): void {
     let isOver = false;
     let stopWaiting = (): void => undefined;
-    const { visitor, deadlineMs } = call;
+    const { principal, deadlineMs } = call;
     const leave = (): void => {
       isOver = true;
       stopWaiting();
-      this.resign(standing, { visitor, deadlineMs, fail: () => undefined }, () => undefined);
+      this.resign(standing, { principal, deadlineMs, fail: () => undefined }, () => undefined);
     };
     call.onAbandoned = leave;
     const asked: Asked = {
-      ...{ visitor, deadlineMs },
+      ...{ principal, deadlineMs },
       fail(error) {
         leave();
         call.fail(error);

@@ -52,10 +52,10 @@ export function electionAnswers(
       let stopWaiting = (): void => undefined;
       let isOver = false;
       const look = (): void => {
-        if (isOver || name === null || !stream.hasRoom) return;
+        if (isOver || name === null || !stream.hasCapacity) return;
         const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
         const call = {
-          visitor: stream.visitor,
+          principal: stream.principal,
           deadlineMs,
           fail: (error: EtcdError | KvraftError) => stream.fail(error),
         };
@@ -83,7 +83,7 @@ export function electionAnswers(
           // It goes on until the client has had enough.
         },
         abandoned: end,
-        roomAgain: look,
+        onCapacity: look,
       };
     },
   };

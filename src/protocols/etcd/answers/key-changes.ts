@@ -1,5 +1,5 @@
-import type { KvReads } from '../../../listeners/kv-reader.ts';
-import { PrefixIndex } from '../../../listeners/prefix-index.ts';
+import type { KvReads } from '../../../service/kv-reader.ts';
+import { PrefixIndex } from '../../../service/prefix-index.ts';
 
 /** Tells of the next change below a prefix: who waits for a lock waits for the key of the one before him, and not for all. */
 export class KeyChanges {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { GuardedStore } from '../../../listeners/access/guarded-store.test-support.ts';
-import type { WriteOp } from '../../../listeners/kv-service.ts';
+import type { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
+import type { WriteOp } from '../../../service/kv-service.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
 import { backendOf, bytesOf, openStore, serve, type EtcdClient } from '../etcd.test-support.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';

@@ -10,8 +10,8 @@ import {
   type Transaction,
   type TransactionResult,
 } from '../../../kv/transactions/transaction.ts';
-import type { WriteOp, WriteResult } from '../../../listeners/kv-service.ts';
-import { RangeCounts } from '../../../listeners/range-counts.ts';
+import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
+import { RangeCounts } from '../../../service/range-counts.ts';
 import type { Answers, Call } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
@@ -77,7 +77,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     revision: number,
     call: Call<ValueOf<typeof RangeResponse>>,
   ): void => {
-    const refused = call.visitor.refusalOfRange('read', selection.range);
+    const refused = call.principal.refusalOfRange('read', selection.range);
     if (refused !== null) return call.fail(refused);
     const own = header();
     new RangeReader({ reads, clock, counts }, selection, versionAt(revision)).read(
@@ -98,7 +98,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
       const range = ranges.pop();
       if (range === undefined) return done(earlier);
       const selection = selectionOf(range);
-      const refused = call.visitor.refusalOfRange('read', selection.range);
+      const refused = call.principal.refusalOfRange('read', selection.range);
       if (refused !== null) throw refused;
       new RangeReader({ reads, clock, counts }, selection, versionAt(range.revision)).read(
         (found) =>
@@ -140,7 +140,8 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
       // What is wrong in itself is refused without the others.
       const selection = selectionOf(request);
       const { revision, serializable } = request;
-      const read = (): void => call.whenRoom(() => attempt(call, () => readRange(selection, revision, call)));
+      const read = (): void =>
+        call.whenCapacity(() => attempt(call, () => readRange(selection, revision, call)));
       if (serializable) return read();
       service.readBarrier(call.deadlineMs, (outcome) => {
         if (outcome.ok) read();
@@ -203,7 +204,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
 
     Compact: guarded(({ revision }, call) => {
       const compact = (): void => {
-        const refused = call.visitor.refusalOfAny('write');
+        const refused = call.principal.refusalOfAny('write');
         if (refused !== null) throw refused;
         const version = versionOf(revision);
         const { oldestVersion } = reads;

@@ -1,4 +1,4 @@
-import type { WriteOp, WriteResult } from '../../../listeners/kv-service.ts';
+import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
@@ -33,7 +33,7 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
     read(
       backend,
       call,
-      () => call.visitor.refusalOfAny('write'),
+      () => call.principal.refusalOfAny('write'),
       () => go(leaseOf(machine, ID)),
     );
   }
@@ -71,8 +71,8 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
       return {
         received({ ID }) {
           underWay++;
-          const { visitor } = stream;
-          const call = { visitor, deadlineMs: deadlineMs(), fail: stream.fail.bind(stream) };
+          const { principal } = stream;
+          const call = { principal, deadlineMs: deadlineMs(), fail: stream.fail.bind(stream) };
           let ttlMs = 0;
           change(
             ID,
@@ -97,14 +97,14 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
         abandoned() {
           // What was asked for is done all the same.
         },
-        roomAgain() {
+        onCapacity() {
           // The answers are short, and no more than the requests.
         },
       };
     },
 
     LeaseTimeToLive({ ID, keys: wantsKeys }, call) {
-      const mayRead = () => call.visitor.refusalOfAny('read');
+      const mayRead = () => call.principal.refusalOfAny('read');
       read(backend, call, mayRead, (stampMs) => {
         const id = leaseOf(machine, ID);
         const lease = machine.lease(id);
@@ -112,7 +112,7 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
         call.produce(() => {
           const keys = wantsKeys ? [...machine.leaseKeys(id)] : [];
           for (const key of keys) {
-            const reason = call.visitor.refusal('read', key);
+            const reason = call.principal.refusal('read', key);
             if (reason !== null) throw reason;
           }
           return {
@@ -127,7 +127,7 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
     },
 
     LeaseLeases(_request, call) {
-      const mayRead = () => call.visitor.refusalOfAny('read');
+      const mayRead = () => call.principal.refusalOfAny('read');
       read(backend, call, mayRead, () => {
         const leases = machine.leases().map(([id]) => ({ ID: idOfLease(machine, id) }));
         call.answer({ header: header(), leases });

@@ -1,6 +1,6 @@
 import { KvraftError } from '../../../base/errors.ts';
 import { makeToken } from '../../../base/token.ts';
-import { insider } from '../../../listeners/access/caller.ts';
+import { insider } from '../../../service/access/caller.ts';
 import { encodeAccessChange } from '../../../kv/access/access-change.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 

@@ -1,6 +1,6 @@
 /** What roles grant, as etcd's clients say it: READ, WRITE or both, on a key or on keys up to another. */
 import type { Grants, KeyRange, RangeGrant } from '../../../kv/access/access-change.ts';
-import { rangeOf } from '../../../kv/access/rights.ts';
+import { rangeOf } from '../../../kv/access/permissions.ts';
 import { bytesOf, textOf } from '../kv/key-ranges.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { Permission as PermissionMessage } from '../wire/messages/auth.ts';

@@ -32,8 +32,8 @@ export class SnapshotStream implements Receiver<unknown> {
     const { clock, cluster } = this.#backend;
     // What is in memory has to be written to the disk before.
     const deadlineMs = clock.monotonicMs() + limits.pinMsMax;
-    const { visitor } = this.#stream;
-    const call: Asked = { visitor, deadlineMs, fail: (error) => this.#stream.fail(error) };
+    const { principal } = this.#stream;
+    const call: Asked = { principal, deadlineMs, fail: (error) => this.#stream.fail(error) };
     ifManager(this.#backend, 'backup', call, () =>
       cluster.holdState(false, deadlineMs, (outcome) => void this.#send(outcome)),
     );
@@ -48,7 +48,7 @@ export class SnapshotStream implements Receiver<unknown> {
     this.#goOn();
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     this.#goOn();
   }
 
@@ -92,7 +92,7 @@ export class SnapshotStream implements Receiver<unknown> {
   #give(bytes: Uint8Array): Promise<void> {
     if (this.#isOver) return Promise.resolve();
     this.#stream.send({ blob: bytes });
-    if (this.#stream.hasRoom) return Promise.resolve();
+    if (this.#stream.hasCapacity) return Promise.resolve();
     return new Promise((resolve) => (this.#goOn = resolve));
   }
 }

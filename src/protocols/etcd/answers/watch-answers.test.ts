@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { GuardedStore } from '../../../listeners/access/guarded-store.test-support.ts';
+import type { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
 import {
   backendOf,

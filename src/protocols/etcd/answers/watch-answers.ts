@@ -1,4 +1,4 @@
-import { WatchHub } from '../../../listeners/watch-hub.ts';
+import { WatchHub } from '../../../service/watch-hub.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { WatchStream } from '../watch/watch-stream.ts';

@@ -1,4 +1,4 @@
-import type { Visitor } from '../../../listeners/access/visitor.ts';
+import type { Principal } from '../../../service/access/principal.ts';
 import type { HttpHead } from '../../../listeners/http1/http1-request.ts';
 import { isFromOtherSite } from '../../http/http-credentials.ts';
 import type { HttpHosts } from '../../http/http-hosts.ts';
@@ -55,8 +55,8 @@ export class Gateway {
       if (method !== 'GET' && method !== 'HEAD')
         reply.send(405, { allow: 'GET, HEAD', 'content-type': 'text/plain' }, 'Method Not Allowed\n');
       else
-        host.identify(authorization, deadlineMs, (visitor) => {
-          const refusal = page.needsName ? refusalOf(visitor) : null;
+        host.identify(authorization, deadlineMs, (principal) => {
+          const refusal = page.needsName ? refusalOf(principal) : null;
           if (refusal === null) page.answer(reply, new URLSearchParams(query));
           else answerJson(reply, 401, { error: refusal.message, code: 16 });
         });
@@ -67,15 +67,15 @@ export class Gateway {
     else if (method !== 'POST') answerFault(reply, 501, 12, 'Method Not Allowed');
     else {
       const call = new JsonCall(found, reply, host, deadlineMs);
-      host.identify(authorization, deadlineMs, (visitor) => call.begin(visitor));
+      host.identify(authorization, deadlineMs, (principal) => call.begin(principal));
       return call;
     }
     return nobody;
   }
 }
 
-const refusalOf = (visitor: Visitor | Error): Error | null =>
-  visitor instanceof Error ? visitor : visitor.refusalOfAny();
+const refusalOf = (principal: Principal | Error): Error | null =>
+  principal instanceof Error ? principal : principal.refusalOfAny();
 
 const answerFault = (reply: HttpReply, status: number, code: number, message: string): void =>
   answerJson(reply, status, { error: message, code, message });

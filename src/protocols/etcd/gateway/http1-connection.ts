@@ -1,6 +1,6 @@
 import type { ClientConnection, ConnectionStream } from '../../../listeners/client-connection.ts';
 import type { Http1Request } from '../../../listeners/http1/http1-request.ts';
-import type { EtcdVisitors } from '../etcd-visitors.ts';
+import type { EtcdPrincipals } from '../etcd-principals.ts';
 import type { Gateway } from './gateway.ts';
 import { Http1Exchange } from './http1-exchange.ts';
 
@@ -10,7 +10,7 @@ const nothing = (): void => undefined;
 export class Http1Connection implements ClientConnection {
   readonly #stream: ConnectionStream;
   readonly #gateway: Gateway;
-  readonly #visitors: EtcdVisitors;
+  readonly #principals: EtcdPrincipals;
   /** Null: none is under way. */
   #exchange: Http1Exchange | null = null;
   #isStopping = false;
@@ -21,17 +21,17 @@ export class Http1Connection implements ClientConnection {
   readonly drained = nothing;
   readonly closed = nothing;
   readonly pressureChanged = nothing;
-  readonly roomAgain = nothing;
+  readonly onCapacity = nothing;
   readonly shed = nothing;
 
-  constructor(stream: ConnectionStream, gateway: Gateway, visitors: EtcdVisitors) {
+  constructor(stream: ConnectionStream, gateway: Gateway, principals: EtcdPrincipals) {
     this.#stream = stream;
     this.#gateway = gateway;
-    this.#visitors = visitors;
+    this.#principals = principals;
   }
 
   requested(request: Http1Request): void {
-    const exchange = new Http1Exchange(request, this.#visitors);
+    const exchange = new Http1Exchange(request, this.#principals);
     this.#exchange = exchange;
     request.whenClosed(() => {
       this.#exchange = null;

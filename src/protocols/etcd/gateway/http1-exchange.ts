@@ -1,7 +1,7 @@
 import { limits } from '../../../base/limits.ts';
 import { FULL_BYTES, type Http1Request } from '../../../listeners/http1/http1-request.ts';
 import { refusal } from '../etcd-error.ts';
-import type { EtcdVisitors } from '../etcd-visitors.ts';
+import type { EtcdPrincipals } from '../etcd-principals.ts';
 import type { CallHost, ServedCall } from '../served-call.ts';
 import { JSON_FIELDS, type HttpFields, type HttpReply } from './http-reply.ts';
 
@@ -9,17 +9,17 @@ import { JSON_FIELDS, type HttpFields, type HttpReply } from './http-reply.ts';
 export class Http1Exchange implements HttpReply, CallHost {
   hasBegun = false;
   readonly #request: Http1Request;
-  readonly #visitors: EtcdVisitors;
+  readonly #principals: EtcdPrincipals;
   #call: ServedCall | null = null;
   #isStopping = false;
   #heldBytes = 0;
-  #waitForRoom: (() => void)[] = [];
+  #waitForCapacity: (() => void)[] = [];
   /** Somebody was told that there is no room. */
   #lackedRoom = false;
 
-  constructor(request: Http1Request, visitors: EtcdVisitors) {
+  constructor(request: Http1Request, principals: EtcdPrincipals) {
     this.#request = request;
-    this.#visitors = visitors;
+    this.#principals = principals;
   }
 
   /** The server is about to stop: an answer ends that would go on for ever. */
@@ -52,18 +52,18 @@ export class Http1Exchange implements HttpReply, CallHost {
 
   // Of the call, which has the connection for itself.
 
-  get hasRoom(): boolean {
-    const hasRoom = this.#request.unsentBytes < FULL_BYTES;
-    this.#lackedRoom ||= !hasRoom;
-    return hasRoom;
+  get hasCapacity(): boolean {
+    const hasCapacity = this.#request.unsentBytes < FULL_BYTES;
+    this.#lackedRoom ||= !hasCapacity;
+    return hasCapacity;
   }
 
-  whenRoom(callback: () => void): void {
-    this.#waitForRoom.push(callback);
+  whenCapacity(callback: () => void): void {
+    this.#waitForCapacity.push(callback);
   }
 
-  identify(...asked: Parameters<EtcdVisitors['identify']>): void {
-    this.#visitors.identify(...asked);
+  identify(...asked: Parameters<EtcdPrincipals['identify']>): void {
+    this.#principals.identify(...asked);
   }
 
   started(call: ServedCall): void {
@@ -99,9 +99,9 @@ export class Http1Exchange implements HttpReply, CallHost {
   }
 
   #sent(call: ServedCall): void {
-    if (!this.#lackedRoom || !this.hasRoom) return;
+    if (!this.#lackedRoom || !this.hasCapacity) return;
     this.#lackedRoom = false;
-    for (const callback of this.#waitForRoom.splice(0)) callback();
-    call.roomAgain();
+    for (const callback of this.#waitForCapacity.splice(0)) callback();
+    call.onCapacity();
   }
 }

@@ -20,7 +20,7 @@ const echo: AllAnswers = {
       received: ({ create_request: request }) => stream.send({ watch_id: request?.watch_id }),
       ended: () => stream.end(),
       abandoned: () => undefined,
-      roomAgain: () => undefined,
+      onCapacity: () => undefined,
     }),
   },
 };
@@ -112,7 +112,7 @@ test('who answers a stream hears that it cannot go on', async (t) => {
           received: () => undefined,
           ended: () => undefined,
           abandoned: resolve,
-          roomAgain: () => undefined,
+          onCapacity: () => undefined,
         }),
       },
     }).then((client) => client.open('etcdserverpb.Watch', 'Watch').stream.end(Buffer.of(0, 0, 0, 0, 1, 255)));

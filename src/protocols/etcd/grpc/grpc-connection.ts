@@ -1,13 +1,13 @@
 import type { KvraftError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { limits } from '../../../base/limits.ts';
-import type { Gate } from '../../../listeners/access/gate.ts';
-import type { Visitor } from '../../../listeners/access/visitor.ts';
+import type { Gate } from '../../../service/access/gate.ts';
+import type { Principal } from '../../../service/access/principal.ts';
 import type { Admission } from '../../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../../listeners/client-connection.ts';
 import { FlowControl, type FlowLimits } from '../../../listeners/flow-control.ts';
 import { grpcCode, refusal, type EtcdError } from '../etcd-error.ts';
-import { EtcdVisitors } from '../etcd-visitors.ts';
+import { EtcdPrincipals } from '../etcd-principals.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import { Http2Reply } from '../gateway/http2-reply.ts';
 import { Http2Session, type Http2Host } from '../http2/http2-session.ts';
@@ -50,7 +50,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   readonly #stream: ConnectionStream;
   readonly #flow: FlowControl;
   readonly #session: Http2Session;
-  readonly #visitors: EtcdVisitors;
+  readonly #principals: EtcdPrincipals;
   readonly #calls = new Set<ServedCall>();
   #preambleBytes = 0;
   /** Whether further requests are taken; if not, the connection ends with the last answer. */
@@ -58,7 +58,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   #requestBytes = 0;
   #awaitedBytes = 0;
   #sendIsDue = false;
-  #waitForRoom: (() => void)[] = [];
+  #waitForCapacity: (() => void)[] = [];
   /** Somebody was told that there is no room. */
   #lackedRoom = false;
 
@@ -66,7 +66,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#setup = setup;
     this.#stream = stream;
     this.#flow = new FlowControl(stream, setup, flowLimits);
-    this.#visitors = new EtcdVisitors(setup.gate, stream.peer);
+    this.#principals = new EtcdPrincipals(setup.gate, stream.peer);
     this.#session = new Http2Session(this, setup.clock);
   }
 
@@ -101,7 +101,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#isOpen = false;
     this.#session.abandon();
     this.#session.output.take();
-    this.#waitForRoom = [];
+    this.#waitForCapacity = [];
     this.#settle();
   }
 
@@ -116,7 +116,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#flow.pressureChanged();
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     this.#settle();
   }
 
@@ -142,8 +142,8 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
       return nobody;
     }
     const call = new GrpcCall(method, stream, this, clock.monotonicMs() + patienceMs);
-    this.identify(fields.get('token') ?? fields.get('authorization'), call.deadlineMs, (visitor) =>
-      call.begin(visitor),
+    this.identify(fields.get('token') ?? fields.get('authorization'), call.deadlineMs, (principal) =>
+      call.begin(principal),
     );
     return call;
   }
@@ -156,20 +156,20 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
 
   // Of its calls.
 
-  get hasRoom(): boolean {
-    const hasRoom = this.#flow.hasRoom(this.#session.output.length + this.#session.blockedBytes);
-    this.#lackedRoom ||= !hasRoom;
-    return hasRoom;
+  get hasCapacity(): boolean {
+    const hasCapacity = this.#flow.hasCapacity(this.#session.output.length + this.#session.blockedBytes);
+    this.#lackedRoom ||= !hasCapacity;
+    return hasCapacity;
   }
 
   identify(
     token: string | undefined,
     deadlineMs: number,
-    done: (visitor: Visitor | EtcdError | KvraftError) => void,
+    done: (principal: Principal | EtcdError | KvraftError) => void,
   ): void {
     if (this.#session.blockedBytes > 0 && this.#requestBytes > flowLimits.inFlightBytesMax)
       done(refusal('tooManyRequests'));
-    else this.#visitors.identify(token, deadlineMs, done);
+    else this.#principals.identify(token, deadlineMs, done);
   }
 
   started(call: ServedCall): void {
@@ -180,8 +180,8 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#calls.delete(call);
   }
 
-  whenRoom(callback: () => void): void {
-    this.#waitForRoom.push(callback);
+  whenCapacity(callback: () => void): void {
+    this.#waitForCapacity.push(callback);
   }
 
   holds(bytes: number): void {
@@ -215,17 +215,17 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
       for (const piece of output.take()) this.#stream.write(piece);
     }
     if (this.#awaitedBytes > AWAITED_BYTES_MAX) this.#stream.destroy();
-    if (this.#lackedRoom && this.hasRoom) this.#tellOfRoom();
+    if (this.#lackedRoom && this.hasCapacity) this.#tellOfRoom();
     this.#count();
     if (!this.#isOpen && this.#session.openStreams === 0 && !this.#sendIsDue) this.#flow.end();
   }
 
   #tellOfRoom(): void {
     this.#lackedRoom = false;
-    const waiting = this.#waitForRoom;
-    this.#waitForRoom = [];
+    const waiting = this.#waitForCapacity;
+    this.#waitForCapacity = [];
     for (const callback of waiting) callback();
-    for (const call of this.#calls) call.roomAgain();
+    for (const call of this.#calls) call.onCapacity();
   }
 
   /**

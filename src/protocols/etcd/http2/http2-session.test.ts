@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { gateTo } from '../../../listeners/access/gate.test-support.ts';
+import { gateTo } from '../../../service/access/gate.test-support.ts';
 import { Admission } from '../../../listeners/admission.ts';
 import { FakeStream, ManualClock } from '../../text/connection.test-support.ts';
 import { gatewayTo } from '../gateway/gateway.test-support.ts';

@@ -1,4 +1,4 @@
-import type { KvReads } from '../../../listeners/kv-reader.ts';
+import type { KvReads } from '../../../service/kv-reader.ts';
 import type { RecordView } from '../../../kv/records.ts';
 import type { FoundKey } from '../../../kv/transactions/transaction.ts';
 import { revisionOf } from '../etcd-backend.ts';

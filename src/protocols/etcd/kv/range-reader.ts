@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { KvReads, RangePage } from '../../../listeners/kv-reader.ts';
-import type { RangeCounts } from '../../../listeners/range-counts.ts';
+import type { KvReads, RangePage } from '../../../service/kv-reader.ts';
+import type { RangeCounts } from '../../../service/range-counts.ts';
 import {
   onlyKeyOf,
   type FoundKey,

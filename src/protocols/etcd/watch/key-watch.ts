@@ -1,8 +1,8 @@
 import type { ChangeEvent } from '../../../kv/change-log.ts';
 import { prefixEnd } from '../../../kv/range.ts';
 import { onlyKeyOf, type KeyRange } from '../../../kv/transactions/transaction.ts';
-import type { KvReads } from '../../../listeners/kv-reader.ts';
-import type { WatchHub, Watcher } from '../../../listeners/watch-hub.ts';
+import type { KvReads } from '../../../service/kv-reader.ts';
+import type { WatchHub, Watcher } from '../../../service/watch-hub.ts';
 import { revisionOf } from '../etcd-backend.ts';
 import { foundKeyOf, keyValueOf } from '../kv/key-values.ts';
 import type { LeaseNames } from '../kv/lease-ids.ts';
@@ -19,7 +19,7 @@ const FLUSHED_KEYS_MAX = 1_000;
 
 export interface KeyWatchHost {
   /** Whether events may be sent now. */
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
   /** It is to be added to the hub again when they may. */
   postponed(watch: KeyWatch): void;
   /** Why the client may not know of these keys any more; null: it may. */
@@ -79,7 +79,7 @@ export class KeyWatch implements Watcher {
   }
 
   look(): void {
-    if (!this.#host.hasRoom) return this.#host.postponed(this);
+    if (!this.#host.hasCapacity) return this.#host.postponed(this);
     if (this.#host.isRefused(this.range)) return this.#host.refused(this);
     const events: Event[] = [];
     let bytes = 0;

@@ -1,6 +1,6 @@
 import type { Timer } from '../../../base/clock.ts';
 import type { KeyRange } from '../../../kv/transactions/transaction.ts';
-import type { WatchHub } from '../../../listeners/watch-hub.ts';
+import type { WatchHub } from '../../../service/watch-hub.ts';
 import type { Receiver, Stream } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
@@ -67,15 +67,15 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>>, KeyW
     this.#timer = null;
   }
 
-  roomAgain(): void {
+  onCapacity(): void {
     for (const watch of this.#behind) this.#hub.add(watch);
     this.#behind.clear();
   }
 
   // Of its watches.
 
-  get hasRoom(): boolean {
-    return this.#stream.hasRoom;
+  get hasCapacity(): boolean {
+    return this.#stream.hasCapacity;
   }
 
   postponed(watch: KeyWatch): void {
@@ -83,7 +83,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>>, KeyW
   }
 
   isRefused(range: KeyRange): boolean {
-    return this.#stream.visitor.refusalOfRange('read', range) !== null;
+    return this.#stream.principal.refusalOfRange('read', range) !== null;
   }
 
   refused(watch: KeyWatch): void {

@@ -70,8 +70,8 @@ const request: fc.Arbitrary<RpcRequest> = fc.oneof(
   fc.record({ type: fc.constant('range-next' as const), range: uint, entriesMax: uint }),
   fc.record({ type: fc.constant('range-close' as const), range: uint }),
   fc.record(
-    { type: fc.constant('watch' as const), prefix: text, from: uint, sight: uint, previous: fc.boolean() },
-    { requiredKeys: ['type', 'prefix', 'from', 'sight'] },
+    { type: fc.constant('watch' as const), prefix: text, from: uint, scope: uint, previous: fc.boolean() },
+    { requiredKeys: ['type', 'prefix', 'from', 'scope'] },
   ),
   fc.record({ type: fc.constant('login' as const), user: text, password: text }),
   fc.record({ type: fc.constant('login' as const), token: text }),

@@ -24,7 +24,7 @@ export const feature = {
   /** Backups. */
   backups: 4,
   /** A watch goes on only as long as its client may read the same keys. */
-  sight: 8,
+  scope: 8,
   /** A batch that brings back what the store had, whatever the limits of new keys and values. */
   bringsBack: 16,
 } as const;

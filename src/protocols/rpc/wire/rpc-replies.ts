@@ -83,7 +83,7 @@ export interface RpcWatchPage {
   readonly next: number;
   readonly events: readonly RpcEvent[];
   /** Stands for what the client may read of the keys. Only for one that has sent its own. */
-  readonly sight?: number;
+  readonly scope?: number;
 }
 
 /** What a server says of a backup that begins. */
@@ -146,8 +146,8 @@ export const encodeReply = {
       entries.map((entry) => [encodeKey(entry.key), ...recordFields(entry)]),
       ...(isPartial === undefined ? [] : [isPartial]),
     ),
-  watch: (id: number, { next, events, sight }: RpcWatchPage): Buffer =>
-    ok(id, next, events.map(eventFields), ...(sight === undefined ? [] : [sight])),
+  watch: (id: number, { next, events, scope }: RpcWatchPage): Buffer =>
+    ok(id, next, events.map(eventFields), ...(scope === undefined ? [] : [scope])),
   status: (id: number, status: RpcStatus): Buffer =>
     ok(
       id,
@@ -254,7 +254,7 @@ export const parseReply = {
     whole(fields, () => ({
       next: fields.uint(),
       events: fields.list().map(parseEvent),
-      ...(fields.hasMore && { sight: fields.uint() }),
+      ...(fields.hasMore && { scope: fields.uint() }),
     })),
   history: (fields: Fields): RpcKeyChange[] =>
     whole(fields, () =>

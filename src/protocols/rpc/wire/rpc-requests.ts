@@ -78,7 +78,7 @@ export interface WatchRequest {
   /** The first version of interest; 0: of the next change. */
   readonly from: number;
   /** As the last page of this watch says; 0: it begins. Absent from clients that do not know it. */
-  readonly sight?: number;
+  readonly scope?: number;
   /** Whether events tell what their keys had before. Absent: they do not. */
   readonly previous?: boolean;
 }
@@ -241,17 +241,17 @@ const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcRequest, { t
   },
   watch: {
     code: 9,
-    encode({ prefix, from, sight, previous }, features) {
+    encode({ prefix, from, scope, previous }, features) {
       const fields = [encodeKey(prefix), from];
       // A server that does not know what was before refuses the request: it must not leave that out.
-      if (previous !== undefined) return [...fields, sight ?? 0, previous];
-      return sight !== undefined && (features & feature.sight) !== 0 ? [...fields, sight] : fields;
+      if (previous !== undefined) return [...fields, scope ?? 0, previous];
+      return scope !== undefined && (features & feature.scope) !== 0 ? [...fields, scope] : fields;
     },
     decode: (fields) => ({
       type: 'watch',
       prefix: bytesOf(fields),
       from: fields.uint(),
-      ...(fields.hasMore && { sight: fields.uint() }),
+      ...(fields.hasMore && { scope: fields.uint() }),
       ...(fields.hasMore && { previous: fields.bool() }),
     }),
   },

@@ -1,4 +1,0 @@
-/** What the worker of the page needs. */
-export { scenarios } from '../../proof/sim/scenarios/index.ts';
-export { scenes } from '../scenes/index.ts';
-export { Run, serversOf } from './run.ts';

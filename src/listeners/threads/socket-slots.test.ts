@@ -1,0 +1,14 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { openPlaces, SocketSlots } from './socket-slots.ts';
+
+test('threads share their places, and those of one that is gone are free again', () => {
+  const setup = openPlaces(2, 3);
+  const [first, second] = [new SocketSlots(setup, 0), new SocketSlots(setup, 1)];
+  assert.deepEqual([first.take(), second.take(), second.take()], [true, true, true]);
+  assert.deepEqual([first.take(), second.take()], [false, false]);
+  first.leave();
+  assert.deepEqual([second.take(), first.take()], [true, false]);
+  second.leaveAll();
+  assert.deepEqual([first.take(), first.take(), first.take(), first.take()], [true, true, true, false]);
+});

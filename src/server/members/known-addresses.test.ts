@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '../../base/logger.ts';
+import { createPrng } from '../../base/prng.ts';
+import type { ServerEndpoints } from '../../net/server-address.ts';
+import { SimDisk } from '../../verification/sim/disk.ts';
+import { KnownAddresses } from './known-addresses.ts';
+
+const FOLDER = 'data';
+const at = (host: string): ServerEndpoints => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });
+const none: ReadonlySet<number> = new Set();
+
+/** Server 0, started on one disk with one configuration after the other. */
+function server() {
+  const vfs = new SimDisk({ prng: createPrng(1), schedule: () => undefined }).mount();
+  vfs.makeFolder(FOLDER);
+  return {
+    vfs,
+    start: (...hosts: string[]): KnownAddresses => {
+      const configured = new Map(hosts.map((host, id) => [id, at(host)]));
+      return new KnownAddresses({ vfs, folder: FOLDER, serverId: 0, configured, logger: silentLogger });
+    },
+  };
+}
+
+test('a place that somebody changes in the configuration is a move, an old configuration is none', () => {
+  const { start } = server();
+  start('a', 'b').update({ own: undefined, isReplicated: true, unsettled: none });
+  const same = start('a', 'b');
+  assert.deepEqual([same.own.host, [...same.changed]], ['a', []]);
+  const moved = start('x', 'y');
+  assert.deepEqual([moved.own.host, [...moved.changed]], ['x', [0, 1]]);
+  // Until the cluster knows of it, the next start is still a move.
+  moved.update({ own: undefined, isReplicated: true, unsettled: new Set([1]) });
+  const again = start('x', 'y');
+  assert.deepEqual([again.own.host, [...again.changed]], ['x', [1]]);
+  again.update({ own: undefined, isReplicated: true, unsettled: none });
+  assert.deepEqual([...start('x', 'y').changed], []);
+});
+
+test('while servers go by their configurations, nothing is kept, and a damaged file is none', () => {
+  const { start, vfs } = server();
+  start('a').update({ own: undefined, isReplicated: false, unsettled: none });
+  assert.deepEqual(vfs.list(FOLDER), []);
+  start('a').update({ own: undefined, isReplicated: true, unsettled: none });
+  const file = vfs.open(`${FOLDER}/places.json`, false);
+  file.writeSync([Buffer.from('{ "own": {} }')], 0);
+  file.close();
+  const { own, changed } = start('b');
+  assert.deepEqual([own.host, [...changed]], ['b', []]);
+});

@@ -1,0 +1,55 @@
+import { KvraftError } from '../../base/errors.ts';
+import type { ServerEndpoints } from '../../net/server-address.ts';
+import { listenerName, type ListenerConfig } from '../config-listeners.ts';
+import { FIRST_PORTS } from '../plain-config.ts';
+import type { KnownAddress } from '../status.ts';
+
+/** The ports that somebody has named of a server that is to be at a place. */
+export interface NamedPorts {
+  readonly clientPort?: number | undefined;
+  readonly logPort?: number | undefined;
+  readonly rpcPort?: number | undefined;
+  readonly memcachedPort?: number | undefined;
+  readonly httpPort?: number | undefined;
+  readonly etcdPort?: number | undefined;
+  readonly listen?: readonly ListenerConfig[];
+}
+
+/** The place of a server that comes. It speaks the same dialect at its ClientPort as the others. */
+export function newPlace(host: string, ports: NamedPorts, places: readonly KnownAddress[]): ServerEndpoints {
+  const dialect = places.find(({ at }) => at !== null)?.at?.clients[0]?.replace(/:\d+$/, '') ?? 'kvraft';
+  const { clientPort = FIRST_PORTS.ClientPort, logPort = FIRST_PORTS.LogPort } = ports;
+  return checked({ host, logPort, clients: [`${dialect}:${clientPort}`, ...furtherPorts(ports)] });
+}
+
+/** The next place of a server: ports that are not named stay as they are. */
+export function nextPlace(host: string, ports: NamedPorts, at: ServerEndpoints): ServerEndpoints {
+  const [first = '', ...others] = at.clients;
+  const nameOf = (client: string): string => client.replace(/:\d+$/, '');
+  const further = furtherPorts(ports);
+  const staying = others.filter((client) => !further.some((each) => nameOf(each) === nameOf(client)));
+  const { clientPort, logPort = at.logPort } = ports;
+  const client = clientPort === undefined ? first : `${nameOf(first)}:${clientPort}`;
+  return checked({ host, logPort, clients: [client, ...staying, ...further] });
+}
+
+const furtherPorts = ({
+  rpcPort: rpc,
+  memcachedPort: memcached,
+  httpPort: http,
+  etcdPort: etcd,
+  listen = [],
+}: NamedPorts): string[] => [
+  ...Object.entries({ rpc, memcached, http, etcd }).flatMap(([name, port]) =>
+    port === undefined ? [] : [`${name}:${port}`],
+  ),
+  ...listen.map((listener) => `${listenerName(listener)}:${listener.port}`),
+];
+
+function checked(place: ServerEndpoints): ServerEndpoints {
+  const ports = [String(place.logPort), ...place.clients.map((client) => client.replace(/^.*:/, ''))];
+  const twice = ports.find((port, at) => ports.indexOf(port) < at);
+  if (twice !== undefined)
+    throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is named for two purposes`);
+  return place;
+}

@@ -1,0 +1,91 @@
+import { ADMIN, ADMIN_GRANTS, type AccessView, type User } from '../../kv/access/access.ts';
+import type { QuotaView, ShownQuota } from '../../kv/quotas.ts';
+import type { AccessPage, ShownRole, ShownUser } from '../../wire/access-page.ts';
+import type { Gate } from './gate.ts';
+import type { Principal } from './principal.ts';
+
+/** Of one page, about. */
+const CHARS_MAX = 1024 * 1024;
+
+interface Row {
+  /** Where the page after this row begins. */
+  readonly place: string;
+  readonly quota?: ShownQuota;
+  readonly role?: ShownRole;
+  readonly user?: ShownUser;
+}
+
+/** What a visitor may know of users, roles and quotas, from behind a place on: who manages them all, others what is theirs. */
+export function accessPage(
+  { access, quotas, unknown }: Pick<Gate, 'access' | 'quotas' | 'unknown'>,
+  principal: Pick<Principal, 'user' | 'rights'>,
+  after: string,
+  logTimeMs: number,
+): AccessPage {
+  const { user, rights } = principal;
+  const seesAll = rights === null || rights.mayAll('manage');
+  const sees = (prefix: string): boolean => seesAll || rights.mayReadSome(prefix);
+  const rows = seesAll ? allRows(access, logTimeMs) : ownRows(access, user, logTimeMs);
+  const shownQuotas: ShownQuota[] = [];
+  const roles: ShownRole[] = [];
+  const users: ShownUser[] = [];
+  let chars = 0;
+  let next: string | null = null;
+  for (const row of [...quotaRows(quotas, sees), ...rows]) {
+    if (row.place <= after) continue;
+    if (chars >= CHARS_MAX) {
+      next = after;
+      break;
+    }
+    after = row.place;
+    if (row.quota !== undefined) shownQuotas.push(row.quota);
+    if (row.role !== undefined) roles.push(row.role);
+    if (row.user !== undefined) users.push(row.user);
+    chars += JSON.stringify(row).length;
+  }
+  return {
+    on: access.isOn,
+    user: user === '' ? null : user,
+    roles,
+    users,
+    quotas: shownQuotas,
+    unnamed: seesAll ? [...unknown] : [],
+    next,
+  };
+}
+
+/** Before all others: they are in the order of their places. */
+function* quotaRows(quotas: QuotaView, sees: (prefix: string) => boolean): Iterable<Row> {
+  for (const quota of quotas) if (sees(quota.prefix)) yield { place: `q${quota.prefix}`, quota };
+}
+
+/** Roles first, each kind by name. */
+function* allRows(access: AccessView, logTimeMs: number): Iterable<Row> {
+  for (const name of [ADMIN, ...access.roles.keys()].toSorted()) yield* roleRow(access, name);
+  for (const name of [...access.users.keys()].toSorted()) yield* userRow(access, name, logTimeMs);
+}
+
+function* ownRows(access: AccessView, name: string, logTimeMs: number): Iterable<Row> {
+  for (const role of access.users.get(name)?.roles.toSorted() ?? []) yield* roleRow(access, role);
+  yield* userRow(access, name, logTimeMs);
+}
+
+function* roleRow({ roles }: AccessView, name: string): Iterable<Row> {
+  const grants = name === ADMIN ? ADMIN_GRANTS : roles.get(name);
+  if (grants !== undefined) yield { place: `r${name}`, role: { name, ...grants } };
+}
+
+function* userRow({ users }: AccessView, name: string, logTimeMs: number): Iterable<Row> {
+  const user = users.get(name);
+  if (user !== undefined) yield { place: `u${name}`, user: shown(name, user, logTimeMs) };
+}
+
+const shown = (name: string, { roles, password, tokens }: User, logTimeMs: number): ShownUser => ({
+  name,
+  roles,
+  hasPassword: password !== null,
+  tokens: Object.entries(tokens).map(([id, { endsAtMs }]) => ({
+    id,
+    ttlMs: endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - logTimeMs),
+  })),
+});

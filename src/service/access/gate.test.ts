@@ -1,0 +1,232 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { KvraftError } from '../../base/errors.ts';
+import { checkPassword, hashPassword } from '../../base/password-hash.ts';
+import { makeToken } from '../../base/token.ts';
+import { encodeAccessChange, type AccessChange } from '../../kv/access/access-change.ts';
+import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
+import { encodeCommand, SERVER } from '../../kv/commands.ts';
+import { KvStateMachine } from '../../kv/machine.ts';
+import { MemoryStorage } from '../../kv/memory-storage.ts';
+import type { Credentials } from '../../wire/credentials.ts';
+import { ManualClock } from '../../protocols/text/connection.test-support.ts';
+import { gateTo } from './gate.test-support.ts';
+import type { Principal } from './principal.ts';
+
+class Bench {
+  readonly clock = new ManualClock();
+  readonly machine = new KvStateMachine(new MemoryStorage());
+  readonly gate = gateTo(this.clock, this.machine);
+  readonly #script = new AccessScript(this.machine);
+
+  constructor() {
+    this.change(
+      { action: 'set-role', role: 'app', grants: { read: ['config/'], write: ['app/'], manage: [] } },
+      { action: 'set-user', user: 'ada', roles: ['admin'], password: known('secret') },
+      { action: 'set-user', user: 'app', roles: ['app'], password: known('word') },
+      { action: 'switch', on: true },
+    );
+  }
+
+  change(...changes: readonly AccessChange[]): void {
+    this.#script.change(...changes);
+  }
+
+  /** Passes as much time as it takes, and tells how much that was. */
+  enter(
+    principal: Principal,
+    credentials: Credentials,
+  ): { readonly code: string | null; readonly ms: number } {
+    const answers: (KvraftError | null)[] = [];
+    const begunMs = this.clock.monotonicMs();
+    this.gate.enter(principal, credentials, Infinity, (refusal) => answers.push(refusal));
+    assert.equal(answers.length, 0, 'never at once');
+    while (answers.length === 0) this.clock.advance(answers.length === 0 && this.#isAtRest() ? 50 : 0);
+    return { code: answers[0]?.code ?? null, ms: this.clock.monotonicMs() - begunMs };
+  }
+
+  #turns = 0;
+
+  /** Callbacks of this moment take a few turns. */
+  #isAtRest(): boolean {
+    return ++this.#turns % 8 === 0;
+  }
+}
+
+const codeOf = (refusal: KvraftError | null): string | null => refusal?.code ?? null;
+
+test('nobody does anything before he has shown who he is', () => {
+  const bench = new Bench();
+  const principal = bench.gate.principal();
+  assert.equal(codeOf(principal.refusal('read', 'config/a')), 'UNAUTHENTICATED');
+  assert.equal(codeOf(principal.refusalOf([{ op: 'delete', key: 'app/1', version: 0 }])), 'UNAUTHENTICATED');
+  assert.equal(bench.enter(principal, { user: 'app', password: 'wrong' }).code, 'UNAUTHENTICATED');
+  assert.equal(bench.enter(principal, { user: 'nobody', password: 'word' }).code, 'UNAUTHENTICATED');
+  assert.equal(codeOf(principal.refusalOfAny()), 'UNAUTHENTICATED');
+  assert.equal(bench.enter(principal, { user: 'app', password: 'word' }).code, null);
+  assert.equal(principal.user, 'app');
+  assert.equal(codeOf(principal.refusal('read', 'config/a')), null);
+  assert.equal(codeOf(principal.refusal('write', 'config/a')), 'PERMISSION_DENIED');
+  assert.equal(codeOf(principal.refusalOf([{ op: 'delete', key: 'app/1', version: 0 }])), null);
+  assert.equal(codeOf(principal.refusalOf([{ op: 'flush' }])), 'PERMISSION_DENIED');
+});
+
+test('a change of rights holds at once for who is connected', () => {
+  const bench = new Bench();
+  const principal = bench.gate.principal();
+  bench.enter(principal, { user: 'app', password: 'word' });
+  const read = (): string | null => codeOf(principal.refusal('read', 'config/a'));
+  bench.change({ action: 'set-role', role: 'app', grants: { read: [], write: ['app/'], manage: [] } });
+  assert.equal(read(), 'PERMISSION_DENIED');
+  bench.change({ action: 'set-user', user: 'app', roles: ['admin'] });
+  assert.equal(read(), null);
+  bench.change({ action: 'set-user', user: 'app', password: known('other') });
+  assert.equal(read(), 'UNAUTHENTICATED', 'he came in by a password that is none any more');
+  bench.enter(principal, { user: 'app', password: 'other' });
+  bench.change({ action: 'remove-user', user: 'app' });
+  bench.change({ action: 'set-user', user: 'app', roles: ['admin'], password: known('other') });
+  assert.equal(read(), 'UNAUTHENTICATED', 'somebody else has his name');
+});
+
+test('who shows a password that is set while it is checked is let in', () => {
+  const bench = new Bench();
+  const principal = bench.gate.principal();
+  bench.gate.enter(principal, { user: 'app', password: 'new' }, Infinity, (refusal) =>
+    assert.equal(refusal, null),
+  );
+  bench.change({ action: 'set-user', user: 'app', password: known('new') });
+  while (principal.user === '') bench.clock.advance(50);
+});
+
+test('a token stands for its user until it is removed', () => {
+  const bench = new Bench();
+  const { text: token, id, hash } = makeToken();
+  const principal = bench.gate.principal();
+  assert.equal(bench.enter(principal, { token }).code, 'UNAUTHENTICATED');
+  bench.change({ action: 'add-token', user: 'app', token: id, hash, ttlMs: 0 });
+  assert.equal(
+    bench.enter(principal, { token: `${token.slice(0, -1)}${token.endsWith('A') ? 'E' : 'A'}` }).code,
+    'UNAUTHENTICATED',
+  );
+  assert.equal(bench.enter(principal, { token }).code, null);
+  assert.equal(codeOf(principal.refusal('write', 'app/1')), null);
+  bench.change({ action: 'remove-token', token: id });
+  assert.equal(codeOf(principal.refusal('write', 'app/1')), 'UNAUTHENTICATED');
+});
+
+test('the name in a certificate is a user', () => {
+  const bench = new Bench();
+  const principal = bench.gate.principal({ address: '::1', certificate: 'app' });
+  assert.equal(codeOf(principal.refusal('write', 'app/1')), null);
+  const stranger = bench.gate.principal({ address: '::1', certificate: 'nobody' });
+  assert.equal(codeOf(stranger.refusal('write', 'app/1')), 'UNAUTHENTICATED');
+  bench.change({ action: 'set-user', user: 'nobody', roles: ['app'], password: null });
+  assert.equal(
+    codeOf(stranger.refusal('write', 'app/1')),
+    null,
+    'also of one that was made after he had connected',
+  );
+});
+
+test('everybody may give himself another password, and nobody else one', () => {
+  const bench = new Bench();
+  const principal = bench.gate.principal();
+  bench.enter(principal, { user: 'app', password: 'word' });
+  const may = (change: AccessChange): boolean =>
+    principal.refusalOf([{ op: 'access', change: encodeAccessChange(change) }]) === null;
+  assert.equal(may({ action: 'set-user', user: 'app', password: known('new') }), true);
+  assert.equal(may({ action: 'set-user', user: 'app', password: known('new'), roles: ['admin'] }), false);
+  assert.equal(may({ action: 'set-user', user: 'ada', password: known('new') }), false);
+  assert.equal(may({ action: 'switch', on: false }), false);
+});
+
+test('quotas are for who may manage everything, as they protect from all others', () => {
+  const bench = new Bench();
+  bench.change({ action: 'set-role', role: 'app', grants: { read: [], write: [], manage: ['app/'] } });
+  const change = encodeAccessChange({ action: 'set-quota', prefix: 'app/', keys: 9 });
+  const refusals = ['ada', 'app'].map((certificate) =>
+    bench.gate.principal({ address: '', certificate }).refusalOf([{ op: 'access', change }]),
+  );
+  assert.deepEqual(
+    refusals.map((refusal) => refusal?.message ?? null),
+    [null, 'user "app" may not change quotas'],
+  );
+});
+
+test('a lease is kept alive and revoked by who made it', () => {
+  const bench = new Bench();
+  const principals = ['ada', 'app', 'bob'].map((user) => {
+    if (user === 'bob') bench.change({ action: 'set-user', user, roles: ['app'], password: null });
+    return bench.gate.principal({ address: '', certificate: user });
+  });
+  const owner = bench.machine.access.users.get('app')?.id ?? 0;
+  const { version } = bench.machine.access;
+  const ops = [{ op: 'lease-grant', ttlMs: 1_000, owner } as const];
+  const batch = { session: 1, number: 99, lowest: 99, atomic: false, ops, access: { user: SERVER, version } };
+  bench.machine.apply(encodeCommand({ command: 'batch', ...batch }), 0);
+  const refusals = principals.map((principal) =>
+    codeOf(principal.refusalOf([{ op: 'lease-revoke', lease: 1 }])),
+  );
+  assert.deepEqual(refusals, [null, null, 'PERMISSION_DENIED']);
+});
+
+test('before users are asked for, only an administrator can have them asked', () => {
+  const bench = new Bench();
+  bench.change({ action: 'switch', on: false });
+  const principal = bench.gate.principal({ address: '10.0.0.1', certificate: null });
+  const on = [{ op: 'access', change: encodeAccessChange({ action: 'switch', on: true }) } as const];
+  assert.equal(codeOf(principal.refusalOf([{ op: 'flush' }])), null);
+  assert.equal(codeOf(principal.refusalOf(on)), 'UNAUTHENTICATED');
+  assert.deepEqual([...bench.gate.unknown], [['10.0.0.1', 1]]);
+  bench.enter(principal, { user: 'app', password: 'word' });
+  assert.equal(codeOf(principal.refusalOf(on)), 'PERMISSION_DENIED');
+  bench.enter(principal, { user: 'ada', password: 'secret' });
+  assert.equal(codeOf(principal.refusalOf(on)), null);
+});
+
+test('wrong passwords get slower answers, and hold up nobody else', () => {
+  const bench = new Bench();
+  const thief = bench.gate.principal({ address: '10.0.0.66', certificate: null });
+  const guess = (password: string): number => bench.enter(thief, { user: 'app', password }).ms;
+  assert.deepEqual(['a', 'b', 'c', 'd'].map(guess), [100, 200, 400, 800]);
+  assert.deepEqual(['a', 'a', 'd'].map(guess), [100, 100, 100], 'one that comes again is no guess');
+  assert.equal(guess('e'), 1_600);
+  const app = bench.gate.principal({ address: '10.0.0.1', certificate: null });
+  assert(bench.enter(app, { user: 'app', password: 'word' }).ms <= 50);
+});
+
+test('a wrong password is checked once, however many programs bring it', () => {
+  const bench = new Bench();
+  let checks = 0;
+  const slow: typeof checkPassword = (password, { hash }, done) => {
+    checks++;
+    bench.clock.setTimer(300, () => done(password === hash));
+  };
+  const gate = gateTo(bench.clock, bench.machine, slow);
+  for (const round of [1, 2]) {
+    let answers = 0;
+    for (let program = 0; program < 6; program++)
+      gate.enter(gate.principal(), { user: 'app', password: 'old' }, Infinity, (refusal) => {
+        assert.equal(refusal?.code, 'UNAUTHENTICATED');
+        answers++;
+      });
+    // Others who log in change the users, too.
+    const { id: token, hash } = makeToken();
+    bench.change({ action: 'add-token', user: 'ada', token, hash, ttlMs: 0 });
+    for (let passed = 0; passed < 500; passed += 10)
+      for (let i = 0; i < 8; i++) bench.clock.advance(i === 0 ? 10 : 0);
+    assert.deepEqual([answers, checks], [6, 1], `round ${round}`);
+  }
+});
+
+test('a password is kept as what only it can be checked by', async () => {
+  const cost = [2 ** 4, 8, 1] as const;
+  const hash = await hashPassword('pässword', cost);
+  const matches = (password: string, of = hash): Promise<boolean> =>
+    new Promise((resolve) => checkPassword(password, of, resolve));
+  assert.equal(await matches('pässword'), true);
+  assert.equal(await matches('pa\u0308ssword'), true, 'the same letters, typed on another system');
+  assert.equal(await matches('password'), false);
+  assert.equal(await matches('pässword', { ...hash, cost: [2 ** 23, 8, 1] }), false, 'no memory for that');
+  assert.notEqual((await hashPassword('pässword', cost)).hash, hash.hash);
+});

@@ -1,0 +1,57 @@
+import type { Clock } from '../../base/clock.ts';
+import type { Op } from '../../kv/ops.ts';
+import type { OpResult } from '../../kv/replies.ts';
+import type { Watched } from './auditor.ts';
+
+/** Who keeps a lease alive. */
+export interface LeaseHolder {
+  readonly user: string;
+  readonly address: string;
+  /** When this server heard of him last, on the monotonic clock. */
+  readonly heardMs: number;
+}
+
+/** Leases that have ended are forgotten when there are twice as many as those that last, and more than this. */
+const FORGOTTEN_MIN = 1_000;
+
+/**
+ * Which clients of this server hold which leases, and with them locks. The replicated state knows users, and only where there are any;
+ * people look for a machine.
+ */
+export class LeaseHolders {
+  readonly #holders = new Map<number, LeaseHolder>();
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #isAlive: (lease: number) => boolean;
+  #roomFor = FORGOTTEN_MIN;
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>, isAlive: (lease: number) => boolean) {
+    this.#clock = clock;
+    this.#isAlive = isAlive;
+  }
+
+  /** Somebody has done these operations. */
+  saw(ops: readonly Op[], results: readonly OpResult[], who: Watched): void {
+    for (let at = 0; at < ops.length; at++) {
+      const op = ops[at];
+      if (op?.op !== 'lease-grant' && op?.op !== 'lease-keep-alive') continue;
+      const result = results[at];
+      const lease = op.op === 'lease-grant' ? result?.lease : op.lease;
+      if (result?.status !== 'ok' || lease === undefined) continue;
+      this.#holders.set(lease, {
+        user: who.user,
+        address: who.peer.address,
+        heardMs: this.#clock.monotonicMs(),
+      });
+      if (this.#holders.size > this.#roomFor) this.#forget();
+    }
+  }
+
+  get(lease: number): LeaseHolder | undefined {
+    return this.#holders.get(lease);
+  }
+
+  #forget(): void {
+    for (const lease of this.#holders.keys()) if (!this.#isAlive(lease)) this.#holders.delete(lease);
+    this.#roomFor = Math.max(FORGOTTEN_MIN, 2 * this.#holders.size);
+  }
+}

@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { QuotaLimits } from '../../kv/access/access-change.ts';
+import { AccessScript } from '../../kv/access/access-script.test-support.ts';
+import { KvStateMachine } from '../../kv/machine.ts';
+import { MemoryStorage } from '../../kv/memory-storage.ts';
+import { ManualClock } from '../../protocols/text/connection.test-support.ts';
+import { gateTo } from './gate.test-support.ts';
+
+class Bench {
+  readonly clock = new ManualClock();
+  readonly machine = new KvStateMachine(new MemoryStorage());
+  readonly #principal = gateTo(this.clock, this.machine).principal();
+  readonly #script: AccessScript;
+
+  constructor() {
+    this.machine.load();
+    this.#script = new AccessScript(this.machine);
+  }
+
+  quota(prefix: string, limits: QuotaLimits): void {
+    this.#script.change({ action: 'set-quota', prefix, ...limits });
+  }
+
+  /** How many of so many requests go through at once, each for these keys. */
+  ask(times: number, ...keys: readonly string[]): number {
+    return Array.from({ length: times }, () => this.#principal.rateRefusal(keys)).filter((no) => no === null)
+      .length;
+  }
+}
+
+test('requests for the keys of a quota are held to so many a second, and to be tried again', () => {
+  const bench = new Bench();
+  bench.quota('a/', { requests: 10 });
+  assert.equal(bench.ask(30, 'a/1'), 10);
+  assert.equal(bench.ask(30, 'b'), 30);
+  bench.clock.advance(500);
+  assert.equal(bench.ask(30, 'a/2'), 5);
+  bench.clock.advance(60_000);
+  assert.equal(bench.ask(30, 'a/2'), 10, 'nobody saves up');
+  const refusal = gateTo(bench.clock, bench.machine).principal().rateRefusal(['b']);
+  assert.equal(refusal, null);
+});
+
+test('what brings more at once than a second allows is let through, and paid for later', () => {
+  const bench = new Bench();
+  bench.quota('a/', { requests: 10 });
+  const many = Array.from({ length: 30 }, (_, i) => `a/${i}`);
+  assert.equal(bench.ask(2, ...many), 1);
+  bench.clock.advance(2_000);
+  assert.equal(bench.ask(1, 'a/1'), 0);
+  bench.clock.advance(1_000);
+  assert.equal(bench.ask(1, 'a/1'), 1);
+});
+
+test('a request that one quota refuses does not count against others', () => {
+  const bench = new Bench();
+  bench.quota('', { requests: 10 });
+  bench.quota('a/', { requests: 1 });
+  assert.equal(bench.ask(20, 'a/1'), 1);
+  assert.equal(bench.ask(20, 'b'), 9);
+  bench.quota('a/', { requests: 3 });
+  bench.clock.advance(1_000);
+  assert.equal(bench.ask(20, 'a/1'), 3, 'another limit holds at once');
+});

@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { AccessScript } from '../kv/access/access-script.test-support.ts';
+import { set } from '../kv/kv.test-support.ts';
+import { KvStateMachine } from '../kv/machine.ts';
+import { MemoryStorage } from '../kv/memory-storage.ts';
+import { ManualClock } from '../protocols/text/connection.test-support.ts';
+import type { Reply } from '../kv/replies.ts';
+import type { Replicator } from '../replica/replicator.ts';
+import { gateTo } from './access/gate.test-support.ts';
+import type { WriteOutcome } from './kv-service.ts';
+import { ServerSession } from './server-session.ts';
+
+test('each of several writes that may not be done says why, also where the right to it was lost meanwhile', () => {
+  const clock = new ManualClock();
+  const machine = new KvStateMachine(new MemoryStorage());
+  machine.load();
+  const script = new AccessScript(machine);
+  const may = (...write: readonly string[]): void =>
+    script.change({ action: 'set-role', role: 'app', grants: { read: [], write, manage: [] } });
+  may('a', 'b');
+  script.change(
+    { action: 'set-user', user: 'ada', roles: ['admin'] },
+    { action: 'set-user', user: 'app', roles: ['app'] },
+    { action: 'switch', on: true },
+  );
+  const replicator: Replicator<Reply> = {
+    propose(command, _deadlineMs, done) {
+      clock.defer(() => {
+        const result = machine.apply(command, machine.stampMs);
+        // While the writes wait for a session.
+        if (result.status === 'registered') may('b');
+        done({ ok: true, result });
+      });
+    },
+    readBarrier: (_deadlineMs, done) => clock.defer(() => done({ ok: true, stampMs: machine.stampMs })),
+    leaderServer: () => null,
+  };
+  const app = gateTo(clock, machine).principal({ address: '', certificate: 'app' });
+  const outcomes: WriteOutcome[] = [];
+  const writes = ['a', 'b', 'c'].map((key) => set(key, ''));
+  const session = new ServerSession(replicator, machine, clock);
+  session.write(writes, 10_000, (outcome) => outcomes.push(outcome), app);
+  while (outcomes.length === 0) clock.advance(1);
+  const [outcome] = outcomes;
+  assert.ok(outcome?.ok);
+  assert.deepEqual(
+    outcome.results.map(({ status }) => status),
+    ['not-applied', 'ok', 'not-applied'],
+  );
+  assert.deepEqual([...(outcome.refusals?.keys() ?? [])].sort(), [0, 2]);
+});

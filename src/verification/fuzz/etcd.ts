@@ -1,0 +1,108 @@
+import { assert } from '../../base/assert.ts';
+import type { Prng } from '../../base/prng.ts';
+import { gateTo } from '../../service/access/gate.test-support.ts';
+import { Admission } from '../../listeners/admission.ts';
+import { gatewayTo } from '../../protocols/etcd/gateway/gateway.test-support.ts';
+import { GrpcConnection } from '../../protocols/etcd/grpc/grpc-connection.ts';
+import { GrpcCounts } from '../../protocols/etcd/grpc/grpc-counts.ts';
+import { grpcMethods } from '../../protocols/etcd/grpc/grpc-method.ts';
+import { PREFIX_BYTES, writePrefix } from '../../protocols/etcd/wire/grpc-messages.ts';
+import { encodeFields } from '../../protocols/etcd/wire/hpack.ts';
+import { frameFlag, frameType, FrameWriter, PREFACE } from '../../protocols/etcd/wire/http2-frames.ts';
+import { toJson } from '../../protocols/etcd/wire/json.ts';
+import { PutRequest } from '../../protocols/etcd/wire/messages/kv.ts';
+import { encodeMessage } from '../../protocols/etcd/wire/protobuf.ts';
+import { FakeStream, ManualClock } from '../../protocols/text/connection.test-support.ts';
+import { mutate, pick, pickWeighted, pieces, repeat } from './choices.ts';
+import type { FuzzProtocol } from './fuzz.ts';
+import { expectSame } from './text.ts';
+
+const GRPC_FIELDS = encodeFields({
+  ...{ ':method': 'POST', ':scheme': 'http', ':path': '/etcdserverpb.KV/Put' },
+  ...{ 'content-type': 'application/grpc', te: 'trailers' },
+});
+const JSON_FIELDS = encodeFields({ ':method': 'POST', ':scheme': 'http', ':path': '/v3/kv/put' });
+/** Bytes that mean something to HTTP/2 and its header fields. */
+const meaningful = ['\0', '\x01', '\x04', '\x09', '\x40', '\x7f', '\x80', '\xbe', '\xff'];
+const heldBytesMax = 1_000_000;
+
+/** A store that answers each put with what it was to put. */
+const methods = grpcMethods({
+  'etcdserverpb.KV': { Put: ({ key, value }, call) => call.answer({ prev_kv: { key, value } }) },
+});
+
+/** Requests, one after the other, with frames between them that clients may send at any time, or must not. */
+function makeInput(prng: Prng): string {
+  const writer = new FrameWriter();
+  for (const stream of repeat(1 + prng.below(4), (i) => 2 * i + 1)) {
+    const request = { key: Buffer.from('k'), value: Buffer.alloc(prng.below(200), 'v') };
+    const isJson = prng.chance(0.3);
+    const fields = isJson ? JSON_FIELDS : GRPC_FIELDS;
+    const body = isJson
+      ? Buffer.from(JSON.stringify(toJson(PutRequest, request)))
+      : encodeMessage(PutRequest, request, PREFIX_BYTES);
+    if (!isJson) writePrefix(body);
+    const cut = prng.below(fields.length);
+    pickWeighted(prng, [
+      [3, () => writer.frame(frameType.headers, frameFlag.endHeaders, stream, fields)],
+      [
+        1,
+        () => {
+          writer.frame(frameType.headers, 0, stream, fields.subarray(0, cut));
+          writer.frame(frameType.continuation, frameFlag.endHeaders, stream, fields.subarray(cut));
+        },
+      ],
+    ])();
+    if (prng.chance(0.3)) {
+      const type = pick(prng, Object.values(frameType));
+      writer.frame(
+        type,
+        prng.below(64),
+        prng.below(8),
+        Buffer.alloc(pick(prng, [0, 4, 5, 6, 8]), prng.below(256)),
+      );
+    }
+    writer.frame(frameType.data, frameFlag.endStream, stream, body);
+  }
+  const input = Buffer.concat([PREFACE, ...writer.take()]).toString('latin1');
+  return prng.chance(0.5) ? mutate(prng, input, meaningful) : input;
+}
+
+/** What a client is answered that sends these pieces. */
+function answersTo(input: Iterable<Buffer>): string {
+  const clock = new ManualClock();
+  const admission = new Admission({ clock });
+  const stream = new FakeStream();
+  const setup = {
+    methods,
+    gateway: gatewayTo({ methods, clock, requestTimeoutMs: 30_000 }),
+    counts: new GrpcCounts(),
+    gate: gateTo(clock),
+    clock,
+    admission,
+    requestTimeoutMs: 30_000,
+  };
+  const connection = new GrpcConnection(setup, stream);
+  assert(admission.join(connection), 'there is room');
+  for (const piece of input) {
+    if (stream.ended || stream.destroyed) break;
+    connection.received(piece);
+    while (clock.isBusy) clock.advance(0);
+    assert(admission.inFlightBytes <= heldBytesMax, `holds ${admission.inFlightBytes} bytes`);
+  }
+  admission.leave(connection);
+  connection.closed();
+  while (clock.isBusy) clock.advance(0);
+  assert(admission.inFlightBytes === 0, 'a connection that is gone holds nothing');
+  return stream.received;
+}
+
+export const etcdProtocol: FuzzProtocol = {
+  name: 'etcd',
+  about: 'gRPC and JSON over HTTP/2: frames by chance, cut by chance, against the same input in one piece',
+  run(prng) {
+    const input = makeInput(prng);
+    const bytes = Buffer.from(input, 'latin1');
+    expectSame(input, answersTo([Buffer.from(bytes)]), answersTo(pieces(prng, bytes)));
+  },
+};

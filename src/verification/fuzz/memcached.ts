@@ -1,0 +1,144 @@
+import { gateTo } from '../../service/access/gate.test-support.ts';
+import { assert } from '../../base/assert.ts';
+import type { Prng } from '../../base/prng.ts';
+import { Admission } from '../../listeners/admission.ts';
+import type { ClientConnection } from '../../listeners/client-connection.ts';
+import { KvReader } from '../../service/kv-reader.ts';
+import {
+  connectMemcached,
+  type MemcachedConnectionSetup,
+} from '../../protocols/memcached/memcached-connection.ts';
+import { MemcachedStats } from '../../protocols/memcached/memcached-stats.ts';
+import { FakeStream, ManualClock } from '../../protocols/text/connection.test-support.ts';
+import { memcachedLimits } from '../../protocols/memcached/wire/memcached-requests.ts';
+import { pickWeighted, pieces } from './choices.ts';
+import type { FuzzProtocol } from './fuzz.ts';
+import { MachineService } from '../../service/machine-service.test-support.ts';
+import { BinaryInput } from './memcached-binary-input.ts';
+import { evilKey, MemcachedInput } from './memcached-input.ts';
+import { expectSame } from './text.ts';
+
+/** Small ones, so that little input passes them. */
+const requestLimits = {
+  ...memcachedLimits,
+  keyBytesMax: 12,
+  valueBytesMax: 50,
+  lineBytesMax: 80,
+  keysLineBytesMax: 300,
+  skippedBytesMax: 200,
+};
+/** One input and what it makes of heap, over all limits. */
+const heldBytesMax = 60_000;
+
+/** One server, on which a connection is played. */
+class Stage {
+  readonly service = new MachineService();
+  readonly stream = new FakeStream();
+  readonly connection: ClientConnection;
+  readonly #admission: Admission;
+  readonly #setup: MemcachedConnectionSetup;
+
+  constructor() {
+    const clock = new ManualClock();
+    this.#admission = new Admission({ clock, inFlightBytesMax: 3_000 });
+    this.#setup = {
+      service: this.service,
+      reads: new KvReader(this.service.machine, clock),
+      gate: gateTo(clock, this.service.machine),
+      clock,
+      admission: this.#admission,
+      requestTimeoutMs: 30_000,
+      requestLimits,
+      stats: new MemcachedStats({ general: () => [], settings: () => [], items: () => 0 }),
+      inFlightBytesMax: 1_500,
+      unsentBytesMax: 500,
+    };
+    this.connection = this.#connect(this.stream);
+  }
+
+  #connect(stream: FakeStream): ClientConnection {
+    const connection = connectMemcached(this.#setup, stream);
+    assert(this.#admission.join(connection), 'there is room');
+    return connection;
+  }
+
+  /** Everything is answered, and read by the client. */
+  settle(stream = this.stream, connection = this.connection): void {
+    stream.stalled = false;
+    do {
+      stream.drain(connection);
+      this.service.finishOne();
+    } while (!this.service.isIdle || stream.unsentBytes > 0);
+    stream.drain(connection);
+  }
+
+  /** Takes the pieces as a socket would; `between` is called after each. */
+  play(input: Iterable<Buffer>, between: () => void): void {
+    for (const piece of input) {
+      while (this.stream.paused && !this.stream.ended) this.settle();
+      if (!this.stream.ended) this.connection.received(piece);
+      assert(this.#admission.inFlightBytes <= heldBytesMax, `holds ${this.#admission.inFlightBytes} bytes`);
+      between();
+    }
+    this.settle();
+  }
+
+  /** A new connection is served as if nothing had been; the old one leaves nothing behind. */
+  expectSound(): void {
+    if (!this.stream.ended) this.connection.ended();
+    assert(this.stream.ended, 'the connection ends when its client does');
+    this.#admission.leave(this.connection);
+    this.connection.closed();
+    assert(this.#admission.inFlightBytes === 0, 'a connection that is gone holds nothing');
+    const stream = new FakeStream();
+    const connection = this.#connect(stream);
+    connection.received(Buffer.from('set sound 3 0 2\r\nok\r\nget sound\r\n'));
+    this.settle(stream, connection);
+    expectSame('', 'STORED\r\nVALUE sound 3 2\r\nok\r\nEND\r\n', stream.received);
+  }
+}
+
+function happen(prng: Prng, { service, stream, connection }: Stage): void {
+  pickWeighted(prng, [
+    [4, () => service.finishOne()],
+    [
+      1,
+      () => {
+        stream.stalled = true;
+      },
+    ],
+    [2, () => stream.drain(connection)],
+    [2, () => undefined],
+  ])();
+}
+
+/** However the bytes are cut, and whenever what happens, the answers are those to the whole, one after the other. */
+function play(prng: Prng, { input, isWhole }: ReturnType<MemcachedInput['stream']>): void {
+  const bytes = Buffer.from(input, 'latin1');
+  const whole = new Stage();
+  whole.play([Buffer.from(bytes)], () => undefined);
+  const cut = new Stage();
+  cut.play(pieces(prng, bytes), () => happen(prng, cut));
+  expectSame(input, whole.stream.received, cut.stream.received);
+  assert(
+    whole.stream.ended === cut.stream.ended,
+    'the connection ends, or does not, however the input is cut',
+  );
+  for (const stage of [whole, cut]) {
+    if (isWhole) assert(stage.service.get(evilKey) === undefined, `data were taken for a request: ${input}`);
+    stage.expectSound();
+  }
+}
+
+export const memcachedProtocol: FuzzProtocol = {
+  name: 'memcached',
+  about:
+    "memcached's text protocol: connections without sockets, cut by chance, against the same input in one piece",
+  run: (prng) => play(prng, new MemcachedInput(prng, requestLimits).stream()),
+};
+
+export const memcachedBinaryProtocol: FuzzProtocol = {
+  name: 'memcached-binary',
+  about: 'the same in packets',
+  run: (prng) => play(prng, new BinaryInput(prng, requestLimits).stream()),
+};

@@ -1,0 +1,135 @@
+import { assert } from '../../base/assert.ts';
+import type { Prng } from '../../base/prng.ts';
+import { GuardedStore, passwordHash } from '../../service/access/guarded-store.test-support.ts';
+import { Admission } from '../../listeners/admission.ts';
+import type { ClientConnection } from '../../listeners/client-connection.ts';
+import { connectMemcached } from '../../protocols/memcached/memcached-connection.ts';
+import { MemcachedStats } from '../../protocols/memcached/memcached-stats.ts';
+import { packet } from '../../protocols/memcached/wire/memcached-binary.test-support.ts';
+import { memcachedLimits } from '../../protocols/memcached/wire/memcached-requests.ts';
+import { FakeStream, ManualClock } from '../../protocols/text/connection.test-support.ts';
+import { TextConnection } from '../../protocols/text/text-connection.ts';
+import { textDialects } from '../../protocols/text/wire/text-dialects.ts';
+import { textRequestLimits } from '../../protocols/text/wire/text-requests.ts';
+import { pick, pieces } from './choices.ts';
+import type { FuzzProtocol } from './fuzz.ts';
+import { BinaryInput } from './memcached-binary-input.ts';
+import { MemcachedInput } from './memcached-input.ts';
+import { TextInput } from './text-input.ts';
+
+/** What the keys of all inputs hold at first: `app` may change the first one, read the second, and knows nothing of the third. */
+const seeds = { a: 'may-change', b: 'may-read', c: 'may-not-see' } as const;
+
+/** Little input passes them. */
+const skippedBytesMax = 1_000;
+const linesOfMemcached = { ...memcachedLimits, skippedBytesMax };
+const linesOfText = { ...textRequestLimits, skippedBytesMax };
+
+interface Language {
+  readonly input: (prng: Prng) => string;
+  /** A login, with the right password or another one. */
+  readonly login: (password: string) => string;
+}
+
+const languages: Readonly<Record<'memcached' | 'packets' | 'text', Language>> = {
+  memcached: {
+    input: (prng) => new MemcachedInput(prng, linesOfMemcached).stream().input,
+    login: (password) => `set auth 0 0 ${password.length + 4}\r\napp ${password}\r\n`,
+  },
+  packets: {
+    input: (prng) => new BinaryInput(prng, linesOfMemcached).stream().input,
+    login: (password) => packet(0x21, { key: 'PLAIN', value: `\0app\0${password}` }),
+  },
+  text: {
+    input: (prng) => new TextInput(prng, linesOfText).stream(),
+    login: (password) => `auth app ${password}\r\n`,
+  },
+};
+
+/** A server that asks everybody who he is, and one connection to it. */
+class Stage {
+  readonly clock = new ManualClock();
+  readonly store = new GuardedStore(this.clock);
+  readonly stream = new FakeStream();
+  readonly connection: ClientConnection;
+
+  constructor(language: keyof typeof languages) {
+    const { store, clock, stream } = this;
+    store.change(
+      { action: 'set-role', role: 'app', grants: { read: ['b'], write: ['a'], manage: [] } },
+      { action: 'set-user', user: 'app', password: passwordHash('word') },
+    );
+    const ops = Object.entries(seeds).map(
+      ([key, value]) =>
+        ({ op: 'set', key, value: Buffer.from(value), flags: 0, ttlMs: 0, when: 'always' }) as const,
+    );
+    store.session.write(ops, Infinity, () => undefined);
+    this.pass();
+    const admission = new Admission({ clock });
+    const setup = {
+      ...{ service: store.session, gate: store.gate, reads: store.reads, clock, admission },
+      ...{ requestTimeoutMs: Infinity, inFlightBytesMax: 100_000, unsentBytesMax: 10_000 },
+    };
+    this.connection =
+      language === 'text'
+        ? new TextConnection(
+            { ...setup, dialect: textDialects.kvraft, redirects: null, requestLimits: linesOfText },
+            stream,
+          )
+        : connectMemcached(
+            {
+              ...setup,
+              requestLimits: linesOfMemcached,
+              stats: new MemcachedStats({ general: () => [], settings: () => [], items: () => 3 }),
+            },
+            stream,
+          );
+    assert(admission.join(this.connection), 'there is room');
+  }
+
+  /** Time for a few things that lead to one another. */
+  pass(): void {
+    for (let turns = 0; turns < 10; turns++) this.clock.advance(1);
+  }
+
+  /** The client has sent all, and reads what is answered: wrong passwords are answered late. */
+  finish(): void {
+    if (!this.stream.ended) this.connection.ended();
+    for (let turns = 0; !this.stream.ended; turns++) {
+      assert(turns < 1_000, 'everything is answered');
+      this.pass();
+      this.clock.advance(1_000);
+    }
+  }
+}
+
+function play(prng: Prng): void {
+  const name = pick(prng, ['memcached', 'packets', 'text'] as const);
+  const { input, login } = languages[name];
+  const stage = new Stage(name);
+  const { store, stream, connection } = stage;
+  const isKnown = prng.chance(0.7);
+  const text = `${login(isKnown ? 'word' : 'guess')}${input(prng)}${prng.chance(0.3) ? login('guess') : ''}${input(prng)}`;
+  for (const piece of pieces(prng, Buffer.from(text, 'latin1'))) {
+    if (!stream.ended) connection.received(piece);
+    if (prng.chance(0.3)) stage.pass();
+    if (prng.chance(0.02)) store.change({ action: 'set-user', user: 'app', roles: [] });
+  }
+  stage.finish();
+  const seen = stream.received;
+  const told = JSON.stringify(text);
+  const kept = isKnown ? (['b', 'c'] as const) : (['a', 'b', 'c'] as const);
+  for (const key of kept) assert(store.valueOf(key) === seeds[key], `${key} was changed by ${told}`);
+  assert(!seen.includes(seeds.c), `what nobody may see was told to ${told}`);
+  assert(isKnown || !seen.includes(seeds.b), `a stranger was told something: ${told}`);
+  const { entries } = store.reads.range({ start: '', end: null, limit: 100, bytesMax: Infinity });
+  const others = entries.filter(({ key }) => !key.startsWith('a') && !Object.hasOwn(seeds, key));
+  assert(others.length === 0, `${others[0]?.key} was made by ${told}`);
+}
+
+export const usersProtocol: FuzzProtocol = {
+  name: 'users',
+  about:
+    'the text protocol and those of memcached where users are asked for: nobody does or sees more than he may',
+  run: play,
+};

@@ -1,0 +1,116 @@
+import type { AccessChange, Grants } from '../../../kv/access/access-change.ts';
+import type { Right } from '../../../kv/access/permissions.ts';
+
+/** By what somebody shows who he is. */
+export type Badge =
+  | { readonly by: 'certificate'; readonly user: string }
+  | { readonly by: 'password'; readonly user: string; readonly password: string }
+  | { readonly by: 'token'; readonly user: string; readonly token: string };
+
+interface ModelUser {
+  readonly roles: readonly string[];
+  readonly password: string | null;
+  readonly tokens: ReadonlySet<string>;
+}
+
+const NOBODY: ModelUser = { roles: [], password: null, tokens: new Set() };
+const ADMIN: Grants = { read: [], write: [], manage: [''] };
+const holding = {
+  read: ['read', 'write', 'manage'],
+  write: ['write', 'manage'],
+  manage: ['manage'],
+} as const;
+
+/**
+ * Users and what they may do, as simply as can be said: what servers are held against. A change makes another model. A password
+ * is what its hash says, and nobody ever takes the last administrator's role.
+ */
+export class PermissionsModel {
+  readonly #isOn: boolean;
+  readonly #users: ReadonlyMap<string, ModelUser>;
+  readonly #roles: ReadonlyMap<string, Grants>;
+
+  constructor(
+    isOn = false,
+    users: ReadonlyMap<string, ModelUser> = new Map(),
+    roles: ReadonlyMap<string, Grants> = new Map([['admin', ADMIN]]),
+  ) {
+    this.#isOn = isOn;
+    this.#users = users;
+    this.#roles = roles;
+  }
+
+  /** Whether everybody is asked who he is. */
+  get isOn(): boolean {
+    return this.#isOn;
+  }
+
+  knows(badge: Badge): boolean {
+    const user = this.#users.get(badge.user);
+    if (user === undefined) return false;
+    if (badge.by === 'certificate') return true;
+    return badge.by === 'token' ? user.tokens.has(badge.token) : user.password === badge.password;
+  }
+
+  may(badge: Badge, right: Right, key: string): boolean {
+    return !this.#isOn || this.#has(badge, right, key);
+  }
+
+  /** Who has everybody asked must be one who may take that back. */
+  mayChange(badge: Badge, change: AccessChange): boolean {
+    const begins = change.action === 'switch' && change.on;
+    return begins ? this.#has(badge, 'manage', '') : this.may(badge, 'manage', '');
+  }
+
+  #has(badge: Badge, right: Right, key: string): boolean {
+    if (!this.knows(badge)) return false;
+    const grants = this.#users.get(badge.user)?.roles.map((role) => this.#roles.get(role)) ?? [];
+    return holding[right].some((kind) =>
+      grants.some((of) => of?.[kind].some((prefix) => key.startsWith(prefix))),
+    );
+  }
+
+  after(change: AccessChange): PermissionsModel {
+    const users = new Map(this.#users);
+    const roles = new Map(this.#roles);
+    let isOn = this.#isOn;
+    switch (change.action) {
+      case 'set-user': {
+        const user = users.get(change.user) ?? NOBODY;
+        if (change.roles?.some((role) => !roles.has(role)) === true) break;
+        const password = change.password === undefined ? user.password : (change.password?.hash ?? null);
+        users.set(change.user, { ...user, roles: change.roles ?? user.roles, password });
+        break;
+      }
+      case 'remove-user':
+        users.delete(change.user);
+        break;
+      case 'set-role':
+        roles.set(change.role, change.grants);
+        break;
+      case 'remove-role':
+        roles.delete(change.role);
+        for (const [name, user] of users)
+          users.set(name, { ...user, roles: user.roles.filter((role) => role !== change.role) });
+        break;
+      case 'add-token': {
+        const user = users.get(change.user);
+        const isTaken = [...users.values()].some(({ tokens }) => tokens.has(change.token));
+        if (user !== undefined && !isTaken)
+          users.set(change.user, { ...user, tokens: new Set([...user.tokens, change.token]) });
+        break;
+      }
+      case 'remove-token':
+        for (const [name, user] of users)
+          users.set(name, { ...user, tokens: new Set([...user.tokens].filter((id) => id !== change.token)) });
+        break;
+      case 'switch':
+        isOn = change.on;
+        break;
+      case 'set-quota':
+      case 'remove-quota':
+        return this;
+    }
+    return new PermissionsModel(isOn, users, roles);
+  }
+}

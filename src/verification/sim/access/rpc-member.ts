@@ -1,0 +1,254 @@
+import type { KvraftError } from '../../../base/errors.ts';
+import type { ClientCore } from '../../../client/core.ts';
+import type { CallOutcome } from '../../../client/pending-call.ts';
+import { encodeAccessChange, type AccessChange } from '../../../kv/access/access-change.ts';
+import type { Op } from '../../../kv/ops.ts';
+import { parseReply, type RpcRangePage, type RpcWatchPage } from '../../../protocols/rpc/wire/rpc-replies.ts';
+import { prefixEnd, type RpcRequest } from '../../../protocols/rpc/wire/rpc-requests.ts';
+import { SimFailure } from '../failure.ts';
+import type { TypedClient } from '../typed-client.ts';
+import type { Span } from './access-log.ts';
+import { isAccessError, making, type AccessSetting, type Seat } from './access-setting.ts';
+import { drawChange } from './draw-change.ts';
+import type { Badge, PermissionsModel } from './rights-model.ts';
+
+/** Of changes of rights, beside each of which stands a key. */
+export const CHANGES = 'rights/';
+const WATCHED_VERSIONS = 5;
+const PAGE_ENTRIES_MAX = 100;
+
+/** A session that somebody has made and does not use. */
+interface MadeSession {
+  readonly id: number;
+  readonly owner: Badge;
+  readonly madeIn: Span;
+  batches: number;
+}
+
+/** Whose sessions there are, for those who try to use one. */
+export type MadeSessions = MadeSession[];
+
+/** Somebody with a typed client. He tries what he may do, and what he may not. */
+export class RpcMember {
+  readonly #setting: AccessSetting;
+  readonly #seat: Seat;
+  readonly #client: TypedClient;
+  readonly #sessions: MadeSessions;
+  /** His connection, and the change of rights before which he surely had not shown yet on it who he is. */
+  #entry: { readonly link: ClientCore['link']; readonly since: number } = { link: null, since: 0 };
+  /** The last change that anybody had been told of when he did something last. */
+  #lastToldOf = 0;
+
+  constructor(setting: AccessSetting, seat: Seat, client: TypedClient, sessions: MadeSessions) {
+    this.#setting = setting;
+    this.#seat = seat;
+    this.#client = client;
+    this.#sessions = sessions;
+  }
+
+  begin(): void {
+    this.#client.core.start((error) => {
+      // Who is no user yet tries again.
+      if (error !== null && !isAccessError(error))
+        throw new SimFailure(`somebody with a name cannot connect: ${error.message}`);
+    });
+    this.#next();
+  }
+
+  /** Changes rights, by a command that makes a key, too. */
+  change(change: AccessChange, done: (isDone: boolean) => void): void {
+    const key = this.#seat.newKey(CHANGES);
+    const op = { op: 'access', change: encodeAccessChange(change) } as const;
+    const isAllowed = (rights: PermissionsModel): boolean => rights.mayChange(this.#seat.badge, change);
+    this.#setting.transcript.add(`${this.#seat.name} wants ${JSON.stringify(change)}`);
+    this.#write(key, [making(key), op], isAllowed, done, change);
+  }
+
+  #next(): void {
+    const { world } = this.#setting;
+    this.#client.process.after(0.1 + this.#seat.prng.float() * world.thinkMsMax, () => {
+      if (!this.#setting.isOver) this.#operate(() => this.#next());
+    });
+  }
+
+  #operate(done: () => void): void {
+    const { prng, badge } = this.#seat;
+    const { link } = this.#client.core;
+    if (link !== this.#entry.link) this.#entry = { link, since: this.#lastToldOf };
+    this.#lastToldOf = this.#setting.log.toldOf;
+    switch (prng.below(10)) {
+      case 0:
+      case 1:
+        return this.#get(done);
+      case 2:
+        return this.#range(done);
+      case 3:
+        return this.#watch(done);
+      case 4:
+        return this.#makeSession(done);
+      case 5:
+      case 6:
+        return this.#steal(done);
+      case 7:
+        if (!this.#setting.isFounded) return done();
+        return this.change(drawChange(prng, this.#setting.members), done);
+      default: {
+        const key = this.#seat.newKey();
+        return this.#write(key, [making(key)], (rights) => rights.may(badge, 'write', key), done);
+      }
+    }
+  }
+
+  #write(
+    key: string,
+    ops: readonly Op[],
+    isAllowed: (rights: PermissionsModel) => boolean,
+    done: (isDone: boolean) => void,
+    change: AccessChange | null = null,
+  ): void {
+    const { log } = this.#setting;
+    const { name } = this.#seat;
+    log.writes(key, isAllowed, change);
+    const end = this.#begin();
+    const request = { ops, atomic: false, fence: null, deadlineMs: this.#deadlineMs() };
+    this.#client.core.write(request, (outcome) => {
+      const span = end(outcome);
+      if (outcome.ok) {
+        const [made] = outcome.value;
+        if (made?.status !== 'ok') throw new SimFailure(`${key} was made twice, or is ${made?.status}`);
+        log.written(key, 'ok', made.version);
+      } else {
+        log.written(key, outcome.error.outcome);
+        this.#claimRefusal(outcome.error, span, `${name} was refused ${key}`, isAllowed);
+      }
+      done(outcome.ok);
+    });
+  }
+
+  #get(done: () => void): void {
+    const { badge, name } = this.#seat;
+    const key = this.#seat.anyKey(this.#setting.members.length);
+    const request = { type: 'get', stale: false, keys: [key] } as const;
+    const mayRead = (rights: PermissionsModel): boolean => rights.may(badge, 'read', key);
+    this.#call(request, parseReply.get, (outcome, span) => {
+      if (outcome.ok) this.#setting.log.claim(`${name} was shown ${key}`, span, mayRead);
+      else this.#claimRefusal(outcome.error, span, `${name} was refused ${key}`, mayRead);
+      done();
+    });
+  }
+
+  #range(done: () => void): void {
+    const team = this.#seat.anyTeam();
+    const range = { start: team, end: prefixEnd(team), reverse: false, entriesMax: PAGE_ENTRIES_MAX };
+    const request = { type: 'range', stale: false, keysOnly: true, ...range } as const;
+    this.#call<RpcRangePage>(request, parseReply.range, (outcome, span) => {
+      if (outcome.ok) {
+        this.#claimSight(
+          outcome.value.entries.map(({ key }) => key),
+          span,
+        );
+        const { range } = outcome.value;
+        if (range !== 0)
+          this.#client.core.link?.send({ type: 'range-close', range }, parseReply.done, () => undefined);
+      }
+      done();
+    });
+  }
+
+  #watch(done: () => void): void {
+    const from = Math.max(1, this.#setting.log.toldOf - WATCHED_VERSIONS);
+    this.#call<RpcWatchPage>({ type: 'watch', prefix: '', from }, parseReply.watch, (outcome, span) => {
+      // A server that is behind tells what it knows, to whom it knows that he may see it.
+      if (outcome.ok)
+        for (const { key, version } of outcome.value.events)
+          this.#claimSight([key], { ...span, since: version });
+      done();
+    });
+  }
+
+  /** All that he was shown at once: he might see each of them, at some moment. */
+  #claimSight(keys: readonly string[], span: Span): void {
+    const { badge, name } = this.#seat;
+    for (const key of keys)
+      this.#setting.log.claim(`${name} was shown ${key}`, span, (rights) => rights.may(badge, 'read', key));
+  }
+
+  #makeSession(done: () => void): void {
+    const spanOf = this.#setting.log.begin();
+    const { since } = this.#entry;
+    this.#client.core.link?.send({ type: 'register' }, parseReply.register, (reply) => {
+      if (reply.kind !== 'ok') return;
+      const { session: id } = reply.value;
+      // While nobody is asked who he is, a user who was removed and made again since then is nobody, and so is his session.
+      this.#sessions.push({ id, owner: this.#seat.badge, madeIn: { ...spanOf(), since }, batches: 0 });
+    });
+    done();
+  }
+
+  /** Writes in a session of somebody else. What becomes of it is seen in the end. */
+  #steal(done: () => void): void {
+    const { prng, badge } = this.#seat;
+    const session = this.#sessions[prng.below(this.#sessions.length + 1)];
+    if (session !== undefined && session.owner.user !== badge.user) {
+      const { id, owner, madeIn } = session;
+      const key = this.#seat.newKey();
+      const number = ++session.batches;
+      const batch = {
+        type: 'batch',
+        session: id,
+        number,
+        lowest: number,
+        atomic: false,
+        fence: null,
+      } as const;
+      this.#setting.log.writes(key, (rights) => rights.may(badge, 'write', key));
+      this.#setting.log.steals({ key, owner, madeIn });
+      this.#client.core.link?.send({ ...batch, ops: [making(key)] }, parseReply.batch, () => undefined);
+    }
+    done();
+  }
+
+  #call<T>(
+    request: RpcRequest,
+    parse: Parameters<ClientCore['call']>[0]['parse'],
+    done: (outcome: CallOutcome<T>, span: Span) => void,
+  ): void {
+    const end = this.#begin();
+    const deadlineMs = this.#client.process.clock.monotonicMs() + this.#setting.world.clientTimeoutMs;
+    this.#client.core.call({ request, parse, deadlineMs, waits: false, only: null }, (outcome) =>
+      done(outcome as CallOutcome<T>, end(outcome)),
+    );
+  }
+
+  /** Returns what ends the call. */
+  #begin(): (outcome: { readonly ok: boolean; readonly error?: KvraftError }) => Span {
+    const spanOf = this.#setting.log.begin();
+    this.#setting.pending++;
+    return ({ ok, error }) => {
+      this.#setting.pending--;
+      this.#setting.ended(ok || error === undefined ? 'ok' : error.outcome);
+      return spanOf();
+    };
+  }
+
+  /** Who might do it all the time is not told that he may not. */
+  #claimRefusal(
+    error: KvraftError,
+    span: Span,
+    text: string,
+    isAllowed: (rights: PermissionsModel) => boolean,
+  ): void {
+    // A client that showed something wrong waits before it does so again.
+    const isOld = error.code === 'UNAUTHENTICATED' && this.#seat.badge.by !== 'certificate';
+    if (isAccessError(error) && !isOld)
+      this.#setting.log.claim(`${text}: ${error.message}`, span, (rights) => !isAllowed(rights));
+  }
+
+  #deadlineMs(): number {
+    const { prng } = this.#seat;
+    const isPatient = prng.chance(0.8);
+    return isPatient
+      ? Infinity
+      : this.#client.process.clock.monotonicMs() + this.#setting.world.clientTimeoutMs;
+  }
+}

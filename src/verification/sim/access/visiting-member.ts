@@ -1,0 +1,173 @@
+import type { KvraftError } from '../../../base/errors.ts';
+import type { Gate } from '../../../service/access/gate.ts';
+import type { Principal } from '../../../service/access/principal.ts';
+import type { WriteOutcome } from '../../../service/kv-service.ts';
+import { SimFailure } from '../failure.ts';
+import type { SimProcess } from '../process.ts';
+import type { ClientServer, SimRpcServer } from '../rpc-server.ts';
+import type { Scheduler } from '../scheduler.ts';
+import type { Span } from './access-log.ts';
+import { isAccessError, making, type AccessSetting, type Seat } from './access-setting.ts';
+import { credentialsOf } from './draw-change.ts';
+
+/** A connection to one process of a server, by which he has shown who he is. */
+interface Entry {
+  readonly process: SimProcess;
+  readonly principal: Principal;
+  /** When he began to show it: he may have to do so again if he was somebody else meanwhile. */
+  readonly since: () => Span;
+}
+
+/** Something that he asked for on it. */
+interface Call extends Entry {
+  readonly spanOf: () => Span;
+}
+
+/**
+ * Somebody who speaks a protocol without sessions, so that servers write for him in a session of theirs. He shows a password, a token
+ * or a certificate.
+ */
+export class VisitingMember {
+  readonly #setting: AccessSetting;
+  readonly #seat: Seat;
+  readonly #scheduler: Scheduler;
+  readonly #servers: readonly SimRpcServer[];
+  #entry: Entry | null = null;
+  #at: number;
+
+  constructor(setting: AccessSetting, seat: Seat, scheduler: Scheduler, servers: readonly SimRpcServer[]) {
+    this.#setting = setting;
+    this.#seat = seat;
+    this.#scheduler = scheduler;
+    this.#servers = servers;
+    this.#at = seat.prng.below(servers.length);
+  }
+
+  next(): void {
+    const { prng } = this.#seat;
+    this.#scheduler.schedule(0.1 + prng.float() * this.#setting.world.thinkMsMax, () => {
+      if (this.#setting.isOver) return;
+      if (prng.chance(0.05)) this.#leave();
+      const { server, gate } = this.#servers[this.#at] as SimRpcServer;
+      const { process } = server;
+      if (process === null || gate === null) return this.#leaveAndGoOn();
+      this.#inProcess(server, (done) => {
+        if (this.#entry?.process !== process) this.#enter(process, gate, done);
+        else if (prng.chance(0.3)) this.#read(server, this.#entry, done);
+        else this.#write(server, this.#entry, done);
+      });
+    });
+  }
+
+  #leave(): void {
+    this.#entry = null;
+    this.#at = this.#seat.prng.below(this.#servers.length);
+  }
+
+  #leaveAndGoOn(): void {
+    this.#leave();
+    this.next();
+  }
+
+  /** Does something there, after which he goes on; also when the server dies meanwhile, or says nothing. */
+  #inProcess(server: ClientServer, act: (done: () => void) => void): void {
+    let isOver = false;
+    this.#setting.pending++;
+    const done = (): void => {
+      if (isOver) return;
+      isOver = true;
+      this.#setting.pending--;
+      forget();
+      patience.cancel();
+      this.next();
+    };
+    const forget = server.onEnd(() => {
+      this.#entry = null;
+      this.#scheduler.schedule(0, done);
+    });
+    const patience = this.#scheduler.schedule(this.#setting.world.clientTimeoutMs, done);
+    server.process?.after(0, () => act(done));
+  }
+
+  #enter(process: SimProcess, gate: Gate, done: () => void): void {
+    const { badge, name } = this.#seat;
+    const since = this.#setting.log.begin();
+    const certificate = badge.by === 'certificate' ? badge.user : null;
+    const principal = gate.principal({ address: name, certificate });
+    const credentials = credentialsOf(badge);
+    if (credentials === null) {
+      this.#entry = { process, principal, since };
+      return done();
+    }
+    gate.enter(principal, credentials, this.#deadlineMs(process), (refusal) => {
+      if (!process.alive) return;
+      // A server that is behind may let somebody in. It looks again whenever he asks for something.
+      if (refusal === null) this.#entry = { process, principal, since };
+      else if (isAccessError(refusal))
+        this.#setting.log.claim(`${name} was not let in`, since(), (rights) => !rights.knows(badge));
+      done();
+    });
+  }
+
+  /** Several at once, as the requests of a connection go together: each is looked at by itself. */
+  #write(server: ClientServer, entry: Entry, done: () => void): void {
+    const { log } = this.#setting;
+    const { badge, prng } = this.#seat;
+    const call = { ...entry, spanOf: log.begin() };
+    const keys = Array.from({ length: 1 + prng.below(3) }, () => this.#seat.newKey());
+    for (const key of keys) log.writes(key, (rights) => rights.may(badge, 'write', key));
+    const answer = (outcome: WriteOutcome): void => {
+      if (!entry.process.alive) return;
+      keys.forEach((key, at) => this.#written(key, at, outcome, call));
+      this.#setting.ended(outcome.ok ? 'ok' : outcome.error.outcome);
+      done();
+    };
+    server.session?.write(keys.map(making), this.#deadlineMs(entry.process), answer, entry.principal);
+  }
+
+  #written(key: string, at: number, outcome: WriteOutcome, call: Call): void {
+    const { log } = this.#setting;
+    const refusal = outcome.ok ? outcome.refusals?.get(at) : outcome.error;
+    if (refusal !== undefined) {
+      log.written(key, refusal.outcome);
+      this.#claimRefusal(refusal, key, 'write', call);
+      return;
+    }
+    const result = outcome.ok ? outcome.results[at] : undefined;
+    if (result?.status !== 'ok') throw new SimFailure(`${key} was made twice, or is ${result?.status}`);
+    log.written(key, 'ok', result.version);
+  }
+
+  /** As all those protocols read: under a barrier, by what he may then. */
+  #read(server: ClientServer, entry: Entry, done: () => void): void {
+    const { badge, name } = this.#seat;
+    const { session } = server;
+    const key = this.#seat.anyKey(this.#setting.members.length);
+    const spanOf = this.#setting.log.begin();
+    session?.readBarrier(this.#deadlineMs(entry.process), (outcome) => {
+      if (!entry.process.alive) return;
+      const refusal = outcome.ok ? entry.principal.refusal('read', key) : outcome.error;
+      if (refusal !== null) this.#claimRefusal(refusal, key, 'read', { ...entry, spanOf });
+      else
+        this.#setting.log.claim(`${name} was shown ${key}`, spanOf(), (rights) =>
+          rights.may(badge, 'read', key),
+        );
+      done();
+    });
+  }
+
+  #claimRefusal(refusal: KvraftError, key: string, right: 'read' | 'write', { since, spanOf }: Call): void {
+    const { badge, name } = this.#seat;
+    if (!isAccessError(refusal)) return;
+    const text = `${name} was refused ${key}: ${refusal.message}`;
+    const isForgotten = refusal.code === 'UNAUTHENTICATED';
+    const span = isForgotten && badge.by !== 'certificate' ? since() : spanOf();
+    this.#setting.log.claim(text, span, (rights) => !rights.may(badge, right, key));
+    // Who is not known any more has to show anew who he is.
+    if (isForgotten) this.#leave();
+  }
+
+  #deadlineMs({ clock }: SimProcess): number {
+    return clock.monotonicMs() + this.#setting.world.requestTimeoutMs;
+  }
+}

@@ -1,0 +1,98 @@
+import type { Answer, ClientWay } from '../scenarios/client-way.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { SimServer } from '../sim-server.ts';
+import type { Action } from './actions.ts';
+
+export interface HandOptions {
+  readonly cluster: SimCluster;
+  /** How clients reach the servers. */
+  readonly way: ClientWay<SimServer>;
+  /** Called when something was changed at a server's machine that its process need not notice. */
+  readonly look: (server: SimServer) => void;
+}
+
+/** Does to a simulated cluster what people want to see done. */
+export class Operator {
+  readonly #cluster: SimCluster;
+  readonly #way: ClientWay<SimServer>;
+  readonly #look: (server: SimServer) => void;
+  #clients = 0;
+
+  constructor({ cluster, way, look }: HandOptions) {
+    this.#cluster = cluster;
+    this.#way = way;
+    this.#look = look;
+  }
+
+  do(deed: Action): void {
+    const server = this.#cluster.server(deed.server);
+    this.#do(server, deed);
+    this.#look(server);
+  }
+
+  #do(server: SimServer, { kind, other = 0, ms = 0, key = '', value = '' }: Action): void {
+    const { network } = this.#cluster;
+    const { id } = server;
+    switch (kind) {
+      case 'kill':
+        // Not of those that come back by themselves.
+        this.#cluster.held.add(id);
+        return server.crash();
+      case 'start':
+        this.#cluster.held.delete(id);
+        return server.start();
+      case 'lose-power':
+        this.#cluster.held.add(id);
+        return server.losePower();
+      case 'pause':
+        return server.process?.pause(ms);
+      case 'cut':
+        return network.cut(id, other);
+      case 'join':
+        return network.join(id, other);
+      case 'isolate':
+        return this.#bothWays(id, (from, to) => network.cut(from, to));
+      case 'rejoin':
+        return this.#bothWays(id, (from, to) => network.join(from, to));
+      case 'slow-link':
+        return network.slowDown(id, other, ms);
+      case 'slow-disk':
+        return this.#slowDisk(server, ms);
+      case 'fill-disk':
+        server.disk.capacityBytes = server.disk.usedBytes;
+        return;
+      case 'empty-disk':
+        server.disk.capacityBytes = Infinity;
+        return;
+      case 'jump-clock':
+        server.skew.wallOffsetMs += ms;
+        return;
+      case 'put':
+        return this.#ask(server, { kind, key, value });
+      case 'get':
+        return this.#ask(server, { kind, key });
+    }
+  }
+
+  #bothWays(id: number, change: (from: number, to: number) => void): void {
+    for (const { id: other } of this.#cluster.servers) {
+      if (other === id) continue;
+      change(id, other);
+      change(other, id);
+    }
+  }
+
+  #slowDisk({ disk: { faults } }: SimServer, ms: number): void {
+    const { syncMsMin = QUICK_SYNC_MS, syncMsMax = QUICK_SYNC_MS } = this.#cluster.world.disk;
+    Object.assign(faults, ms === 0 ? { syncMsMin, syncMsMax } : { syncMsMin: ms, syncMsMax: ms });
+  }
+
+  #ask(server: SimServer, invocation: { kind: 'put' | 'get'; key: string; value?: string }): void {
+    const client = `you ${++this.#clients}`;
+    this.#way.ask({ client, servers: [server], invocation, model: 'register' }, ignore);
+  }
+}
+
+const QUICK_SYNC_MS = 0.5;
+/** Who watches the way sees the answer. */
+const ignore = (_answer: Answer): void => undefined;

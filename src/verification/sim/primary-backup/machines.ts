@@ -1,0 +1,97 @@
+import { KvStateMachine } from '../../../kv/machine.ts';
+import { ServerSession } from '../../../service/server-session.ts';
+import { openViewServer, type OpenViewServer } from '../../../replica/open-view-server.ts';
+import {
+  openPrimaryBackup,
+  type OpenPrimaryBackup,
+  type PrimaryBackupTimings,
+} from '../../../replica/open-primary-backup.ts';
+import { SimMachine, type MachineOptions, type OpenParts, type Surroundings } from '../machine.ts';
+import type { SimProcess } from '../process.ts';
+import { HISTORY_LIMITS, machineOptions } from '../world-options.ts';
+
+const FOLDER = 'data';
+
+export interface PrimaryBackupMachineOptions extends MachineOptions<SimMachine<OpenParts>> {
+  /** The ids of all servers, and of all view servers, on the network. */
+  readonly serverIds: readonly number[];
+  readonly viewServerIds: readonly number[];
+  readonly timings: PrimaryBackupTimings;
+}
+
+/** One server of the primary/backup engine. */
+export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMachine>> {
+  readonly #options: PrimaryBackupMachineOptions;
+  #session: ServerSession | null = null;
+
+  constructor(options: PrimaryBackupMachineOptions) {
+    super(options);
+    this.#options = options;
+  }
+
+  get session(): ServerSession | null {
+    return this.open === null ? null : this.#session;
+  }
+
+  /** Whether it believes to be the primary. */
+  get leads(): boolean {
+    return !this.isStopping && this.open?.replica.isLeader === true;
+  }
+
+  protected override opened(
+    surroundings: Surroundings,
+    { clock }: SimProcess,
+  ): OpenPrimaryBackup<KvStateMachine> {
+    const { serverId, serverIds, viewServerIds, world, timings } = this.#options;
+    const open = openPrimaryBackup({
+      ...surroundings,
+      serverId,
+      servers: serverIds,
+      viewServers: viewServerIds,
+      folder: FOLDER,
+      makeMachine: (storage) => new KvStateMachine(storage, machineOptions(world), HISTORY_LIMITS),
+      options: world.replica,
+      segmentBytes: world.segmentBytes,
+      timings,
+    });
+    this.#session = new ServerSession(open.replica, open.machine, clock);
+    return open;
+  }
+
+  protected override begin({ replica }: OpenPrimaryBackup<KvStateMachine>): void {
+    replica.start();
+  }
+}
+
+/** One server of the view service. */
+export class ViewServerMachine extends SimMachine<OpenViewServer> {
+  readonly #options: PrimaryBackupMachineOptions;
+
+  constructor(options: PrimaryBackupMachineOptions) {
+    super(options);
+    this.#options = options;
+  }
+
+  get leads(): boolean {
+    return !this.isStopping && this.open?.replica.isLeader === true;
+  }
+
+  protected override opened(surroundings: Surroundings): OpenViewServer {
+    const { serverId, viewServerIds, world, timings } = this.#options;
+    return openViewServer({
+      ...surroundings,
+      serverId,
+      servers: viewServerIds,
+      folder: FOLDER,
+      options: world.replica,
+      segmentBytes: world.segmentBytes,
+      timings,
+    });
+  }
+
+  protected override begin({ viewServer }: OpenViewServer): void {
+    viewServer.start();
+  }
+}
+
+export type AnyMachine = PrimaryBackupMachine | ViewServerMachine;

@@ -1,0 +1,82 @@
+import { Access } from '../../../kv/access/access.ts';
+import type { Permissions } from '../../../kv/access/permissions.ts';
+import { decodeCommand, encodeCommand } from '../../../kv/commands.ts';
+import { KvStateMachine } from '../../../kv/machine.ts';
+import { Quotas } from '../../../kv/quotas.ts';
+import { Sessions } from '../../../kv/sessions.ts';
+import { ServerSession } from '../../../service/server-session.ts';
+import { patch } from './patch.test-support.ts';
+import type { Sabotage } from './sabotage.test-support.ts';
+import { roughWorld } from './world.test-support.ts';
+
+const world = { ...roughWorld, clients: 1, namedClients: 6, thinkMsMax: 10 };
+
+/** Faults in who may do what. */
+export const accessSabotages: readonly Sabotage[] = [
+  {
+    name: 'execute what somebody might do when he was looked at, whatever has changed since',
+    seedsMax: 5,
+    world,
+    apply: () =>
+      patch(KvStateMachine.prototype, 'apply', (apply) => {
+        return function (this: KvStateMachine, bytes, ...more) {
+          const command = decodeCommand(bytes);
+          if (command?.command !== 'batch' || command.access === undefined)
+            return apply.call(this, bytes, ...more);
+          const access = { ...command.access, version: this.access.version };
+          return apply.call(this, encodeCommand({ ...command, access }), ...more);
+        };
+      }),
+  },
+  {
+    name: 'let everybody use every session',
+    seedsMax: 5,
+    world,
+    apply: () => patch(Sessions.prototype, 'belongsTo', () => () => true),
+  },
+  {
+    name: 'remember for good what somebody may do',
+    seedsMax: 3,
+    world,
+    apply: () => {
+      const known = new WeakMap<Access, Map<string, Permissions>>();
+      return patch(Access.prototype, 'permissionsOf', (permissionsOf) => {
+        return function (this: Access, user) {
+          const rights = known.get(this) ?? new Map<string, Permissions>();
+          known.set(this, rights);
+          const first = rights.get(user) ?? permissionsOf.call(this, user);
+          if (first.mayAny('read')) rights.set(user, first);
+          return first;
+        };
+      });
+    },
+  },
+  {
+    name: 'count keys for a quota at the pace of each server',
+    seedsMax: 5,
+    world,
+    apply: () => {
+      const paces = new WeakMap<Quotas, number>();
+      let servers = 0;
+      return patch(Quotas.prototype, 'run', (run) => {
+        return function (this: Quotas, stampMs, options, isGone) {
+          const pace = paces.get(this) ?? 1 + (servers++ % 3);
+          paces.set(this, pace);
+          run.call(this, stampMs, { ...options, purgedRecordsMax: pace }, isGone);
+        };
+      });
+    },
+  },
+  {
+    name: 'take a server at its word that is behind',
+    seedsMax: 5,
+    // Who waits for long at a server that is cut off asks nothing else there.
+    world: { ...world, clientTimeoutMs: 50 },
+    apply: () =>
+      patch(ServerSession.prototype, 'readBarrier', () => {
+        return function (this: ServerSession, _deadlineMs, done) {
+          done({ ok: true, stampMs: this.machine.stampMs });
+        };
+      }),
+  },
+];

@@ -1,0 +1,65 @@
+import { History } from '../../../kv/history/history.ts';
+import { KvStateMachine } from '../../../kv/machine.ts';
+import { KvReader } from '../../../service/kv-reader.ts';
+import { WatchHub } from '../../../service/watch-hub.ts';
+import { patch, patchGetter } from './patch.test-support.ts';
+import type { Sabotage } from './sabotage.test-support.ts';
+import { roughWorld } from './world.test-support.ts';
+
+const world = { ...roughWorld, clients: 1, typedClients: 2, changeLogBytesMax: 500 };
+const etcdWorld = { ...roughWorld, clients: 1, etcdClients: 3 };
+
+/** Faults in what watches are told and ranges show. */
+export const watchSabotages: readonly Sabotage[] = [
+  {
+    name: 'tell a watch only the last of the changes that it has missed',
+    seedsMax: 2,
+    world,
+    apply: () =>
+      patch(WatchHub.prototype, 'changes', (changes) => {
+        return function (this: WatchHub, ...asked) {
+          const missed = changes.call(this, ...asked);
+          return missed === 'compacted' ? missed : missed.slice(-1);
+        };
+      }),
+  },
+  {
+    name: 'go on with a watch behind changes that are not in memory any more',
+    seedsMax: 2,
+    world,
+    apply: () =>
+      patch(KvStateMachine.prototype, 'changes', (changes) => {
+        return function (this: KvStateMachine, from, ...rest) {
+          return changes.call(this, Math.max(from, this.safeFrom), ...rest);
+        };
+      }),
+  },
+  {
+    name: 'read each page of a range from the state that there is then',
+    seedsMax: 2,
+    world,
+    apply: () =>
+      patch(KvReader.prototype, 'openSnapshot', (openSnapshot) => {
+        return function (this: KvReader) {
+          return { ...openSnapshot.call(this), range: (query) => this.range(query) };
+        };
+      }),
+  },
+  {
+    name: 'say how far watches are before they have told what there is',
+    seedsMax: 5,
+    world: etcdWorld,
+    apply: () => patch(WatchHub.prototype, 'isResting', () => () => true),
+  },
+  {
+    name: 'read the keys at a version that was compacted',
+    seedsMax: 2,
+    world: etcdWorld,
+    apply: () =>
+      patchGetter(History.prototype, 'oldestVersion', (oldestVersion) => {
+        return function (this: History) {
+          return Math.max(1, oldestVersion.call(this) - 5);
+        };
+      }),
+  },
+];

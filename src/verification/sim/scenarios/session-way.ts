@@ -1,0 +1,71 @@
+import type { Prng } from '../../../base/prng.ts';
+import { insider } from '../../../service/access/caller.ts';
+import type { WriteOutcome, WriteResult } from '../../../service/kv-service.ts';
+import { readResult, writeOp, writeResult } from '../workload.ts';
+import type { Answer, ClientWay, Request } from './client-way.ts';
+import type { ClientStage, StageServer } from './client-stage.ts';
+
+type Stage<Server> = Pick<ClientStage<Server>, 'world' | 'scheduler' | 'prng' | 'servers'>;
+
+/** Clients without a memory, as those of the text protocol: one server, one try, by the session that the server has. */
+export class SessionWay<Server extends StageServer> implements ClientWay<Server> {
+  readonly #stage: Stage<Server>;
+  /** The time of one way between a client and a server, drawn anew. */
+  readonly #delayMs: () => number;
+
+  constructor(stage: Stage<Server>, prng: Prng, delayMs = (): number => 0.05 + prng.float() * 0.5) {
+    this.#stage = stage;
+    this.#delayMs = delayMs;
+  }
+
+  ask(request: Request<Server>, done: (answer: Answer) => void): void {
+    const { scheduler, world } = this.#stage;
+    const server = this.#pick(request.servers);
+    let isOver = false;
+    const finish = (answer: Answer): void => {
+      if (isOver) return;
+      isOver = true;
+      forget();
+      timer.cancel();
+      done(answer);
+    };
+    const lose = (code: string): void => finish({ ok: false, outcome: 'unknown', code });
+    const reply = (answer: Answer): void => void scheduler.schedule(this.#delayMs(), () => finish(answer));
+    let forget: () => unknown = () => undefined;
+    const timer = scheduler.schedule(world.clientTimeoutMs, () => lose('NO_ANSWER'));
+    scheduler.schedule(this.#delayMs(), () => {
+      if (server.session === null) return finish({ ok: false, outcome: 'not-applied', code: 'REFUSED' });
+      forget = server.onEnd(() => scheduler.schedule(this.#delayMs(), () => lose('CONNECTION_LOST')));
+      const { process } = server;
+      process?.after(0, () => this.#execute(server, request, (answer) => process.alive && reply(answer)));
+    });
+  }
+
+  #execute(server: Server, { invocation, model }: Request<Server>, done: (answer: Answer) => unknown): void {
+    const { session, process } = server;
+    if (session === null || process === null) return;
+    const deadlineMs = process.clock.monotonicMs() + this.#stage.world.requestTimeoutMs;
+    const op = writeOp(invocation);
+    if (op === null) {
+      session.readBarrier(deadlineMs, (outcome) => {
+        if (!outcome.ok) done({ ok: false, outcome: 'not-applied', code: outcome.error.code });
+        else {
+          const record = session.get(invocation.key);
+          done({ ok: true, result: readResult(model, invocation, record, outcome.stampMs) });
+        }
+      });
+      return;
+    }
+    const answer = (outcome: WriteOutcome): void => {
+      const [result] = outcome.ok ? outcome.results : [];
+      if (outcome.ok) done({ ok: true, result: writeResult(model, invocation, result as WriteResult) });
+      else done({ ok: false, outcome: outcome.error.outcome, code: outcome.error.code });
+    };
+    session.write([op], deadlineMs, answer, insider);
+  }
+
+  #pick(servers: readonly Server[]): Server {
+    const place = servers.length === 1 ? 0 : this.#stage.prng.below(servers.length);
+    return servers[place] as Server;
+  }
+}

@@ -1,0 +1,384 @@
+import { messageOf } from '../../base/errors.ts';
+import { createPrng, type Prng } from '../../base/prng.ts';
+import { isRaftMessage, type PeerMessage } from '../../net/transport.ts';
+import { ClusterInvariants } from '../invariants/raft-cluster.ts';
+import { members } from '../../raft/confchange/apply.ts';
+import { jointVoteResult } from '../../raft/quorum.ts';
+import { generationOf, NO_MEMBER, type ConfState, type MemberId } from '../../raft/types.ts';
+import type { Position } from '../../store/store.ts';
+import { DataLoss } from './data-loss.ts';
+import { SimFailure } from './failure.ts';
+import { MembershipFaults } from './membership-faults.ts';
+import { SimNetwork } from './network.ts';
+import { ServerIncarnations } from './server-incarnations.ts';
+import type { Scheduler } from './scheduler.ts';
+import { SimServer, type ServerEvents } from './sim-server.ts';
+import { describePeerMessage } from './describe-message.ts';
+import type { Transcript } from './transcript.ts';
+import { peerWireFormat } from './wire-format.ts';
+import type { SimulatedCluster } from './simulated-cluster.ts';
+import type { FaultKind, WorldOptions } from './world-options.ts';
+
+export { SimFailure };
+
+/** The hash of the state after an entry, as the first server that applied it had it. */
+interface KnownState {
+  readonly term: number;
+  readonly hash: string;
+  readonly serverId: number;
+}
+
+const RESTART_MS_MAX = 300;
+/** After which a server that says that it is damaged is rebuilt. */
+const REBUILD_MS_MAX = 2_000;
+/** After which somebody ends the process at the old place of a server that has moved. */
+const FAREWELL_MS_MIN = 500;
+const FAREWELL_MS_MAX = 3_000;
+
+/** The servers of one world and their network, watched: every promise is checked after every event. */
+export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
+  readonly network: SimNetwork;
+  readonly servers: readonly SimServer[];
+  readonly world: WorldOptions;
+  readonly #lives: ServerIncarnations;
+  #membership: MembershipFaults | null = null;
+  #dataLoss: DataLoss | null = null;
+  readonly #scheduler: Scheduler;
+  readonly #prng: Prng;
+  readonly #transcript: Transcript;
+  readonly #invariants = new ClusterInvariants();
+  readonly #states = new Map<number, KnownState>();
+  /** By server id: up to where entries were checked as applied. */
+  readonly #appliedIndex = new Map<number, number>();
+  /** Configurations that were seen in use, each until everything is committed that was in that server's log then. */
+  #newConfs: { readonly conf: ConfState; readonly upTo: number }[] = [];
+  readonly #confs = new Map<number, ConfState>();
+  /** Servers that are to stay down. */
+  readonly held = new Set<number>();
+  /** Ends of processes that nobody had asked for: failed disks, crashes in the middle of a change. */
+  deaths = 0;
+  /** Called after everything that happened in a server's process, and when it has ended. */
+  onChange: (server: SimServer) => void = () => undefined;
+
+  constructor(world: WorldOptions, scheduler: Scheduler, prng: Prng, transcript: Transcript) {
+    this.world = world;
+    this.#scheduler = scheduler;
+    this.#prng = prng;
+    this.#transcript = transcript;
+    const fork = (): Prng => createPrng(prng.uint32());
+    this.#lives = new ServerIncarnations(this, scheduler, transcript);
+    this.network = new SimNetwork(scheduler, fork(), peerWireFormat(), world.network);
+    this.network.onDelivery = (_from, _to, message, checksum) =>
+      transcript.addLater(checksum, () => describePeerMessage(_from, _to, message));
+    const { network } = this;
+    const idsUpTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
+    const serverIds = idsUpTo(world.servers);
+    const all = idsUpTo(world.servers + world.newcomers);
+    const machineOf = (serverId: number, machine = serverId): SimServer =>
+      new SimServer({ serverId, machine, serverIds, world, scheduler, network, prng: fork(), events: this });
+    const first = all.map((serverId) => machineOf(serverId));
+    const second = world.hasSecondMachines ? all.map((id) => machineOf(id, all.length + id)) : [];
+    this.servers = [...first, ...second];
+  }
+
+  get machines(): readonly SimServer[] {
+    return this.servers;
+  }
+
+  get counts(): Record<string, number> {
+    const { rebuilds, added, left } = this.#lives;
+    const moved = this.#membership?.moved ?? 0;
+    return {
+      ...{ deaths: this.deaths, rebuilds },
+      ...{ 'servers moved': moved, 'servers moved away': left, 'servers added': added },
+    };
+  }
+
+  /** Changes of the membership and the leadership, and loss of data. */
+  special(kind: FaultKind, server: SimServer, prng: Prng): string | null {
+    const membership = (this.#membership ??= new MembershipFaults(this, prng));
+    const dataLoss = (this.#dataLoss ??= new DataLoss(this, prng, this.world));
+    switch (kind) {
+      case 'hand-over': {
+        const leader = this.leader();
+        leader?.run(() => leader.open?.replica.handOver());
+        return leader === null ? null : `by ${leader.id}`;
+      }
+      case 'transfer':
+        return membership.transfer();
+      case 'reconfigure':
+        return membership.reconfigure();
+      case 'move':
+        return membership.move(server);
+      case 'add':
+        return membership.add();
+      case 'damage':
+        return dataLoss.damage(server);
+      case 'wipe':
+        return dataLoss.wipe(server);
+      default:
+        return null;
+    }
+  }
+
+  server(id: number): SimServer {
+    const server = this.servers[id - 1];
+    if (server === undefined) throw new SimFailure(`there is no server ${id}`);
+    return server;
+  }
+
+  /** The other machine of its server; null: there is none. */
+  otherMachineOf(server: SimServer): SimServer | null {
+    return this.servers.find((each) => each !== server && each.serverId === server.serverId) ?? null;
+  }
+
+  /** The running leader of the highest term. */
+  leader(): SimServer | null {
+    const leaders = this.servers.filter(({ leads }) => leads);
+    leaders.sort((a, b) => termOf(b) - termOf(a));
+    return leaders[0] ?? null;
+  }
+
+  /** The process of the server ends, and another one goes on with its data at its next place. */
+  moveTo(server: SimServer, delayMs: number): void {
+    // Not inside of the process that asks: it may be the one that ends.
+    this.#scheduler.schedule(0, () => {
+      server.crash();
+      server.move();
+      this.#transcript.add(`server ${server.id} goes on at ${server.place.host}`);
+      this.startAfter(server, delayMs);
+    });
+  }
+
+  /** Starts the server later, unless it is held down then. */
+  startAfter(server: SimServer, delayMs: number): void {
+    this.#scheduler.schedule(delayMs, () => {
+      if (!this.held.has(server.id)) server.start();
+    });
+  }
+
+  /** Starts a server that was added, or moves here, as soon as another one can tell it of the cluster. */
+  joinAfter(server: SimServer, delayMs: number): void {
+    this.#lives.joinAfter(server, delayMs);
+  }
+
+  /** Gives a server that lost its data a new life, later: as soon as another one can tell it of the cluster. */
+  rebuildAfter(server: SimServer, delayMs: number): void {
+    this.#lives.rebuildAfter(server, delayMs);
+  }
+
+  /** Whether another server answered who knows the cluster. */
+  rebuild(server: SimServer): boolean {
+    return this.#lives.rebuild(server);
+  }
+
+  /** So few servers, drawn at random, that every configuration that may be in force has a majority of them. */
+  core(prng: Prng): SimServer[] {
+    const { servers } = this;
+    const drawn = servers.map((server) => ({ server, at: prng.float() + (server.isIntact ? 0 : 1) }));
+    drawn.sort((a, b) => a.at - b.at);
+    const confs = this.confs();
+    const core = new Set<SimServer>();
+    for (const { server } of drawn) {
+      core.add(server);
+      if (this.survives(confs, (each) => !core.has(each))) break;
+    }
+    return [...core];
+  }
+
+  /**
+   * All configurations that any server goes by, or may yet: a message may still bring it one that was proposed. Without what only `gone` goes
+   * by, which is about to be stopped for good: it may have missed that it is no member any more.
+   */
+  confs(gone: SimServer | null = null): ConfState[] {
+    this.#newConfs = this.#newConfs.filter(({ upTo }) => upTo > this.commitIndex);
+    const known = this.servers.filter((server) => !server.isWiped && server !== gone);
+    return [...known.flatMap(({ confs }) => confs), ...this.#newConfs.map(({ conf }) => conf)];
+  }
+
+  /**
+   * Whether each of the configurations has a majority of voters that hold everything they promised, without those that
+   * are `lost`. A former life of a server holds nothing. A rebuilt server that learns counts as a voter where it is lost: the
+   * leader may give it its vote back before anybody notices.
+   */
+  survives(confs: readonly ConfState[], lost: (server: SimServer) => boolean): boolean {
+    const machineOf = (member: MemberId): SimServer | undefined =>
+      this.servers.find((server) => server.member === member);
+    const lives = (member: MemberId): boolean => machineOf(member) !== undefined;
+    const holds = (member: MemberId): boolean => {
+      const machine = machineOf(member);
+      return machine !== undefined && !lost(machine);
+    };
+    return confs.every((conf) => {
+      const maybeVoters = [...conf.learners, ...conf.learnersNext].filter(
+        (member) => generationOf(member) > 0 && lives(member) && !holds(member),
+      );
+      return jointVoteResult({ ...conf, voters: [...conf.voters, ...maybeVoters] }, holds) === 'won';
+    });
+  }
+
+  /** Whether every server runs, none is without its data, and all members hold the same. */
+  isWhole(): boolean {
+    const leader = this.leader()?.open?.replica.node;
+    if (leader === undefined || leader.confState().votersOutgoing.length > 0) return false;
+    const isMember = members(leader.confState());
+    const inside = this.servers.filter(({ isOutside }) => !isOutside);
+    return (
+      inside.every(({ isUp, isWiped, isRebuilt }) => isUp && !isWiped && !isRebuilt) &&
+      this.isConverged(this.servers.filter(({ member }) => isMember.has(member)))
+    );
+  }
+
+  /** Whether these servers have applied the same entries, all that they know of. */
+  isConverged(servers: readonly SimServer[]): boolean {
+    const positions = servers.map(({ open }) => open?.store.position.index ?? -1);
+    const commits = servers.map(({ open }) => open?.replica.node.commitIndex ?? -2);
+    return new Set([...positions, ...commits]).size === 1;
+  }
+
+  /** The checks that cost the length of the logs and the size of the state. */
+  checkWhole(): void {
+    for (const { open, id } of this.servers) {
+      if (open === null) continue;
+      this.#guard(() => this.#invariants.checkWhole(open.replica.node));
+      this.#checkState(id, open.store.position, open.machine.stateHash());
+    }
+    this.#checkHistories();
+  }
+
+  /** Servers at the same index know the same earlier versions. */
+  #checkHistories(): void {
+    const oldest = new Map<number, number>();
+    for (const { open, id } of this.servers) {
+      if (open === null) continue;
+      const { index } = open.store.position;
+      const { oldestVersion } = open.machine;
+      const other = oldest.get(index) ?? oldestVersion;
+      if (other !== oldestVersion)
+        this.fail(`server ${id} knows versions from ${oldestVersion} on, and another one from ${other} on`);
+      oldest.set(index, other);
+    }
+  }
+
+  /** The latest index that any server has committed. */
+  get commitIndex(): number {
+    return this.#invariants.commitIndex;
+  }
+
+  // What servers say.
+
+  started(server: SimServer): void {
+    const { open } = server;
+    if (open === null) return;
+    const { node } = open.replica;
+    const { term, votedFor, lastIndex } = server.promised;
+    this.log(server, `started at t${node.term} log ${node.firstIndex}..${node.lastIndex}`);
+    const forgot =
+      node.term < term ||
+      (node.term === term && votedFor !== NO_MEMBER && node.votedFor !== votedFor) ||
+      node.lastIndex < lastIndex;
+    if (forgot) {
+      this.fail(
+        `server ${server.id} forgot what was durable: term ${term} vote ${votedFor} last ${lastIndex}, ` +
+          `found term ${node.term} vote ${node.votedFor} last ${node.lastIndex}`,
+      );
+    }
+    this.#appliedIndex.set(server.id, node.appliedIndex);
+    this.#guard(() => this.#invariants.restarted(node, server.isWiped));
+    this.#checkState(server.id, open.store.position, open.machine.stateHash());
+  }
+
+  observe(server: SimServer): void {
+    const { open } = server;
+    if (open === null) return;
+    const { node } = open.replica;
+    this.#guard(() => {
+      this.#invariants.observe(node);
+      this.#followApplied(server.id, open);
+    });
+    this.onChange(server);
+    if (server.isRebuilt) this.#noteRebuilt(server);
+    const conf = node.confState();
+    if (this.#confs.get(server.id) === conf) return;
+    this.#confs.set(server.id, conf);
+    this.#newConfs.push({ conf, upTo: node.lastIndex });
+  }
+
+  ended(server: SimServer, reason: string, ownAccord: boolean): void {
+    this.log(server, `ended: ${reason}`);
+    this.onChange(server);
+    if (!ownAccord) return;
+    this.deaths++;
+    if (server.refusal !== null) return this.rebuildAfter(server, this.#prng.below(REBUILD_MS_MAX));
+    this.startAfter(server, this.#prng.below(RESTART_MS_MAX));
+  }
+
+  sent(server: SimServer, message: PeerMessage): void {
+    if (!isRaftMessage(message)) return;
+    this.#guard(() => this.#invariants.sent(message, server.durable));
+  }
+
+  advanced(server: SimServer, position: Position): void {
+    const { open } = server;
+    if (open !== null) this.#checkState(server.id, position, open.machine.stateHash());
+  }
+
+  /** A rebuilt server is whole again when it knows that it votes, or copies. One that moves has taken over then. */
+  #noteRebuilt(server: SimServer): void {
+    const node = server.open?.replica.node;
+    if (node === undefined || node.commitIndex < node.firstIndex - 1) return;
+    const { voters, learners } = node.confStateAt(node.commitIndex);
+    if (!(server.isCopy ? learners : voters).includes(node.id)) return;
+    server.isRebuilt = false;
+    const other = this.otherMachineOf(server);
+    if (other?.isOutside === false)
+      this.#lives.leaveAfter(other, FAREWELL_MS_MIN + this.#prng.below(FAREWELL_MS_MAX - FAREWELL_MS_MIN));
+  }
+
+  log(server: SimServer, text: string): void {
+    this.#transcript.add(`server ${server.id}: ${text}`);
+  }
+
+  fail(message: string, cause?: unknown): never {
+    throw new SimFailure(message, { cause });
+  }
+
+  #followApplied(serverId: number, { replica: { node } }: NonNullable<SimServer['open']>): void {
+    let applied = this.#appliedIndex.get(serverId) ?? 0;
+    if (node.firstIndex > applied + 1) {
+      applied = node.firstIndex - 1;
+      this.#invariants.installed(node.id, applied);
+    }
+    if (node.appliedIndex > applied) {
+      for (const entry of node.entries(applied + 1, node.appliedIndex + 1)) {
+        this.#invariants.applied(node.id, entry);
+      }
+      applied = node.appliedIndex;
+    }
+    this.#appliedIndex.set(serverId, applied);
+  }
+
+  /** Servers at the same index hold the same state. */
+  #checkState(serverId: number, { index, term }: Position, hash: string): void {
+    const known = this.#states.get(index);
+    if (known === undefined) {
+      this.#states.set(index, { term, hash, serverId });
+    } else if (known.hash !== hash || known.term !== term) {
+      this.fail(
+        `server ${serverId} has another state at ${index}/${term} (${hash}) than server ${known.serverId} ` +
+          `had at ${index}/${known.term} (${known.hash})`,
+      );
+    }
+  }
+
+  #guard(check: () => void): void {
+    try {
+      check();
+    } catch (error) {
+      if (error instanceof SimFailure) throw error;
+      this.fail(messageOf(error), error);
+    }
+  }
+}
+
+const termOf = (server: SimServer): number => server.open?.replica.node.term ?? 0;

@@ -1,0 +1,247 @@
+import { createPrng, type Prng } from '../../base/prng.ts';
+import type { ClientCore } from '../../client/core.ts';
+import { checkHistory, HistoryRecorder } from '../linearizability/index.ts';
+import type { WriteOp } from '../../service/kv-service.ts';
+import { isAccessError } from './access/access-setting.ts';
+import { TYPED_USER } from './access/named-clients.ts';
+import { AtomicBatches } from './atomic-batches.ts';
+import { SimFailure } from './failure.ts';
+import type { PastLog } from './past-log.ts';
+import type { SimProcess } from './process.ts';
+import type { SimRpcServer, ClientCluster } from './rpc-server.ts';
+import type { Scheduler } from './scheduler.ts';
+import { TokenLog } from './token-log.ts';
+import type { Transcript } from './transcript.ts';
+import { appendBy, getBy, makeTypedClient } from './typed-client.ts';
+import type { ConfirmedVersion } from './watch-log.ts';
+import { WatchingClient } from './watching-client.ts';
+import type { WorldOptions } from './world-options.ts';
+
+const CHECK_STEPS_MAX = 5_000_000;
+/** Nobody gives up looking for a server while a world lasts. */
+const CONNECT_MS_MAX = 10_000_000;
+/** One of all, which all append to, and one for each client. */
+const SHARED_KEY = 'typed';
+const BATCH_KEY = `${SHARED_KEY}-batch`;
+const RANGE_PAUSE_MS_MAX = 200;
+
+/**
+ * Typed clients of production on simulated connections, each of which appends unique tokens to two keys at once,
+ * changes another one that all share by atomic batches, and watches what all of them do.
+ */
+export class TypedClients {
+  readonly #cluster: ClientCluster;
+  readonly #scheduler: Scheduler;
+  readonly #world: WorldOptions;
+  readonly #transcript: Transcript;
+  readonly #past: PastLog;
+  readonly #servers: readonly SimRpcServer[];
+  readonly #recorder: HistoryRecorder;
+  readonly #batches: AtomicBatches;
+  readonly #tokens = new TokenLog();
+  readonly #watching: WatchingClient[] = [];
+  /** What any of them was told of the keys that they change. */
+  readonly #confirmed: ConfirmedVersion[] = [];
+  #confirmedThrough = 0;
+  #working = true;
+  /** Calls that were not answered yet. */
+  #pending = 0;
+  readonly counts = { ok: 0, failed: 0, unknown: 0, undecided: 0 };
+
+  constructor(
+    cluster: ClientCluster,
+    servers: readonly SimRpcServer[],
+    scheduler: Scheduler,
+    world: WorldOptions,
+    prng: Prng,
+    transcript: Transcript,
+    past: PastLog,
+  ) {
+    this.#past = past;
+    this.#cluster = cluster;
+    this.#scheduler = scheduler;
+    this.#world = world;
+    this.#transcript = transcript;
+    this.#recorder = new HistoryRecorder(() => scheduler.nowMs, { model: 'append' });
+    this.#batches = new AtomicBatches(BATCH_KEY, () => scheduler.nowMs, world.clockDrift);
+    this.#servers = servers;
+    for (let seat = 1; seat <= world.typedClients; seat++) {
+      const own = createPrng(prng.uint32());
+      scheduler.schedule(own.float() * 100, () => this.#start(seat, own));
+    }
+  }
+
+  /** No further calls are begun. */
+  stop(): void {
+    this.#working = false;
+    for (const client of this.#watching) client.stop();
+  }
+
+  get isIdle(): boolean {
+    return this.#pending === 0 && this.#watching.every((client) => client.hasSeen(this.#confirmedThrough));
+  }
+
+  /** Null when everything that the clients saw is right. */
+  check(): string | null {
+    let wrong = this.#checkTokens();
+    for (const { log } of this.#watching) wrong ??= log.check(this.#confirmed, this.#tokens);
+    if (wrong !== null) return wrong;
+    for (const { verdict, keys, versionFaults } of [
+      checkHistory(this.#recorder.history(), { stepsMax: CHECK_STEPS_MAX }),
+      this.#batches.check(CHECK_STEPS_MAX),
+    ]) {
+      if (verdict === 'unknown') this.counts.undecided++;
+      if (verdict !== 'illegal') continue;
+      const illegal = keys.find((key) => key.verdict === 'illegal');
+      const why = versionFaults[0]?.message ?? illegal?.blocked?.reason;
+      return `what typed clients saw is not linearizable: key ${illegal?.key}, ${why}`;
+    }
+    return null;
+  }
+
+  #checkTokens(): string | null {
+    for (const key of this.#tokens.keys) {
+      const record = this.#cluster.leader()?.open?.machine.get(key);
+      const value = record === undefined ? '' : Buffer.from(record.value).toString('latin1');
+      const wrong = this.#tokens.check(key, value);
+      if (wrong !== null) return wrong;
+    }
+    return null;
+  }
+
+  #start(seat: number, prng: Prng): void {
+    const { core, process } = makeTypedClient({
+      id: -seat,
+      network: this.#cluster.network,
+      scheduler: this.#scheduler,
+      prng,
+      skew: { rate: 1, wallOffsetMs: 0 },
+      servers: this.#servers,
+      connectTimeoutMs: CONNECT_MS_MAX,
+      certificate: TYPED_USER,
+    });
+    core.start((error) => {
+      if (error !== null) throw new SimFailure(`a typed client cannot connect: ${error.message}`);
+    });
+    // Three calls of one client may be under way at once; those of one lane follow one another.
+    this.#next({ core, process, prng, name: `t${seat}.own`, key: `${SHARED_KEY}-${seat}`, number: 0 });
+    this.#next({ core, process, prng, name: `t${seat}.all`, key: SHARED_KEY, number: 0 });
+    this.#next({ core, process, prng, name: `t${seat}.batch`, key: null, number: 0 });
+    this.#watching.push(
+      new WatchingClient({
+        name: `t${seat}.watch`,
+        core,
+        process,
+        prng,
+        transcript: this.#transcript,
+        // All keys of the world, or those of clients of this kind.
+        prefix: prng.chance(0.5) ? '' : SHARED_KEY,
+        pauseMsMax: RANGE_PAUSE_MS_MAX,
+        knownVersion: () => this.#confirmedThrough,
+        past: this.#past,
+      }),
+    );
+  }
+
+  #confirm(key: string, version: number): void {
+    if (version === 0) return;
+    this.#confirmed.push({ key, version });
+    this.#confirmedThrough = Math.max(this.#confirmedThrough, version);
+  }
+
+  #next(lane: Lane): void {
+    if (!this.#working) return;
+    const { process, prng } = lane;
+    process.after(0.1 + prng.float() * this.#world.thinkMsMax, () => {
+      if (!this.#working) return;
+      const { key } = lane;
+      if (key === null) this.#batch(lane);
+      else if (prng.chance(0.25)) this.#read(lane, key);
+      else this.#append(lane, key);
+    });
+  }
+
+  #deadlineMs({ process, prng }: Lane): number {
+    return prng.chance(0.8) ? Infinity : process.clock.monotonicMs() + this.#world.clientTimeoutMs;
+  }
+
+  #batch(lane: Lane): void {
+    const { core, name, prng } = lane;
+    const { ops, end } = this.#batches.draw(name, prng);
+    const calledMs = this.#scheduler.nowMs;
+    this.#pending++;
+    this.#transcript.add(`${name} sends a batch of ${ops.map(({ op }) => op).join(', ')}`);
+    core.write({ ops, atomic: true, fence: null, deadlineMs: this.#deadlineMs(lane) }, (outcome) => {
+      this.#pending--;
+      if (!outcome.ok) mustNotBeRefused(outcome.error);
+      const fate = outcome.ok ? 'ok' : outcome.error.outcome;
+      end(outcome.ok ? outcome.value : outcome.error.outcome);
+      if (outcome.ok)
+        for (const [at, { status, version }] of outcome.value.entries()) {
+          this.#confirm(BATCH_KEY, version);
+          const isDone = status === 'ok' || status === 'deleted';
+          if (isDone && changes(ops[at]?.op)) this.#past.made(version, calledMs);
+        }
+      this.counts[fate === 'not-applied' ? 'failed' : fate]++;
+      this.#transcript.add(`${name} ${outcome.ok ? 'ok' : outcome.error.message}`);
+      this.#next(lane);
+    });
+  }
+
+  #append(lane: Lane, key: string): void {
+    const { core, name } = lane;
+    const token = `${name}.${++lane.number};`;
+    const calledMs = this.#scheduler.nowMs;
+    const recorded = this.#recorder.call(name, { kind: 'append', key, value: token });
+    this.#tokens.called(key, name, token);
+    this.#pending++;
+    this.#transcript.add(`${name} appends ${token}`);
+    appendBy(core, { key, value: token, deadlineMs: this.#deadlineMs(lane) }, (answer) => {
+      this.#pending--;
+      if (!answer.ok) mustNotBeRefused(answer);
+      const fate = answer.ok ? 'ok' : answer.outcome;
+      this.#tokens.ended(key, token, fate);
+      if (answer.ok) this.#confirm(key, answer.version);
+      if (answer.ok) this.#past.made(answer.version, calledMs);
+      if (answer.ok) recorded.ok(answer.result);
+      else if (answer.outcome === 'not-applied') recorded.fail();
+      else recorded.unknown();
+      this.counts[fate === 'not-applied' ? 'failed' : fate]++;
+      this.#transcript.add(`${name} ${answer.ok ? 'ok' : answer.code}`);
+      this.#next(lane);
+    });
+  }
+
+  #read(lane: Lane, key: string): void {
+    const { core, name } = lane;
+    const recorded = this.#recorder.call(name, { kind: 'get', key });
+    this.#pending++;
+    getBy(core, { key, deadlineMs: this.#deadlineMs(lane) }, (answer) => {
+      this.#pending--;
+      if (!answer.ok) mustNotBeRefused(answer);
+      if (answer.ok) this.#confirm(key, answer.version);
+      if (answer.ok) recorded.ok(answer.result);
+      else recorded.unknown();
+      this.counts[answer.ok ? 'ok' : 'unknown']++;
+      this.#next(lane);
+    });
+  }
+}
+
+const changes = (op: WriteOp['op'] | undefined): boolean => op !== 'check' && op !== 'touch';
+
+function mustNotBeRefused(error: { readonly code: string }): void {
+  if (isAccessError(error)) throw new SimFailure(`a typed client that may do everything got ${error.code}`);
+}
+
+/** One sequence of calls of a client. */
+interface Lane {
+  readonly core: ClientCore;
+  readonly process: SimProcess;
+  readonly prng: Prng;
+  readonly name: string;
+  /** What it reads and appends to; null: it sends batches. */
+  readonly key: string | null;
+  /** Of its last token. */
+  number: number;
+}

@@ -1,0 +1,98 @@
+import { SessionWay } from '../../../verification/sim/scenarios/session-way.ts';
+import { Stage, type StageOptions } from '../../../verification/sim/scenarios/stage.ts';
+import type { SimServer } from '../../../verification/sim/sim-server.ts';
+import type { Change } from '../changes.ts';
+import type { Recorder } from './recorder.ts';
+import { watchClients } from './watched-way.ts';
+
+/** Slow enough for the eye: messages take ten times as long as in a data center, and elections fit to that. */
+const SLOW_WORLD: StageOptions = {
+  network: {
+    delayMsMin: 9,
+    delayMsMax: 11,
+    loss: 0,
+    repetition: 0,
+    reordering: false,
+    slowness: 0,
+    slowMsMax: 0,
+  },
+  disk: { syncMsMin: 1, syncMsMax: 2 },
+  replica: {
+    tickMs: 10,
+    heartbeatIntervalMs: 50,
+    electionTimeoutMs: 250,
+    // The patience of servers is seen to run out tick by tick.
+    restTicks: 1,
+    diskStallMsMax: 1_000,
+    logBytesMax: 64_000,
+    dirtyBytesMax: 1_000_000,
+    uncommittedBytesMax: 1_000_000,
+    foundingWaitMs: 0,
+    finishUpgradeMs: 0,
+    // Each command is one entry, as the scenes say.
+    sliceBytes: Infinity,
+  },
+  // So that a full disk is noticed with the next write.
+  checkpointBytes: 60,
+  requestTimeoutMs: 1_200,
+  clientTimeoutMs: 1_500,
+};
+
+/** Between a client and its server. */
+const CLIENT_WAY_MS = 8;
+
+/** A stage that is looked at: all of it is written down, and sentences say what is to be seen. */
+export class LabStage extends Stage {
+  readonly recorder: Recorder;
+  readonly #write: (change: Change) => void;
+
+  constructor(seed: number, options: StageOptions, write: (change: Change) => void) {
+    super(seed, { ...SLOW_WORLD, ...options }, (text) =>
+      write({ type: 'line', atMs: this.scheduler.nowMs, text }),
+    );
+    this.#write = write;
+    this.clients.way = new SessionWay<SimServer>(this, this.prng, () => CLIENT_WAY_MS);
+    this.recorder = watchClients(this, write);
+  }
+
+  /** Starts the servers, and lets them come to rest: what happens from then on is worth seeing. */
+  open(): void {
+    this.startAll();
+    this.leader();
+    // Each server begins a session with the first write that it is asked for.
+    for (const server of this.servers)
+      this.clients.mustCall('first', server, { kind: 'put', key: 'x', value: '0' }, 'register');
+    this.until('the servers come to rest', () => this.isSettled());
+    this.#write({ type: 'opening', atMs: this.scheduler.nowMs, index: this.cluster.commitIndex });
+  }
+
+  /** Says what is happening now, and to which servers. */
+  tell(text: string, ...servers: readonly SimServer[]): void {
+    this.#write({
+      type: 'sentence',
+      atMs: this.scheduler.nowMs,
+      text,
+      servers: servers.map(({ id }) => id),
+    });
+  }
+
+  /** A client writes; whether it is answered is up to the servers. Returns how to see that. */
+  put(client: string, server: SimServer, key: string, value: string): { ended: boolean; ok: boolean } {
+    return this.#ask(client, server, { kind: 'put', key, value });
+  }
+
+  get(client: string, server: SimServer, key: string): { ended: boolean; ok: boolean } {
+    return this.#ask(client, server, { kind: 'get', key });
+  }
+
+  #ask(
+    client: string,
+    server: SimServer,
+    invocation: { kind: 'put' | 'get'; key: string; value?: string },
+  ): { ended: boolean; ok: boolean } {
+    const fate = { ended: false, ok: false };
+    const done = ({ ok }: { readonly ok: boolean }): void => void Object.assign(fate, { ended: true, ok });
+    this.clients.send(client, server, invocation, done, 'register');
+    return fate;
+  }
+}

@@ -1,0 +1,214 @@
+import type { SimCluster } from '../../../verification/sim/sim-cluster.ts';
+import type { SimServer } from '../../../verification/sim/sim-server.ts';
+import type { Scheduler } from '../../../verification/sim/scheduler.ts';
+import { NO_MEMBER, serverOf, type Entry, type MemberId } from '../../../raft/types.ts';
+import type { Change, ServerState } from '../changes.ts';
+import { entryText, shorten, textOf } from './entry-text.ts';
+import { messageKind, messageTerm } from './message-kind.ts';
+
+/** As many keys as a server on the stage has room for. */
+const KEYS_SHOWN = 3;
+/** Syncs that take longer are those of a slow disk. */
+const SLOW_SYNC_MS = 20;
+const HOUR_MS = 3_600_000;
+
+const idOf = (member: MemberId): number => (member === NO_MEMBER ? 0 : serverOf(member));
+
+/** What was written down last of a server. */
+interface Known {
+  readonly signature: string;
+  readonly state: ServerState;
+  untilMs: number;
+}
+
+type Terms = ServerState['terms'];
+
+/** Writes down what happens in a simulated cluster. The run is the same as without it. */
+export class Recorder {
+  readonly #cluster: SimCluster;
+  readonly #scheduler: Scheduler;
+  readonly #tell: (change: Change) => void;
+  readonly #known = new Map<number, Known>();
+  readonly #links = new Map<string, string>();
+  /** Entries that were described, by index and term. */
+  readonly #entries = new Set<string>();
+  /** Keys that clients asked for. */
+  readonly #keys = new Set<string>();
+  readonly #wallOffsetsMs: ReadonlyMap<number, number>;
+  #requests = 0;
+
+  constructor(cluster: SimCluster, scheduler: Scheduler, tell: (change: Change) => void) {
+    this.#cluster = cluster;
+    this.#scheduler = scheduler;
+    this.#tell = tell;
+    this.#wallOffsetsMs = new Map(cluster.servers.map(({ id, skew }) => [id, skew.wallOffsetMs]));
+    cluster.onChange = (server) => this.look(server);
+    cluster.network.onLinksChange = () => this.#lookAtLinks();
+    cluster.network.onDeparture = (from, to, message, arrivesMs) =>
+      tell({
+        type: 'message',
+        atMs: scheduler.nowMs,
+        arrivesMs,
+        from,
+        to,
+        kind: messageKind(message),
+        term: messageTerm(message),
+      });
+    for (const server of cluster.servers) this.look(server);
+  }
+
+  /** A client asks a server; what it returns is called when that is over for the client. */
+  asked(
+    client: string,
+    server: number,
+    text: string,
+    key?: string,
+  ): (outcome: 'ok' | 'failed' | 'unknown', text: string) => void {
+    const id = ++this.#requests;
+    if (key !== undefined && this.#keys.size < KEYS_SHOWN) this.#keys.add(key);
+    this.#tell({
+      type: 'request',
+      atMs: this.#scheduler.nowMs,
+      id,
+      client,
+      server,
+      text: shorten(text.trimEnd()),
+    });
+    return (outcome, answer) =>
+      this.#tell({ type: 'answer', atMs: this.#scheduler.nowMs, id, outcome, text: shorten(answer) });
+  }
+
+  /** Writes down what has changed about a server. */
+  look(server: SimServer): void {
+    const before = this.#known.get(server.id);
+    const signature = signatureOf(server);
+    if (before?.signature !== signature) {
+      const state = this.#stateOf(server, before?.state);
+      this.#known.set(server.id, { signature, state, untilMs: before?.untilMs ?? 0 });
+      this.#tell({ type: 'server', atMs: this.#scheduler.nowMs, id: server.id, state });
+    }
+    this.#lookAtPatience(server);
+  }
+
+  #stateOf(server: SimServer, before: ServerState | undefined): ServerState {
+    const node = server.open?.replica.node;
+    const troubles = this.#troublesOf(server);
+    const refusal = server.refusal ?? '';
+    if (node === undefined) {
+      const { term, votedFor, lastIndex } = server.promised;
+      const known = before ?? NOTHING;
+      const kept = { term, votedFor: idOf(votedFor), lastIndex, durableIndex: lastIndex };
+      return { ...known, ...kept, isUp: false, refusal, role: 'follower', leaderId: 0, heard: [], troubles };
+    }
+    return {
+      isUp: true,
+      refusal,
+      role: node.role,
+      term: node.term,
+      votedFor: idOf(node.votedFor),
+      leaderId: idOf(node.leaderId),
+      firstIndex: node.firstIndex,
+      lastIndex: node.lastIndex,
+      terms: this.#termsOf(node.entries(node.firstIndex, node.lastIndex + 1)),
+      durableIndex: Math.min(node.persistedIndex, node.lastIndex),
+      commitIndex: node.commitIndex,
+      keys: this.#keysOf(server),
+      heard: heardBy(server),
+      troubles,
+    };
+  }
+
+  #termsOf(entries: readonly Entry[]): Terms {
+    const terms: [number, number][] = [];
+    for (const entry of entries) {
+      if (terms.at(-1)?.[1] !== entry.term) terms.push([entry.index, entry.term]);
+      const name = `${entry.index}/${entry.term}`;
+      if (this.#entries.has(name)) continue;
+      this.#entries.add(name);
+      this.#tell({ type: 'entry', index: entry.index, term: entry.term, text: entryText(entry) });
+    }
+    return terms;
+  }
+
+  #keysOf({ open }: SimServer): string[] {
+    return [...this.#keys].flatMap((key) => {
+      const record = open?.machine.get(key);
+      return record === undefined ? [] : [shorten(`${key} = ${textOf(record.value)}`)];
+    });
+  }
+
+  #troublesOf({ id, disk, skew, process }: SimServer): string[] {
+    const jumpMs = skew.wallOffsetMs - (this.#wallOffsetsMs.get(id) ?? 0);
+    const hours = Number((jumpMs / HOUR_MS).toFixed(1));
+    return [
+      ...(process?.isPaused === true ? ['frozen'] : []),
+      ...(disk.faults.syncMsMin >= SLOW_SYNC_MS ? ['slow disk'] : []),
+      ...(disk.capacityBytes === Infinity ? [] : ['full disk']),
+      ...(hours === 0 ? [] : [`clock ${hours > 0 ? '+' : '−'}${Math.abs(hours)} h`]),
+    ];
+  }
+
+  /** A timer runs on evenly, and is told only when it was set anew. */
+  #lookAtPatience(server: SimServer): void {
+    const known = this.#known.get(server.id);
+    const node = server.open?.replica.node;
+    if (known === undefined || node === undefined) return;
+    const { nowMs } = this.#scheduler;
+    const tickMs = this.#cluster.world.replica.tickMs / server.skew.rate;
+    const { elapsed, ticks } = node.patience;
+    const untilMs = nowMs + (ticks - elapsed) * tickMs;
+    if (Math.abs(untilMs - known.untilMs) <= 1.5 * tickMs) return;
+    known.untilMs = untilMs;
+    const fromMs = nowMs - elapsed * tickMs;
+    this.#tell({ type: 'patience', atMs: nowMs, id: server.id, fromMs, untilMs });
+  }
+
+  #lookAtLinks(): void {
+    const { network, servers } = this.#cluster;
+    for (const { id: from } of servers) {
+      for (const { id: to } of servers) {
+        if (from === to) continue;
+        const isCut = network.isCut(from, to);
+        const slowMs = network.slownessMs(from, to);
+        const pair = `${from}>${to}`;
+        const now = `${isCut} ${slowMs}`;
+        if ((this.#links.get(pair) ?? 'false 0') === now) continue;
+        this.#links.set(pair, now);
+        this.#tell({ type: 'link', atMs: this.#scheduler.nowMs, from, to, isCut, slowMs });
+      }
+    }
+  }
+}
+
+const NOTHING: ServerState = {
+  isUp: false,
+  refusal: '',
+  role: 'follower',
+  term: 0,
+  votedFor: 0,
+  leaderId: 0,
+  firstIndex: 1,
+  lastIndex: 0,
+  terms: [],
+  durableIndex: 0,
+  commitIndex: 0,
+  keys: [],
+  heard: [],
+  troubles: [],
+};
+
+const heardBy = ({ id, open }: SimServer): number[] =>
+  (open?.replica.node.progress() ?? [])
+    .filter(({ member, recentActive }) => recentActive && serverOf(member) !== id)
+    .map(({ member }) => serverOf(member));
+
+/** Differs whenever the state does: it is much cheaper to make. */
+function signatureOf(server: SimServer): string {
+  const { open, disk, skew, refusal, process } = server;
+  const machine = `${process?.isPaused} ${disk.capacityBytes} ${disk.faults.syncMsMin} ${skew.wallOffsetMs} ${refusal}`;
+  if (open === null) return machine;
+  const { node } = open.replica;
+  const log = `${node.firstIndex} ${node.lastIndex} ${node.lastTerm} ${node.persistedIndex} ${node.commitIndex}`;
+  const vote = `${node.role} ${node.term} ${node.votedFor} ${node.leaderId}`;
+  return `${machine} ${log} ${vote} ${open.store.position.index} ${heardBy(server).join('.')}`;
+}

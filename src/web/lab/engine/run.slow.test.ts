@@ -1,0 +1,198 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import type { Action } from '../../../verification/sim/manual/actions.ts';
+import { runWorld } from '../../../verification/sim/world.ts';
+import type { Change, ServerState } from '../changes.ts';
+import { playOf, type Play } from '../play.ts';
+import { scenes } from '../scenes/index.ts';
+import { Run } from './run.ts';
+
+/** A run that was begun, and what was written down of it. */
+function begin(play: Play): { readonly run: Run; readonly changes: Change[] } {
+  const changes: Change[] = [];
+  const run = new Run(play, (change) => changes.push(change));
+  run.begin();
+  return { run, changes };
+}
+
+const of = <Type extends Change['type']>(
+  changes: readonly Change[],
+  type: Type,
+): Extract<Change, { readonly type: Type }>[] =>
+  changes.filter((change): change is Extract<Change, { readonly type: Type }> => change.type === type);
+
+const failureOf = (changes: readonly Change[]): string | null => of(changes, 'end')[0]?.failure ?? null;
+
+describe('scenes', () => {
+  for (const { name } of scenes) {
+    test(`${name} comes to its last sentence, with any seed`, () => {
+      const told = [1, 2, 3].map((seed) => {
+        const { changes } = begin(playOf({ kind: 'scene', name }, seed));
+        assert.equal(failureOf(changes), null, `seed ${seed}`);
+        const sentences = of(changes, 'sentence');
+        assert.equal(
+          sentences.at(-1)?.atMs,
+          of(changes, 'end')[0]?.atMs,
+          'nothing comes after the last sentence',
+        );
+        return sentences.length;
+      });
+      assert.ok(new Set(told).size === 1 && (told[0] ?? 0) > 4, `${told.join()} sentences`);
+    });
+  }
+});
+
+test('a world is the same whether somebody looks on or not', () => {
+  for (const seed of [2, 3]) {
+    const lines: string[] = [];
+    runWorld(seed, { onLine: (line) => lines.push(line) });
+    const { changes } = begin(playOf({ kind: 'world' }, seed));
+    assert.deepEqual(
+      of(changes, 'line').map(({ text }) => text),
+      lines,
+    );
+  }
+});
+
+test('what people did is done again at the same moments, and the same comes of it', () => {
+  const play = playOf({ kind: 'free', servers: 5 }, 3);
+  const { run, changes } = begin(play);
+  const deeds: (Action & { readonly atMs: number })[] = [];
+  const act = (afterMs: number, deed: Action): void => {
+    // In several steps, as a page lets time go on.
+    for (let step = 0; step < 7; step++) run.advance(run.edgeMs + afterMs / 7);
+    run.do(deed);
+    deeds.push({ ...deed, atMs: run.edgeMs });
+  };
+  act(33.3, { kind: 'put', server: 2, key: 'x', value: '1' });
+  act(41.7, { kind: 'kill', server: 1 });
+  act(333, { kind: 'isolate', server: 2 });
+  act(111.1, { kind: 'get', server: 3, key: 'x' });
+  act(222.2, { kind: 'start', server: 1 });
+  run.advance(run.edgeMs + 500);
+  const again = begin({ ...play, deeds });
+  again.run.advance(run.edgeMs);
+  assert.deepEqual(again.changes, changes);
+});
+
+test('people take a scene over where they want', () => {
+  const script = { kind: 'scene', name: 'cut-off' } as const;
+  const whole = begin(playOf(script)).changes;
+  const takenOverMs = (of(whole, 'sentence')[2]?.atMs ?? 0) + 5.5;
+  const deed = { kind: 'rejoin', server: 1 } as const;
+  const { run, changes } = begin({
+    ...playOf(script),
+    takenOverMs,
+    deeds: [{ ...deed, atMs: takenOverMs }],
+  });
+  const before = whole.filter((change) => !('atMs' in change) || change.atMs <= takenOverMs);
+  assert.deepEqual(changes.slice(0, before.length - 20), before.slice(0, -20), 'until then it is the scene');
+  run.advance(takenOverMs + 500);
+  assert.equal(of(changes, 'sentence').length, 3, 'the script is over');
+  assert.equal(failureOf(changes), null);
+});
+
+/** Three servers to which something was done; `state` tells what one of them is then. */
+function after(
+  deeds: readonly Action[],
+  forMs = 400,
+): { state: (id: number) => ServerState; changes: Change[] } {
+  const { run, changes } = begin(playOf({ kind: 'free', servers: 3 }));
+  for (const deed of deeds) run.do(deed);
+  run.advance(run.edgeMs + forMs);
+  const state = (id: number): ServerState => {
+    const last = of(changes, 'server').findLast((change) => change.id === id);
+    assert.ok(last !== undefined);
+    return last.state;
+  };
+  return { state, changes };
+}
+
+const answers = (changes: readonly Change[]): string[] =>
+  of(changes, 'answer')
+    .slice(3)
+    .map(({ outcome, text }) => `${outcome} ${text}`);
+
+describe('what people do', () => {
+  test('a server is killed, the others go on, and it comes back', () => {
+    const { state } = after([{ kind: 'kill', server: 1 }]);
+    assert.equal(state(1).isUp, false);
+    assert.ok(state(2).role === 'leader' || state(3).role === 'leader');
+    const back = after([
+      { kind: 'kill', server: 1 },
+      { kind: 'start', server: 1 },
+    ]);
+    assert.equal(back.state(1).isUp, true);
+  });
+
+  test('a leader that is cut off steps down, and answers nobody', () => {
+    const { state, changes } = after(
+      [
+        { kind: 'isolate', server: 1 },
+        { kind: 'put', server: 1, key: 'x', value: '1' },
+      ],
+      2_000,
+    );
+    assert.notEqual(state(1).role, 'leader');
+    assert.deepEqual(state(1).keys, ['x = 0']);
+    assert.deepEqual(answers(changes), ['unknown TIMEOUT']);
+  });
+
+  test('a way that is cut is cut in its direction only, until it is joined', () => {
+    const links = of(
+      after([
+        { kind: 'cut', server: 1, other: 2 },
+        { kind: 'join', server: 1, other: 2 },
+      ]).changes,
+      'link',
+    );
+    assert.deepEqual(
+      links.map(({ from, to, isCut }) => [from, to, isCut]),
+      [
+        [1, 2, true],
+        [1, 2, false],
+      ],
+    );
+  });
+
+  test('a client writes and reads', () => {
+    const { changes, state } = after([{ kind: 'put', server: 2, key: 'y', value: 'hello world' }]);
+    assert.deepEqual(answers(changes), ['ok done']);
+    assert.deepEqual(state(3).keys, ['x = 0', 'y = hello world']);
+    assert.deepEqual(answers(after([{ kind: 'get', server: 3, key: 'x' }]).changes), ['ok x = 0']);
+  });
+
+  test('machines get slow and full disks, and clocks that are wrong', () => {
+    const { state } = after([
+      { kind: 'slow-disk', server: 2, ms: 100 },
+      { kind: 'fill-disk', server: 2 },
+      { kind: 'jump-clock', server: 2, ms: 3_600_000 },
+    ]);
+    assert.deepEqual(state(2).troubles, ['slow disk', 'full disk', 'clock +1 h']);
+    const { state: later } = after([
+      { kind: 'slow-disk', server: 2, ms: 100 },
+      { kind: 'slow-disk', server: 2, ms: 0 },
+      { kind: 'fill-disk', server: 2 },
+      { kind: 'empty-disk', server: 2 },
+    ]);
+    assert.deepEqual(later(2).troubles, []);
+  });
+
+  test('full disks take no writes', () => {
+    const { run, changes } = begin(playOf({ kind: 'free', servers: 3 }));
+    for (const server of [1, 2, 3]) run.do({ kind: 'fill-disk', server });
+    for (const value of ['1', '2']) {
+      run.do({ kind: 'put', server: 1, key: 'x', value });
+      run.advance(run.edgeMs + 100);
+    }
+    const [first, second] = answers(changes);
+    assert.equal(first, 'ok done');
+    assert.match(second ?? '', /NO_SPACE$/);
+  });
+
+  test('a frozen server answers nothing until it wakes', () => {
+    const { state } = after([{ kind: 'pause', server: 1, ms: 1_000 }], 900);
+    assert.equal(state(1).role, 'leader', 'it does not know better');
+    assert.ok(state(2).role === 'leader' || state(3).role === 'leader');
+  });
+});

@@ -1,0 +1,195 @@
+import type { Timer } from '../../../base/clock.ts';
+import { messageOf } from '../../../base/errors.ts';
+import { createPrng } from '../../../base/prng.ts';
+import type { Action } from '../../../verification/sim/manual/actions.ts';
+import { Operator } from '../../../verification/sim/manual/operator.ts';
+import { scenarios } from '../../../verification/sim/scenarios/index.ts';
+import { playOn } from '../../../verification/sim/scenarios/scenario.ts';
+import { SessionWay } from '../../../verification/sim/scenarios/session-way.ts';
+import type { Scheduler } from '../../../verification/sim/scheduler.ts';
+import { Stage } from '../../../verification/sim/scenarios/stage.ts';
+import type { SimServer } from '../../../verification/sim/sim-server.ts';
+import { drawWorld } from '../../../verification/sim/world-options.ts';
+import { runWorld, type Watched } from '../../../verification/sim/world.ts';
+import type { Change } from '../changes.ts';
+import type { Play, Script } from '../play.ts';
+import { scenes } from '../scenes/index.ts';
+import { LabStage } from './lab-stage.ts';
+import { Recorder } from './recorder.ts';
+import { WatchedWay, watchClients } from './watched-way.ts';
+
+/** What the transcript of a random world says of its course. */
+const NOTED = /^ *[\d.]+ (?:fault: )?((?<=fault: ).*|faults end.*|progress was made.*)$/;
+
+/** Ends a script where people take over. */
+class TakenOver extends Error {}
+
+/** How many servers a script has; 0: there is no such script. */
+export function serversOf(script: Script, seed: number): number {
+  switch (script.kind) {
+    case 'free':
+      return script.servers;
+    case 'world': {
+      const { servers, newcomers, hasSecondMachines } = drawWorld(seed);
+      return (servers + newcomers) * (hasSecondMachines ? 2 : 1);
+    }
+    case 'scene': {
+      const scene = scenes.find(({ name }) => name === script.name);
+      return scene === undefined ? 0 : (scene.options.servers ?? 5);
+    }
+    case 'scenario': {
+      const scenario = scenarios.find(({ name }) => name === script.name);
+      const { servers = 5, hasSecondMachines = false } = scenario?.options ?? {};
+      return scenario === undefined ? 0 : servers * (hasSecondMachines ? 2 : 1);
+    }
+  }
+}
+
+/**
+ * One run of a play. The script runs to its end at once, or to where people took over; then come their deeds, and from then
+ * on time goes as far as it is told to, and takes further deeds.
+ */
+export class Run {
+  readonly #play: Play;
+  readonly #write: (change: Change) => void;
+  #scheduler: Scheduler | null = null;
+  #hand: Operator | null = null;
+  #takeOver: Timer | null = null;
+  #isTakenOver = false;
+  #hasFailed = false;
+  /** All events up to here have happened. */
+  #edgeMs = 0;
+
+  constructor(play: Play, write: (change: Change) => void) {
+    this.#play = play;
+    this.#write = write;
+  }
+
+  get edgeMs(): number {
+    return this.#edgeMs;
+  }
+
+  begin(): void {
+    const failure = this.#playScript();
+    this.#takeOver?.cancel();
+    const { takenOverMs, deeds } = this.#play;
+    this.#edgeMs = Math.max(this.#scheduler?.nowMs ?? 0, this.#isTakenOver ? (takenOverMs ?? 0) : 0);
+    if (!this.#isTakenOver) this.#end(failure);
+    this.advance(this.#edgeMs);
+    for (const deed of deeds) {
+      this.advance(deed.atMs);
+      this.do(deed);
+    }
+  }
+
+  /** Lets everything happen up to that moment. */
+  advance(toMs: number): void {
+    if (this.#hasFailed || this.#scheduler === null) return;
+    this.#edgeMs = Math.max(this.#edgeMs, toMs);
+    this.#guard((scheduler) => void scheduler.runUntil(() => false, this.#edgeMs));
+  }
+
+  /** Does something now. */
+  do(deed: Action): void {
+    if (!this.#hasFailed) this.#guard(() => this.#hand?.do(deed));
+  }
+
+  #guard(act: (scheduler: Scheduler) => void): void {
+    if (this.#scheduler === null) return;
+    try {
+      act(this.#scheduler);
+    } catch (error) {
+      // A promise was broken: nothing that follows means anything.
+      this.#end(messageOf(error));
+    }
+  }
+
+  #end(failure: string | null): void {
+    this.#hasFailed = failure !== null;
+    this.#write({ type: 'end', atMs: this.#scheduler?.nowMs ?? 0, failure });
+  }
+
+  /** Gives what went wrong; null if nothing did. */
+  #playScript(): string | null {
+    const { script, seed } = this.#play;
+    if (script.kind === 'world') return this.#playWorld(seed);
+    if (script.kind === 'scenario') {
+      const { options, play, about } = named(scenarios, script.name);
+      const stage = new Stage(seed, options, this.#onLine);
+      this.#noteWhatIsSaid(stage, about);
+      this.#watchStage(stage, watchClients(stage, this.#write));
+      return playOn(stage, play).failure;
+    }
+    const scene = script.kind === 'scene' ? named(scenes, script.name) : null;
+    const options = scene?.options ?? { servers: script.kind === 'free' ? script.servers : 5 };
+    const stage = new LabStage(seed, options, this.#write);
+    this.#watchStage(stage, stage.recorder);
+    try {
+      stage.open();
+      scene?.play(stage);
+      return null;
+    } catch (error) {
+      return messageOf(error);
+    }
+  }
+
+  #noteWhatIsSaid(stage: Stage, about: string): void {
+    const say = stage.say.bind(stage);
+    const note = (text: string): void => this.#write({ type: 'note', atMs: stage.scheduler.nowMs, text });
+    note(about);
+    stage.say = (text) => {
+      say(text);
+      note(text);
+    };
+  }
+
+  #watchStage(stage: Stage, recorder: Recorder): void {
+    const { scheduler, cluster, clients } = stage;
+    this.#watch(
+      scheduler,
+      new Operator({ cluster, way: clients.way, look: (server) => recorder.look(server) }),
+    );
+  }
+
+  #playWorld(seed: number): string | null {
+    const onBegin = ({ cluster, scheduler, workload, world }: Watched): void => {
+      const recorder = new Recorder(cluster, scheduler, this.#write);
+      workload.onRequest = (client, server, what) => {
+        const ended = recorder.asked(client, server, what);
+        return (outcome) => ended(outcome === 'ok' ? 'ok' : outcome === 'failed' ? 'failed' : 'unknown', '');
+      };
+      const prng = createPrng(seed);
+      const { servers } = cluster;
+      const way = new SessionWay<SimServer>({ world, scheduler, prng, servers }, prng);
+      const look = (server: SimServer): void => recorder.look(server);
+      this.#watch(scheduler, new Operator({ cluster, way: new WatchedWay(way, recorder, prng), look }));
+    };
+    const onLine = (line: string): void => {
+      this.#onLine(line);
+      const text = NOTED.exec(line)?.[1];
+      if (text !== undefined) this.#write({ type: 'note', atMs: this.#scheduler?.nowMs ?? 0, text });
+    };
+    return runWorld(seed, { onBegin, onLine }).failure;
+  }
+
+  readonly #onLine = (text: string): void =>
+    this.#write({ type: 'line', atMs: this.#scheduler?.nowMs ?? 0, text });
+
+  /** Called before anything happens. */
+  #watch(scheduler: Scheduler, hand: Operator): void {
+    this.#scheduler = scheduler;
+    this.#hand = hand;
+    const { takenOverMs } = this.#play;
+    if (takenOverMs === null) return;
+    this.#takeOver = scheduler.schedule(takenOverMs, () => {
+      this.#isTakenOver = true;
+      throw new TakenOver('people have taken over');
+    });
+  }
+}
+
+function named<T extends { readonly name: string }>(list: readonly T[], name: string): T {
+  const found = list.find((each) => each.name === name);
+  if (found === undefined) throw new Error(`nothing is called ${name}`);
+  return found;
+}

@@ -1,0 +1,67 @@
+import { formatAction, parseAction, type TimedAction } from '../../verification/sim/manual/actions.ts';
+
+/** What is played until people take over. */
+export type Script =
+  /** Nothing: so many servers wait for people. */
+  | { readonly kind: 'free'; readonly servers: number }
+  /** A scene of the lab. */
+  | { readonly kind: 'scene'; readonly name: string }
+  /** One of `kvraft sim --scenario list`. */
+  | { readonly kind: 'scenario'; readonly name: string }
+  /** The random world of `kvraft sim --seed`. */
+  | { readonly kind: 'world' };
+
+/** All that decides what happens. The same play is the same run, event for event. */
+export interface Play {
+  readonly script: Script;
+  readonly seed: number;
+  /** When people ended the script, in milliseconds; null: they let it come to its end. */
+  readonly takenOverMs: number | null;
+  readonly deeds: readonly TimedAction[];
+}
+
+export const SERVERS_MIN = 3;
+export const SERVERS_MAX = 7;
+/** The run of a longer list would take longer than anybody waits. */
+const DEEDS_MAX = 500;
+
+export const playOf = (script: Script, seed = 1): Play => ({ script, seed, takenOverMs: null, deeds: [] });
+
+/** What stands behind the `#` of an address: `servers=5&seed=1&do=812.5+kill+3`. */
+export function formatPlay({ script, seed, takenOverMs, deeds }: Play): string {
+  const fields = new URLSearchParams();
+  if (script.kind === 'free') fields.set('servers', String(script.servers));
+  else if (script.kind !== 'world') fields.set(script.kind, script.name);
+  if (script.kind !== 'scene' || seed !== 1) fields.set('seed', String(seed));
+  if (takenOverMs !== null) fields.set('until', String(takenOverMs));
+  for (const deed of deeds) fields.append('do', formatAction(deed));
+  return fields.toString();
+}
+
+/** What `formatPlay` wrote, or somebody typed; null if it names nothing. `serversOf` gives 0 for a script that is not known. */
+export function parsePlay(text: string, serversOf: (script: Script, seed: number) => number): Play | null {
+  const fields = new URLSearchParams(text);
+  const script = parseScript(fields);
+  const seed = Number(fields.get('seed') ?? 1);
+  const until = fields.get('until');
+  const takenOverMs = until === null ? null : Number(until);
+  if (script === null || !Number.isSafeInteger(seed) || seed < 0) return null;
+  if (takenOverMs !== null && !(takenOverMs >= 0 && Number.isFinite(takenOverMs))) return null;
+  const servers = serversOf(script, seed);
+  if (servers === 0) return null;
+  const deeds = fields.getAll('do').map((deed) => parseAction(deed, servers));
+  if (deeds.length > DEEDS_MAX || !deeds.every((deed) => deed !== null)) return null;
+  return { script, seed, takenOverMs, deeds: deeds.toSorted((a, b) => a.atMs - b.atMs) };
+}
+
+function parseScript(fields: URLSearchParams): Script | null {
+  const scene = fields.get('scene');
+  const scenario = fields.get('scenario');
+  const servers = fields.get('servers');
+  if (scene !== null) return { kind: 'scene', name: scene };
+  if (scenario !== null) return { kind: 'scenario', name: scenario };
+  if (servers === null) return fields.has('seed') ? { kind: 'world' } : null;
+  const count = Number(servers);
+  const isPossible = Number.isInteger(count) && count >= SERVERS_MIN && count <= SERVERS_MAX;
+  return isPossible ? { kind: 'free', servers: count } : null;
+}

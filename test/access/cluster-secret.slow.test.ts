@@ -1,0 +1,145 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { connect, type Client } from 'kvraft/client';
+import { secretKey, type ClusterSecret } from '#dist/net/cluster-secret.js';
+import { full } from '../support/full.ts';
+import { kvraft, kvraftIn } from '../support/command.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+import { RELEASE_1, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { root } from '../support/root.ts';
+
+const OLD = 'the-old-secret-of-the-cluster-of-this-test';
+const NEW = 'the-new-secret-of-the-cluster-of-this-test';
+const today = root;
+/** How many writes are answered between two steps. */
+const WRITES = 20;
+
+const secretOf = (text: string): ClusterSecret => ({
+  current: () => [secretKey(text)],
+  isRequired: false,
+});
+
+/** Writes one value after the other, and fails at the first that is not taken. */
+class Writer {
+  readonly #client: Client;
+  readonly #ended: Promise<void>;
+  #isOver = false;
+  #writes = 0;
+  longestPauseMs = 0;
+
+  constructor(client: Client) {
+    this.#client = client;
+    this.#ended = this.#write();
+  }
+
+  async #write(): Promise<void> {
+    while (!this.#isOver) {
+      const sinceMs = performance.now();
+      await this.#client.put('count', String(++this.#writes));
+      this.longestPauseMs = Math.max(this.longestPauseMs, performance.now() - sinceMs);
+    }
+  }
+
+  async progress(): Promise<void> {
+    const enough = this.#writes + WRITES;
+    await Promise.race([until('writes are taken', async () => this.#writes >= enough), this.#ended]);
+  }
+
+  async end(): Promise<void> {
+    this.#isOver = true;
+    await this.#ended;
+    assert.equal((await this.#client.get('count'))?.string(), String(this.#writes));
+  }
+}
+
+/** The servers that do not know the secret yet, as an operator finds out. */
+async function withoutSecret(cluster: ProcessCluster): Promise<number[]> {
+  const env = { KVRAFT_CLUSTER_SECRET: OLD, KVRAFT_CLUSTER_SECRET_REQUIRED: 'true' };
+  const { stdout } = await kvraftIn({ env }, 'status', '--config', cluster.configFile);
+  const lines = stdout.matchAll(/^server (\d) does not answer: .* it does not know the cluster secret/gm);
+  return [...lines].map(([, id]) => Number(id));
+}
+
+/** Three servers whose secrets stand in a file for each, as on machines of their own. */
+async function roll(t: TestContext, builds: readonly string[]): Promise<void> {
+  await using cluster = await ProcessCluster.create(3);
+  const fileOf = (id: number): string => join(cluster.folder, `secret-${id}`);
+  const write = (id: number, ...secrets: string[]): void =>
+    writeFileSync(fileOf(id), secrets.join('\n'), { mode: 0o600 });
+  const restart = async (id: number): Promise<void> => {
+    await cluster.kill('SIGTERM', id);
+    cluster.start(id);
+    await cluster.up();
+    await cluster.leader();
+    await writer.progress();
+  };
+  for (const id of cluster.ids) cluster.builds.set(id, builds[id] ?? today);
+  cluster.startAll();
+  await cluster.leader();
+  const servers = cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`);
+  await using client = await connect({ servers, timeout: 10_000 });
+  const writer = new Writer(client);
+  await writer.progress();
+
+  // The secret comes to one server after the other, which may run a released version until then.
+  cluster.secret = secretOf(OLD);
+  for (const id of cluster.ids) {
+    write(id, OLD);
+    cluster.builds.set(id, today);
+    cluster.configure(id, { clusterSecretFile: fileOf(id), clusterSecretRequired: false });
+    await restart(id);
+    const lacking = cluster.ids.filter((other) => other > id);
+    assert.deepEqual(await withoutSecret(cluster), lacking);
+  }
+  for (const id of cluster.ids) {
+    cluster.configure(id, { clusterSecretFile: fileOf(id) });
+    await restart(id);
+  }
+  const stranger = await kvraft('status', '--config', cluster.configFile);
+  assert.equal(stranger.code, 4);
+  assert.match(stranger.stdout, /server 0 does not answer: .* it does not know the cluster secret/);
+
+  // It is changed without a restart: all get to know the new one, and then forget the old one.
+  for (const id of cluster.ids) write(id, OLD, NEW);
+  cluster.secret = secretOf(NEW);
+  for (const id of cluster.ids) await until('the new secret is known', () => cluster.status(id));
+  for (const id of cluster.ids) write(id, NEW);
+  cluster.secret = secretOf(OLD);
+  for (const id of cluster.ids)
+    await until('the old secret is forgotten', async () => (await cluster.status(id)) === null);
+  cluster.secret = secretOf(NEW);
+  for (const id of cluster.ids) await restart(id);
+  await writer.end();
+  t.diagnostic(`a write waited for ${Math.round(writer.longestPauseMs)} ms at most`);
+  await cluster.converged();
+}
+
+test('a running cluster gets a secret, requires it, and has it changed, while it is written to', (t) =>
+  roll(t, []));
+
+test(
+  'servers of the released version get the secret as they are upgraded',
+  { skip: full ? whyNotBuildable(RELEASE_1) : 'only in the full tests' },
+  async (t) => roll(t, Array<string>(3).fill(await releasedBuild(RELEASE_1))),
+);
+
+test('a server that lacks the secret is left out and says why, and the others serve', async () => {
+  await using cluster = await ProcessCluster.create(3, { clusterSecret: OLD });
+  cluster.secret = secretOf(OLD);
+  cluster.configure(2, { clusterSecret: undefined });
+  cluster.startAll();
+  await until('two servers agree on a leader', async () => {
+    const rows = await Promise.all([0, 1].map((id) => cluster.status(id)));
+    return rows.every((row) => row !== null && row.leaderId !== null && row.leaderId === rows[0]?.leaderId);
+  });
+  await until('the third one says why', async () =>
+    /it refuses this server: it does not know the cluster secret/.test(cluster.logs.get(2) ?? ''),
+  );
+  assert.equal((await cluster.status(2))?.leaderId, null);
+
+  const target = `127.0.0.1:${cluster.address(0).LogPort}`;
+  const joining = await kvraftIn({ env: { KVRAFT_PATH: cluster.folder } }, 'server', '3', '--join', target);
+  assert.match(joining.stderr, /does not know the cluster secret.*KVRAFT_CLUSTER_SECRET_FILE/);
+});

@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { chmodSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { kvraft } from '../support/command.ts';
+import { ProcessCluster } from '../support/processes.ts';
+
+/** Of all there is in a folder, and of itself. */
+const pathsIn = (folder: string): string[] => [
+  folder,
+  ...readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
+];
+
+const openToOthers = (paths: readonly string[]): string[] =>
+  paths.filter((path) => (statSync(path).mode & 0o077) !== 0);
+
+test('other users of the machine cannot read what is stored, nor a backup of it', async () => {
+  await using cluster = await ProcessCluster.create(1);
+  const data = join(cluster.folder, 'data');
+  const backup = join(cluster.folder, 'backup.jsonl');
+  const client = ['--config', cluster.configFile];
+  cluster.startAll();
+  await cluster.leader();
+  await kvraft('put', 'session/42', 'secret', ...client);
+  const exported = await kvraft('export', backup, ...client);
+  assert.equal(exported.code, 0, exported.stderr);
+  await cluster.kill('SIGTERM', 0);
+  assert.ok(pathsIn(data).some((path) => path.endsWith('.mdb')));
+  assert.deepEqual(openToOthers([...pathsIn(data), backup]), []);
+
+  // As an earlier version has left them.
+  for (const path of pathsIn(data)) chmodSync(path, statSync(path).isDirectory() ? 0o755 : 0o644);
+  chmodSync(backup, 0o644);
+  cluster.startAll();
+  await cluster.leader();
+  assert.deepEqual(openToOthers(pathsIn(join(data, 'server-0'))), []);
+  assert.equal((await kvraft('export', backup, ...client)).code, 0);
+  assert.deepEqual(openToOthers([backup]), []);
+  rmSync(backup);
+});

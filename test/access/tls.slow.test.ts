@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { get } from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { text } from 'node:stream/consumers';
+import type { IncomingMessage } from 'node:http';
+import { connect, createServer } from 'kvraft';
+import { Authority } from '#dist/tls/authority.test-support.js';
+import { openTls } from '#dist/tls/open-tls.js';
+import { Command, kvraft } from '../support/command.ts';
+import { LedgerCluster } from '../support/ledger-cluster.ts';
+import { freePorts } from '../support/ports.ts';
+import { PrimaryBackupCluster } from '../support/primary-backup.ts';
+import { blocksOf, readDocument } from '../support/printed-session.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+after(() => rmSync(folder, { recursive: true, force: true }));
+const authority = await Authority.create(folder);
+const files = await authority.issue('server', { hosts: ['127.0.0.1', 'localhost'] });
+const { ca } = files;
+
+test('a cluster serves everybody by TLS, also after its leader was killed', async () => {
+  const [httpPort = 0, memcachedPort = 0] = await freePorts(2);
+  await using cluster = await ProcessCluster.create(3, { tls: files }, (id) =>
+    id === 0 ? { HttpPort: httpPort, MemcachedPort: memcachedPort } : {},
+  );
+  cluster.tls = await openTls(files);
+  const config = ['--config', cluster.configFile];
+  using launcher = new Command('cluster', ...config);
+  await until('the launcher has met a leader', async () => launcher.stdout.includes('leads'));
+
+  const servers = cluster.servers.map(({ Hostname: host, ClientPort: port }) => ({ host, port }));
+  await using db = await connect({ servers, tls: { ca } });
+  await db.put('key', 'by the client');
+  const got = await kvraft('get', 'key', ...config);
+  assert.deepEqual([got.stdout, got.stderr], ['by the client', '']);
+
+  const read = async (path: string): Promise<string> => {
+    const request = get({ host: '127.0.0.1', port: httpPort, path, ca: readFileSync(ca) });
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    return text(response);
+  };
+  assert.equal(await read('/v1/keys/key'), 'by the client');
+  assert.match(await read('/metrics'), /^kvraft_certificate_expiry_timestamp_seconds \d{10}$/m);
+
+  // As Kubernetes does it: by address, and without a look at the certificate.
+  const documented = blocksOf(readDocument('http.md'), 'yaml').join('\n');
+  const probes = [...documented.matchAll(/path: (\S+), port: 8100, scheme: HTTPS }/g)].map(
+    ([, path]) => path,
+  );
+  assert.deepEqual(probes, ['/readyz', '/livez']);
+  for (const path of probes) {
+    const request = get({ host: '127.0.0.1', port: httpPort, path, rejectUnauthorized: false });
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    assert.equal(response.statusCode, 200, path);
+  }
+
+  const memcached = (await openTls({ ca })).connect({ host: '127.0.0.1', port: memcachedPort });
+  memcached.end('get key\r\n');
+  assert.equal(await text(memcached), 'VALUE key 0 13\r\nby the client\r\nEND\r\n');
+
+  const tested = await kvraft('tester', ...config, '--only', 'basic/delete,order/half-closed');
+  assert.match(tested.stdout, /2 passed/, tested.stdout + tested.stderr);
+
+  const status = await kvraft('status', ...config, '--json');
+  const rows = (JSON.parse(status.stdout) as { servers: { role: string; pid: number }[] }).servers;
+  const leader = rows.find(({ role }) => role === 'leader');
+  assert.ok(leader !== undefined, status.stdout);
+  process.kill(leader.pid, 'SIGKILL');
+  await db.put('key', 'after the leader');
+  launcher.process.kill('SIGTERM');
+  await launcher.ended();
+});
+
+test('an embedded server has clients show certificates, and says to others what they lack', async () => {
+  const [clientPort = 0, logPort = 0] = await freePorts(2);
+  const config = {
+    servers: [{ id: 0, clientPort, logPort }],
+    tls: { ...files, clientCertAuth: true },
+  };
+  await using server = await createServer({ id: 0, config, dataDir: join(folder, 'embedded') });
+  await using inside = await server.client();
+  await inside.put('key', 'value');
+  const servers = `localhost:${clientPort}`;
+  const client = await authority.issue('client');
+  await using db = await connect({ servers, tls: client });
+  assert.equal((await db.get('key'))?.string(), 'value');
+  const refused = { code: 'UNREACHABLE', retryable: false };
+  await assert.rejects(connect({ servers, tls: { ca } }), { ...refused, message: /it wants a certificate/ });
+  await assert.rejects(connect({ servers, tls: {} }), {
+    ...refused,
+    message: /no CA that is trusted/,
+  });
+  const configFile = join(folder, 'plain.json');
+  writeFileSync(configFile, JSON.stringify({ servers: config.servers }));
+  const status = await kvraft('status', '--config', configFile);
+  assert.match(status.stdout, /server 0 does not answer: .* one end speaks TLS and the other does not/);
+  const plain = connect({ servers, connectTimeout: 1_000 });
+  await assert.rejects(plain, { code: 'UNREACHABLE', message: /a client needs the option tls/ });
+});
+
+test('replicas of a state machine speak TLS with one another', async () => {
+  await using cluster = await LedgerCluster.create({ tls: files });
+  await cluster.replica(1).call('propose', 'a line');
+  assert.deepEqual(await cluster.lines(), ['a line']);
+});
+
+test('so do primary, backup and monitor', async () => {
+  await using cluster = await PrimaryBackupCluster.create(2, 1, undefined, { tls: files });
+  cluster.servers.tls = await openTls(files);
+  await cluster.startAll();
+  const { primary, backup } = await cluster.inSync();
+  assert.deepEqual(new Set([primary, backup]), new Set([0, 1]));
+});

@@ -1,0 +1,343 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  connect,
+  KvraftError,
+  type Client,
+  type ConnectOptions,
+  type WatchEvent,
+} from '#dist/client/index.js';
+import { commandIn, kvraftIn, type CommandResult, type Surroundings } from '../support/command.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+const ada = { user: 'ada', password: 'a secret: with ünïque letters' };
+const bob = { user: 'bob', password: 'word' };
+const CALL_MS_MAX = 1_000;
+
+const placesOf = ({ servers }: ProcessCluster): string[] =>
+  servers.map(({ Hostname, ClientPort }) => `${Hostname}:${ClientPort}`);
+
+async function started(size: number): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.create(size);
+  cluster.startAll();
+  await cluster.leader();
+  return cluster;
+}
+
+/** `ada` may do everything, and `bob` read `config/` and write `app/`. */
+async function makeUsers({ access }: Client): Promise<void> {
+  await access.setRole('app', { read: ['config/'], write: ['app/'] });
+  await access.setUser(ada.user, { password: ada.password, roles: ['admin'] });
+  await access.setUser(bob.user, { password: bob.password, roles: ['app'] });
+}
+
+/** Why a call failed that has to. */
+async function failureOf(call: Promise<unknown>): Promise<KvraftError> {
+  const error = await call.then(
+    () => null,
+    (error: unknown) => error,
+  );
+  assert.ok(error instanceof KvraftError, String(error));
+  return error;
+}
+
+test('users are made, asked for their names and kept apart by commands', async () => {
+  await using cluster = await started(1);
+  const { folder } = cluster;
+  const common = { KVRAFT_SERVERS: placesOf(cluster).join(), HOME: folder, USERPROFILE: folder };
+  const run = (env: Surroundings['env'], words: string, input?: string): Promise<CommandResult> =>
+    kvraftIn({ env: { ...common, ...env }, ...(input !== undefined && { input }) }, ...words.split(' '));
+  const asAda = { KVRAFT_USER: ada.user, KVRAFT_PASSWORD: ada.password };
+  const done = async (env: Surroundings['env'], words: string, input?: string): Promise<string> => {
+    const { code, stdout, stderr } = await run(env, words, input);
+    assert.equal(code, 0, `${words}: ${stderr}`);
+    return stdout;
+  };
+  const refused = async (env: Surroundings['env'], words: string, why: RegExp): Promise<void> => {
+    const { code, stderr } = await run(env, words);
+    assert.equal(code, 2, `${words}: ${stderr}`);
+    assert.match(stderr, why);
+  };
+
+  await done({}, 'role set app --read config/ --write app/');
+  await done({}, 'user add ada --role admin', `${ada.password}\n`);
+  await done({}, 'user add bob --role app --no-password');
+  await refused({}, 'auth on', /only an administrator can switch users on/);
+  await done(asAda, 'auth on');
+
+  await refused({}, 'get app/1', /asks everybody who he is.*KVRAFT_USER/s);
+  await refused({ ...asAda, KVRAFT_PASSWORD: 'wrong' }, 'get app/1', /wrong user or password/);
+  const asBob = { KVRAFT_TOKEN: (await done(asAda, 'token create bob --ttl 30d')).trim() };
+  await done(asBob, 'put app/1 x');
+  await done(asAda, 'put config/1 y');
+  await done(asAda, 'put other z');
+  await refused(asBob, 'put config/1 x', /user "bob" may not write "config\/1"/);
+  await refused(asBob, 'user remove ada', /may not manage users/);
+  const { stdout, stderr } = await run(asBob, 'range --keys-only');
+  assert.deepEqual(stdout, 'app/1\nconfig/1\n');
+  assert.match(stderr, /there may be more keys/);
+  assert.equal((await run(asAda, 'user may bob write app/2')).code, 0);
+  assert.equal((await run(asAda, 'user may bob write config/2')).code, 1);
+  assert.doesNotMatch(await done(asBob, 'user list'), /ada/);
+  const listed = JSON.parse(await done(asAda, 'token list --json')) as {
+    tokens: { id: string; user: string }[];
+  };
+  assert.deepEqual(
+    listed.tokens.map(({ user }) => user),
+    ['bob'],
+  );
+
+  // The file in the home folder, which nobody else may read.
+  const file = join(folder, '.kvraft_credentials');
+  writeFileSync(file, `# who I am\n${placesOf(cluster)[0]} ada ${ada.password}\n`, { mode: 0o644 });
+  chmodSync(file, 0o644);
+  if (process.platform !== 'win32') await refused({}, 'get app/1', /can be read by others: chmod 600/);
+  chmodSync(file, 0o600);
+  assert.equal(await done({}, 'get app/1'), 'x');
+
+  await done({}, `token remove ${listed.tokens[0]?.id}`);
+  await refused(asBob, 'get app/1', /no such token/);
+  await done(asAda, 'user password ada', 'another');
+  await refused(asAda, 'get app/1', /wrong user or password/);
+  await refused(
+    { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'another' },
+    'user remove ada',
+    /nobody could manage users/,
+  );
+  await done({ KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'another' }, 'auth off');
+  await done({ KVRAFT_CREDENTIALS: join(folder, 'none') }, 'get other');
+});
+
+test('before everybody is asked, it can be seen who comes without a name', async () => {
+  await using cluster = await started(3);
+  const servers = placesOf(cluster);
+  await using admin = await connect({ servers });
+  await makeUsers(admin);
+  using watch = commandIn(
+    { env: { KVRAFT_SERVERS: servers.join(), KVRAFT_USER: ada.user, KVRAFT_PASSWORD: ada.password } },
+    ...['auth', 'watch', '--json'],
+  );
+  type Line = { server: number; address: string; connections: number };
+  const seen = (): Line[] =>
+    watch.stdout
+      .split('\n')
+      .filter((line) => line !== '')
+      .map((line) => JSON.parse(line) as Line);
+  const last = (server: number): number =>
+    seen().findLast((line) => line.server === server)?.connections ?? 0;
+  await until('it tells of who made the users', async () => seen().length > 0);
+  await using named = await connect({ servers: [servers[1] ?? ''], learnServers: false, ...ada });
+  await named.put('a', '1');
+  const before = last(1);
+  await using unnamed = await connect({ servers: [servers[1] ?? ''], learnServers: false });
+  await unnamed.put('a', '2');
+  await until('it tells of the one without a name', async () => last(1) === before + 1);
+  watch.process.kill('SIGINT');
+  assert.equal((await watch.ended()).code, 0);
+});
+
+test('a right is taken away while a watch is open, and while writes are on their way', async () => {
+  await using cluster = await started(1);
+  const servers = placesOf(cluster);
+  await using admin = await connect({ servers, ...(await usersOf(servers)) });
+  await admin.access.enable();
+  await using db = await connect({ servers, ...bob });
+  const events: WatchEvent[] = [];
+  const end = failureOf(
+    (async () => {
+      for await (const event of db.watch({ fromVersion: 1 })) events.push(event);
+    })(),
+  );
+  await admin.put('other/1', 'x');
+  await db.put('app/1', 'x');
+  await until('the watch has told of it', async () => events.length > 0);
+  assert.deepEqual(
+    events.map(({ key }) => key),
+    ['app/1'],
+  );
+
+  const refusal = await failureOf(
+    db.batch([
+      { op: 'put', key: 'app/2', value: 'x' },
+      { op: 'put', key: 'config/2', value: 'x' },
+    ]),
+  );
+  assert.deepEqual([refusal.code, refusal.index, refusal.outcome], ['PERMISSION_DENIED', 1, 'not-applied']);
+  assert.equal((await failureOf(db.deletePrefix(''))).code, 'PERMISSION_DENIED');
+
+  // Those that come before the change are done, those behind it are not, and each call says so.
+  const writes = Array.from({ length: 200 }, async (_, i) => {
+    if (i % 10 === 0) await sleep(i / 10);
+    return db.append('app/all', `${i};`).then(
+      () => i,
+      (error: KvraftError) => error,
+    );
+  });
+  await sleep(5);
+  await admin.access.setUser(bob.user, { roles: [] });
+  const outcomes = await Promise.all(writes);
+  const refusals = outcomes.filter((outcome) => typeof outcome !== 'number');
+  for (const { code, outcome } of refusals)
+    assert.deepEqual([code, outcome], ['PERMISSION_DENIED', 'not-applied']);
+  const stored = (await admin.get('app/all'))?.string().split(';').slice(0, -1).map(Number) ?? [];
+  assert.deepEqual(
+    stored.toSorted((a, b) => a - b),
+    outcomes.filter((outcome) => typeof outcome === 'number'),
+  );
+  await admin.put('app/2', 'x');
+  assert.equal((await end).code, 'PERMISSION_DENIED');
+});
+
+test('watches and live maps end, or begin anew, when their user may read other keys than before', async () => {
+  await using cluster = await started(3);
+  const servers = placesOf(cluster);
+  await using admin = await connect({ servers, ...(await usersOf(servers)) });
+  await admin.access.enable();
+  const mayRead = (...read: string[]): Promise<unknown> => admin.access.setRole('app', { read });
+  await mayRead('config/', 'a/');
+  await admin.put('config/1', 'old');
+  await using db = await connect({ servers, ...bob });
+
+  await using config = await db.live('config/');
+  const lost = once(config, 'error') as Promise<[KvraftError]>;
+  await using all = await db.live('');
+  await using slow = db.watch({ prefix: 'config/', fromVersion: 1 });
+  const changes = slow[Symbol.asyncIterator]();
+  assert.equal((await changes.next()).value?.key, 'config/1');
+  await mayRead('config/2', 'a/');
+  await admin.put('config/1', 'new');
+  const [{ code, message }] = await lost;
+  assert.equal(code, 'PERMISSION_DENIED');
+  assert.match(message, /"config\/"/);
+  await until('the map has no key that may not be read', async () => !all.has('config/1'));
+  // It has not asked for more since then, and other keys of its prefix may be read.
+  assert.equal((await failureOf(changes.next())).code, 'PERMISSION_DENIED');
+
+  await admin.put('config/3', 'x');
+  await db.get('a/1');
+  await mayRead('config/', 'a/');
+  await admin.put('a/1', 'x');
+  await until('the map has what was changed meanwhile', async () => all.has('config/3'));
+  assert.equal(all.get('config/1')?.string(), 'new');
+});
+
+test('who may read nothing is told so at once, by a watch as by a backup', async () => {
+  await using cluster = await started(3);
+  const servers = placesOf(cluster);
+  await using admin = await connect({ servers, ...(await usersOf(servers)) });
+  await admin.access.enable();
+  const env = { KVRAFT_SERVERS: servers.join(), KVRAFT_USER: bob.user, KVRAFT_PASSWORD: bob.password };
+  const file = join(cluster.folder, 'x.kvb');
+  for (const words of [
+    ['watch', 'billing/'],
+    ['watch', 'billing/', '--from-version', '1'],
+    ['backup', file],
+  ]) {
+    const { code, stderr } = await kvraftIn({ env }, ...words);
+    assert.equal(code, 2, stderr);
+    assert.match(stderr, /user "bob" may not/);
+    assert.doesNotMatch(stderr, /begins anew/);
+  }
+});
+
+/** Makes the users, and gives what the administrator shows. */
+async function usersOf(servers: readonly string[]): Promise<Partial<ConnectOptions>> {
+  await using first = await connect({ servers });
+  await makeUsers(first);
+  return ada;
+}
+
+test('a token that is ended or removed is good for nothing, also for those who are connected', async () => {
+  await using cluster = await started(1);
+  const servers = placesOf(cluster);
+  await using admin = await connect({ servers, ...(await usersOf(servers)) });
+  await admin.access.enable();
+  const removed = await admin.access.createToken(bob.user);
+  const short = await admin.access.createToken(bob.user, { ttl: 2_000 });
+  await using db = await connect({ servers, token: removed.token });
+  await using brief = await connect({ servers, token: short.token });
+  await Promise.all([db.put('app/1', 'x'), brief.put('app/2', 'x')]);
+  await admin.access.removeToken(removed.id);
+  const refusal = await failureOf(db.put('app/1', 'y'));
+  assert.deepEqual([refusal.code, refusal.outcome], ['UNAUTHENTICATED', 'not-applied']);
+  await until('the other one has ended', () =>
+    brief.get('app/2').then(
+      () => false,
+      ({ code }: KvraftError) => code === 'UNAUTHENTICATED',
+    ),
+  );
+  assert.equal((await failureOf(connect({ servers, token: short.token }))).code, 'UNAUTHENTICATED');
+});
+
+test('clients that have always said who they are notice nothing when everybody is asked, nor new passwords', async () => {
+  await using cluster = await started(3);
+  const servers = placesOf(cluster);
+  const admin = await connect({ servers, ...(await usersOf(servers)) });
+  let { password } = bob;
+  const clients = await Promise.all(
+    [bob, { credentials: () => ({ ...bob, password }) }].map((shown) => connect({ servers, ...shown })),
+  );
+  let isOver = false;
+  let slowestMs = 0;
+  const load = clients.map(async (db, i) => {
+    for (let count = 0; ; count++) {
+      if (isOver) return count;
+      const beganMs = performance.now();
+      await Promise.all([
+        db.append(`app/${i}`, '.'),
+        db.get('config/x'),
+        db.keys({ prefix: 'app/' }).version,
+      ]);
+      slowestMs = Math.max(slowestMs, performance.now() - beganMs);
+    }
+  });
+  await sleep(300);
+  await admin.access.enable();
+  await sleep(300);
+  assert.ok(slowestMs < CALL_MS_MAX, `a call took ${slowestMs} ms`);
+  isOver = true;
+  const counts = await Promise.all(load);
+  for (const [i, db] of clients.entries())
+    assert.equal((await db.get(`app/${i}`))?.string().length, counts[i]);
+
+  // The one that can bring another password goes on, also at another server.
+  const [fixed, renewed] = clients;
+  assert.ok(fixed !== undefined && renewed !== undefined);
+  password = 'next';
+  await admin.access.setUser(bob.user, { password });
+  await renewed.put('app/x', '1');
+  assert.equal((await failureOf(fixed.put('app/x', '2'))).code, 'UNAUTHENTICATED');
+  await cluster.kill('SIGKILL', await cluster.leader());
+  await renewed.put('app/x', '3');
+  assert.equal((await renewed.get('app/x'))?.string(), '3');
+  assert.equal((await failureOf(renewed.put('other', 'x'))).code, 'PERMISSION_DENIED');
+  await Promise.all([admin, ...clients].map((client) => client.close()));
+});
+
+test('whoever has a server gets back in when all administrators are lost', async () => {
+  await using cluster = await started(3);
+  const servers = placesOf(cluster);
+  await using first = await connect({ servers });
+  await first.access.setUser('lost', { password: 'forgotten', roles: ['admin'] });
+  await using lost = await connect({ servers, user: 'lost', password: 'forgotten' });
+  await lost.access.enable();
+  const [server = 0] = cluster.ids;
+  const file = join(cluster.folder, 'admin-token');
+  writeFileSync(file, 'of others', { mode: 0o644 });
+  await cluster.kill('SIGTERM', server);
+  cluster.startWith(server, '--admin-token', file);
+  const token = await until('there is a token', async () => {
+    const text = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
+    return text.startsWith('kvraft_') && text;
+  });
+  if (process.platform !== 'win32') assert.equal(statSync(file).mode & 0o777, 0o600);
+  await using admin = await connect({ servers, token });
+  await admin.access.setUser('lost', { password: 'found' });
+  await using found = await connect({ servers, user: 'lost', password: 'found' });
+  await found.access.removeUser('recovery');
+  assert.equal((await failureOf(admin.get('key'))).code, 'UNAUTHENTICATED');
+});

@@ -1,0 +1,188 @@
+import assert from 'node:assert/strict';
+import { after, before, describe, test } from 'node:test';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { GLIBC_TUNABLES, NODE_FLAGS } from '#dist/cli/node-flags.js';
+import { kvraft, type CommandResult } from '../support/command.ts';
+import { isAlive, ProcessCluster, until } from '../support/processes.ts';
+import { root } from '../support/root.ts';
+
+/** A command that cannot do what it is told says so in one line, without a stack. */
+function assertRefused(result: CommandResult, code: number, message: RegExp): void {
+  assert.equal(result.code, code, result.stderr);
+  assert.match(result.stderr, message);
+  assert.doesNotMatch(result.stderr, /\n +at /, 'no stack trace');
+  assert.equal(result.stderr.trim().split('\n').length, 1, `one line: ${result.stderr}`);
+}
+
+test('every command has its help', async () => {
+  const commands = [[], ['server'], ['cluster'], ['status'], ['wal'], ['wal', 'dump'], ['check-store']];
+  const results = await Promise.all(commands.map((command) => kvraft(...command, '--help')));
+  for (const [at, { code, stdout, stderr }] of results.entries()) {
+    assert.equal(code, 0, commands[at]?.join(' '));
+    assert.match(stdout, new RegExp(`Usage: kvraft ${commands[at]?.join(' ') ?? ''}`));
+    assert.equal(stderr, '');
+  }
+  assert.match(results[0]?.stdout ?? '', /Exit codes: 0 done .* 4 nobody answers/);
+});
+
+test('the help has what is used every day first, and what proves the store last', async () => {
+  const { stdout } = await kvraft('--help');
+  const places = [
+    ...[
+      'Data:',
+      '  put|set ',
+      '  lock ',
+      'Servers:',
+      '  dev ',
+      '  status ',
+      'Checks:',
+      '  check ',
+      '  soak ',
+    ],
+    'Exit codes:',
+  ].map((text) => stdout.indexOf(`\n${text}`));
+  assert.ok(!places.includes(-1), stdout);
+  assert.deepEqual(
+    places.toSorted((a, b) => a - b),
+    places,
+  );
+  assert.doesNotMatch(stdout, /^Commands:/m, 'each has its place');
+});
+
+test('the executable runs itself as the cluster runs its servers', () => {
+  const executable = join(root, 'bin', 'kvraft.js');
+  const line = readFileSync(executable, 'utf8').split('\n')[1] ?? '';
+  assert.ok(line.includes(`node ${NODE_FLAGS.join(' ')} "$0"`), line);
+  assert.ok(line.includes(GLIBC_TUNABLES), line);
+  const { stdout, stderr } = spawnSync(executable, ['--version'], { encoding: 'utf8' });
+  assert.match(stdout, /^\d+\.\d+\.\d+\n$/);
+  assert.equal(stderr, '');
+});
+
+test('wrong usage ends with exit code 2', async () => {
+  const wrong = [
+    [],
+    ['frobnicate'],
+    ['server', 'one'],
+    ['server', '0', '--log-level', 'loud'],
+    ['cluster', '--log-level', 'loud'],
+    ['wal'],
+    ['wal', 'dump'],
+    ['wal', 'dump', '/nowhere'],
+    ['wal', 'dump', import.meta.dirname],
+    ['check-store', '/nowhere'],
+    ['check-store', import.meta.dirname],
+  ];
+  const results = await Promise.all(wrong.map((args) => kvraft(...args)));
+  for (const [at, { code, stderr }] of results.entries()) {
+    assert.equal(code, 2, `kvraft ${wrong[at]?.join(' ')}: ${stderr}`);
+    assert.doesNotMatch(stderr, /\n +at /);
+  }
+});
+
+describe('a configuration that cannot be used', () => {
+  let folder: string;
+  before(() => {
+    folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  });
+  after(() => rmSync(folder, { recursive: true, force: true }));
+
+  const file = (name: string, text: string): string => {
+    const path = join(folder, name);
+    writeFileSync(path, text);
+    return path;
+  };
+
+  test('is refused by every command that reads one, with place and fault in one line', async () => {
+    const server = '{"Id": 0, "ClientPort": 8000, "LogPort": 9000}';
+    const cases: [string, RegExp][] = [
+      ['{"servers": [}', /line 1, column 14: not JSON/],
+      ['{}', /servers: is missing/],
+      ['{"servers": []}', /names no server/],
+      [`{"servers": [${server}, ${server}]}`, /servers\[1\]\.Id: 0 is also the Id of servers\[0\]/],
+      ['{"servers": [{"Id": 0, "ClientPort": 8000, "LogPort": 8000}]}', /LogPort: 8000 .* is also/],
+      ['{"servers": [{"Id": 0, "ClientPort": 70000, "LogPort": 8000}]}', /ClientPort: 70000 is not from 1/],
+      [`{"servers": [${server}], "keyByteMax": 10}`, /keyByteMax: .*did you mean keyBytesMax\?/],
+    ];
+    const runs = cases.map(async ([text, message], at) => {
+      const path = file(`${at}.json`, text);
+      const command = ['status', 'server 0', 'cluster'][at % 3] ?? '';
+      assertRefused(await kvraft(...command.split(' '), '--config', path), 2, message);
+    });
+    await Promise.all(runs);
+  });
+
+  test('is missing', async () => {
+    const path = join(folder, 'none.json');
+    assertRefused(
+      await kvraft('status', '--config', path),
+      2,
+      /none\.json: ENOENT.*name a file with --config/,
+    );
+  });
+
+  test('knows no such server', async () => {
+    const path = file('two.json', '{"servers": [{"Id": 3, "ClientPort": 8000, "LogPort": 9000}]}');
+    assertRefused(await kvraft('server', '1', '--config', path), 2, /has no server 1, only 3/);
+  });
+
+  test('names a data folder that cannot be made', async () => {
+    const path = file(
+      'path.json',
+      '{"path": "file", "servers": [{"Id": 3, "Hostname": "localhost", "ClientPort": 8000, "LogPort": 9000}]}',
+    );
+    file('file', 'not a folder');
+    assertRefused(await kvraft('server', '3', '--config', path), 2, /ENOTDIR|EEXIST/);
+  });
+});
+
+test('status tells of every server, and of one that is down no more than that', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  const nobody = await kvraft('status', '--json', '--config', cluster.configFile);
+  assert.equal(nobody.code, 4);
+  assert.deepEqual(JSON.parse(nobody.stdout), { servers: cluster.ids.map((id) => ({ id, up: false })) });
+
+  cluster.start(0, 2);
+  const leader = await cluster.leader();
+  const { code, stdout } = await kvraft('status', '--json', '--config', cluster.configFile);
+  assert.equal(code, 0);
+  const { servers } = JSON.parse(stdout) as { servers: Record<string, unknown>[] };
+  assert.deepEqual(servers[1], { id: 1, up: false });
+  for (const id of [0, 2]) {
+    const row = servers[id] ?? {};
+    assert.deepEqual([row['id'], row['up'], row['leaderId']], [id, true, leader]);
+    assert.equal(row['role'], id === leader ? 'leader' : 'follower');
+    for (const name of ['term', 'commitIndex', 'lastApplied', 'keys', 'pid']) {
+      assert.ok(Number.isInteger(row[name]), `${name} is a number: ${JSON.stringify(row)}`);
+    }
+    assert.ok(isAlive(Number(row['pid'])));
+  }
+  const table = await kvraft('status', '--config', cluster.configFile);
+  assert.match(table.stdout, /server +role +term +leader/);
+  assert.match(table.stdout, /\n +1 +down\n/);
+
+  await cluster.kill('SIGKILL', leader);
+  await until('it says that no server leads', async () => {
+    const left = await kvraft('status', '--config', cluster.configFile);
+    return left.code === 1 && /^no server leads: /m.test(left.stdout);
+  });
+});
+
+test('what clients saw in a simulated world can be checked by itself', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvraft-histories-'));
+  try {
+    const { code, stderr } = await kvraft('sim', '--seed', '6', '--history', folder);
+    assert.equal(code, 0, stderr);
+    const files = readdirSync(folder);
+    assert.deepEqual(files.toSorted(), ['6-append.jsonl', '6-register.jsonl', '6-versioned.jsonl']);
+    for (const file of files) {
+      const checked = await kvraft('check', join(folder, file));
+      assert.match(checked.stdout, /linearizable \([1-9]/, checked.stderr);
+    }
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+});

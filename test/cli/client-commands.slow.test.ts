@@ -1,0 +1,306 @@
+import assert from 'node:assert/strict';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readFile, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { Command, kvraft, type CommandResult } from '../support/command.ts';
+import { full } from '../support/full.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+import { root } from '../support/root.ts';
+
+const KVRAFT = join(root, 'bin', 'kvraft.js');
+
+describe('the commands of a client', () => {
+  let cluster: ProcessCluster;
+  let folder: string;
+  let servers: string[];
+
+  before(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+    cluster = await ProcessCluster.create(1);
+    cluster.startAll();
+    await cluster.leader();
+    servers = ['--servers', `127.0.0.1:${cluster.address(0).ClientPort}`];
+  });
+  after(async () => {
+    await cluster[Symbol.asyncDispose]();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  const run = (command: string, ...args: string[]): Promise<CommandResult> =>
+    kvraft(command, ...servers, ...args);
+
+  /** Runs a command with something on its standard input; its output as bytes. */
+  async function pipe(input: string | Buffer, ...args: string[]): Promise<{ code: number; stdout: Buffer }> {
+    const child = spawn(process.execPath, [KVRAFT, ...args, ...servers], { stdio: ['pipe', 'pipe', 'pipe'] });
+    const chunks: Buffer[] = [];
+    child.stdout.on('data', (chunk: Buffer) => chunks.push(chunk));
+    child.stdin.on('error', () => undefined);
+    child.stdin.end(input);
+    const code = await new Promise<number>((resolve) => child.on('close', (code) => resolve(code ?? -1)));
+    return { code, stdout: Buffer.concat(chunks) };
+  }
+
+  test('bytes of every kind go in and come out as they are', async () => {
+    const bytes = Buffer.from(Array.from({ length: 256 * 40 }, (_, i) => i % 256));
+    assert.equal((await pipe(bytes, 'put', 'bytes', '-')).code, 0);
+    assert.deepEqual((await pipe('', 'get', 'bytes')).stdout, bytes);
+    const { stdout } = await run('get', 'bytes', '--json');
+    const entry = JSON.parse(stdout) as { key: string; valueBase64: string };
+    assert.equal(entry.key, 'bytes');
+    assert.deepEqual(Buffer.from(entry.valueBase64, 'base64'), bytes);
+  });
+
+  test(
+    'what standard output does not take whole is no success',
+    { skip: !existsSync('/dev/full') },
+    async () => {
+      assert.equal((await pipe('x'.repeat(10_000), 'put', 'long', '-')).code, 0);
+      // A disk without room, and one with room for a part, as under a limit on the length of files.
+      for (const script of ['exec "$@" > /dev/full', 'ulimit -f 1; exec "$@" > "$0"']) {
+        const command = [process.execPath, KVRAFT, 'get', 'long', ...servers];
+        const { status, stderr } = spawnSync('sh', ['-c', script, join(folder, 'long'), ...command], {
+          encoding: 'utf8',
+        });
+        assert.equal(status, 1, `${script}: ${stderr}`);
+        assert.match(stderr, /^kvraft: (ENOSPC|EFBIG): .*\n$/);
+      }
+    },
+  );
+
+  test('a command whose output nobody reads on ends without a word, and without success', async () => {
+    using watch = new Command('watch', ...servers, '--from-version', '1');
+    watch.process.stdout?.destroy();
+    await run('put', 'unread', 'value');
+    const { code, stderr } = await watch.ended();
+    assert.deepEqual({ code, stderr }, { code: 1, stderr: '' });
+  });
+
+  test('a chain of put-hash tells the value before each, and the hash of all', async () => {
+    assert.equal((await run('put-hash', 'chain', 'a')).stdout, '');
+    // FNV-1a of "a", as others compute it, too.
+    assert.equal((await run('put-hash', 'chain', 'b')).stdout, String(0xe40c292c));
+    const { stdout } = await run('put-hash', 'chain', 'c', '--json');
+    assert.match(stdout, /^\{"previous":"\d+","version":\d+\}\n$/);
+  });
+
+  test('counters, touches and getsets print what scripts go on with', async () => {
+    const outputs: [args: string[], output: RegExp][] = [
+      [['incr', 'count'], /^1\n$/],
+      [['increment', 'count', '5', '--ttl', '1h'], /^6\n$/],
+      [['incr', 'count', '-2', '--json'], /^\{"value":"4","version":\d+\}\n$/],
+      [['touch', 'count', '1h'], /^OK \d+\n$/],
+      [['get', 'count', '--json'], /"ttl":3[56]\d{5}\}/],
+      [['touch', 'count', 'never', '--json'], /^\{"version":\d+\}\n$/],
+      [['get', 'count', '--json'], /"version":\d+\}/],
+      [['getset', 'count', 'a text'], /^4$/],
+      [['getset', 'absent', 'a'], /^$/],
+      [['getset', 'absent', 'b', '--json'], /^\{"previous":"a","version":\d+\}\n$/],
+    ];
+    for (const [args, output] of outputs) {
+      const { code, stdout, stderr } = await run(args[0] ?? '', ...args.slice(1));
+      assert.equal(code, 0, stderr);
+      assert.match(stdout, output);
+    }
+    const refused: [args: string[], code: number, message: RegExp][] = [
+      [['incr', 'count'], 1, /"count" holds no whole number/],
+      [['incr', 'count', 'much'], 2, /a counter changes by a whole number/],
+      [['touch', 'none', '1h'], 1, /there is no key "none"/],
+      [['touch', 'count', 'soon'], 2, /a duration is a number/],
+      [['touch', 'count'], 2, /missing required argument 'ttl'/],
+    ];
+    for (const [args, code, message] of refused) {
+      const { code: actual, stderr } = await run(args[0] ?? '', ...args.slice(1));
+      assert.equal(actual, code, stderr);
+      assert.match(stderr, message);
+    }
+  });
+
+  test('exit codes tell scripts what happened', async () => {
+    const [unused = 0] = await freePorts(1);
+    const nobody = ['--servers', `127.0.0.1:${unused}`, '--timeout', '300ms'];
+    assert.equal((await run('put', 'key', 'value')).code, 0);
+    const cases: [Promise<CommandResult>, number, RegExp][] = [
+      [run('get', 'none'), 1, /there is no key "none"/],
+      [run('put', 'key', 'other', '--if-absent'), 1, /"key" is there already/],
+      [run('put', 'key', 'other', '--if-absent', '--if-version', '1'), 2, /cannot both hold/],
+      [run('put', 'key', 'other', '--ttl', 'soon'), 2, /a duration is a number/],
+      [run('put', 'k'.repeat(300), 'value'), 1, /key/],
+      [kvraft('get', 'key', ...nobody), 4, /cannot be reached/],
+      [kvraft('get', 'key', '--servers', 'nonsense'), 2, /is no address of a server/],
+    ];
+    for (const [result, code, message] of cases) {
+      const { code: actual, stderr } = await result;
+      assert.equal(actual, code, stderr);
+      assert.match(stderr, message);
+      assert.doesNotMatch(stderr, /\n +at /);
+    }
+  });
+
+  test('a watch shows what is there, and a lock is given back when its command is ended', async () => {
+    const alone = await ProcessCluster.create(1);
+    try {
+      alone.startAll();
+      await alone.leader();
+      const address = `127.0.0.1:${alone.address(0).ClientPort}`;
+      await kvraft('put', 'key', 'value', '--servers', address);
+      using watch = new Command('watch', '--servers', address, '--from-version', '1');
+      await until('the watch is connected', () => Promise.resolve(watch.stdout.includes('key')));
+      // The shell ends at once; the one that it has started takes its time.
+      const job = `sh -c 'trap "sleep 0.5; echo ended; exit" TERM; echo ready; sleep 60 & wait'; true`;
+      // When a terminal is closed, only the second signal may come.
+      for (const signal of ['SIGTERM', 'SIGHUP'] as const) {
+        using lock = new Command('lock', '--servers', address, 'job', '--', 'sh', '-c', job);
+        await until('the lock is held', () => Promise.resolve(lock.stdout.includes('ready')));
+        lock.process.kill(signal);
+        // All of the command is ended, and then the lock is given back.
+        const { code, stdout } = await lock.ended();
+        assert.equal(code, 128 + 15);
+        assert.match(stdout, /ended/);
+        assert.equal((await kvraft('get', 'job', '--servers', address)).code, 1);
+      }
+    } finally {
+      await alone[Symbol.asyncDispose]();
+    }
+  });
+
+  test('a shell runs what stands on its standard input, up to the first line that fails', async () => {
+    const script = `put "a key" 'its value'\n# a remark\n\nget "a key"\nrange --prefix "a k"\nnonsense\nput never run\n`;
+    const { code, stdout } = await pipe(script, 'shell');
+    assert.equal(code, 2);
+    assert.match(stdout.toString(), /^OK \d+\nits value\na key\tits value\n$/);
+    assert.equal((await run('get', 'never')).code, 1);
+  });
+
+  test('a load that is killed again and again does every line once, and says when it is done', async () => {
+    const file = join(folder, 'lines.jsonl');
+    const lines = 8_000;
+    // Each key is lengthened many times: one line too many or too few, or out of order, would show.
+    const text = Array.from({ length: lines }, (_, i) =>
+      JSON.stringify({ op: 'append', key: `load/${i % 7}`, value: `${i};` }),
+    ).join('\n');
+    writeFileSync(file, text);
+    const before = (await cluster.status(0))?.version ?? 0;
+    for (let kills = 1; kills <= (full ? 5 : 2); kills++) {
+      const version = (await cluster.status(0))?.version ?? 0;
+      using load = new Command('load', ...servers, file);
+      await until('some of it is loaded', async () => ((await cluster.status(0))?.version ?? 0) > version);
+      load.process.kill('SIGKILL');
+      await load.ended();
+    }
+    const { code, stdout, stderr } = await run('load', file);
+    assert.equal(code, 0, stderr);
+    assert.match(stdout, /^loaded \d+ lines of .*, from line \d+ on, where it was interrupted\n$/);
+    for (let key = 0; key < 7; key++) {
+      const expected = Array.from({ length: lines }, (_, i) => (i % 7 === key ? `${i};` : '')).join('');
+      assert.equal((await pipe('', 'get', `load/${key}`)).stdout.toString(), expected);
+    }
+    assert.ok(((await cluster.status(0))?.version ?? 0) > before);
+  });
+
+  test('a load loads, whatever was loaded before', async () => {
+    const files = ['A', 'B'].map((value) => {
+      const file = join(folder, `settings-${value}.jsonl`);
+      writeFileSync(file, `{"key": "setting", "value": "${value}"}\n`);
+      return file;
+    });
+    const [a = '', b = ''] = files;
+    for (const file of [a, b, a, a]) {
+      const { code, stdout } = await run('load', file);
+      assert.deepEqual([code, stdout], [0, `loaded 1 line of ${file}\n`]);
+    }
+    assert.equal((await run('get', 'setting')).stdout, 'A');
+    await run('delete', 'setting');
+    assert.equal((await run('load', a, '--again')).code, 0);
+    assert.equal((await run('get', 'setting')).stdout, 'A');
+    // As version 0.1.0 has left it in a cluster.
+    const mark = `.kvraft/load/${createHash('sha256').update(readFileSync(b)).digest('hex').slice(0, 32)}`;
+    await run('put', mark, JSON.stringify({ offset: 1, lines: 1, done: true }));
+    await run('load', b);
+    assert.equal((await run('get', 'setting')).stdout, 'B');
+    assert.equal((await run('get', mark)).code, 1, 'nothing is left of a load that is complete');
+  });
+
+  test('standard input and output have the name -, and pipes are files as well', async () => {
+    await run('put', 'piped/one', '1');
+    const exported = await run('export', '-', '--prefix', 'piped/', '--quiet');
+    assert.match(exported.stdout, /^\{"key":"piped\/one","value":"1","version":\d+\}\n$/);
+    const lines = '{"key": "piped/two", "value": "2"}\n'.repeat(3);
+    assert.equal((await pipe(lines, 'load', '-')).stdout.toString(), 'loaded 3 lines of standard input\n');
+    assert.equal((await run('get', 'piped/two')).stdout, '2');
+    const fifo = join(folder, 'fifo');
+    execFileSync('mkfifo', [fifo]);
+    const [loaded] = await Promise.all([run('load', fifo), writeFile(fifo, lines)]);
+    assert.equal(loaded.stdout, `loaded 3 lines of ${fifo}\n`);
+    const reader = readFile(fifo, 'utf8');
+    assert.equal((await run('export', fifo, '--prefix', 'piped/')).code, 0);
+    assert.match(await reader, /^\{"key":"piped\/one".*\n\{"key":"piped\/two".*\n$/);
+    assert.ok(statSync(fifo).isFIFO(), 'it is still what it was');
+    assert.deepEqual(
+      readdirSync('.').filter((name) => name.startsWith('-')),
+      [],
+    );
+  });
+
+  test('keys that the tool keeps for itself are shown to those alone who ask for them', async () => {
+    const mark = '.kvraft/load/0123';
+    const { version } = JSON.parse((await run('put', mark, 'mark', '--json')).stdout) as { version: number };
+    await run('put', '.kvraft/mine', 'own');
+    await run('put', '.kvraftless', 'other');
+    const keys = async (...args: string[]): Promise<string[]> =>
+      (await run('range', '--keys-only', ...args)).stdout.trimEnd().split('\n');
+    assert.deepEqual(await keys('.kvraft'), ['.kvraft/mine', '.kvraftless']);
+    assert.deepEqual(await keys('--start', '.kvraft', '--limit', '2'), ['.kvraft/mine', '.kvraftless']);
+    assert.deepEqual(await keys('.kvraft/load/', '--limit', '1'), [mark]);
+    const watched = await run('watch', '.kvraft', '--from-version', String(version), '--count', '2');
+    assert.match(watched.stdout, /^put\t\d+\t\.kvraft\/mine\town\nput\t\d+\t\.kvraftless\tother\n$/);
+    assert.doesNotMatch((await run('export')).stdout, /0123/);
+    await run('delete', mark);
+  });
+
+  test('commands are understood as people type them', async () => {
+    assert.match((await run('set', 'typed/a', '1', '--ttl', '1h30m')).stdout, /^OK /);
+    assert.equal((await run('range', 'typed/', '--prefix', 'typed/')).code, 2);
+    const [, address = ''] = servers;
+    for (const url of [`http://${address}`, `http://${address}/`])
+      assert.equal((await kvraft('get', 'typed/a', '--servers', url)).stdout, '1');
+    assert.match((await run('export', '--prefix', 'typed/')).stderr, /exported 1 key\n/);
+    assert.equal((await run('del', 'typed/a')).stdout, 'DELETED\n');
+    const versions = await Promise.all(
+      [['-v'], ['-V'], ['--version'], ['get', '--version']].map((args) => kvraft(...args)),
+    );
+    for (const { stdout } of versions) assert.match(stdout, /^\d+\.\d+\.\d+\n$/);
+    // Further on it may be somebody's value, which would be lost without a word.
+    assert.equal((await run('put', 'typed/a', '--version')).code, 2);
+  });
+
+  test('a file with a fault is not loaded at all', async () => {
+    const file = join(folder, 'faulty.jsonl');
+    writeFileSync(file, `${'{"key": "faulty", "value": "1"}\n'.repeat(600)}{"key": 1}\n`);
+    const { code, stderr } = await run('load', file);
+    assert.equal(code, 2);
+    assert.match(stderr, /faulty\.jsonl:601: "key" is 1, and not a text in quotes; nothing of it was loaded/);
+    assert.equal((await run('get', 'faulty')).code, 1);
+  });
+
+  test('an export is loaded as what it was, and an interrupted one is gone on with', async () => {
+    await run('put', 'export/ä', 'schön');
+    await pipe(Buffer.of(0, 255), 'put', 'export/bytes', '-');
+    const file = join(folder, 'export.jsonl');
+    const exported = await run('export', file, '--prefix', 'export/', '--quiet');
+    assert.deepEqual([exported.code, exported.stderr], [0, '']);
+    const lines = readFileSync(file, 'utf8');
+    assert.equal(lines.trim().split('\n').length, 2);
+    // As a killed export leaves it: one line, and a part of the next.
+    writeFileSync(`${file}.partial`, lines.slice(0, lines.indexOf('\n') + 10));
+    assert.equal((await run('export', file, '--prefix', 'export/', '--resume')).code, 0);
+    assert.equal(readFileSync(file, 'utf8'), lines);
+    await run('delete', 'export/bytes');
+    assert.equal((await run('load', file)).code, 0);
+    assert.deepEqual((await pipe('', 'get', 'export/bytes')).stdout, Buffer.of(0, 255));
+  });
+});

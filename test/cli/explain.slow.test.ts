@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ExplainedRequest } from '#dist/server/cluster/slow-requests.js';
+import { kvraft } from '../support/command.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+test('the command says where the time of requests went, and what it could not find out', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  const run = (...args: string[]) => kvraft(...args, '--config', cluster.configFile);
+  cluster.startAll();
+  await until('a write is done', async () => (await run('put', 'slow\tkey', '1')).code === 0);
+
+  const { stdout: json } = await run('explain', '--json', '--limit', '1000');
+  const { requests } = JSON.parse(json) as { requests: ExplainedRequest[] };
+  const write = requests.find(({ key }) => key === 'slow\tkey');
+  assert.equal(write?.operation, 'set');
+  const names = write.steps.map(({ name }) => name);
+  for (const name of ['queue', 'log', 'quorum', 'execution', 'reply'] as const)
+    assert.ok(names.includes(name), name);
+
+  await cluster.kill('SIGKILL', 2);
+  const { stdout, stderr } = await run('explain', '--limit', '1000');
+  assert.match(stdout, /ms: set slow\\tkey, at server \d, 2/);
+  // If the leader was killed, nobody knows more of its part than how long it took.
+  assert.match(stdout, /(majority|leader) +#/);
+  assert.equal(stderr, 'server 2 does not answer: what it knows is missing\n');
+});

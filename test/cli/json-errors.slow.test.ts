@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { kvraft, type CommandResult } from '../support/command.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster } from '../support/processes.ts';
+
+/** Every line of standard error, each of which has to be JSON. */
+const linesOf = ({ stderr }: CommandResult): Record<string, unknown>[] =>
+  stderr
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as Record<string, unknown>);
+
+test('with --json, programs read what went wrong, whatever it is', async () => {
+  await using cluster = await ProcessCluster.create(1);
+  cluster.startAll();
+  await cluster.leader();
+  const [unused = 0] = await freePorts(1);
+  const servers = ['--servers', `127.0.0.1:${cluster.address(0).ClientPort}`];
+  const nobody = ['--servers', `127.0.0.1:${unused}`, '--timeout', '300ms'];
+  await kvraft('put', 'there', 'value', ...servers);
+  const cases: [args: string[], code: number, error: object][] = [
+    [['cas', 'there', '99999', 'other', ...servers], 1, { code: 'VERSION_MISMATCH', outcome: 'not-applied' }],
+    [['incr', 'there', ...servers], 1, { outcome: 'not-applied', retryable: false }],
+    [['get', 'there', ...nobody], 4, { code: 'UNREACHABLE', retryable: true }],
+    [['get', 'there', '--servers', 'nonsense'], 2, { code: 'INVALID_ARGUMENT' }],
+    [['get'], 2, { code: 'INVALID_ARGUMENT', message: "missing required argument 'key'" }],
+    [['range', '--limit', 'few'], 2, { code: 'INVALID_ARGUMENT' }],
+    [['status', '--config', '/nowhere'], 2, { code: 'INVALID_CONFIG' }],
+    [['check-store', '/nowhere'], 2, { code: 'INVALID_ARGUMENT' }],
+  ];
+  for (const [args, code, expected] of cases) {
+    const result = await kvraft(...args, '--json');
+    assert.equal(result.code, code, result.stderr);
+    const [line = {}, ...more] = linesOf(result);
+    assert.deepEqual(more, []);
+    const error = line['error'] as Record<string, unknown>;
+    assert.deepEqual({ ...error, ...expected }, error, args.join(' '));
+    assert.equal(typeof error['message'], 'string');
+  }
+});
+
+test('what a command waits for is JSON, too, and a value --json asks for nothing', async () => {
+  const [unused = 0] = await freePorts(1);
+  const nobody = ['--servers', `127.0.0.1:${unused}`, '--timeout', '2500ms'];
+  const [notice, error] = linesOf(await kvraft('get', 'key', '--json', ...nobody));
+  assert.match(String(notice?.['notice']), /^waiting for up to 1.5 s more: /);
+  assert.ok(error?.['error']);
+  const { stderr } = await kvraft('put', '--servers', 'nonsense', 'key', '--', '--json');
+  assert.match(stderr, /^kvraft: /);
+});

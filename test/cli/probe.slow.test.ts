@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { exitCodes } from '#dist/cli/exit-codes.js';
+import { Authority } from '#dist/tls/authority.test-support.js';
+import { openTls } from '#dist/tls/open-tls.js';
+import { kvraft, kvraftIn } from '../support/command.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+test('a probe tells a server that is ready from one that only lives, and from none', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const files = await (await Authority.create(folder)).issue('server', { hosts: ['127.0.0.1'] });
+  const ports = await freePorts(2);
+  await using cluster = await ProcessCluster.create(2, { tls: { ...files, clientCertAuth: true } }, (id) => ({
+    HttpPort: ports[id],
+  }));
+  cluster.tls = await openTls(files);
+  const probe = (...args: string[]) => kvraft('probe', '--config', cluster.configFile, ...args);
+  cluster.startAll();
+  await until('a probe finds the server ready', async () => (await probe('0')).code === exitCodes.done);
+
+  await cluster.kill('SIGKILL', 1);
+  const unready = await until('a majority is missed', async () => {
+    const result = await probe('0');
+    return result.code !== exitCodes.done && result;
+  });
+  assert.equal(unready.code, exitCodes.unreachable);
+  assert.match(unready.stderr, /^kvraft: server 0 at 127\.0\.0\.1:\d+: .+\n$/);
+  const live = await probe('0', '--live');
+  assert.deepEqual([live.code, live.stdout, live.stderr], [exitCodes.done, 'live\n', '']);
+  assert.equal((await probe('1', '--live')).code, exitCodes.unreachable);
+});
+
+test('a probe goes to the server that runs here, and says what the configuration lacks', async () => {
+  const [HttpPort = 0] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, {}, () => ({ HttpPort }));
+  cluster.startAll();
+  const probe = (id: string) =>
+    kvraftIn({ env: { KVRAFT_ID: id, KVRAFT_CONFIG: cluster.configFile } }, 'probe');
+  await until('it is ready', async () => (await probe('0')).stdout === 'ready\n');
+  const other = await probe('1');
+  assert.equal(other.code, exitCodes.usage);
+  assert.match(other.stderr, /there is no server 1 with an HttpPort/);
+});

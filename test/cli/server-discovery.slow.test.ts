@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import { createServer } from 'node:net';
+import { test } from 'node:test';
+import { encodeWelcome } from '#dist/protocols/rpc/wire/rpc-handshake.js';
+import { encodeReply } from '#dist/protocols/rpc/wire/rpc-replies.js';
+import { kvraft, kvraftIn } from '../support/command.ts';
+import { PrimaryBackupCluster } from '../support/primary-backup.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+interface Shown {
+  readonly servers: readonly { readonly id: number; readonly up: boolean; readonly clusterId?: string }[];
+  readonly monitors?: readonly { readonly id: number; readonly up: boolean }[];
+}
+
+test('commands for operators find the cluster by any of its servers, as all others do', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  await cluster.leader();
+  const { clusterId } = await until('the cluster is founded', async () => {
+    const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
+    return rows.every((row) => (row?.clusterId ?? '') !== '') && rows[0];
+  });
+  const address = `127.0.0.1:${cluster.address(1).ClientPort}`;
+  const shown = async (): Promise<Shown> =>
+    JSON.parse((await kvraft('status', '--json', '--servers', address)).stdout) as Shown;
+  assert.deepEqual(
+    (await shown()).servers.map((row) => [row.id, row.up, row.clusterId]),
+    cluster.ids.map((id) => [id, true, clusterId]),
+  );
+  const named = { env: { KVRAFT_SERVERS: address } };
+  assert.match((await kvraftIn(named, 'status')).stdout, /^ +0 .*\n +1 .*\n +2 /m);
+  assert.match((await kvraftIn(named, 'upgrade')).stdout, /^all servers run kvraft /m);
+
+  await cluster.kill('SIGKILL', 2);
+  assert.deepEqual((await shown()).servers[2], { id: 2, up: false });
+  await cluster.leader();
+  const removed = await kvraftIn(named, 'remove', '2');
+  assert.equal(removed.code, 0, removed.stderr);
+  assert.match(removed.stdout, /those that vote: 0, 1\./);
+  await cluster.kill('SIGKILL', 0, 1);
+  const nobody = await kvraft('status', '--servers', address);
+  assert.deepEqual([nobody.code, nobody.stdout], [4, '']);
+  assert.match(nobody.stderr, /^kvraft: server 127\.0\.0\.1:\d+ cannot be reached: .*\n$/);
+});
+
+test('a server tells of the monitors of its cluster, too', async () => {
+  await using cluster = await PrimaryBackupCluster.create(2, 1);
+  await cluster.startAll();
+  const servers = ['--servers', `127.0.0.1:${cluster.servers.address(0).ClientPort}`];
+  const { stdout } = await kvraft('status', '--json', ...servers);
+  const { monitors } = JSON.parse(stdout) as Shown;
+  assert.deepEqual(
+    monitors?.map(({ id, up }) => [id, up]),
+    [[0, true]],
+  );
+  assert.match((await kvraft('remove', '1', ...servers)).stderr, /no server has a vote/);
+});
+
+test('of a server that is too old to tell at its port for clients, the command says so', async () => {
+  const refusal = { code: 'INVALID_ARGUMENT', message: 'there is no request of type 13' };
+  const old = createServer((socket) => {
+    socket.once('data', () => {
+      socket.write(
+        encodeWelcome({
+          features: 0,
+          clusterId: '0'.repeat(32),
+          serverId: 0,
+          leaderId: 0,
+          servers: [],
+          keyBytesMax: 250,
+          valueBytesMax: 1_000,
+        }),
+      );
+      socket.once('data', () =>
+        socket.write(
+          encodeReply.error(1, { ...refusal, outcome: 'not-applied', retryable: false, leaderId: null }),
+        ),
+      );
+    });
+  });
+  await new Promise<void>((resolve) => old.listen(0, '127.0.0.1', resolve));
+  const { port } = old.address() as { port: number };
+  const { code, stderr } = await kvraft('status', '--servers', `127.0.0.1:${port}`);
+  old.close();
+  assert.equal(code, 4);
+  assert.match(stderr, /runs a version of kvraft that says this at its LogPort alone: .* --config\n$/);
+});

@@ -1,0 +1,102 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { cpSync, mkdtempSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { Program } from '../support/command.ts';
+import { root } from '../support/root.ts';
+import { next, platforms, skipWithout } from '../support/platforms.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+const BUILD_MS_MAX = 180_000;
+
+/** Gives another number each time: what pages show tells whether they were made anew. */
+let count = 0;
+const source = createServer((_request, response) => response.end(String(++count))).listen(0, '127.0.0.1');
+await once(source, 'listening');
+after(() => source.close());
+
+test(
+  'two instances of a Next.js application show the same, also while a leader is killed',
+  {
+    skip: skipWithout(next),
+  },
+  async (context) => {
+    // Below the checkout, where Next.js looks for packages.
+    mkdirSync(join(root, '.build'), { recursive: true });
+    const cwd = mkdtempSync(join(root, '.build', 'next-'));
+    context.after(() => rmSync(cwd, { recursive: true, force: true }));
+    cpSync(join(platforms, 'next-app'), cwd, { recursive: true });
+    symlinkSync(join(platforms, 'node_modules'), join(cwd, 'node_modules'));
+
+    const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
+    const typed = [...['--strict', '--skipLibCheck', '--noEmit', '--module', 'nodenext'], 'types.mts'];
+    const compiled = await new Program(tsc, ['--ignoreConfig', ...typed], { cwd }).ended();
+    assert.equal(compiled.code, 0, compiled.stdout);
+
+    await using cluster = await ProcessCluster.create(3);
+    const env = {
+      SERVERS: cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`).join(),
+      SOURCE: `http://127.0.0.1:${(source.address() as AddressInfo).port}`,
+      NEXT_TELEMETRY_DISABLED: '1',
+    };
+    // There is no cluster yet, as where applications are built.
+    const built = await new Program(next, ['build'], { cwd, env }).ended(BUILD_MS_MAX);
+    assert.equal(built.code, 0, built.stdout + built.stderr);
+    assert.doesNotMatch(built.stderr, /kvraft|UNREACHABLE/);
+
+    cluster.startAll();
+    await cluster.leader();
+    const ports = await freePorts(2);
+    using one = new Program(next, ['start', '--port', String(ports[0])], { cwd, env });
+    using other = new Program(next, ['start', '--port', String(ports[1])], { cwd, env });
+    await until('both serve', async () => [one, other].every(({ stdout }) => stdout.includes('Ready in')));
+
+    const ask = async (instance: number, path: string, body?: object): Promise<string> => {
+      const options = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
+      const response = await fetch(`http://127.0.0.1:${ports[instance]}${path}`, options);
+      const text = await response.text();
+      assert.equal(response.status, 200, text);
+      return text;
+    };
+    const numberOf = async (instance: number, path: string): Promise<number> =>
+      Number(/number (\d+)\./.exec(await ask(instance, path))?.[1]);
+    /** What both show, once it is the same: Next.js may revalidate behind its answer. */
+    const shown = (path: string, after = 0): Promise<number> =>
+      until(`both show the same of ${path}, and newer than ${after}`, async () => {
+        const number = await numberOf(0, path);
+        return number > after && (await numberOf(1, path)) === number && number;
+      });
+
+    for (const tag of ['static', 'live']) {
+      const path = `/${tag}`;
+      let last = await shown(path);
+      const isNewer = async (): Promise<void> => {
+        last = await shown(path, last);
+      };
+
+      await ask(0, '/revalidate', { tag });
+      await isNewer();
+      await ask(1, '/revalidate', { path });
+      await isNewer();
+
+      // Whoever comes first is shown the old page once more.
+      await ask(1, '/revalidate', { tag, profile: 'max' });
+      assert.equal(await numberOf(0, path), last);
+      await until('it is made anew', async () => (await numberOf(0, path)) > last);
+      await isNewer();
+
+      const leader = await cluster.leader();
+      const killed = cluster.kill('SIGKILL', leader);
+      assert.equal(await shown(path), last);
+      await ask(0, '/revalidate', { tag });
+      await isNewer();
+      await killed;
+      cluster.start(leader);
+    }
+    assert.equal(one.stderr + other.stderr, '');
+  },
+);

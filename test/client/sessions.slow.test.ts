@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FrameDecoder } from '#dist/base/frame.js';
+import { limits } from '#dist/base/limits.js';
+import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/protocols/rpc/wire/rpc-handshake.js';
+import { rpcLimits } from '#dist/protocols/rpc/wire/rpc-limits.js';
+import { decodeReply } from '#dist/protocols/rpc/wire/rpc-replies.js';
+import { encodeRequest } from '#dist/protocols/rpc/wire/rpc-requests.js';
+import { kvraft } from '../support/command.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+import { RawSocket } from '../support/raw-socket.ts';
+
+/** Registers as many sessions as there may be, and more, and goes without a word. */
+async function takeAllSessions(port: number): Promise<{ given: number; refused: number }> {
+  const wanted = limits.sessionsMax + 2_000;
+  using raw = await RawSocket.connect(port);
+  const hello = encodeHello({ version: RPC_VERSION, features: 0, clusterId: '' });
+  const requests = Array.from({ length: wanted }, (_, id) => encodeRequest(id + 1, { type: 'register' }));
+  await raw.send(Buffer.concat([RPC_PREAMBLE, hello, ...requests]));
+  return await until('all are answered', () => {
+    const decoder = new FrameDecoder(rpcLimits.frameBytesMax);
+    decoder.push(Buffer.from(raw.received));
+    const payloads: Buffer[] = [];
+    for (let payload = decoder.next(); payload !== null; payload = decoder.next()) payloads.push(payload);
+    const [, ...replies] = payloads;
+    if (replies.length < wanted) return Promise.resolve(null);
+    const refused = replies.filter((reply) => decodeReply(reply).error?.code === 'OVERLOADED').length;
+    return Promise.resolve({ given: wanted - refused, refused });
+  });
+}
+
+test('clients that go without closing stop neither a server that starts anew nor other clients', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const { given, refused } = await takeAllSessions(cluster.address(leader).ClientPort);
+  assert.deepEqual([given, refused], [limits.sessionsMax, 2_000]);
+  assert.equal((await cluster.status(leader))?.sessions, limits.sessionsMax);
+  const other = cluster.ids.find((id) => id !== leader) ?? 0;
+  await cluster.kill('SIGKILL', other);
+  cluster.start(other);
+  await cluster.up();
+  const client = await cluster.client(other);
+  assert.match(await client.set('k', 'of a text client'), /^OK/);
+  const servers = `127.0.0.1:${cluster.address(other).ClientPort}`;
+  const put = await kvraft('put', 'k', 'of a typed client', '--servers', servers, '--timeout', '25s');
+  assert.equal(put.code, 0, put.stderr);
+  await cluster.converged();
+});

@@ -1,0 +1,247 @@
+import assert from 'node:assert/strict';
+import { closeSync, existsSync, mkdirSync, openSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { tmpdir } from 'node:os';
+import { test } from 'node:test';
+import { connect } from '#dist/client/index.js';
+import { kvraft } from '../support/command.ts';
+import { full } from '../support/full.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+import { SmallDisk } from '../support/small-disk.ts';
+
+const MIB = 1024 * 1024;
+/** The log begins with a small one. */
+const FIRST_SEGMENT_BYTES = 4 * MIB;
+/** Some segments of the log, and room for the state. */
+const DISK_MIB = 200;
+/** The state goes to the disk, and so finds the disk full, long before the log is. */
+const settings = { logBytesMax: MIB, requestTimeoutMs: 5_000 };
+const value = Buffer.alloc(64 * 1024, 'v');
+
+/** Why these tests cannot run here, or false. */
+function cannotMount(): string | false {
+  const folder = join(tmpdir(), `kvraft-test-mount-${process.pid}`);
+  mkdirSync(folder);
+  try {
+    SmallDisk.mount(folder, 1)[Symbol.dispose]();
+    return false;
+  } catch (error) {
+    return `needs the right to mount a file system: ${String(error)}`;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+const skip = cannotMount();
+const skipLong = skip || (!full && 'only in the full tests');
+
+const mountFor = (cluster: ProcessCluster, id: number): SmallDisk =>
+  SmallDisk.mount(join(cluster.folder, 'data', `server-${id}`), DISK_MIB);
+
+/** Waits until the server has a log, then takes all that is left. */
+async function fill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promise<void> {
+  await until(
+    'the log is made',
+    async () => ((await cluster.status(id))?.walBytesOnDisk ?? 0) > FIRST_SEGMENT_BYTES,
+  );
+  disk.fill();
+}
+
+/** Writes until everything is refused; gives back how many were acknowledged. */
+async function writeUntilRefused(cluster: ProcessCluster, server: number): Promise<number> {
+  const client = await cluster.client(server);
+  for (let i = 0; ;) {
+    const reply = await client.set(`key-${i}`, value);
+    if (reply.startsWith('OK ')) {
+      assert.ok(++i < 4_000, 'a full disk takes no more');
+      continue;
+    }
+    assert.equal(reply, 'ERR_INTERNAL');
+    const began = performance.now();
+    if ((await client.delete('not-there')) !== 'ERR_INTERNAL') {
+      // The others make their checkpoints at other moments: one may lead that did not find its disk full yet.
+      assert.ok(cluster.ids.length > 1, 'every change is refused');
+      continue;
+    }
+    assert.ok(performance.now() - began < settings.requestTimeoutMs / 2, 'at once: it surely did not happen');
+    client.close();
+    return i;
+  }
+}
+
+async function assertAllThere(cluster: ProcessCluster, server: number, count: number): Promise<void> {
+  const client = await cluster.client(server);
+  for (let i = 0; i < count; i++) {
+    assert.equal((await client.send(`get key-${i}\r\n`)).value?.length, value.length, `key-${i}`);
+  }
+  client.close();
+}
+
+/** Whether server 0 said what is in its way. */
+const saysFull = (cluster: ProcessCluster): boolean =>
+  /changes are refused, reads go on: .*(the disk is full|ENOSPC)/.test(cluster.logs.get(0) ?? '');
+
+const takesWrites = (cluster: ProcessCluster, server: number): Promise<true> =>
+  until('writes are taken', async () => {
+    const client = await cluster.client(server);
+    const reply = await client.set('again', 'x').catch(() => '');
+    client.close();
+    return reply.startsWith('OK ') ? (true as const) : null;
+  });
+
+test('a server that finds no room for its first files says so', { skip }, async () => {
+  await using cluster = await ProcessCluster.create(1, settings);
+  const folder = join(cluster.folder, 'data', 'server-0');
+  for (const kibibytes of [4, 8, 12, 16, 20, 24, 40, 64]) {
+    using disk = SmallDisk.mount(folder, kibibytes / 1024);
+    assert.ok(disk.freeBytes > 0);
+    const { code, stderr } = await kvraft('server', '0', '--config', cluster.configFile);
+    assert.equal(code, 1, `${kibibytes} KiB: ${stderr}`);
+    assert.match(stderr, /ENOSPC|the disk is full/, `${kibibytes} KiB`);
+  }
+});
+
+test(
+  'a server on a full disk refuses writes, serves reads, and goes on by itself once there is space',
+  { skip },
+  async () => {
+    await using cluster = await ProcessCluster.create(1, settings);
+    using disk = mountFor(cluster, 0);
+    cluster.startAll();
+    await cluster.leader();
+    await fill(cluster, 0, disk);
+    const written = await writeUntilRefused(cluster, 0);
+    assert.ok(written > 0);
+    await until('it says so', async () => saysFull(cluster));
+    const { stdout } = await kvraft('status', '--config', cluster.configFile);
+    assert.match(stdout, /^server 0 takes no changes: .*the disk is full/m);
+    await using client = await connect({ servers: [`127.0.0.1:${cluster.address(0).ClientPort}`] });
+    await assert.rejects(client.put('key', 'value', { timeout: 1_000 }), {
+      code: 'NO_SPACE',
+      outcome: 'not-applied',
+      message: /^the disk of the leader takes no changes: .*the disk is full/,
+    });
+    await assertAllThere(cluster, 0, written);
+    disk.free();
+    await takesWrites(cluster, 0);
+    await until('it says so', async () => cluster.logs.get(0)?.includes('changes are taken again'));
+    await assertAllThere(cluster, 0, written);
+    assert.equal((await cluster.status(0))?.keys, written + 1, 'what was refused did not happen');
+
+    // And over a crash with the disk full again.
+    disk.fill();
+    await writeUntilRefused(cluster, 0);
+    await cluster.kill('SIGKILL', 0);
+    cluster.startAll();
+    await cluster.leader();
+    await assertAllThere(cluster, 0, written);
+    disk.free();
+    await takesWrites(cluster, 0);
+    // LMDB says by itself that a write has failed, and not again and again.
+    const lines = cluster.logs.get(0)?.trimEnd().split('\n') ?? [];
+    const printed = lines.filter((line) => /^Write error: [^{]+$/.test(line));
+    assert.ok(printed.length <= 4, printed.join('\n'));
+    for (const line of lines.slice(1)) if (!printed.includes(line)) assert.match(line, /^\{.*\}$/);
+  },
+);
+
+test(
+  'a cluster whose disks are all full recovers in the same way, and all servers are equal',
+  { skip: skipLong },
+  async () => {
+    await using cluster = await ProcessCluster.create(3, settings);
+    using a = mountFor(cluster, 0);
+    using b = mountFor(cluster, 1);
+    using c = mountFor(cluster, 2);
+    const disks = [a, b, c];
+    cluster.startAll();
+    await cluster.leader();
+    await Promise.all(disks.map((disk, id) => fill(cluster, id, disk)));
+    const written = await writeUntilRefused(cluster, 0);
+    for (const id of cluster.ids) await assertAllThere(cluster, id, Math.min(written, 10));
+    for (const disk of disks) disk.free();
+    for (const id of cluster.ids) await takesWrites(cluster, id);
+    for (const id of cluster.ids) await assertAllThere(cluster, id, written);
+    assert.equal(cluster.running.length, 3, 'no server ended');
+    await cluster.converged();
+  },
+);
+
+test(
+  'a leader whose disk is full lets another one lead, and catches up once there is space',
+  { skip },
+  async () => {
+    await using cluster = await ProcessCluster.create(3, settings);
+    using disk = mountFor(cluster, 0);
+    cluster.startAll();
+    await cluster.leader();
+    const client = await cluster.client(1);
+    await fill(cluster, 0, disk);
+    let written = 0;
+    const write = async (count: number): Promise<void> => {
+      for (const end = written + count; written < end;) {
+        // Refused only while the one without space leads.
+        if ((await client.set(`key-${written}`, value)).startsWith('OK ')) written++;
+      }
+    };
+    await write(100);
+    await until('the one without space does not lead', async () => (await cluster.leader()) !== 0);
+    await write(100);
+    await until('it says so', async () => saysFull(cluster));
+    disk.free();
+    await takesWrites(cluster, 0);
+    await assertAllThere(cluster, 0, written);
+    assert.equal(cluster.running.length, 3, 'no server ended');
+    client.close();
+    await cluster.converged();
+  },
+);
+
+test(
+  'a snapshot that does not fit on the disk says so, and comes again by itself',
+  { skip: skipLong },
+  async () => {
+    await using cluster = await ProcessCluster.create(3, settings);
+    using disk = mountFor(cluster, 2);
+    disk.remount('size=80m');
+    cluster.startAll();
+    await cluster.up();
+    await cluster.kill('SIGKILL', 2);
+    const client = await cluster.client(await cluster.leader());
+    const keys = Array.from({ length: 400 }, (_, i) => `key-${i}`);
+    for (const reply of await Promise.all(keys.map((key) => client.set(key, value))))
+      assert.match(reply, /^OK /);
+    client.close();
+    cluster.start(2);
+    await until('it says so', async () =>
+      /the disk is full.*gave a snapshot up/.test(cluster.logs.get(2) ?? ''),
+    );
+    disk.remount(`size=${2 * DISK_MIB}m`);
+    await until('it has the snapshot', async () => cluster.logs.get(2)?.includes('installed a snapshot'));
+    assert.equal((await cluster.converged()).keys, keys.length);
+  },
+);
+
+test('a data folder that cannot be written to is called so', { skip }, async () => {
+  await using cluster = await ProcessCluster.create(1);
+  using disk = mountFor(cluster, 0);
+  disk.remount('ro');
+  cluster.startAll();
+  assert.equal(await cluster.exitOf(0), 1, 'a service is started again');
+  assert.match(
+    cluster.logs.get(0) ?? '',
+    /the data folder cannot be written to: EROFS: read-only file system/,
+  );
+});
+
+test('servers outlive that their log cannot be written', { skip: !existsSync('/dev/full') }, async () => {
+  await using cluster = await ProcessCluster.create(3, settings);
+  cluster.stderr = openSync('/dev/full', 'w');
+  cluster.startAll();
+  closeSync(cluster.stderr);
+  // The others have more to say then.
+  await cluster.kill('SIGKILL', await cluster.leader());
+  const [one = 0, other = 0] = cluster.running;
+  await cluster.leader();
+  await takesWrites(cluster, one);
+  assert.deepEqual(await cluster.kill('SIGTERM', one, other), [0, 0]);
+});

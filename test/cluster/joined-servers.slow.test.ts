@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { connect } from '#dist/client/index.js';
+import { commandIn, kvraftIn, type Program } from '../support/command.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+const asAda = { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'word' };
+
+test('servers that join have the settings of the cluster, and start also where everybody is asked who he is', async (context) => {
+  const auditLog = { file: 'audit.log', writes: ['secrets/'] };
+  await using cluster = await ProcessCluster.create(1, { auditLog, publicMetrics: true });
+  cluster.startAll();
+  await cluster.leader();
+  const { ClientPort, LogPort } = cluster.address(0);
+  const [httpPort = 0] = await freePorts(1);
+  const [atClientPort, atLogPort] = [`127.0.0.1:${ClientPort}`, `127.0.0.1:${LogPort}`];
+
+  const done = async (words: string): Promise<string> => {
+    const env = { ...asAda, KVRAFT_SERVERS: atClientPort };
+    const result = await kvraftIn({ env }, ...words.split(' '));
+    assert.equal(result.code, 0, `${words}: ${result.stderr}`);
+    return result.stdout;
+  };
+  const folderOf = (id: number): string => join(cluster.folder, `machine-${id}`);
+  const expect = async (id: number): Promise<void> => {
+    mkdirSync(folderOf(id));
+    const ports = `--client-port ${ClientPort} --http-port ${httpPort}`;
+    const told = await done(`member add ${id} 127.0.0.${id + 1} ${ports} --copy`);
+    assert.ok(told.includes(`kvraft server ${id} --join ${atLogPort}`), told);
+  };
+  /** On a machine where nobody is known by a file in the home folder. */
+  const start = (id: number, target: string | null, env: Readonly<Record<string, string>> = {}): Program => {
+    const cwd = folderOf(id);
+    const surroundings = { cwd, env: { HOME: cwd, USERPROFILE: cwd, ...env } };
+    const program = commandIn(
+      surroundings,
+      'server',
+      String(id),
+      ...(target === null ? [] : ['--join', target]),
+    );
+    context.after(() => program[Symbol.dispose]());
+    return program;
+  };
+  const urlOf = (id: number): string => `http://127.0.0.${id + 1}:${httpPort}`;
+  const shownToAll = (id: number): Promise<unknown> =>
+    until(`server ${id} shows its metrics to everybody`, async () => {
+      const response = await fetch(`${urlOf(id)}/metrics`).catch(() => null);
+      await response?.text();
+      return response?.status === 200;
+    });
+
+  const db = await connect({ servers: atClientPort });
+  await db.access.setUser(asAda.KVRAFT_USER, { password: asAda.KVRAFT_PASSWORD, roles: ['admin'] });
+  await db.close();
+  await expect(1);
+  const first = start(1, atLogPort);
+  await shownToAll(1);
+  await until('a write through it is done', async () => {
+    const response = await fetch(`${urlOf(1)}/v1/keys/secrets/a`, { method: 'PUT', body: 'x' });
+    await response.text();
+    return response.ok;
+  });
+  const log = join(folderOf(1), 'audit.log');
+  await until('it has written that down', async () => existsSync(log) && readFileSync(log, 'utf8') !== '');
+  assert.match(readFileSync(log, 'utf8'), /"target":"secrets\/a"/);
+
+  await done('auth on');
+  first.process.kill('SIGTERM');
+  await first.ended();
+  const again = start(1, atClientPort);
+  await shownToAll(1);
+  assert.match(again.stderr, /settings that the cluster told it before: .*asks everybody who he is/);
+
+  again.process.kill('SIGTERM');
+  await again.ended();
+  start(1, null);
+  await shownToAll(1);
+
+  await expect(2);
+  const stranger = await start(2, atClientPort).ended();
+  assert.equal(stranger.code, 2, stranger.stderr);
+  assert.match(stranger.stderr, /name the LogPort .* secret of the cluster is enough\n.*KVRAFT_TOKEN/);
+  start(2, atClientPort, asAda);
+  await shownToAll(2);
+  await expect(3);
+  start(3, atLogPort);
+  await shownToAll(3);
+});

@@ -1,0 +1,170 @@
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { connect, type Client } from '#dist/client/index.js';
+import { kvraft } from '../support/command.ts';
+import { done, listMembers, runAsTold } from '../support/members.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+const HOST = '127.0.0.1';
+
+/** Programs that write and read one value after the other, and how long the slowest request took. */
+class Load {
+  readonly #clients: readonly Client[];
+  readonly #ends: Promise<void>[];
+  #runs = true;
+  slowestMs = 0;
+  requests = 0;
+
+  constructor(clients: readonly Client[]) {
+    this.#clients = clients;
+    this.#ends = clients.map(async (client, seat) => {
+      let value = 0;
+      while (this.#runs) {
+        value++;
+        await this.#time(() => client.put(`counter-${seat}`, String(value)));
+        const entry = await this.#time(() => client.get(`counter-${seat}`));
+        assert.equal(Buffer.from(entry?.value ?? []).toString(), String(value));
+      }
+    });
+  }
+
+  async #time<T>(request: () => Promise<T>): Promise<T> {
+    const startMs = performance.now();
+    const answer = await request();
+    this.slowestMs = Math.max(this.slowestMs, performance.now() - startMs);
+    this.requests++;
+    return answer;
+  }
+
+  async stop(): Promise<void> {
+    this.#runs = false;
+    await Promise.all(this.#ends);
+  }
+
+  /** Also where the test has failed: open clients would keep its process alive. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#runs = false;
+    await Promise.all(this.#clients.map((client) => client.close()));
+    await Promise.allSettled(this.#ends);
+  }
+}
+
+test('a cluster moves to other machines under load, and no request fails or waits for a second', async (context) => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  await cluster.leader();
+  const servers = cluster.servers.map(({ ClientPort }) => `${HOST}:${ClientPort}`);
+  const clients = await Promise.all([0, 1, 2, 3].map(() => connect({ servers })));
+  await using load = new Load(clients);
+  await until('the clients are at work', async () => load.requests > 500);
+  // On a machine that others use, too, requests wait without any move.
+  const usualMs = load.slowestMs;
+  let config = ['--config', cluster.configFile];
+  for (const id of cluster.ids) {
+    const host = `127.0.0.${id + 2}`;
+    const told = await done('member', 'move', String(id), host, ...config);
+    assert.match(told, /^all the time 3 servers vote, one may fail\nserver \d is expected at 127/);
+    runAsTold(context, cluster, told, `moved-${id}`);
+    await until(`server ${id} has moved`, async () => {
+      const places = await listMembers(...config);
+      return places.some((place) => place.id === id && place.at?.host === host && place.votes);
+    });
+    const { ClientPort } = cluster.address(id);
+    await until('the old one is told so', async () => cluster.logs.get(id)?.includes('runs elsewhere'));
+    await cluster.kill('SIGTERM', id);
+    config = ['--servers', `${host}:${ClientPort}`];
+  }
+  const before = load.requests;
+  await until('clients go on with the new ones', async () => load.requests > before + 100);
+  await load.stop();
+  const [slowest, usual] = [load.slowestMs, usualMs].map(Math.round);
+  context.diagnostic(
+    `${load.requests} requests, the slowest took ${slowest} ms, before the moves ${usual} ms`,
+  );
+  assert.ok(load.slowestMs < 1_000 + usualMs, `a request took ${slowest} ms`);
+  const stdout = await done('status', ...config);
+  assert.equal(stdout.match(/^ +\d +(leader|follower)/gm)?.length, 3, stdout);
+});
+
+test('a server that only copies serves reads and never votes; one that was down finds where all have gone', async (context) => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const config = ['--config', cluster.configFile];
+  await done('put', 'k', 'v', ...config);
+
+  const { ClientPort } = cluster.address(0);
+  const told = await done(
+    'member',
+    'add',
+    '7',
+    '127.0.0.7',
+    '--client-port',
+    String(ClientPort),
+    '--copy',
+    ...config,
+  );
+  assert.match(told, /server 7 only copies. As before, 3 servers vote, one may fail/);
+  runAsTold(context, cluster, told, 'copy');
+  const at = ['--servers', `127.0.0.7:${ClientPort}`];
+  await until('the copy has all data', async () => (await kvraft('get', 'k', ...at)).stdout.trim() === 'v');
+  await until('it is there', async () =>
+    (await listMembers(...config)).some(({ id, at }) => id === 7 && at !== null),
+  );
+  assert.match(await done('status', ...config), /^ +7 +copy /m);
+
+  const down = cluster.ids.find((id) => id !== leader) ?? 0;
+  await cluster.kill('SIGTERM', down);
+  for (const id of cluster.ids.filter((each) => each !== down)) {
+    const move = await done('member', 'move', String(id), `127.0.0.${id + 2}`, ...at);
+    runAsTold(context, cluster, move, `moved-${id}`);
+    await until(`the old server ${id} is told to stop`, async () =>
+      cluster.logs.get(id)?.includes('runs elsewhere'),
+    );
+    await cluster.kill('SIGTERM', id);
+  }
+  await done('put', 'k', 'w', ...at);
+  cluster.start(down);
+  await until('it has what was written meanwhile', async () => {
+    const status = await cluster.status(down);
+    return status?.leaderId !== null && (status?.version ?? 0) >= 2;
+  });
+  const members = await listMembers(...at);
+  assert.deepEqual(
+    members.map(({ id, votes }) => [id, votes]),
+    [...cluster.ids.map((id) => [id, true]), [7, false]],
+  );
+});
+
+test('a machine may get another name, and a place that is changed in config.json is a move', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  await cluster.leader();
+  const config = ['--config', cluster.configFile];
+  const started = await cluster.status(0);
+  await done('member', 'move', '0', 'localhost', ...config);
+  await until('server 0 is found by its new name', async () =>
+    (await listMembers(...config)).some(({ id, at, votes }) => id === 0 && at?.host === 'localhost' && votes),
+  );
+  assert.equal((await cluster.status(0))?.pid, started?.pid, 'nothing was restarted');
+  assert.match(
+    await done('status', ...config),
+    /config\.json has server 0 at 127\.0\.0\.1 .* is at localhost/,
+  );
+
+  const [port = 0] = await freePorts(1);
+  const text = readFileSync(cluster.configFile, 'utf8');
+  writeFileSync(cluster.configFile, text.replace(String(cluster.address(1).ClientPort), String(port)));
+  await cluster.kill('SIGTERM', 1);
+  cluster.start(1);
+  await until('all know the new port', async () =>
+    (await listMembers(...config)).some(({ id, at }) => id === 1 && at?.clients[0] === `kvraft:${port}`),
+  );
+  await cluster.kill('SIGTERM', 0);
+  cluster.start(0);
+  await cluster.up();
+  const [first] = await listMembers(...config);
+  assert.equal(first?.at?.host, 'localhost', 'an old entry of the configuration moves nobody');
+});

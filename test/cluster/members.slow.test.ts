@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { full } from '../support/full.ts';
+import { Command, kvraft, type CommandResult } from '../support/command.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+import { TextClient } from '../support/text-client.ts';
+
+/** The cluster's configuration with the first servers alone. */
+function configOfFirst(cluster: ProcessCluster, count: number): string {
+  const file = join(cluster.folder, `first-${count}.json`);
+  writeFileSync(file, JSON.stringify({ path: 'data', servers: cluster.servers.slice(0, count) }));
+  return file;
+}
+
+/** Runs all servers of a configuration until they have said that they answer. */
+async function run(config: string): Promise<Command> {
+  const command = new Command('cluster', '--config', config);
+  await until('the greeting is printed', async () => command.stdout.includes('Ctrl-C stops them all'));
+  return command;
+}
+
+async function stop(command: Command): Promise<void> {
+  command.process.kill('SIGINT');
+  await command.ended();
+}
+
+test('a server joins once the configuration names it, and is removed dead, leading, and for good', async () => {
+  await using cluster = await ProcessCluster.create(4);
+  const [three, four] = [configOfFirst(cluster, 3), cluster.configFile];
+  const votersOf = async (id: number): Promise<string | undefined> => {
+    const status = await cluster.status(id);
+    return status?.leaderId === null ? undefined : status?.voters.toSorted().join(' ');
+  };
+  await stop(await run(three));
+
+  using command = await run(four);
+  const kill = async (id: number): Promise<void> => {
+    process.kill((await cluster.status(id))?.pid ?? 0, 'SIGKILL');
+    await until('its end is told', async () => command.stderr.includes(`server ${id} ended`));
+  };
+  assert.match(command.stdout, /runs 4 servers.*\n\nAny of them answers/s);
+  assert.equal(typeof (await cluster.status(3))?.leaderId, 'number', 'the new one, too');
+  await until('the new server votes', async () => (await votersOf(3)) === '0 1 2 3');
+
+  await kill(3);
+  await until('the others have a leader', () => votersOf(0));
+  const before = await kvraft('status', '--config', three);
+  assert.match(before.stdout, /^server 3 votes, but the configuration does not name it: .*kvraft remove 3/m);
+  const remove = (id: number): Promise<CommandResult> => kvraft('remove', String(id), '--config', three);
+  const [unknown, ...twice] = await Promise.all([remove(9), remove(3), remove(3)]);
+  assert.equal(unknown.code, 2);
+  assert.match(unknown.stderr, /^kvraft: the cluster has no server 9, only 0, 1, 2/);
+  for (const { code, stdout, stderr } of twice) {
+    assert.equal(code, 0, stderr);
+    assert.match(stdout, /^server 3 is no member of the cluster; those that vote: 0, 1, 2\./);
+  }
+  assert.doesNotMatch((await kvraft('status', '--config', three)).stdout, /votes/);
+
+  const { term, leaderId } = (await cluster.status(0)) ?? {};
+  cluster.start(3);
+  await until('it comes back with its old data, and says that it was removed', async () =>
+    cluster.logs.get(3)?.includes('this server was removed from the cluster'),
+  );
+  const after = await cluster.status(0);
+  assert.deepEqual([after?.term, after?.leaderId], [term, leaderId], 'it disturbs nobody');
+
+  const leader = leaderId ?? 0;
+  const others = [0, 1, 2].filter((id) => id !== leader);
+  assert.equal((await remove(leader)).code, 0);
+  await until('the other two vote', async () => (await votersOf(others[0] ?? 0)) === others.join(' '));
+  await until('it says that it was removed', async () =>
+    /removed/.test((await cluster.status(leader))?.waiting ?? ''),
+  );
+  const client = await TextClient.connect(cluster.address(leader).ClientPort);
+  const sinceMs = performance.now();
+  assert.match((await client.send('get k\r\n')).line, /^ERR/);
+  assert.ok(performance.now() - sinceMs < 3_000, 'clients need not wait to be told');
+  client.close();
+  await kill(leader);
+  cluster.startRebuild(leader);
+  await until('it is a member again', async () => (await votersOf(leader)) === '0 1 2');
+  await stop(command);
+});
+
+test('under the engine primary-backup nobody is removed, and the command says what to do', async () => {
+  const monitors = [{ Id: 0, Port: 1 }];
+  await using cluster = await ProcessCluster.create(2, { engine: 'primary-backup', monitors });
+  const { code, stderr } = await kvraft('remove', '1', '--config', cluster.configFile);
+  assert.equal(code, 2);
+  assert.match(stderr, /no server has a vote: stop the server, take it out of the configuration/);
+});
+
+test(
+  'new servers that are started before the old one knows them wait for it, and found no cluster',
+  { skip: !full && 'only in the full tests' },
+  async () => {
+    await using cluster = await ProcessCluster.create(3);
+    using old = new Command('server', '0', '--config', configOfFirst(cluster, 1));
+    const { clusterId } = await until('the old one leads', async () => {
+      const status = await cluster.status(0);
+      return status?.role === 'leader' && status.clusterId !== '' ? status : null;
+    });
+    cluster.start(1, 2);
+    await until('both wait for it', async () => {
+      const rows = await Promise.all([cluster.status(1), cluster.status(2)]);
+      return rows.every((row) => row?.waiting.includes('name this server in their configuration'));
+    });
+    await stop(old);
+    cluster.start(0);
+    await until('all vote in the old cluster', async () => {
+      const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
+      return rows.every((row) => row?.clusterId === clusterId && row.voters.length === 3);
+    });
+  },
+);

@@ -1,0 +1,11 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { CLIENT_REFERENCE, clientReference } from '../support/client-reference.ts';
+
+test('the page of all calls says what the types say', async () => {
+  const page = await clientReference();
+  assert.equal(readFileSync(CLIENT_REFERENCE, 'utf8'), page, 'run `npm run reference`');
+  for (const part of ['## connect', '### deletePrefix', '| `ifAbsent?`', '| `fromVersion?`'])
+    assert.ok(page.includes(part), part);
+});

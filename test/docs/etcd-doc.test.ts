@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { etcdAnswers } from '#dist/protocols/etcd/etcd-answers.js';
+import { backendOf, openStore } from '#dist/protocols/etcd/etcd.test-support.js';
+import { services, type Method } from '#dist/protocols/etcd/wire/services.js';
+import { root } from '../support/root.ts';
+
+interface Row {
+  readonly options: string;
+  readonly remark: string;
+}
+
+/** The table of methods, by their names. */
+const documented = new Map<string, Row>(
+  [
+    ...readFileSync(join(root, 'docs', 'etcd.md'), 'utf8').matchAll(
+      /^\| `(\w+\.\w+)` +\|([^|]*)\|([^|]*)\|$/gm,
+    ),
+  ].map(([, name = '', options = '', remark = '']) => [
+    name,
+    { options: options.trim(), remark: remark.trim() },
+  ]),
+);
+
+test('the page has every method of the API, with all of its options, and says which are not there', () => {
+  const answers = etcdAnswers(backendOf(openStore())) as Readonly<Record<string, object | undefined>>;
+  const names: string[] = [];
+  for (const [service, methods] of Object.entries(services)) {
+    for (const [method, { request }] of Object.entries<Method>(methods)) {
+      const name = `${service.replace(/^.*\./, '')}.${method}`;
+      names.push(name);
+      const row = documented.get(name);
+      const options = request.fields.map((field) => `\`${field.name}\``).join(', ');
+      assert.equal(row?.options, options, name);
+      const isThere = Object.hasOwn(answers[service] ?? {}, method);
+      assert.equal(row?.remark.startsWith('not there'), !isThere, name);
+    }
+  }
+  assert.deepEqual([...documented.keys()], names);
+});

@@ -1,0 +1,210 @@
+import assert from 'node:assert/strict';
+import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, afterEach, before, describe, test } from 'node:test';
+import { connect, type Client } from '#dist/client/index.js';
+import { kvraftIn, Program } from '../support/command.ts';
+import { createProject } from '../support/pages.ts';
+import { root } from '../support/root.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+const page = readFileSync(join(root, 'docs', 'recipes.md'), 'utf8');
+
+/** What stands below a heading, up to the next one. */
+function section(heading: string): string {
+  const text = page.split(/^#+ /m).find((each) => each.startsWith(`${heading}\n`));
+  assert.ok(text, heading);
+  return text;
+}
+
+describe('the recipes', () => {
+  let cluster: ProcessCluster;
+  let db: Client;
+  let project: string;
+  before(async () => {
+    project = createProject();
+    cluster = await ProcessCluster.create(3);
+    cluster.startAll();
+    await cluster.leader();
+    db = await connect({ servers: servers() });
+  });
+  after(async () => {
+    await db.close();
+    await cluster[Symbol.asyncDispose]();
+    rmSync(project, { recursive: true, force: true });
+  });
+
+  /** Programs go on without end. */
+  const running: Program[] = [];
+  afterEach(() => {
+    for (const program of running.splice(0)) program[Symbol.dispose]();
+  });
+
+  const servers = (): string => cluster.servers.map(({ ClientPort }) => `localhost:${ClientPort}`).join();
+
+  /** Starts the program below a heading, at the ports that stand for those of the page here. */
+  const start = (heading: string, port = 0, adapt = (program: string): string => program): Program => {
+    const program = /^```js\n([\s\S]*?)^```$/m.exec(section(heading))?.[1] ?? '';
+    const file = join(project, `${heading}-${port}.mjs`);
+    const text = program.replace('localhost:8000', servers()).replace('listen(3000)', `listen(${port})`);
+    writeFileSync(file, adapt(text));
+    const started = new Program(file, []);
+    running.push(started);
+    return started;
+  };
+
+  /** Kills the leader, waits for the next one, and brings the killed server back. */
+  const replaceLeader = async (): Promise<void> => {
+    const leader = await cluster.leader();
+    await cluster.kill('SIGKILL', leader);
+    await cluster.leader();
+    cluster.start(leader);
+  };
+
+  /** Asks a web server, and waits until it listens. */
+  const ask = (port: number, path: string, cookie = ''): Promise<Response> =>
+    until('the web server answers', () =>
+      fetch(`http://127.0.0.1:${port}${path}`, { headers: { cookie } }).catch(() => null),
+    );
+
+  test('sessions are shared by all web servers, and outlive a leader', async () => {
+    const [one = 0, other = 0] = await freePorts(2);
+    start('Sessions of a web server', one);
+    start('Sessions of a web server', other);
+    const login = await ask(one, '/login');
+    const [cookie = ''] = login.headers.getSetCookie();
+    assert.equal(await login.text(), 'welcome\n');
+    await replaceLeader();
+    assert.equal(await (await ask(other, '/', cookie)).text(), 'hello Ada\n');
+    assert.equal((await ask(other, '/')).status, 401);
+    assert.equal(await (await ask(other, '/logout', cookie)).text(), 'goodbye\n');
+    assert.equal((await ask(one, '/', cookie)).status, 401);
+  });
+
+  test('the job is done once a minute, whichever machine or leader dies', async () => {
+    // A minute of a second.
+    const machine = (id: number): Program =>
+      start('A job once a minute on three machines', id, (text) => text.replaceAll('60_000', '1_000'));
+    const minutes = async (): Promise<number[]> =>
+      [...((await db.get('reports'))?.string() ?? '').matchAll(/^minute (\d+), made by .+$/gm)].map(
+        ([, minute]) => Number(minute),
+      );
+    const more = async (): Promise<void> => {
+      const { length } = await minutes();
+      await until('the job was done twice more', async () => (await minutes()).length >= length + 2);
+    };
+    const first = machine(1);
+    machine(2);
+    machine(3);
+    await more();
+    await replaceLeader();
+    await more();
+    first.process.kill('SIGKILL');
+    await more();
+    const done = await minutes();
+    assert.deepEqual(
+      done,
+      [...new Set(done)].sort((a, b) => a - b),
+      'each minute once, in their order',
+    );
+  });
+
+  test('the rate limiter counts over all web servers, and lets requests through in an outage', async () => {
+    const ports = await freePorts(2);
+    start('A rate limiter', ports[0]);
+    start('A rate limiter', ports[1]);
+    const statuses = async (count: number): Promise<number[]> =>
+      Promise.all(
+        Array.from({ length: count }, async (_, at) => (await ask(ports[at % 2] ?? 0, '/')).status),
+      );
+    const before = await statuses(60);
+    await replaceLeader();
+    const answers = [...before, ...(await statuses(60))];
+    assert.equal(answers.filter((status) => status === 200).length, 100);
+    assert.equal(answers.filter((status) => status === 429).length, 20);
+    await cluster.kill('SIGKILL', ...cluster.ids);
+    assert.deepEqual(await statuses(1), [200]);
+    cluster.startAll();
+    await cluster.leader();
+  });
+
+  test('services learn of settings, also of those that changed while a leader was replaced', async () => {
+    const service = start('Settings that services follow');
+    const shows = (color: string): Promise<unknown> =>
+      until(`the color is ${color}`, async () => service.stdout.endsWith(`the color is ${color}\n`));
+    await shows('blue');
+    const command = /^npx kvraft (.+)$/m.exec(section('Settings that services follow'))?.[1] ?? '';
+    const { code } = await kvraftIn({ cwd: cluster.folder }, ...command.split(' '));
+    assert.equal(code, 0);
+    await shows('green');
+    await Promise.all([replaceLeader(), db.put('settings/color', 'red')]);
+    await shows('red');
+  });
+
+  test('the counter gives each number once', async () => {
+    const [result] = await Promise.all([start('A counter').ended(), replaceLeader()]);
+    assert.equal(result.stdout, '10 different numbers\n', result.stderr);
+    assert.equal((await db.get('orders/last'))?.string(), '10');
+  });
+
+  test('one machine leads, and campaigns again when it has lost the leadership', async () => {
+    const heading = 'An election that campaigns again';
+    const leads = (program: Program, times: number): Promise<unknown> =>
+      until(`it leads ${times} times`, async () => program.stdout.match(/^leads$/gm)?.length === times);
+    const first = start(heading, 1);
+    await leads(first, 1);
+    await replaceLeader();
+    // Somebody removes the key: the leadership is over.
+    await db.delete('workers/leader');
+    await leads(first, 2);
+    assert.match(first.stdout, /^leads\nleads no longer\nleads\n$/);
+    const second = start(heading, 2);
+    first.process.kill('SIGKILL');
+    await leads(second, 1);
+    const leader = await db.get('workers/leader');
+    assert.match(leader?.string() ?? '', new RegExp(`:${second.process.pid}$`));
+  });
+});
+
+/** What commands in the tables print, where that is the same whenever they run. */
+const printed: Readonly<Record<string, string | RegExp>> = {
+  'kvraft get greeting': 'hello',
+  'kvraft getset greeting hi': 'hello',
+  'kvraft get session:1 --json': /"ttl":/,
+  'kvraft range session: --keys-only': 'session:1\nsession:2\n',
+  'kvraft watch session:': 'put\t3\tsession:1\tAda\n',
+  'kvraft incr visits 5': '5\n',
+  'kvraft lock report:lock ./report.sh': 'a report\n',
+  'kvraft lock jobs/report ./report.sh': 'a report\n',
+  'kvraft range users/': 'users/1\tAda\n',
+  'kvraft watch users/': 'put\t3\tusers/1\tAda\n',
+  'kvraft watch users/ --from-version 2': 'put\t3\tusers/1\tAda\n',
+};
+
+for (const system of ['Redis', 'etcd', 'Consul'])
+  test(`who comes from ${system} finds commands that work`, async () => {
+    const cluster = await ProcessCluster.create(1);
+    try {
+      cluster.startAll();
+      await cluster.leader();
+      const script = join(cluster.folder, 'report.sh');
+      writeFileSync(script, '#!/bin/sh\necho a report\n');
+      chmodSync(script, 0o755);
+      const commands = [...section(system).matchAll(/`(kvraft [^`]+)` *\|$/gm)].map(([, each = '']) => each);
+      assert.ok(commands.length > 10);
+      for (const command of commands) {
+        const [, ...args] = command.split(' ');
+        // It would go on without end: what it prints of the past is enough here.
+        if (args[0] === 'watch') args.push('--count', '1');
+        if (args[0] === 'watch' && !args.includes('--from-version')) args.push('--from-version', '1');
+        const { code, stdout, stderr } = await kvraftIn({ cwd: cluster.folder }, ...args);
+        assert.equal(code, 0, `${command}: ${stderr}`);
+        const expected = printed[command];
+        if (expected instanceof RegExp) assert.match(stdout, expected, command);
+        else if (expected !== undefined) assert.equal(stdout, expected, command);
+      }
+    } finally {
+      await cluster[Symbol.asyncDispose]();
+    }
+  });

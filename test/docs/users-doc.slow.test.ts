@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { root } from '../support/root.ts';
+import { executableOf, ProcessCluster, until } from '../support/processes.ts';
+
+const run = promisify(execFile);
+
+/** The commands of the page on users, block by block. */
+function commands(): string[] {
+  const [, users = ''] = readFileSync(join(root, 'docs', 'security.md'), 'utf8').split('\n## Users\n');
+  return [...users.matchAll(/^ *```sh\n([\s\S]*?)^ *```$/gm)].map(([, block = '']) => block);
+}
+
+test('the commands in the documents switch users on, and bring back who has lost all administrators', async () => {
+  const [create = '', watch, switchOn = '', restart, recover = '', ...more] = commands();
+  assert.deepEqual(
+    [watch, restart, more].map(String).map((text) => text.trim()),
+    ['kvraft auth watch', 'kvraft server 0 --admin-token admin.token', ''],
+  );
+  await using cluster = await ProcessCluster.create(1);
+  const { folder } = cluster;
+  cluster.startAll();
+  await cluster.leader();
+  mkdirSync(join(folder, 'bin'));
+  const start = `#!/bin/sh\nexec "${process.execPath}" "${executableOf(root)}" "$@"\n`;
+  writeFileSync(join(folder, 'bin', 'kvraft'), start, { mode: 0o755 });
+  const shell = (script: string, env: Readonly<Record<string, string>>): Promise<{ stdout: string }> =>
+    run('bash', ['-ec', script], {
+      cwd: folder,
+      env: { ...process.env, HOME: folder, PATH: `${folder}/bin:${process.env['PATH']}`, ...env },
+    });
+
+  await shell(create, { ADA_PASSWORD: 'forgotten soon' });
+  await shell(switchOn, { ADA_PASSWORD: 'forgotten soon' });
+  const asShop = { KVRAFT_TOKEN: readFileSync(join(folder, 'shop.token'), 'utf8').trim() };
+  await shell('kvraft put sessions/1 Ada', asShop);
+  await assert.rejects(shell('kvraft put config/color blue', asShop), /may not write/);
+  await assert.rejects(shell('kvraft get sessions/1', {}), /asks everybody who he is/);
+
+  await cluster.kill('SIGTERM', 0);
+  const file = join(folder, 'admin.token');
+  cluster.startWith(0, '--admin-token', file);
+  await until('there is a token', async () => existsSync(file) && readFileSync(file, 'utf8') !== '');
+  await shell(recover, { ADA_PASSWORD: 'a new one' });
+  const { stdout } = await shell('kvraft user list', { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'a new one' });
+  assert.match(stdout, /^ada .*\nshop /m);
+  assert.doesNotMatch(stdout, /recovery/);
+});

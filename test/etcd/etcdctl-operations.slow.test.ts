@@ -1,0 +1,119 @@
+/** What operators do to servers with `etcdctl`, on servers of kvraft. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { Authority, type IssuedFiles } from '#dist/tls/authority.test-support.js';
+import { openTls } from '#dist/tls/open-tls.js';
+import { commandIn, kvraft, type Program } from '../support/command.ts';
+import { etcdctl, isHealthy, startKvraft, type Ran } from '../support/etcd.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+import { whyWithout } from '../support/programs.ts';
+
+const skip = whyWithout('etcdctl');
+
+/** The output of a command that succeeds. */
+async function ask(port: number, line: string): Promise<string> {
+  const { code, stdout, stderr } = await etcdctl(port, line.split(' '));
+  assert.equal(code, 0, `${line}: ${stderr}`);
+  return stdout;
+}
+
+test('a client shows a certificate, and the name in it is the user', { skip }, async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  const authority = await Authority.create(folder);
+  const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
+  const [EtcdPort = 0] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, { tls: { ...files, clientCertAuth: true } }, () => ({
+    EtcdPort,
+  }));
+  cluster.tls = await openTls(files);
+  cluster.startAll();
+  await cluster.leader();
+  const as = ({ ca, cert, key }: IssuedFiles, line: string): Promise<Ran> =>
+    etcdctl(EtcdPort, [`--cacert=${ca}`, `--cert=${cert}`, `--key=${key}`, ...line.split(' ')]);
+  const [root, shop, stranger] = await Promise.all(
+    ['root', 'shop', 'x'].map((name) => authority.issue(name)),
+  );
+  assert.ok(root && shop && stranger);
+
+  for (const line of [
+    ...['put shop/greeting hello', 'put other secret'],
+    ...['role add shop', 'role grant-permission shop readwrite shop/ --prefix'],
+    ...['user add shop --no-password', 'user grant-role shop shop'],
+    ...['user add root --no-password', 'user grant-role root root', 'auth enable'],
+  ]) {
+    const { code, stderr } = await as(root, line);
+    assert.equal(code, 0, `${line}: ${stderr}`);
+  }
+  assert.equal((await as(shop, 'get shop/greeting')).stdout, 'shop/greeting\nhello\n');
+  assert.match((await as(shop, 'get other')).stderr, /permission denied/);
+  assert.equal((await as(root, 'get other --print-value-only')).stdout, 'secret\n');
+  assert.notEqual((await as(stranger, 'get shop/greeting')).code, 0);
+  const unshown = await etcdctl(EtcdPort, [`--cacert=${files.ca}`, '--command-timeout=2s', 'get', 'other']);
+  assert.notEqual(unshown.code, 0, 'a client must have a certificate');
+  rmSync(folder, { recursive: true, force: true });
+});
+
+test('servers come, move and go', { skip }, async (context) => {
+  await using servers = await startKvraft(2);
+  const { cluster, ports } = servers;
+  const [port = 0] = ports;
+  const { LogPort } = cluster.address(0);
+  await ask(port, 'put greeting hello');
+  /** The lines of the list, by the addresses that their servers are reached at by others. */
+  const listed = async (): Promise<ReadonlyMap<string, string>> =>
+    new Map(
+      (await ask(port, 'member list'))
+        .trim()
+        .split('\n')
+        .map((line) => [line.split(', ')[3] ?? '', line]),
+    );
+  const idAt = async (url: string): Promise<string> => ((await listed()).get(url) ?? '').split(', ')[0] ?? '';
+  const start = (path: string): Program => {
+    const env = { KVRAFT_PATH: join(cluster.folder, path) };
+    const args = ['server', '2', '--join', `127.0.0.1:${LogPort}`];
+    const program = commandIn({ cwd: cluster.folder, env }, ...args);
+    context.after(() => program[Symbol.dispose]());
+    return program;
+  };
+
+  const [first, second] = [`http://127.0.0.2:${LogPort}`, `http://127.0.0.3:${LogPort}`];
+  await ask(port, `member add kv-2 --peer-urls=${first}`);
+  start('first');
+  await isHealthy(port, '127.0.0.2');
+  const id = await until('it is listed', async () => (await idAt(first)) || null);
+  assert.match((await etcdctl(port, ['member', 'promote', id])).stderr, /can only promote a learner/);
+
+  await ask(port, `member update ${id} --peer-urls=${second}`);
+  start('second');
+  await isHealthy(port, '127.0.0.3');
+  await until('it has moved', async () => (await idAt(second)) || null);
+  await ask(port, `member remove ${id}`);
+  await until('it is gone', async () => (await listed()).size === 2);
+  assert.equal(await ask(port, 'get greeting'), 'greeting\nhello\n');
+});
+
+test('a snapshot is restored into another cluster', { skip }, async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  const file = join(folder, 'snapshot.db');
+  let revisions: string;
+  {
+    await using servers = await startKvraft(1);
+    const [port = 0] = servers.ports;
+    for (let i = 0; i < 20; i++) await ask(port, `put key/${i} ${i}`);
+    await ask(port, `snapshot save ${file}`);
+    revisions = await ask(port, 'get key/ --prefix -w fields');
+  }
+  await using servers = await startKvraft(1);
+  const { code, stderr } = await kvraft('restore', file, '--config', servers.cluster.configFile);
+  assert.equal(code, 0, stderr);
+  // The revision of a store that was restored is far ahead of what clients may have seen.
+  const withoutHeader = (fields: string): string =>
+    fields.replace(/^"(?:Cluster|Member|Revision|Raft).*\n/gm, '');
+  const found = await ask(servers.ports[0] ?? 0, 'get key/ --prefix -w fields');
+  assert.equal(withoutHeader(found), withoutHeader(revisions));
+  rmSync(folder, { recursive: true, force: true });
+});

@@ -1,0 +1,340 @@
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
+import { test } from 'node:test';
+import { Command, kvraft as run } from '../support/command.ts';
+import { etcdctl, EtcdProcess, startKvraft } from '../support/etcd.ts';
+import { freePorts } from '../support/ports.ts';
+import { executableOf, until } from '../support/processes.ts';
+import { root } from '../support/root.ts';
+import { programFile, whyWithout } from '../support/programs.ts';
+
+const skip = whyWithout('etcd', 'etcdctl');
+
+/** Gives what the command has said. */
+async function copyOnce(
+  etcd: EtcdProcess,
+  { cluster }: Awaited<ReturnType<typeof startKvraft>>,
+  ...options: string[]
+): Promise<string> {
+  const args = ['--once', '--no-users', '--config', cluster.configFile, ...options];
+  return (await run('import', 'etcd', `127.0.0.1:${etcd.port}`, ...args)).stderr;
+}
+
+const base64 = (text: string): string => Buffer.from(text).toString('base64');
+
+async function post(port: number, path: string, body: object): Promise<{ kvs?: { value: string }[] }> {
+  const response = await fetch(`http://127.0.0.1:${port}/v3/kv/${path}`, {
+    method: 'POST',
+    body: JSON.stringify(body),
+  });
+  assert.ok(response.ok);
+  return (await response.json()) as object;
+}
+
+async function fill(port: number, keys: number): Promise<void> {
+  for (let first = 0; first < keys; first += 100) {
+    const success = Array.from({ length: Math.min(100, keys - first) }, (_, i) => ({
+      request_put: { key: base64(`k/${first + i}`), value: base64('x') },
+    }));
+    await post(port, 'txn', { success });
+  }
+}
+
+const comes = (port: number, key: string, value: string): Promise<unknown> =>
+  until(
+    `${key} is ${value}`,
+    async () => (await post(port, 'range', { key: base64(key) })).kvs?.[0]?.value === base64(value),
+  );
+
+test('an etcd is copied and followed until its clients have moved', { skip }, async () => {
+  await using etcd = await EtcdProcess.start();
+  await using kvraft = await startKvraft(1);
+  const at = async (port: number, line: string): Promise<string> =>
+    (await etcdctl(port, line.split(' '))).stdout;
+  const here = kvraft.ports[0] ?? 0;
+
+  for (let i = 0; i < 20; i++) await at(etcd.port, `put key/${i} ${i}`);
+  const lease = /lease (\w+) granted/.exec(await at(etcd.port, 'lease grant 10'))?.[1] ?? '';
+  await at(etcd.port, `put held x --lease=${lease}`);
+  await at(etcd.port, 'role add reader');
+  await at(etcd.port, 'role grant-permission reader read key/ key0');
+  await at(etcd.port, 'user add ada:secret');
+  await at(etcd.port, 'user grant-role ada reader');
+
+  const args = ['import', 'etcd', `127.0.0.1:${etcd.port}`, '--config', kvraft.cluster.configFile];
+  const copy = spawn(process.execPath, [executableOf(root), ...args], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
+  let said = '';
+  copy.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
+  await until('it follows', () => Promise.resolve(/following etcd/.test(said) || copy.exitCode !== null));
+  assert.match(said, /copied 21 keys and 1 lease\n.*1 user .*1 role/s);
+
+  assert.equal(await at(here, 'get key/ --prefix'), await at(etcd.port, 'get key/ --prefix'));
+  assert.equal(await at(here, 'user get ada'), await at(etcd.port, 'user get ada'));
+  assert.equal(await at(here, 'role get reader'), await at(etcd.port, 'role get reader'));
+
+  // One client has moved, another one has not.
+  await at(here, 'put key/1 moved');
+  await at(etcd.port, 'put key/1 late');
+  await at(etcd.port, 'put key/2 changed');
+  await at(etcd.port, 'del key/3');
+  await until('the changes are there', async () => (await at(here, 'get key/3')) === '');
+  assert.equal(await at(here, 'get key/1 --print-value-only'), 'moved\n');
+  assert.equal(await at(here, 'get key/2 --print-value-only'), 'changed\n');
+
+  // The lease lives as long as its client keeps it alive at etcd.
+  for (let i = 0; i < 6; i++) {
+    await at(etcd.port, `lease keep-alive ${lease} --once`);
+    await new Promise((resolve) => setTimeout(resolve, 2_000));
+  }
+  assert.equal(await at(here, 'get held'), await at(etcd.port, 'get held'));
+  await at(etcd.port, `lease revoke ${lease}`);
+  await until('it has ended here, too', async () => (await at(here, 'get held')) === '');
+
+  const exit = once(copy, 'close');
+  copy.kill('SIGINT');
+  assert.deepEqual(await exit, [0, null]);
+  assert.match(said, /changes? copied, last change at etcd \d+ s ago, 1 change left out, .*\n$/);
+});
+
+test(
+  'an import that is begun anew names what etcd has no more, and deletes it where that is asked for',
+  { skip },
+  async () => {
+    await using etcd = await EtcdProcess.start();
+    await using kvraft = await startKvraft(1);
+    const here = kvraft.ports[0] ?? 0;
+    const config = ['--config', kvraft.cluster.configFile];
+    const copy = async (...options: string[]): Promise<string> => {
+      const from = `127.0.0.1:${etcd.port}`;
+      const { code, stderr } = await run(
+        'import',
+        'etcd',
+        from,
+        '--once',
+        '--no-users',
+        ...options,
+        ...config,
+      );
+      return `${code} ${stderr}`;
+    };
+    const keys = async (): Promise<string> =>
+      (await etcdctl(here, ['get', 'a', 'z', '--keys-only'])).stdout.trim().split(/\n+/).join(' ');
+
+    for (const key of ['a/1', 'a/2', 'a/3', 'b/1']) await etcdctl(etcd.port, ['put', key, 'x']);
+    assert.match(await copy(), /^0 copied 4 keys and 0 leases\n$/);
+    await etcdctl(etcd.port, ['del', 'a/1']);
+    await etcdctl(etcd.port, ['del', 'a/3']);
+    await etcdctl(here, ['put', 'own', 'x']);
+
+    assert.match(
+      await copy('--existing', 'replace'),
+      /does not have 3 keys of this cluster: a\/1, a\/3, own\n.*--delete-others/,
+    );
+    assert.equal(await keys(), 'a/1 a/2 a/3 b/1 own');
+    assert.match(await copy('--delete-others', '--prefix', 'c/'), /^2 .*etcd has no such key/);
+    assert.match(await copy('--delete-others', '--prefix', 'a/'), /deleted 2 keys .*: a\/1, a\/3\n/);
+    assert.equal(await keys(), 'a/2 b/1 own');
+
+    const itself = await run('import', 'etcd', `127.0.0.1:${here}`, ...config);
+    assert.equal(itself.code, 2);
+    assert.match(itself.stderr, /are the same store/);
+  },
+);
+
+test('an import that is begun anew goes on from the one before', { skip }, async () => {
+  await using etcd = await EtcdProcess.start();
+  await using kvraft = await startKvraft(1);
+  const here = kvraft.ports[0] ?? 0;
+  const copy = (...options: string[]): Promise<string> => copyOnce(etcd, kvraft, ...options);
+  const values = async (port: number): Promise<string> =>
+    (await etcdctl(port, ['get', 'a', 'z'])).stdout.trim().replaceAll('\n', ' ');
+
+  for (const key of ['k/changed', 'k/deleted', 'k/moved', 'k/renewed'])
+    await etcdctl(etcd.port, ['put', key, '1']);
+  await copy();
+  // Clients that have moved.
+  for (const key of ['k/deleted', 'k/renewed']) await etcdctl(here, ['del', key]);
+  await etcdctl(here, ['put', 'k/moved', 'here']);
+  // Those that have not.
+  for (const key of ['k/changed', 'k/moved', 'k/new']) await etcdctl(etcd.port, ['put', key, '2']);
+  await etcdctl(etcd.port, ['del', 'k/renewed']);
+  await etcdctl(etcd.port, ['put', 'k/renewed', '2']);
+
+  const said = await copy('--prefix', 'k/');
+  assert.match(said, /^copied 3 keys and 0 leases; 1 key had another value here, and kept it\n/);
+  assert.match(said, /left out 1 key deleted here since the import before: k\/deleted; /);
+  assert.equal(await values(here), 'k/changed 2 k/moved here k/new 2 k/renewed 2');
+  assert.match(await copy('--existing', 'replace'), /wrote 1 key anew .*: k\/deleted\n/);
+  assert.equal(await values(here), await values(etcd.port));
+  assert.equal(await copy(), 'copied 5 keys and 0 leases; 5 keys had the same value here before\n');
+});
+
+for (const [name, keys] of Object.entries({
+  'has not come as far': ['n1', 'n2'],
+  'is further on': ['n1', 'n2', 'n3', 'n4', 'n5'],
+  'began alike': ['k1', 'n1', 'k2', 'n2'],
+})) {
+  test(`an etcd that was built anew and ${name} is not taken for the one before`, { skip }, async () => {
+    await using first = await EtcdProcess.start();
+    await using kvraft = await startKvraft(1);
+    for (const key of ['k1', 'k2', 'k3']) await etcdctl(first.port, ['put', key, 'x']);
+    await copyOnce(first, kvraft);
+    await using second = await first.builtAnew();
+    for (const key of keys) await etcdctl(second.port, ['put', key, 'x']);
+    assert.match(
+      await copyOnce(second, kvraft),
+      /^this etcd has other keys than the one of the import before/,
+    );
+    const get = ['get', 'n', '--prefix'];
+    assert.equal((await etcdctl(kvraft.ports[0] ?? 0, get)).stdout, (await etcdctl(second.port, get)).stdout);
+  });
+}
+
+test(
+  'an import names what it cannot decide, as etcd has compacted since the one before',
+  { skip },
+  async () => {
+    await using etcd = await EtcdProcess.start();
+    await using kvraft = await startKvraft(1);
+    await etcdctl(etcd.port, ['put', 'k', 'old']);
+    await copyOnce(etcd, kvraft);
+    await etcdctl(etcd.port, ['put', 'k', 'new']);
+    await etcdctl(etcd.port, ['compact', '3']);
+    assert.match(
+      await copyOnce(etcd, kvraft),
+      /not copied, now or later: k; --existing replace .*\n.*compacted/,
+    );
+    await copyOnce(etcd, kvraft, '--existing', 'replace');
+    assert.equal((await etcdctl(kvraft.ports[0] ?? 0, ['get', 'k'])).stdout, 'k\nnew\n');
+  },
+);
+
+for (const [when, keys] of [
+  ['during its first copy', 3_000],
+  ['while it follows', 1],
+] as const) {
+  test(`an import that is killed ${when} knows its own writes again`, { skip }, async () => {
+    await using etcd = await EtcdProcess.start();
+    await using kvraft = await startKvraft(1);
+    const here = kvraft.ports[0] ?? 0;
+    await fill(etcd.port, keys);
+    await etcdctl(etcd.port, ['put', 'a', '1']);
+    using first = new Command(
+      'import',
+      'etcd',
+      `127.0.0.1:${etcd.port}`,
+      '--config',
+      kvraft.cluster.configFile,
+    );
+    await comes(here, 'a', '1');
+    if (keys === 1) {
+      await until('it follows', () => Promise.resolve(first.stderr.includes('following etcd')));
+      await etcdctl(etcd.port, ['put', 'a', '2']);
+      await comes(here, 'a', '2');
+    }
+    first.process.kill('SIGKILL');
+    await first.ended();
+    for (const value of ['3', '4']) await etcdctl(etcd.port, ['put', 'a', value]);
+    assert.doesNotMatch(await copyOnce(etcd, kvraft), /kept it|left out/);
+    const all = ['get', 'a', 'z'];
+    assert.equal((await etcdctl(here, all)).stdout, (await etcdctl(etcd.port, all)).stdout);
+  });
+}
+
+test('an import goes on with other servers when those are lost that it asks', { skip }, async () => {
+  await using etcd = await EtcdProcess.start();
+  await using kvraft = await startKvraft(3);
+  await fill(etcd.port, 3_000);
+  await etcdctl(etcd.port, ['put', 'a', '1']);
+  using copy = new Command(
+    'import',
+    'etcd',
+    `127.0.0.1:${etcd.port}`,
+    '--once',
+    '--config',
+    kvraft.cluster.configFile,
+  );
+  const here = kvraft.ports[2] ?? 0;
+  await comes(here, 'a', '1');
+  await kvraft.cluster.kill('SIGKILL', 0);
+  const { code, stderr } = await copy.ended(90_000);
+  assert.equal(code, 0, stderr);
+  const all = ['get', 'a', 'z'];
+  assert.equal((await etcdctl(here, all)).stdout, (await etcdctl(etcd.port, all)).stdout);
+});
+
+test(
+  'an import keeps leases alive at another server when the one is lost that it had',
+  { skip },
+  async (t) => {
+    await using etcd = await EtcdProcess.start();
+    await using kvraft = await startKvraft(3);
+    const lease =
+      /lease (\w+) granted/.exec((await etcdctl(etcd.port, ['lease', 'grant', '6'])).stdout)?.[1] ?? '';
+    const keeper = spawn(programFile('etcdctl'), [
+      '--endpoints',
+      `127.0.0.1:${etcd.port}`,
+      'lease',
+      'keep-alive',
+      lease,
+    ]);
+    t.after(() => keeper.kill());
+    using copy = new Command(
+      'import',
+      'etcd',
+      `127.0.0.1:${etcd.port}`,
+      '--config',
+      kvraft.cluster.configFile,
+    );
+    await until('it follows', () => Promise.resolve(copy.stderr.includes('following etcd')));
+    const here = kvraft.ports[2] ?? 0;
+    const leftS = async (): Promise<number> =>
+      Number(
+        /remaining\((\d+)s/.exec((await etcdctl(here, ['lease', 'timetolive', lease])).stdout)?.[1] ?? -1,
+      );
+    await kvraft.cluster.kill('SIGKILL', 0);
+    await until('time has passed for it', async () => (await leftS()) < 5);
+    await until('it is kept alive', async () => (await leftS()) >= 5);
+  },
+);
+
+test('an import says soon why nobody answers', async () => {
+  // What a server that speaks TLS says to others, which is no TLS either.
+  const answer = 'HTTP/1.0 400 Bad Request\r\n\r\n';
+  const other = createServer((socket) =>
+    socket.on('error', () => undefined).once('data', () => socket.end(answer)),
+  ).listen(0, '127.0.0.1');
+  await once(other, 'listening');
+  const at = `127.0.0.1:${(other.address() as AddressInfo).port}`;
+  const [closed = 0] = await freePorts(1);
+  for (const [endpoint, reason] of [
+    [`127.0.0.1:${closed}`, /does not answer yet: trying again \(.*ECONNREFUSED/],
+    [`https://${at}`, /trying again \(.*it does not speak TLS/],
+    [`http://${at}`, /trying again \(.*if it speaks TLS, name it with https/],
+  ] as const) {
+    using command = new Command('import', 'etcd', endpoint, '--to', at);
+    await until('it says so', () => Promise.resolve(command.stderr.includes('\n')));
+    assert.match(command.stderr, reason);
+    command.process.kill('SIGINT');
+    await command.ended();
+  }
+  other.close();
+});
+
+test('an import says soon that nobody answers', async () => {
+  const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(
+    0,
+    '127.0.0.1',
+  );
+  await once(silent, 'listening');
+  const at = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  using command = new Command('import', 'etcd', at, '--to', at);
+  await until('it says so', () => Promise.resolve(command.stderr.includes(`${at} does not answer yet`)));
+  command.process.kill('SIGINT');
+  await command.ended();
+  silent.close();
+});

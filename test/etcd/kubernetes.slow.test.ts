@@ -1,0 +1,80 @@
+/** Kubernetes keeps its state in kvraft, and does not notice that it is not etcd. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startKvraft } from '../support/etcd.ts';
+import { full } from '../support/full.ts';
+import { Kubernetes } from '../support/kubernetes.ts';
+import { until } from '../support/processes.ts';
+import { whyWithout } from '../support/programs.ts';
+
+const OBJECTS = full ? 10_000 : 300;
+const PAGE = full ? 500 : 40;
+
+const configMap = (name: string, namespace = 'default'): object => ({
+  ...{ apiVersion: 'v1', kind: 'ConfigMap' },
+  metadata: { name, namespace },
+  data: { text: 'x'.repeat(500) },
+});
+
+const deployment = (name: string, namespace: string): object => ({
+  ...{ apiVersion: 'apps/v1', kind: 'Deployment' },
+  metadata: { name, namespace },
+  spec: {
+    replicas: 2,
+    selector: { matchLabels: { app: name } },
+    template: {
+      metadata: { labels: { app: name } },
+      spec: { containers: [{ name, image: 'none' }] },
+    },
+  },
+});
+
+const namespace = (name: string): object => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
+
+const skip = whyWithout('kube-apiserver', 'kube-controller-manager', 'kubectl');
+
+test('Kubernetes runs on three servers, also when the one that leads is killed', { skip }, async () => {
+  await using kvraft = await startKvraft(3);
+  await using kubernetes = await Kubernetes.start(kvraft.ports);
+
+  // Somebody watches all the time.
+  const watch = kubernetes.spawnKubectl('get', 'configmaps', '-w', '--output-watch-events');
+  let seen = '';
+  watch.stdout?.setEncoding('utf8').on('data', (text: string) => (seen += text));
+  await until('the watch has begun', () => Promise.resolve(seen !== '' || watch.exitCode === null));
+
+  const names = Array.from({ length: OBJECTS }, (_, at) => `map-${String(at).padStart(5, '0')}`);
+  for (let at = 0; at < names.length; at += 500)
+    await kubernetes.create(...names.slice(at, at + 500).map((name) => configMap(name)));
+  const list = async (): Promise<string[]> => {
+    const shown = await kubernetes.ask('get', 'configmaps', '-o', 'name', `--chunk-size=${PAGE}`);
+    return shown.split('\n').filter((name) => name.startsWith('configmap/map-'));
+  };
+  assert.deepEqual(
+    await list(),
+    names.map((name) => `configmap/${name}`),
+  );
+
+  kubernetes.startControllers();
+  await kubernetes.create(namespace('shop'), deployment('web', 'shop'), configMap('prices', 'shop'));
+  const pods = async (): Promise<number> =>
+    (await kubernetes.ask('get', 'pods', '-n', 'shop', '-o', 'name')).split('\n').filter(Boolean).length;
+  await until('the deployment has its pods', async () => (await pods()) === 2, 60_000);
+
+  const leader = await kvraft.cluster.leader();
+  await kvraft.cluster.kill('SIGKILL', leader);
+  await kubernetes.create(configMap('written-without-it'));
+  await kubernetes.ask('delete', 'configmap', 'map-00000');
+  await kubernetes.ask('scale', 'deployment', 'web', '-n', 'shop', '--replicas=3');
+  await until('the deployment has grown', async () => (await pods()) === 3, 60_000);
+  kvraft.cluster.start(leader);
+
+  await kubernetes.ask('delete', 'namespace', 'shop', '--timeout=60s');
+  assert.match((await kubernetes.kubectl('get', 'namespace', 'shop')).stderr, /not found/);
+  assert.equal((await list()).length, OBJECTS - 1);
+  await until('the watch has seen it all', () =>
+    Promise.resolve(/ADDED.*written-without-it[^]*DELETED.*map-00000/.test(seen)),
+  );
+  watch.kill();
+  assert.equal(await kubernetes.isReady(), true);
+});

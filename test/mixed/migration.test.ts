@@ -1,0 +1,75 @@
+/** The records of the released version are migrated while servers are killed. */
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { createPrng } from '#dist/base/prng.js';
+import { connect, type Client } from '#dist/client/index.js';
+import { checkFilled, fill } from './filled-keys.ts';
+import { MixedCluster } from './mixed-cluster.ts';
+import { kvraft } from '../support/command.ts';
+import { full } from '../support/full.ts';
+import { until } from '../support/processes.ts';
+import { RELEASE_1, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { root } from '../support/root.ts';
+
+const skip = full ? whyNotBuildable(RELEASE_1) : 'only in the full tests';
+const today = root;
+const KEYS = Number(process.env['KVRAFT_TEST_KEYS'] ?? 200_000);
+const KILLS = 20;
+/** What one entry of the log migrates at most. */
+const PIECE = 1_000;
+
+/** Of all keys with their values, versions, flags and leases, in their order. */
+async function digest(client: Client): Promise<string> {
+  const hash = createHash('sha256');
+  for await (const { key, value, version, flags } of client.range({ prefix: 'filled/' }))
+    hash.update(`${key} ${version} ${flags} ${value.length} `).update(value);
+  return hash.digest('hex');
+}
+
+test(
+  `a migration of ${KEYS} keys, killed at ${KILLS} moments, loses and changes nothing`,
+  { skip },
+  async () => {
+    const prng = createPrng(26);
+    await using cluster = await MixedCluster.start('raft', await releasedBuild(RELEASE_1));
+    const { servers } = cluster;
+    const addresses = servers.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`);
+    await using client = await connect({ servers: addresses, timeout: 60_000 });
+    await fill(client, KEYS);
+    const before = await digest(client);
+    for (const id of servers.ids) await cluster.change(id, today);
+
+    const finished = await kvraft('upgrade', '--finish', '--config', servers.configFile);
+    assert.equal(finished.code, 0, finished.stderr);
+    const applied = async (): Promise<number> =>
+      (await servers.status(await servers.leader()))?.lastApplied ?? 0;
+    const pieces = Math.floor(KEYS / PIECE / KILLS);
+    let interrupted = 0;
+    for (let kill = 0; kill < KILLS; kill++) {
+      const from = await applied();
+      const at = from + prng.below(2 * pieces + 1);
+      await until('the migration goes on', async () => (await applied()) >= at || !(await isMigrating()));
+      if (await isMigrating()) interrupted++;
+      // All of them, or one.
+      const lost = prng.chance(0.4) ? servers.ids : [prng.below(servers.ids.length)];
+      await servers.kill('SIGKILL', ...lost);
+      servers.start(...lost);
+    }
+    async function isMigrating(): Promise<boolean> {
+      return (await servers.status(await servers.leader()))?.migrating !== false;
+    }
+    assert(interrupted >= KILLS / 2, `only ${interrupted} kills came before the end`);
+    await until('the migration is done', async () => !(await isMigrating()), 600_000);
+
+    await checkFilled(client, KEYS);
+    assert.equal(await digest(client), before);
+    await servers.converged();
+    await servers.kill('SIGTERM', ...servers.ids);
+    for (const id of servers.ids) {
+      const check = await kvraft('check-store', join(servers.folder, 'data', `server-${id}`));
+      assert.equal(check.code, 0, check.stderr);
+    }
+  },
+);

@@ -1,0 +1,110 @@
+/** Servers of the released version and of this one in one cluster, while clients of both use it. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Load } from './load.ts';
+import { engines, MixedCluster, SHORT_LOG } from './mixed-cluster.ts';
+import { rollingUpgrade } from './rolling-upgrade.ts';
+import { Program } from '../support/command.ts';
+import { full } from '../support/full.ts';
+import { executableOf } from '../support/processes.ts';
+import { RELEASE_1, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { root } from '../support/root.ts';
+
+const skip = full ? whyNotBuildable(RELEASE_1) : 'only in the full tests';
+const today = root;
+/** How many answers each client is to have before the next thing happens. */
+const CALLS = 20;
+
+const play = (cluster: MixedCluster, released: string): Load => {
+  const { folder, servers } = cluster.servers;
+  const clientPorts = servers.map(({ ClientPort }) => ClientPort);
+  const common = { typed: 2, pauseMsMax: 10, locks: 2, holdMsMax: 1_000 };
+  return new Load({ folder, clientPorts, memcachedPorts: cluster.memcachedPorts }, [
+    { ...common, name: 'released', build: released, seed: 1, text: 0, memcached: 0 },
+    { ...common, name: 'today', build: today, seed: 2, text: 2, memcached: 2 },
+  ]);
+};
+
+/** Kills a follower, of the other version if there is one, and then the leader. The clients go on meanwhile. */
+async function loseServers(cluster: MixedCluster, load: Load): Promise<void> {
+  const leader = await cluster.leader();
+  const others = cluster.servers.ids.filter((id) => id !== leader);
+  const follower = others.find((id) => cluster.buildOf(id) !== cluster.buildOf(leader)) ?? others[0] ?? 0;
+  for (const lost of [follower, leader]) {
+    await load.progress(CALLS);
+    await cluster.crash(lost, () => load.progress(CALLS));
+  }
+}
+
+/** What `kvraft status` of the build says of the servers' states. */
+async function stateHashes(build: string, cluster: MixedCluster): Promise<string[]> {
+  const args = ['status', '--json', '--config', cluster.servers.configFile];
+  const { stdout } = await new Program(executableOf(build), args).ended();
+  return (JSON.parse(stdout) as { servers: { stateHash: string }[] }).servers.map(
+    ({ stateHash }) => stateHash,
+  );
+}
+
+for (const engine of engines) {
+  test(
+    `${engine}: servers are upgraded one by one, go back, and forward again, whoever leads and is lost`,
+    { skip },
+    async () => {
+      const released = await releasedBuild(RELEASE_1);
+      await using cluster = await MixedCluster.start(engine, released);
+      await using load = play(cluster, released);
+      await load.progress(CALLS);
+      for (const [build, order] of [
+        [today, [0, 1, 2]],
+        [released, [1, 2, 0]],
+        [today, [2, 0, 1]],
+      ] as const) {
+        for (const id of order) {
+          await cluster.change(id, build);
+          const versions = new Set(cluster.servers.ids.map((each) => cluster.buildOf(each)));
+          for (const leading of versions) {
+            await cluster.lead(cluster.servers.ids.find((each) => cluster.buildOf(each) === leading) ?? 0);
+            await loseServers(cluster, load);
+          }
+        }
+      }
+      await load.check();
+      await cluster.servers.converged();
+      for (const build of [released, today]) {
+        const hashes = await stateHashes(build, cluster);
+        assert.deepEqual(hashes, Array(3).fill(hashes[0]), `as ${build} tells it`);
+      }
+    },
+  );
+
+  test(`${engine}: a server takes over the state of a leader of the other version`, { skip }, async () => {
+    const released = await releasedBuild(RELEASE_1);
+    await using cluster = await MixedCluster.start(engine, released, SHORT_LOG);
+    await using load = play(cluster, released);
+    await cluster.change(0, today);
+    for (const [from, to] of [
+      [1, 0],
+      [0, 1],
+    ] as const) {
+      await cluster.lead(from);
+      await load.progress(CALLS);
+      await cluster.sendSnapshot(to);
+      // It has what it was sent, and answers from it.
+      await cluster.lead(to);
+      await load.progress(CALLS);
+    }
+    await load.check();
+    await cluster.servers.converged();
+  });
+
+  test(
+    `${engine}: an upgrade is finished under load, and survives the loss of all servers`,
+    { skip },
+    async (t) => {
+      for (const { name, longestPauseMs } of await rollingUpgrade(engine, 10_000, (line) =>
+        t.diagnostic(line),
+      ))
+        t.diagnostic(`${name}: a writer waited for ${Math.round(longestPauseMs)} ms at most`);
+    },
+  );
+}

@@ -1,0 +1,129 @@
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { builtinModules, isBuiltin } from 'node:module';
+import { join, relative } from 'node:path';
+import { test } from 'node:test';
+import { graphOf } from '../support/modules.ts';
+import { root } from '../support/root.ts';
+
+interface Manifest {
+  readonly version: string;
+  readonly exports: Record<string, string | { readonly types: string; readonly default: string }>;
+  readonly types: string;
+  readonly typesVersions: { readonly '*': Record<string, readonly string[]> };
+  readonly bin: Record<string, string>;
+  readonly scripts: Record<string, string>;
+  readonly dependencies: Record<string, string>;
+  readonly peerDependencies: Record<string, string>;
+}
+const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest;
+
+const entries = Object.values(manifest.exports).flatMap((entry) =>
+  typeof entry === 'string' ? [] : [entry],
+);
+
+test('what is published is whole: every module that an entry point loads, and nothing of the tests', () => {
+  const output = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
+    cwd: root,
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  const [packed] = JSON.parse(output.toString()) as { files: { path: string }[] }[];
+  const paths = new Set(packed?.files.map(({ path }) => path));
+  const used = new Set<string>();
+  for (const entry of [...entries.map((entry) => entry.default), ...Object.values(manifest.bin)]) {
+    const { files, names } = graphOf(join(root, entry));
+    for (const file of files) used.add(relative(root, file));
+    for (const name of names) {
+      const [scope = '', rest = ''] = name.split('/');
+      const dependency = scope.startsWith('@') ? `${scope}/${rest}` : scope;
+      // A store for a library is loaded where that library is.
+      const isPartner = dependency in manifest.peerDependencies && entry.endsWith(`/${dependency}.js`);
+      const isKnown = name.startsWith('node:') || dependency in manifest.dependencies || isPartner;
+      assert.ok(isKnown, `${entry} needs ${name}, which is not installed with it`);
+      assert.ok(!builtinModules.includes(name), `${name} of Node's is named without node:`);
+    }
+  }
+  // What no entry point loads is whole all the same: somebody's tools may look at every file.
+  const modules = [...paths].filter((path) => path.endsWith('.js')).map((path) => join(root, path));
+  for (const file of graphOf(...modules).files) used.add(relative(root, file));
+  for (const file of used) assert.ok(paths.has(file), `${file} is not packed`);
+  for (const { types } of entries) assert.ok(paths.has(types.replace('./', '')), `${types} is not packed`);
+  // No module loads what browsers get.
+  const page = readdirSync(join(root, 'dist', 'console')).map((name) => `dist/console/${name}`);
+  assert.ok(page.includes('dist/web/console/index.html'));
+  for (const file of page) assert.ok(paths.has(file), `${file} is not packed`);
+  const ofTests = [...paths].filter((path) => /\.test|\btest-|^dist\/test\//.test(path));
+  assert.deepEqual(ofTests, []);
+});
+
+test('a clone that nothing was installed in is built before it is packed', () => {
+  // `prepare` installs nothing: npm has done that where it packs what somebody installs from git.
+  assert.equal(manifest.scripts['prepack'], manifest.scripts['build']);
+});
+
+test('TypeScript that does not read `exports` finds the same types', () => {
+  const named = Object.entries(manifest.exports).flatMap(([name, entry]) =>
+    typeof entry === 'string' ? [] : [[name.replace('./', ''), [entry.types]] as const],
+  );
+  const others = Object.entries(manifest.typesVersions['*']);
+  assert.deepEqual([['.', [manifest.types]], ...others], named);
+});
+
+test('the library below the state is the one that was tested, as its documentation does not name all that is used', () => {
+  assert.match(manifest.dependencies['lmdb'] ?? '', /^\d+\.\d+\.\d+$/);
+});
+
+test('CommonJS programs can require every entry point', () => {
+  const names = Object.keys(manifest.exports).map((name) => name.replace('.', 'kvraft'));
+  const script = `for (const name of ${JSON.stringify(names)}) require(name);`;
+  execFileSync(process.execPath, ['-e', script], { cwd: root });
+});
+
+test('npm can start the command on every system', () => {
+  // On Windows it reads in the first line what to start.
+  for (const file of [...Object.values(manifest.bin), 'dist/kvraft-client/bin/kvraft.js'])
+    assert.match(readFileSync(join(root, file), 'utf8'), /^#!\/usr\/bin\/env node\n/);
+});
+
+test('the package of the client is whole by itself, and has all of the client and of its stores', () => {
+  const folder = join(root, 'dist', 'kvraft-client');
+  const client = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
+  assert.equal(client.dependencies, undefined);
+  assert.equal(client.version, manifest.version);
+  const files = [...Object.values(client.bin)];
+  for (const [name, entry] of Object.entries(manifest.exports)) {
+    if (typeof entry === 'string' || !/\/(client|adapters)\//.test(entry.default)) continue;
+    const own = client.exports[name === './client' ? '.' : name];
+    assert.ok(typeof own === 'object', `${name} is missing`);
+    assert.ok(existsSync(join(folder, own.types)), own.types);
+    files.push(own.default);
+  }
+  for (const file of files) {
+    for (const name of graphOf(join(folder, file)).names) {
+      const isPartner = name in client.peerDependencies && file.endsWith(`/${name}.js`);
+      assert.ok(isBuiltin(name) || isPartner, `${file} needs ${name}`);
+    }
+  }
+  const { stdout, stderr } = spawnSync(process.execPath, [join(folder, 'bin', 'kvraft.js'), '--help'], {
+    encoding: 'utf8',
+  });
+  assert.match(stdout, /^Usage: kvraft.*\n  put\|set .*\n  lock /s, stderr);
+});
+
+test('the client loads no native code', () => {
+  const { names } = graphOf(join(root, 'dist', 'client', 'index.js'));
+  const others = [...names].filter((name) => !name.startsWith('node:'));
+  assert.deepEqual(
+    others.filter((name) => !['msgpackr/pack', 'msgpackr/unpack'].includes(name)),
+    [],
+  );
+  const script = `
+    const loaded = [];
+    const { dlopen } = process;
+    process.dlopen = (...args) => { loaded.push(args[1]); return dlopen(...args); };
+    await import('kvraft/client');
+    console.log(JSON.stringify(loaded));`;
+  const output = execFileSync(process.execPath, ['--input-type=module', '-e', script], { cwd: root });
+  assert.deepEqual(JSON.parse(output.toString()), []);
+});

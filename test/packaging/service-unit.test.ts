@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { exitCodes } from '#dist/cli/exit-codes.js';
+import { root } from '../support/root.ts';
+
+const file = join(root, 'deploy', 'kvraft.service');
+const unit = readFileSync(file, 'utf8');
+
+const setting = (name: string): string | undefined => new RegExp(`^${name}=(.*)$`, 'm').exec(unit)?.[1];
+
+test('the unit of systemd starts a server again for as long as what ended it may mend itself', () => {
+  assert.equal(setting('Restart'), 'always');
+  assert.equal(setting('StartLimitIntervalSec'), '0', 'else five quick failures are the end');
+  assert.equal(setting('RestartPreventExitStatus'), `${exitCodes.usage} ${exitCodes.damaged}`);
+  assert.equal(setting('Wants'), setting('After'), 'what is only waited for may never be started');
+});
+
+test('so does the unit of backups', () => {
+  const backups = readFileSync(join(file, '..', 'kvraft-backup.service'), 'utf8');
+  for (const line of [
+    'Restart=always',
+    'StartLimitIntervalSec=0',
+    `RestartPreventExitStatus=${exitCodes.usage}`,
+  ])
+    assert.ok(backups.split('\n').includes(line), line);
+});
+
+const isInstalled = spawnSync('systemd-analyze', ['--version']).status === 0;
+
+test('systemd understands all of it', { skip: !isInstalled && 'systemd is not installed' }, () => {
+  const { stdout, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
+  assert.doesNotMatch(stdout + stderr, /kvraft\.service:.*(Unknown|Failed|Invalid|ignoring)/i);
+});

@@ -1,0 +1,183 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2';
+import { Agent, request } from 'node:https';
+import { connect as connectSocket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { after, test } from 'node:test';
+import { connect, createServer } from 'kvraft';
+import { Authority } from '#dist/tls/authority.test-support.js';
+import { openTls } from '#dist/tls/open-tls.js';
+import { nodes, skipWithout } from '../support/platforms.ts';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+import { RawSocket } from '../support/raw-socket.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+after(() => rmSync(folder, { recursive: true, force: true }));
+const authority = await Authority.create(folder);
+const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
+const ca = readFileSync(files.ca);
+
+/** Versions of Node.js differ in how threads listen at one port. */
+const counts = [
+  { clientThreads: 1, name: process.version, node: process.execPath, skip: false },
+  { clientThreads: 3, name: process.version, node: process.execPath, skip: false },
+  ...nodes
+    .slice(1)
+    .map(({ name, file }) => ({ clientThreads: 2, name, node: file, skip: skipWithout(file) })),
+];
+
+/** One server with a thread for clients. */
+async function startWithThread(): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.create(1, { clientThreads: 1 });
+  cluster.startAll();
+  await cluster.leader();
+  return cluster;
+}
+
+for (const { clientThreads, name, node, skip } of counts) {
+  test(
+    `all protocols by TLS, through ${clientThreads} threads for clients of ${name}`,
+    { skip },
+    async () => {
+      const [RpcPort = 0, MemcachedPort = 0, HttpPort = 0, EtcdPort = 0] = await freePorts(4);
+      const ports = { RpcPort, MemcachedPort, HttpPort, EtcdPort };
+      await using cluster = await ProcessCluster.create(1, { clientThreads, tls: files }, () => ports);
+      cluster.node = node;
+      const tls = await openTls(files);
+      cluster.tls = tls;
+      cluster.startAll();
+      await cluster.leader();
+      const long = 'v'.repeat(1_000_000);
+
+      await using db = await connect({ servers: `127.0.0.1:${RpcPort}`, tls: { ca: files.ca } });
+      await db.put('rpc', long);
+      assert.equal((await db.get('rpc'))?.string(), long);
+
+      const ask = async (port: number, asked: string): Promise<string> => {
+        const socket = tls.connect({ port, host: '127.0.0.1' });
+        socket.end(asked);
+        return text(socket);
+      };
+      assert.equal(await ask(cluster.address(0).ClientPort, 'get rpc\r\n'), `VALUE 1000000\r\n${long}\r\n`);
+      assert.equal(
+        await ask(MemcachedPort, 'set m 0 0 1\r\nx\r\nget m\r\n'),
+        'STORED\r\nVALUE m 0 1\r\nx\r\nEND\r\n',
+      );
+
+      const agent = new Agent({ ca, keepAlive: true, maxSockets: 1 });
+      const fetched = async (port: number, method: string, path: string, body = ''): Promise<string> => {
+        const asked = request({ host: '127.0.0.1', port, method, path, agent });
+        asked.end(body);
+        const [response] = (await once(asked, 'response')) as [IncomingMessage];
+        return text(response);
+      };
+      await fetched(HttpPort, 'PUT', '/v1/keys/http', long);
+      assert.equal(await fetched(HttpPort, 'GET', '/v1/keys/http'), long);
+      const key = Buffer.from('m').toString('base64');
+      const range = await fetched(EtcdPort, 'POST', '/v3/kv/range', JSON.stringify({ key }));
+      assert.equal((JSON.parse(range) as { count: string }).count, '1');
+      agent.destroy();
+
+      const session = connectHttp2(`https://127.0.0.1:${EtcdPort}`, { ca });
+      const call = session.request({
+        ':method': 'POST',
+        ':path': '/etcdserverpb.Maintenance/Status',
+        'content-type': 'application/grpc',
+      });
+      call.end(Buffer.alloc(5));
+      const trailers = once(call, 'trailers') as Promise<[IncomingHttpHeaders]>;
+      call.resume();
+      assert.equal((await trailers)[0]['grpc-status'], '0');
+      session.close();
+      assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
+    },
+  );
+}
+
+test('a server that stops under load answers what it was asked, and nobody is reset', async () => {
+  await using cluster = await startWithThread();
+  const clients = await Promise.all(
+    Array.from({ length: 100 }, () => RawSocket.connect(cluster.address(0).ClientPort)),
+  );
+  const errors: Error[] = [];
+  for (const { socket } of clients) socket.on('error', (error) => errors.push(error));
+  let sent = 0;
+  const write = (client: RawSocket): void => {
+    client.socket.write(`set k${sent++} 0 1\r\nx\r\n`);
+  };
+  for (const client of clients) {
+    client.socket.on('data', () => write(client));
+    client.socket.on('end', () => client.socket.end());
+    write(client);
+  }
+  await until('there is a load', async () => sent > 2_000);
+  const exit = cluster.kill('SIGTERM', 0);
+  await Promise.all(clients.map(({ closed }) => closed));
+  assert.deepEqual(await exit, [0]);
+  // Whoever still wrote when the server had closed its port was told so by the system.
+  for (const client of clients) assert.match(client.text, /^(OK \d+\r\n)+$/);
+  const acknowledged = clients.reduce((sum, client) => sum + client.text.split('\r\n').length - 1, 0);
+  cluster.startAll();
+  await cluster.leader();
+  const keys = (await cluster.status(0))?.keys ?? 0;
+  assert.ok(keys >= acknowledged, `${acknowledged} were acknowledged, ${keys} are there`);
+});
+
+test('clients who do not read keep nobody else waiting, and get everything when they do', async () => {
+  await using cluster = await startWithThread();
+  const { ClientPort } = cluster.address(0);
+  using writer = await RawSocket.connect(ClientPort);
+  const value = 'v'.repeat(1_000_000);
+  await writer.send(`set long 0 ${value.length}\r\n${value}\r\n`);
+  await until('it is stored', async () => writer.text.startsWith('OK'));
+  const reply = `VALUE ${value.length}\r\n${value}\r\n`;
+  const answers = 20;
+  const slow = Array.from({ length: 10 }, () => connectSocket({ port: ClientPort, host: '127.0.0.1' }));
+  for (const socket of slow) socket.pause().write('get long\r\n'.repeat(answers));
+  for (let i = 0; i < 10; i++) {
+    const before = writer.text.length;
+    await writer.send('get short\r\n');
+    await until('others are served', async () => writer.text.length > before);
+  }
+  const rss = (await cluster.status(0))?.rssBytes ?? 0;
+  assert.ok(rss < slow.length * answers * value.length, `${rss} bytes are held for them`);
+  for (const socket of slow) {
+    let bytes = 0;
+    socket.on('data', (chunk) => (bytes += chunk.length)).resume();
+    await until('the answers are there', async () => bytes === answers * reply.length);
+    socket.destroy();
+  }
+});
+
+test('values by HTTP are stored in whole while a thread has more than the serving thread takes', async () => {
+  const [HttpPort = 0] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, { clientThreads: 1 }, () => ({ HttpPort }));
+  cluster.startAll();
+  await cluster.leader();
+  const writers = Array.from({ length: 40 }, async (_, writer) => {
+    const url = `http://127.0.0.1:${HttpPort}/v1/keys/${writer}`;
+    for (let round = 0; round < 4; round++) {
+      const body = Buffer.alloc((writer + round) % 2 === 0 ? 1_000_000 : 100_000, `${writer} ${round};`);
+      assert.ok((await fetch(url, { method: 'PUT', body })).ok);
+      const stored = Buffer.from(await (await fetch(url)).arrayBuffer());
+      assert.ok(stored.equals(body), `${stored.length} of ${body.length} bytes`);
+    }
+  });
+  await Promise.all(writers);
+});
+
+test('an embedded server has them, too', async () => {
+  const [clientPort = 0, logPort = 0, httpPort = 0] = await freePorts(3);
+  const config = { servers: [{ id: 0, clientPort, logPort, httpPort }], clientThreads: 1 };
+  await using _ = await createServer({ id: 0, config, dataDir: join(folder, 'embedded') });
+  await using db = await connect({ servers: `localhost:${clientPort}` });
+  await db.put('key', 'value');
+  const response = await fetch(`http://localhost:${httpPort}/v1/keys/key`);
+  assert.equal(await response.text(), 'value');
+});

@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict';
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Bystander } from '../support/bystander.ts';
+import { full } from '../support/full.ts';
+import { ProcessCluster } from '../support/processes.ts';
+import type { TextClient } from '../support/text-client.ts';
+
+const MIB = 1024 * 1024;
+const LOAD_MS = full ? 60_000 : 8_000;
+const LONG_KEYS = 20;
+
+/** What somebody may have to wait who asks for little, whatever others do. Other tests take their part of the machine, but for the full ones. */
+const MEDIAN_MS_MAX = full ? 100 : 500;
+const WORST_MS_MAX = full ? 500 : 4_000;
+
+type Waits = Awaited<ReturnType<Bystander['end']>>;
+
+function assertServed(t: TestContext, who: string, { count, medianMs, maxMs }: Waits): void {
+  t.diagnostic(`${who}: ${count} answers, half of them within ${medianMs} ms, the slowest after ${maxMs} ms`);
+  assert.ok(medianMs < MEDIAN_MS_MAX, `${who}: the median is ${medianMs} ms`);
+  assert.ok(maxMs < WORST_MS_MAX, `${who}: the slowest took ${maxMs} ms`);
+}
+
+const read = async (client: TextClient): Promise<void> => assert.equal(await client.get('short'), 'v');
+
+test('600 clients that ask for long values and hardly read them hold up nobody else', async (t) => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const follower = (leader + 1) % 3;
+  const client = await cluster.client(leader);
+  assert.match(await client.set('short', 'v'), /^OK/);
+  for (let key = 0; key < LONG_KEYS; key++)
+    assert.match(await client.set(`long-${key}`, Buffer.alloc(MIB, 'x')), /^OK/);
+  client.close();
+  const before = await cluster.converged();
+
+  const port = String(cluster.address(leader).ClientPort);
+  const bystanders = await Promise.all(
+    [leader, follower].map((id) => Bystander.start(cluster.address(id).ClientPort, read)),
+  );
+  const load = fork(join(import.meta.dirname, '..', 'support', 'slow-readers.js'), [
+    port,
+    '600',
+    String(LONG_KEYS),
+  ]);
+  try {
+    await once(load, 'message');
+    await sleep(LOAD_MS / 4);
+    const newcomer = await Bystander.start(Number(port), read);
+    await sleep(LOAD_MS);
+    const [atLeader, atFollower] = await Promise.all(bystanders.map((each) => each.end()));
+    const after = await cluster.status(leader);
+    t.diagnostic(`the leader holds ${Math.round((after?.rssBytes ?? 0) / MIB)} MiB`);
+    assert.deepEqual([after?.term, after?.role], [before.term, 'leader'], 'the leader stays');
+    assertServed(t, 'at the leader', atLeader as Waits);
+    assertServed(t, 'at a follower', atFollower as Waits);
+    assertServed(t, 'who came later', await newcomer.end());
+  } finally {
+    load.kill('SIGKILL');
+  }
+});
+
+test('short writes do not queue behind long ones', async (t) => {
+  await using cluster = await ProcessCluster.create(3, { valueBytesMax: 16 * MIB });
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const bystander = await Bystander.start(cluster.address(leader).ClientPort, async (client) => {
+    assert.match(await client.set('short', 'v'), /^OK/);
+  });
+  const value = Buffer.alloc(8 * MIB, 'x');
+  const endMs = performance.now() + LOAD_MS;
+  const writers = Array.from({ length: 8 }, async (_, writer) => {
+    const client = await cluster.client(leader);
+    const waitsMs: number[] = [];
+    while (performance.now() < endMs) {
+      const beganMs = performance.now();
+      assert.match(await client.set(`long-${writer}`, value), /^OK/);
+      waitsMs.push(performance.now() - beganMs);
+    }
+    client.close();
+    return waitsMs;
+  });
+  const long = (await Promise.all(writers)).flat();
+  const short = await bystander.end();
+  // How long a disk takes for eight megabytes, nine times over, is up to the machine.
+  const meanMs = long.reduce((sum, ms) => sum + ms, 0) / long.length;
+  t.diagnostic(`${long.length} long writes, ${Math.round(meanMs)} ms each; ${JSON.stringify(short)}`);
+  assert.ok(short.medianMs < meanMs / 16, `a short write took ${short.medianMs} ms`);
+});

@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { test } from 'node:test';
+import { ProcessCluster, until } from '../support/processes.ts';
+import { RawSocket } from '../support/raw-socket.ts';
+
+/** Keys of a checkpoint that writes a file for itself. */
+const MANY_KEYS = 1_500;
+
+/** Writes many keys under a prefix, and waits until all of them are acknowledged. */
+async function writeMany(raw: RawSocket, prefix: string): Promise<void> {
+  const before = raw.text.length;
+  const sets = Array.from({ length: MANY_KEYS }, (_, i) => `set ${prefix}${i} 0 1\r\nx\r\n`);
+  await raw.send(sets.join(''));
+  await until('they are acknowledged', async () => {
+    return raw.text.slice(before).match(/^OK \d+\r\n/gm)?.length === MANY_KEYS;
+  });
+}
+
+const stateStored = (cluster: ProcessCluster): Promise<true> =>
+  until('all servers have their state on disk', async () => {
+    const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
+    return rows.every((row) => row?.unflushedBytes === 0) ? (true as const) : null;
+  });
+
+const allSay = (cluster: ProcessCluster, text: RegExp): Promise<boolean> =>
+  until(`all servers say ${String(text)}`, async () =>
+    cluster.ids.every((id) => text.test(cluster.logs.get(id) ?? '')),
+  );
+
+for (const clientThreads of [0, 1]) {
+  const how = clientThreads === 0 ? '' : ', also where another thread holds them';
+  test(`silent connections leave a server the files that it needs${how}`, () =>
+    fillWithSilence(clientThreads));
+}
+
+async function fillWithSilence(clientThreads: number): Promise<void> {
+  await using cluster = await ProcessCluster.create(3, { clientThreads });
+  cluster.openFilesMax = 330;
+  cluster.startAll();
+  using client = await RawSocket.connect(cluster.address(await cluster.leader()).ClientPort);
+  const ports = cluster.servers.flatMap(({ ClientPort, LogPort }) => [ClientPort, LogPort]);
+  const silent = await Promise.all(
+    ports.flatMap((port) => Array.from({ length: 330 }, () => RawSocket.connect(port))),
+  );
+  await writeMany(client, 'a');
+  await stateStored(cluster);
+  assert.equal(cluster.running.length, 3, 'no server ended');
+  await allSay(cluster, /clients are refused: .* may open only 330 files and sockets/);
+  for (const socket of silent) socket[Symbol.dispose]();
+  await until('there is room again', async () => {
+    const next = await cluster.client(0);
+    const reply = await next.get('a1').catch(() => null);
+    next.close();
+    return reply === 'x';
+  });
+}
+
+test(
+  'servers that can open nothing for a while refuse changes with that reason, and go on by themselves',
+  { skip: spawnSync('prlimit', ['--version']).status !== 0 && 'needs prlimit' },
+  async () => {
+    await using cluster = await ProcessCluster.create(3);
+    cluster.startAll();
+    using client = await RawSocket.connect(cluster.address(await cluster.leader()).ClientPort);
+    await writeMany(client, 'a');
+    await stateStored(cluster);
+    const pids = await Promise.all(cluster.ids.map(async (id) => (await cluster.status(id))?.pid));
+    const limit = (files: string): void => {
+      for (const pid of pids) execFileSync('prlimit', ['--pid', String(pid), `--nofile=${files}:`]);
+    };
+    limit('10');
+    await writeMany(client, 'b');
+    await allSay(cluster, /changes are refused, reads go on: .*EMFILE/);
+    limit('1000');
+    await allSay(cluster, /changes are taken again/);
+    await writeMany(client, 'c');
+    await stateStored(cluster);
+    assert.equal((await cluster.converged()).keys, 3 * MANY_KEYS);
+    assert.equal(cluster.running.length, 3, 'no server ended');
+  },
+);

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { after, before, describe, test } from 'node:test';
+import { interfaces } from './interfaces/all.ts';
+import { incompatibleTypes } from './interfaces/compatible-types.ts';
+import { answersTo } from './interfaces/interface.ts';
+import { answersOf, lost, recordOf, releases, THIS_BUILD, type Answered } from './interfaces/releases.ts';
+import { Subject } from './interfaces/subject.ts';
+
+const REQUEST_CHARS_MAX = 200;
+
+let subject: Subject;
+before(async () => {
+  subject = await Subject.start(THIS_BUILD);
+});
+after(() => subject[Symbol.asyncDispose]());
+
+function faultsOf({ request, answer }: Answered, today: unknown): string[] {
+  const text = JSON.stringify(request);
+  const asked = text.length > REQUEST_CHARS_MAX ? `${text.slice(0, REQUEST_CHARS_MAX)}…` : text;
+  return today instanceof Error ? [`${asked} fails: ${today.message}`] : lost(answer, today, [asked]);
+}
+
+function assertNone(faults: readonly string[], users: string): void {
+  assert.ok(faults.length === 0, `this breaks ${users}:\n${faults.join('\n')}`);
+}
+
+for (const release of releases) {
+  describe(`what was written for release ${release} works`, () => {
+    test('types', () => assertNone(incompatibleTypes(release), 'programs in TypeScript'));
+
+    for (const file of readdirSync(recordOf(release)).filter((name) => name.endsWith('.json'))) {
+      const name = file.replace('.json', '');
+      test(name, async () => {
+        const asked = interfaces.find((each) => each.name === name);
+        assert.ok(asked, `nothing answers the requests of ${file} any more`);
+        const answered = answersOf(release, name);
+        const requests = answered.map(({ request }) => request);
+        const answers = await answersTo(asked, requests, subject);
+        assertNone(
+          answered.flatMap((each, at) => faultsOf(each, answers[at])),
+          asked.users,
+        );
+      });
+    }
+  });
+}

@@ -1,0 +1,97 @@
+import assert from 'node:assert/strict';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { after, test } from 'node:test';
+import { openReplica } from 'kvraft/raft';
+import { unpack } from './stored/archive.ts';
+import { checkKeys, checkLocks, checkSessions, checkWatch } from './stored/checks.ts';
+import { describeEntries, describeHistories } from './stored/files.ts';
+import { readFolders } from './stored/folders.ts';
+import type { KeyState } from './stored/keys.ts';
+import { Ledger } from './stored/ledger.ts';
+import type { Saved, SavedFolders } from './stored/saved.ts';
+import { ServedFolders } from './stored/served.ts';
+import { kvraft } from '../support/command.ts';
+import { freePorts } from '../support/ports.ts';
+import { root } from '../support/root.ts';
+
+const RELEASED = join(root, 'test', 'released');
+
+const scratch = mkdtempSync(join(tmpdir(), 'kvraft-released-'));
+after(() => rmSync(scratch, { recursive: true }));
+
+for (const release of readdirSync(RELEASED)) {
+  const folder = join(RELEASED, release, 'stored');
+  if (!existsSync(folder)) continue;
+  for (const json of readdirSync(folder).filter((name) => name.endsWith('.json'))) {
+    const name = basename(json, '.json');
+    const saved = JSON.parse(readFileSync(join(folder, json), 'utf8')) as Saved;
+    const unpacked = (): string => {
+      const root = mkdtempSync(join(scratch, name));
+      unpack(join(folder, `${name}.tar.br`), root);
+      return root;
+    };
+    test(`release ${release}, ${name}: ${saved.about}`, async () => {
+      if ('entries' in saved) await checkExport(unpacked(), saved.entries);
+      else if ('histories' in saved) assert.deepEqual(describeHistories(unpacked()), saved.histories);
+      else await checkFolders(unpacked, saved);
+    });
+  }
+}
+
+async function checkExport(folder: string, entries: object): Promise<void> {
+  await using cluster = await ServedFolders.start(folder, { servers: [{ Id: 0 }] }, [0]);
+  const [port = 0] = cluster.clientPorts;
+  await using client = await cluster.client(port);
+  const file = join(folder, 'export.jsonl');
+  const { code, stderr } = await kvraft('load', file, '--servers', `127.0.0.1:${port}`, '--timeout', '60s');
+  assert.equal(code, 0, stderr);
+  assert.deepEqual(await describeEntries(client), entries);
+}
+
+/** Once to read them, and once for servers to go on with them: either changes the folders. */
+async function checkFolders(unpacked: () => string, saved: SavedFolders): Promise<void> {
+  const { about: _, config, ...expected } = saved;
+  const { contents, keys } = await readFolders(unpacked(), config.engine ?? 'raft');
+  assert.deepEqual(JSON.parse(JSON.stringify(contents)), expected);
+  if (keys === null) await checkLibrary(unpacked(), saved);
+  else await checkServers(unpacked(), saved, keys);
+}
+
+/** Servers show clients what was there, and go on: they take writes, and have them after a restart. */
+async function checkServers(root: string, { config, folders }: SavedFolders, keys: KeyState): Promise<void> {
+  const ids = Object.keys(folders).flatMap((name) => /^server-(\d+)$/.exec(name)?.[1] ?? []);
+  await using cluster = await ServedFolders.start(root, config, ids.map(Number));
+  const { clientPorts } = cluster;
+  for (const port of clientPorts) {
+    await using client = await cluster.client(port);
+    await checkKeys(client, keys);
+    await checkWatch(client, keys);
+  }
+  const [port = 0] = clientPorts;
+  await checkSessions(port, keys);
+  {
+    await using client = await cluster.client(port);
+    await checkLocks(client, keys);
+    await client.put('written since', 'a');
+  }
+  await cluster.restart();
+  for (const each of clientPorts) {
+    await using client = await cluster.client(each);
+    assert.equal((await client.get('written since'))?.string(), 'a');
+  }
+}
+
+async function checkLibrary(root: string, { replicated }: SavedFolders): Promise<void> {
+  const [port = 0] = await freePorts(1);
+  const options = { id: 0, servers: [{ id: 0, port }], dataDir: join(root, 'library-0') };
+  const lines = [...(replicated[0]?.lines ?? [])];
+  for (const line of ['written since', 'and after a restart']) {
+    const stateMachine = new Ledger();
+    await using replica = await openReplica({ ...options, stateMachine });
+    assert.deepEqual(await replica.read(() => [...stateMachine.lines]), lines);
+    await replica.propose(line);
+    lines.push(line);
+  }
+}

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Overview } from '#dist/server/cluster/overview.js';
+import type { Series } from '#dist/server/cluster/series.js';
+import type { ExplainedRequest } from '#dist/server/cluster/slow-requests.js';
+import { freePorts } from '../support/ports.ts';
+import { ProcessCluster, until } from '../support/processes.ts';
+
+test('any server tells of all, whether one leads or not', async () => {
+  const ports = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
+  cluster.startAll();
+  const read = async <T>(server: number, path: string): Promise<T> => {
+    const response = await fetch(`http://127.0.0.1:${ports[server]}/v1/cluster${path}`);
+    assert.equal(response.status, 200, path);
+    return (await response.json()) as T;
+  };
+  const page = (server: number): Promise<Overview> => read(server, '');
+  const leader = await cluster.leader();
+  const [asked = 0, lost = 0] = cluster.ids.filter((id) => id !== leader);
+
+  const whole = await until('all are there', async () => {
+    const found = await page(asked);
+    const isWell = found.servers.every(({ up, waiting }) => up && waiting === '');
+    return isWell && found.leaderId !== null && found;
+  });
+  assert.deepEqual(
+    [whole.answeredBy, whole.leaderId, whole.bears, whole.servers.map(({ id }) => id)],
+    [asked, leader, '3 servers vote, one may fail', [0, 1, 2]],
+  );
+  assert.ok(whole.servers.every((server) => server.up && (server.diskFreeBytes ?? 0) > 0));
+
+  const put = await fetch(`http://127.0.0.1:${ports[asked]}/v1/keys/a%2Fb`, { method: 'PUT', body: '1' });
+  assert.equal(put.status, 201);
+  const { requests } = await until('the write is told', async () => {
+    const told = await read<{ requests: readonly ExplainedRequest[] }>(asked, `/slow?server=${asked}`);
+    return told.requests.some(({ key }) => key === 'a%2Fb') && told;
+  });
+  assert.ok(requests.every(({ server }) => server === asked));
+  const { everyMs, series } = await read<Series>(asked, `/series?server=${leader}`);
+  assert.equal(everyMs, 10_000);
+  assert.ok(Array.isArray(series.writes));
+  assert.equal((await fetch(`http://127.0.0.1:${ports[asked]}/v1/cluster/series?server=9`)).status, 404);
+
+  await cluster.kill('SIGKILL', lost);
+  const without = await until('one is missed', async () => {
+    const found = await page(asked);
+    return found.servers.some(({ up }) => !up) && found;
+  });
+  assert.equal(without.bears, '2 of 3 servers that vote answer: of these none may fail');
+  await cluster.kill('SIGKILL', leader);
+  const alone = await until('no leader is known', async () => {
+    const found = await page(asked);
+    return found.leaderId === null && found.servers.filter(({ up }) => up).length === 1 && found;
+  });
+  assert.match(alone.bears, /^1 of 3 servers that vote answers, and 2 must: /);
+  const own = alone.servers.find(({ id }) => id === asked);
+  assert.equal(own?.waiting, 'no server leads: of the 3 that vote, 2 must run, and only 1 does');
+});

@@ -1,0 +1,208 @@
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ConsoleWorld, noBrowser, seen } from '../support/browser.ts';
+import { kvraft } from '../support/command.ts';
+import { full } from '../support/full.ts';
+
+const options = { skip: noBrowser };
+
+test('keys and values are shown as they are, and never run', options, async () => {
+  await using world = await ConsoleWorld.open(1);
+  const { client } = world;
+  const evil = '<img src=x onerror=alert(1)>';
+  const svg = '<svg xmlns="http://www.w3.org/2000/svg" onload="alert(1)"><script>alert(1)</script></svg>';
+  const odd = [evil, 'a&b=c#d?e', '%41', 'back\\slash', 'tab\there', 'ünï ☕', '\u202ereversed', ' '];
+  for (const key of odd) await client.put(key, svg);
+  await client.put(Buffer.from([0xff, 0x00, 0x41]), Buffer.from([0, 1, 0xfe]));
+  await client.put('picture', Buffer.from(PNG, 'base64'));
+
+  const page = await world.page(0, '#/keys');
+  const shown = [
+    ...[evil, 'a&b=c#d?e', '%41', 'back\\\\slash', 'tab\\there', 'ünï ☕'],
+    ...['\\xe2\\x80\\xaereversed', '\\xff\\x00A'],
+  ];
+  for (const name of shown) {
+    await page.getByRole('link', { name, exact: false }).first().click();
+    await page.getByRole('heading', { name, exact: true }).waitFor();
+  }
+  await seen(page, /00 01 fe/);
+  await page.getByRole('link', { name: evil }).click();
+  await page.getByRole('tabpanel').getByText(svg).waitFor();
+  await page.getByRole('link', { name: 'picture' }).click();
+  const picture = page.getByRole('img', { name: 'The value, as a picture' });
+  await picture.waitFor();
+  assert.equal(
+    await picture.evaluate((image) => (image as unknown as { naturalWidth: number }).naturalWidth),
+    10,
+  );
+});
+
+/** A square of 10 by 10. */
+const PNG =
+  'iVBORw0KGgoAAAANSUhEUgAAAAoAAAAKCAYAAACNMs+9AAAAFUlEQVR42mNk+M9Qz0AEYBxVSF+FABJADveWkH6oAAAAAElFTkSuQmCC';
+
+test('whoever saves a value learns that somebody was faster, and puts both together', options, async () => {
+  await using world = await ConsoleWorld.open(1);
+  const { client } = world;
+  await client.put('motd', 'Welcome.\n\nThe sale ends on Friday.\n', { ttl: 3_600_000 });
+  const page = await world.page(0, '#/keys?key=motd');
+  const button = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click();
+  await button('Edit');
+  const value = page.getByRole('textbox', { name: 'Value' });
+  await value.fill('Welcome, friends.\n\nThe sale ends on Friday.\n');
+  await client.put('motd', 'Welcome.\n\nThe sale ends on Sunday.\n', { ttl: 3_600_000 });
+  await button('Save');
+  await seen(page, 'Somebody was faster.');
+  await seen(page, 'both fit together');
+  assert.match((await client.get('motd'))?.string() ?? '', /^Welcome\./);
+  await button('Put both together');
+  const merged = 'Welcome, friends.\n\nThe sale ends on Sunday.\n';
+  assert.equal(await value.inputValue(), merged);
+  await button('Save');
+  await seen(page, 'Saved.');
+  const entry = await client.get('motd');
+  assert.equal(entry?.string(), merged);
+  assert.ok((entry?.ttl ?? 0) > 3_500_000, 'it keeps the time that it had');
+
+  // The same line: one has to choose. And the page says so before anything is saved.
+  await button('Edit');
+  await value.fill('Mine.\n');
+  await client.put('motd', 'Theirs.\n');
+  await seen(page, 'Somebody has changed the key meanwhile.');
+  await button('See what');
+  await page.getByText('Mine', { exact: true }).click();
+  await button('Put both together');
+  await button('Save');
+  await seen(page, 'Saved.');
+  assert.equal((await client.get('motd'))?.string(), 'Mine.\n');
+
+  // What belongs to a lease goes on to do so.
+  await using lease = await client.lease({ ttl: 60_000 });
+  await client.put('motd', 'until the lease ends', { lease });
+  await seen(page, `lease ${lease.id}`);
+  await button('Edit');
+  await value.fill('still so');
+  await button('Save');
+  await seen(page, 'still so');
+  assert.equal((await client.get('motd'))?.string(), 'still so');
+  await lease.revoke();
+  await seen(page, 'There is no such key');
+});
+
+test('keys are made, exported, imported and deleted', options, async () => {
+  await using world = await ConsoleWorld.open(1);
+  const { client, cluster } = world;
+  const server = `127.0.0.1:${cluster.address(0).ClientPort}`;
+  for (let i = 0; i < 150; i++) await client.put(`app/${i}`, `value ${i}`);
+  await client.put(Buffer.from('app/\xff', 'latin1'), Buffer.from([0xff]), { ttl: 900_000 });
+  const page = await world.page(0, '#/keys?in=app%2F');
+  const button = (name: string | RegExp): Promise<void> => page.getByRole('button', { name }).click();
+
+  await button('New key');
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel('Key', { exact: true }).fill('app/new');
+  await dialog.getByLabel('Value').fill('hello');
+  await dialog.getByLabel('Time to live').fill('10m');
+  await page.keyboard.press('Enter');
+  await page.getByRole('heading', { name: 'app/new' }).waitFor();
+  assert.equal((await client.get('app/new'))?.string(), 'hello');
+
+  await button('Export');
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    dialog.getByRole('button', { name: 'Export' }).click(),
+  ]);
+  const file = join(cluster.folder, 'exported.jsonl');
+  await download.saveAs(file);
+  const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
+  assert.equal(lines.length, 152);
+
+  await button('Delete all');
+  await dialog.getByText('152 keys will be gone').waitFor();
+  await dialog.getByLabel('Type 152 to go on').fill('152');
+  await dialog.getByRole('button', { name: 'Delete 152 keys' }).click();
+  await seen(page, '152 keys deleted.');
+  for await (const { key } of client.keys({ prefix: 'app/' })) assert.fail(`${key} is still there`);
+
+  // What the page has written, the command reads, and the other way round.
+  const loaded = await kvraft('load', file, '--servers', server);
+  assert.equal(loaded.code, 0, loaded.stderr);
+  const exported = await kvraft('export', file, '--servers', server);
+  assert.equal(exported.code, 0, exported.stderr);
+  await client.deletePrefix('app/');
+  await button('Import');
+  await dialog.getByLabel('File').setInputFiles(file);
+  await dialog.getByRole('button', { name: 'Import' }).click();
+  await seen(page, /152 lines of exported.jsonl loaded/);
+  assert.equal((await client.get('app/77'))?.string(), 'value 77');
+  assert.deepEqual([...((await client.get(Buffer.from('app/\xff', 'latin1')))?.value ?? [])], [0xff]);
+
+  writeFileSync(file, '{"key":"app/fine","value":"1"}\n{"kee":"app/not","value":"2"}\n');
+  await button('Import');
+  await dialog.getByLabel('File').setInputFiles(file);
+  await dialog.getByRole('button', { name: 'Import' }).click();
+  await dialog.getByText('Line 2: "kee" is not a known name').waitFor();
+});
+
+const many = full ? 1_000_000 : 5_000;
+
+test(`${many} keys open at once, and only what is seen is there`, options, async () => {
+  await using world = await ConsoleWorld.open(1);
+  const { client } = world;
+  const nameOf = (i: number): string => `m/${String(i).padStart(7, '0')}`;
+  const BATCH = 1_000;
+  for (let from = 0; from < many; from += 10 * BATCH) {
+    await Promise.all(
+      Array.from({ length: Math.min(10, (many - from) / BATCH) }, (_, batch) =>
+        client.batch(
+          Array.from({ length: BATCH }, (_, i) => ({
+            ...{ op: 'put', key: nameOf(from + batch * BATCH + i), value: 'v' },
+          })),
+        ),
+      ),
+    );
+  }
+  const page = await world.page(0, '#/keys');
+  const startedMs = performance.now();
+  await page.getByRole('link', { name: 'm/' }).click();
+  await page.getByRole('link', { name: '0000003' }).waitFor();
+  assert.ok(performance.now() - startedMs < 5_000);
+  const links = page.getByRole('list', { name: 'Keys and folders' }).getByRole('link');
+  assert.ok((await links.count()) < 100);
+
+  // By keyboard to what has not been loaded yet.
+  await links.first().focus();
+  await page.keyboard.press('End');
+  await seen(page, '2,000 entries so far');
+  await page.keyboard.press('End');
+  await seen(page, '3,000 entries so far');
+  await page.keyboard.press('ArrowUp');
+  await page.keyboard.press('Enter');
+  await page.getByRole('heading', { name: 'm/0001998' }).waitFor();
+  assert.ok((await links.count()) < 100);
+
+  await page.keyboard.press('/');
+  await page.keyboard.press('ControlOrMeta+A');
+  await page.keyboard.type(nameOf(many - 5).slice(0, -1));
+  await page.getByRole('link', { name: nameOf(many - 5).slice(2) }).waitFor();
+  await seen(page, /^10 entries$/);
+
+  // Who only knows a part of the name finds it as well. All names are looked through for that: of a million, it takes longer than a test may.
+  if (many > 100_000) return;
+  const part = nameOf(many - 5).slice(3);
+  await page.getByRole('searchbox').fill(`m/${part}`);
+  await seen(page, 'No key begins so.');
+  await page.getByRole('button', { name: 'Find it anywhere in names' }).click();
+  await page.getByRole('link', { name: nameOf(many - 5).slice(2) }).waitFor();
+  await seen(page, /^1 entry$/);
+  await page.getByRole('searchbox').fill('m/none');
+  await page.getByRole('button', { name: 'Find it anywhere in names' }).click();
+  await seen(page, 'No name has this in it.');
+
+  // Before they are deleted, they are counted.
+  await page.goto(`${world.address(0)}#/keys?in=m%2F`);
+  await page.getByRole('button', { name: 'Delete all' }).click();
+  await page.getByText(`${many.toLocaleString('en')} keys will be gone.`).waitFor();
+});

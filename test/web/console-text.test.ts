@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { scenes as labScenes } from '#dist/web/lab/scenes/index.js';
+import { loadPageModule } from '../support/page-modules.ts';
+
+const keys = await loadPageModule<{
+  textOfKey(escaped: string): string;
+  keyOfText(text: string): string;
+  escapedOfBytes(bytes: Uint8Array): string;
+}>('web/console/keys/key-text.ts');
+const values = await loadPageModule<{
+  layOut(json: string): { readonly text: string; readonly kind: string }[];
+  textOf(bytes: Uint8Array, isWhole: boolean): string | null;
+  pictureType(bytes: Uint8Array): string | null;
+  hexLines(bytes: Uint8Array, perLine: number): string;
+}>('web/console/value/kinds.ts');
+type Piece = { readonly lines: readonly string[] } | { readonly mine: string[]; readonly theirs: string[] };
+const merging = await loadPageModule<{
+  merge(mine: string, before: string, theirs: string): Piece[];
+}>('web/console/value/merging.ts');
+
+test('each scene to which the console leads is there', async () => {
+  const { scenes } = await loadPageModule<{ readonly scenes: Readonly<Record<string, string>> }>(
+    'web/console/shell/lab-link.tsx',
+  );
+  const known = labScenes.map(({ name }) => name);
+  for (const name of Object.values(scenes)) assert.ok(known.includes(name), name);
+});
+
+test('whatever a key is called, its name can be read, and typed again', () => {
+  const text = fc.string({ unit: 'binary' }).map((text) => new TextEncoder().encode(text));
+  fc.assert(
+    fc.property(fc.oneof(fc.uint8Array(), text), (bytes) => {
+      const key = keys.escapedOfBytes(bytes);
+      const shown = keys.textOfKey(key);
+      assert.equal(keys.keyOfText(shown), key);
+      assert.doesNotMatch(shown, /[\p{Cc}\p{Bidi_Control}]/u);
+    }),
+    { seed: 7, numRuns: 2_000 },
+  );
+  assert.equal(keys.textOfKey('app%2F%C3%A9%0A%5C'), 'app/é\\n\\\\');
+  assert.equal(keys.textOfKey('%FFa'), '\\xffa');
+});
+
+test('JSON is laid out without a change of what it says', () => {
+  fc.assert(
+    fc.property(fc.json(), (json) => {
+      const text = values
+        .layOut(json)
+        .map(({ text }) => text)
+        .join('');
+      assert.deepEqual(JSON.parse(text), JSON.parse(json));
+    }),
+    { seed: 7, numRuns: 1_000 },
+  );
+  const text = values
+    .layOut('{"a":[12345678901234567890,1.0],"b":{}}')
+    .map(({ text }) => text)
+    .join('');
+  assert.equal(text, '{\n  "a": [\n    12345678901234567890,\n    1.0\n  ],\n  "b": {}\n}');
+});
+
+test('bytes are told apart from text, also where a character is cut in two', () => {
+  const bytes = new TextEncoder().encode('grün');
+  assert.equal(values.textOf(bytes, true), 'grün');
+  assert.equal(values.textOf(bytes.subarray(0, 3), false), 'gr');
+  assert.equal(values.textOf(bytes.subarray(0, 3), true), null);
+  assert.equal(values.textOf(Uint8Array.of(65, 0), true), null);
+  assert.equal(
+    values.pictureType(new TextEncoder().encode('<svg xmlns="http://www.w3.org/2000/svg"/>')),
+    null,
+  );
+  assert.equal(values.hexLines(new TextEncoder().encode('ab\n'), 2), '000000  61 62  ab\n000002  0a     ·');
+});
+
+test('changes in different lines fit together, and others are left to the reader', () => {
+  assert.deepEqual(merging.merge('A\nb\nc', 'a\nb\nc', 'a\nb\nC'), [{ lines: ['A', 'b', 'C'] }]);
+  assert.deepEqual(merging.merge('x', 'a', 'y'), [{ mine: ['x'], theirs: ['y'] }]);
+  assert.deepEqual(merging.merge('same', 'a', 'same'), [{ lines: ['same'] }]);
+});

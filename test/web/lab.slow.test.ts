@@ -1,0 +1,133 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { after, afterEach, before, describe, test } from 'node:test';
+import type { Browser, Page } from 'playwright-core';
+import { runWorld } from '#dist/verification/sim/world.js';
+import { labPage } from '#dist/cli/lab-page.js';
+import { Command, kvraft } from '../support/command.ts';
+import { noBrowser, openBrowser } from '../support/browser.ts';
+import { eventsInBrowser, eventsInNode, openLab } from '../support/lab.ts';
+import { until } from '../support/processes.ts';
+
+/** What `kvraft sim --trace` prints of these seeds. */
+const worlds = [3, 8].map((seed) => {
+  const lines: string[] = [];
+  runWorld(seed, { onLine: (line) => lines.push(line) });
+  return { seed, lines };
+});
+
+test('a seed gives the same events in the page of the lab as in the simulator', () => {
+  for (const { seed, lines } of worlds) assert.deepEqual(eventsInNode(`seed=${seed}`), lines, `seed ${seed}`);
+});
+
+test('a failure that kvraft sim prints names its address in the lab', async () => {
+  const { stdout } = await kvraft('sim', '--seed', '3', '--steps', '50');
+  assert.match(stdout, /\n {2}watch: file:\/\/\S+\/lab\/index\.html#seed=3\n/);
+});
+
+test('kvraft lab serves the page to this machine', async () => {
+  using lab = new Command('lab');
+  await until('it says where', () => Promise.resolve(lab.stdout.includes('Ctrl-C')));
+  const address = /http:\/\/127\.0\.0\.1:\d+/.exec(lab.stdout)?.[0] ?? '';
+  const answer = await fetch(address);
+  assert.equal(answer.headers.get('content-type'), 'text/html; charset=utf-8');
+  assert.equal(await answer.text(), readFileSync(labPage, 'utf8'));
+  assert.equal((await fetch(`${address}/package.json`)).status, 404);
+  assert.equal((await fetch(address, { method: 'POST' })).status, 405);
+
+  const { code, stderr } = await kvraft('lab', '--port', new URL(address).port);
+  assert.equal(code, 2);
+  assert.match(stderr, /^kvraft: cannot serve the lab: .*EADDRINUSE/);
+});
+
+test('the page asks nobody for anything, and runs no text of others', () => {
+  const html = readFileSync(labPage, 'utf8');
+  const policy = /http-equiv="Content-Security-Policy" content="([^"]*)"/.exec(html)?.[1] ?? '';
+  assert.match(policy, /^default-src 'none'; script-src 'sha256-[^' ]+';/);
+  assert.doesNotMatch(policy, /https?:|connect-src/);
+  assert.ok(html.length < 1_000_000, `${html.length} bytes`);
+});
+
+describe('in a browser', { skip: noBrowser }, () => {
+  let browser: Browser;
+  before(async () => {
+    browser = await openBrowser();
+  });
+  after(() => browser.close());
+  // A page goes on simulating as long as it is open.
+  afterEach(async () => {
+    for (const context of browser.contexts()) await context.close();
+  });
+
+  const server = (page: Page, id: number) => page.getByRole('button', { name: new RegExp(`^Server ${id},`) });
+  const seen = (page: Page, text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
+
+  test('a seed gives the same events as in the simulator', async () => {
+    const page = await openLab(browser, '');
+    for (const { seed, lines } of worlds)
+      assert.deepEqual(await eventsInBrowser(page, `seed=${seed}`), lines, `seed ${seed}`);
+  });
+
+  test('a scene comes to its last sentence, and leads to the next one', async () => {
+    const page = await openLab(browser, '');
+    await page.getByRole('link', { name: /A leader is cut off/ }).click();
+    await page.getByLabel('Speed').selectOption('8');
+    const next = page.getByRole('link', { name: /^Next:/ });
+    const goOn = page.getByRole('button', { name: 'Go on', exact: true });
+    while (!(await next.isVisible())) if (await goOn.isVisible()) await goOn.click().catch(() => undefined);
+    await seen(page, /The cut is mended/);
+    await next.click();
+    await seen(page, /A client may read from any server/);
+  });
+
+  test('a server that is clicked dies, and lives again where time is turned back', async () => {
+    const page = await openLab(browser, 'servers=3');
+    await server(page, 1).click();
+    await page.getByRole('button', { name: 'Kill' }).click();
+    await page.getByRole('button', { name: /^Server 1, is down/ }).waitFor();
+    await page.keyboard.press('Escape');
+    const address = page.url();
+    assert.match(address, /#servers=3&seed=1&do=[\d.]+\+kill\+1$/);
+
+    await page.getByRole('button', { name: /^Stop time/ }).click();
+    await page.getByRole('button', { name: 'From the beginning' }).click();
+    await page.getByRole('button', { name: /^Server 1, leads, term 1/ }).waitFor();
+
+    const other = await openLab(browser, address.slice(address.indexOf('#') + 1));
+    await other.getByRole('button', { name: /^Server 1, is down/ }).waitFor();
+
+    // What is done in the past takes the place of what came after it.
+    await server(page, 2).click();
+    await page.getByRole('button', { name: 'Kill' }).click();
+    await page.getByRole('button', { name: 'Slow disk' }).click();
+    await page.getByRole('button', { name: /^Server 2, is down/ }).waitFor();
+    await seen(page, 'slow disk');
+    assert.match(page.url(), /seed=1&do=[\d.]+\+kill\+2&do=[\d.]+\+slow-disk\+2\+200$/);
+
+    // Step by step, also into what has not happened yet.
+    await page.keyboard.press('Escape');
+    const leader = page.getByRole('button', { name: /^Server 1, leads/ });
+    await leader.waitFor();
+    await page.getByRole('button', { name: 'One step on' }).click();
+    await page.getByRole('button', { name: 'One step back' }).click();
+    await leader.waitFor();
+  });
+
+  test('a client writes to a server that is cut off, and gets no answer', async () => {
+    const page = await openLab(browser, 'servers=3');
+    await page.getByLabel('Speed').selectOption('8');
+    await server(page, 1).click();
+    await page.getByRole('button', { name: 'Write' }).click();
+    await seen(page, 'done');
+    await page.getByRole('button', { name: 'Cut off', exact: true }).click();
+    await page.getByLabel('Value').fill('<img src=x onerror=alert(1)>');
+    await page.getByRole('button', { name: 'Write' }).click();
+    await seen(page, 'x = <img src=x onerror=');
+    await seen(page, 'no answer in time');
+  });
+
+  test('an address that names nothing says so', async () => {
+    const page = await openLab(browser, 'scene=nothing');
+    await seen(page, /names nothing that can be played/);
+  });
+});
