@@ -9,8 +9,10 @@ import { KvraftError } from '#dist/base/errors.js';
 import { until } from './processes.ts';
 import { root } from './root.ts';
 
-/** The commit that counts as release 1. */
+/** The commit of release 1, version 0.1.0. */
 export const RELEASE_1 = '448f3f4818f74a3e16b02687ac76387d9e1a4696';
+/** The commit of release 2, version 0.2.0. */
+export const RELEASE_2 = '732ce51f6b10d89868b537ddefd59b17edee5931';
 
 const run = promisify(execFile);
 /** Outside of the sources, and kept: it is made once for all checkouts of this user. */
