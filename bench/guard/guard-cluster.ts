@@ -197,7 +197,7 @@ export class GuardCluster {
     const { open, process } = this.#servers.find((server) => server !== this.#leader) ?? {};
     if (open == null || process == null) throw new Error('no follower runs');
     let heardMs: number | null = null;
-    const end = new KvReader(open.machine, process.clock).subscribe(
+    const end = new KvReader(open.machine, process.clock).feed.subscribe(
       () => (heardMs ??= this.#scheduler.nowMs),
     );
     this.seed(['watched'], Buffer.of(1));

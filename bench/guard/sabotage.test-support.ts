@@ -48,7 +48,7 @@ export function readTwice(service: KvService): KvService {
 export const withoutKeys = (reads: KvReads): KvReads =>
   new Proxy(reads, {
     get: (_, name) => {
-      if (name === 'changedKeys') return () => 'compacted';
+      if (name === 'feed') return Object.assign(reads.feed, { changedKeys: () => 'compacted' });
       const value: unknown = Reflect.get(reads, name, reads);
       return typeof value === 'function' ? (value.bind(reads) as unknown) : value;
     },

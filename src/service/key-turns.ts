@@ -92,7 +92,7 @@ class Queue implements Watcher {
   look(): void {
     const { reads, hub } = this.#parts;
     const [key] = this.prefixes;
-    const keys = reads.changedKeys(this.next);
+    const keys = reads.feed.changedKeys(this.next);
     this.next = reads.version + 1;
     hub.add(this);
     // Others begin like it. A flush has no key.

@@ -62,7 +62,7 @@ const all = { start: '', end: null, limit: 10, bytesMax: 1e6 };
 test('who subscribed is told once a turn, after everything that the turn applied', () => {
   const bench = new Bench();
   const told: number[] = [];
-  const end = bench.reader.subscribe(() => told.push(bench.reader.version));
+  const end = bench.reader.feed.subscribe(() => told.push(bench.reader.version));
   bench.set('a');
   bench.set('b');
   assert.deepEqual(told, [], 'not inside the call that applied');
@@ -85,31 +85,31 @@ test('who is told of changes gets their keys, and nothing is read for that', (t)
   const { reader, machine } = bench;
   bench.set('before');
   const told: unknown[] = [];
-  reader.subscribe(() => told.push([2, 3, 4].map((from) => reader.changedKeys(from))));
+  reader.feed.subscribe(() => told.push([2, 3, 4].map((from) => reader.feed.changedKeys(from))));
   const read = t.mock.method(machine, 'changedKeys');
   bench.set('a');
   bench.set('b');
-  assert.deepEqual(reader.changedKeys(1), ['before', 'a', 'b']);
-  assert.deepEqual(reader.changedKeys(2, 1), ['a']);
+  assert.deepEqual(reader.feed.changedKeys(1), ['before', 'a', 'b']);
+  assert.deepEqual(reader.feed.changedKeys(2, 1), ['a']);
   read.mock.resetCalls();
   bench.turn();
   assert.deepEqual(told, [[['a', 'b'], ['b'], []]]);
   assert.equal(read.mock.callCount(), 0);
   bench.set('c');
-  assert.deepEqual(reader.changedKeys(3), ['b', 'c']);
+  assert.deepEqual(reader.feed.changedKeys(3), ['b', 'c']);
 });
 
 test('keys of changes are not told across versions that were skipped', () => {
   const bench = new Bench();
   const { reader, machine } = bench;
   machine.upgrade(2, 0);
-  reader.subscribe(() => undefined);
+  reader.feed.subscribe(() => undefined);
   bench.set('a');
   machine.apply(encodeCommand({ command: 'raise-versions', above: 10 }), 0);
-  assert.equal(reader.changedKeys(10), 'compacted');
+  assert.equal(reader.feed.changedKeys(10), 'compacted');
   bench.set('b');
-  assert.equal(reader.changedKeys(10), 'compacted');
-  assert.deepEqual(reader.changedKeys(11), ['b']);
+  assert.equal(reader.feed.changedKeys(10), 'compacted');
+  assert.deepEqual(reader.feed.changedKeys(11), ['b']);
 });
 
 test('a snapshot ends after its time, and by itself frees its place', () => {

@@ -6,7 +6,7 @@ import type { KeyChange } from '../kv/history/changes.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { RangePage, RangeQuery, ReadOptions } from '../kv/range.ts';
 import type { RecordView } from '../kv/records.ts';
-import { FreshKeys } from './fresh-keys.ts';
+import { ChangeFeed } from './watch/change-feed.ts';
 
 export type { RangePage, RangeQuery } from '../kv/range.ts';
 
@@ -47,15 +47,7 @@ export interface KvReads {
   ): ChangeEvent[] | 'compacted';
   /** The last changes of a key before a version, the newest first, at most `limit`, as far as they are known. */
   changesOf(key: string, before: number, limit: number): KeyChange[];
-  /** The keys of the changes from version `from` on, in their order, at most `limit`, empty for a flush; `compacted` as above. */
-  changedKeys(from: number, limit?: number): readonly string[] | 'compacted';
-  /** The changes of earlier versions will not be kept for long: about half as many new ones, in bytes, take their place. */
-  readonly safeFrom: number;
-  /**
-   * Calls back when `version` has grown, be it by a snapshot from another server: at most once a turn, and after
-   * everything that the turn applied. The returned function ends it.
-   */
-  subscribe(listener: () => void): () => void;
+  readonly feed: ChangeFeed;
 }
 
 /**
@@ -74,14 +66,12 @@ export interface Pin {
 export class KvReader implements KvReads {
   readonly #machine: KvStateMachine;
   readonly #clock: Clock;
-  readonly #listeners = new Set<() => void>();
-  readonly #fresh = new FreshKeys();
-  #tellIsDue = false;
+  readonly feed: ChangeFeed;
 
-  /** Takes over `machine.onChange`, `machine.onKeyChange` and `machine.isWatched` when somebody subscribes. */
   constructor(machine: KvStateMachine, clock: Clock) {
     this.#machine = machine;
     this.#clock = clock;
+    this.feed = new ChangeFeed(machine, clock);
   }
 
   get version(): number {
@@ -152,42 +142,4 @@ export class KvReader implements KvReads {
   changesOf(key: string, before: number, limit: number): KeyChange[] {
     return this.#machine.changesOf(key, before, limit);
   }
-
-  changedKeys(from: number, limit?: number): readonly string[] | 'compacted' {
-    const fresh = limit === undefined ? this.#fresh.between(from, this.version) : null;
-    return fresh ?? this.#machine.changedKeys(from, limit);
-  }
-
-  get safeFrom(): number {
-    return this.#machine.safeFrom;
-  }
-
-  subscribe(listener: () => void): () => void {
-    // A function may be subscribed more than once: each one is an entry of its own.
-    const entry = (): void => listener();
-    this.#listeners.add(entry);
-    this.#machine.isWatched = true;
-    this.#machine.onChange = this.#changed;
-    this.#machine.onKeyChange = this.#keyChanged;
-    return () => {
-      this.#listeners.delete(entry);
-      this.#machine.isWatched = this.#listeners.size > 0;
-    };
-  }
-
-  readonly #keyChanged = (version: number, key: string): void => {
-    if (this.#listeners.size > 0) this.#fresh.add(version, key);
-  };
-
-  readonly #changed = (): void => {
-    if (this.#tellIsDue || this.#listeners.size === 0) return;
-    this.#tellIsDue = true;
-    this.#clock.defer(this.#tell);
-  };
-
-  readonly #tell = (): void => {
-    this.#tellIsDue = false;
-    for (const listener of this.#listeners) listener();
-    this.#fresh.clear();
-  };
 }

@@ -96,7 +96,7 @@ export class WatchHub {
 
   /** Whether the client of a watch is to be told how far it is, though nothing has happened that it is about. */
   isLate({ from }: Watcher): boolean {
-    return from < this.#reads.safeFrom;
+    return from < this.#reads.feed.safeFrom;
   }
 
   /**
@@ -121,7 +121,7 @@ export class WatchHub {
   add(watcher: Watcher): void {
     if (this.#unsubscribe === null) {
       this.#toldThrough = this.#reads.version;
-      this.#unsubscribe = this.#reads.subscribe(this.#changed);
+      this.#unsubscribe = this.#reads.feed.subscribe(this.#changed);
     }
     if (watcher.next > this.#reads.version) {
       for (const prefix of watcher.prefixes) this.#resting.add(prefix, watcher);
@@ -146,7 +146,7 @@ export class WatchHub {
   readonly #changed = (): void => {
     const first = this.#toldThrough + 1;
     // Those who rest are looked for by the keys.
-    const keys = this.#resting.size === 0 ? [] : this.#reads.changedKeys(first);
+    const keys = this.#resting.size === 0 ? [] : this.#reads.feed.changedKeys(first);
     this.#toldThrough = this.#reads.version;
     if (keys === 'compacted') for (const watcher of this.#resting) this.#wake(watcher, first);
     else for (const [i, key] of keys.entries()) this.#keyChanged(key, first + i);
@@ -176,7 +176,7 @@ export class WatchHub {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#tellAtMs) return;
     this.#tellAtMs = nowMs + TELL_EVERY_MS;
-    const { safeFrom } = this.#reads;
+    const { safeFrom } = this.#reads.feed;
     if (this.#lowestFrom >= safeFrom) return;
     let told = 0;
     let lowest = Infinity;

@@ -50,7 +50,7 @@ function summarize(
   scope: ReadScope,
   logTimeMs: number,
 ): News | 'compacted' {
-  const keys = reads.changedKeys(from, CHANGES_MAX);
+  const keys = reads.feed.changedKeys(from, CHANGES_MAX);
   if (keys === 'compacted') return keys;
   const write: Writing = values && ((value) => beginningOf(value, VALUE_BYTES, values));
   const events = prefixes.flatMap((prefix) => {

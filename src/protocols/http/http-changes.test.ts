@@ -270,7 +270,7 @@ test('no stream is kept for a client who has left before it was known who he is'
   const asked = new Promise<Parameters<typeof enter>>((resolve) => {
     store.gate.enter = (...call) => resolve(call);
   });
-  const subscribe = t.mock.method(store.reads, 'subscribe');
+  const subscribe = t.mock.method(store.reads.feed, 'subscribe');
   const client = new RawClient(listener.port);
   client.send(head('GET', '/v1/changes', `Authorization: Basic ${btoa('ada:secret')}`));
   const [principal, credentials, deadlineMs, done] = await asked;

@@ -3,13 +3,13 @@ import { PrefixIndex } from '../../../service/prefix-index.ts';
 
 /** Tells of the next change below a prefix: who waits for a lock waits for the key of the one before him, and not for all. */
 export class KeyChanges {
-  readonly #reads: Pick<KvReads, 'version' | 'changedKeys' | 'subscribe'>;
+  readonly #reads: Pick<KvReads, 'version' | 'feed'>;
   readonly #waiting = new PrefixIndex<() => void>();
   /** The first change that nobody was told of. */
   #next = 0;
   #unsubscribe: (() => void) | null = null;
 
-  constructor(reads: Pick<KvReads, 'version' | 'changedKeys' | 'subscribe'>) {
+  constructor(reads: Pick<KvReads, 'version' | 'feed'>) {
     this.#reads = reads;
   }
 
@@ -20,7 +20,7 @@ export class KeyChanges {
   once(prefix: string, changed: () => void): () => void {
     if (this.#unsubscribe === null) {
       this.#next = this.#reads.version + 1;
-      this.#unsubscribe = this.#reads.subscribe(() => this.#look());
+      this.#unsubscribe = this.#reads.feed.subscribe(() => this.#look());
     }
     const end = (): void => {
       if (this.#waiting.delete(prefix, tell) && this.#waiting.size === 0) this.#rest();
@@ -34,7 +34,7 @@ export class KeyChanges {
   }
 
   #look(): void {
-    const keys = this.#reads.changedKeys(this.#next);
+    const keys = this.#reads.feed.changedKeys(this.#next);
     this.#next = this.#reads.version + 1;
     // A flush is about everybody.
     const concerned =
