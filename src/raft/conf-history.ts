@@ -2,11 +2,11 @@ import { assert } from '../base/assert.ts';
 import type { ConfState } from './types.ts';
 
 /**
- * The configurations that the log holds. One is active from the moment that its entry is appended, committed or not
- * (paper §6), so a truncated log goes back to the one before.
+ * The membership configurations in the log. A configuration is active as soon as its entry is appended,
+ * committed or not (paper §6), so truncating the log restores the previous one.
  */
 export class ConfHistory {
-  /** Ascending; the first one is in force at and before the base of what can be asked for. */
+  /** Ordered by index. The first configuration applies to the lowest index that can be queried. */
   #changes: { readonly index: number; readonly conf: ConfState }[];
 
   constructor(index: number, conf: ConfState) {
@@ -17,7 +17,7 @@ export class ConfHistory {
     return this.#last().conf;
   }
 
-  /** Where the active configuration stands in the log. */
+  /** The log index of the active configuration. */
   get activeIndex(): number {
     return this.#last().index;
   }
@@ -29,18 +29,18 @@ export class ConfHistory {
   }
 
   append(index: number, conf: ConfState): void {
-    assert(index > this.activeIndex, 'configurations come in the order of the log');
+    assert(index > this.activeIndex, 'configurations are appended in log order');
     this.#changes.push({ index, conf });
   }
 
-  /** Entries from `index` on are gone; whether the active configuration changed by that. */
+  /** Drops the configurations at `index` and later. Returns true if the active configuration changed. */
   truncateFrom(index: number): boolean {
     const before = this.#changes.length;
     while (this.#changes.length > 1 && this.activeIndex >= index) this.#changes.pop();
     return this.#changes.length !== before;
   }
 
-  /** Nothing before `index` will be asked for. */
+  /** Drops the configurations that are only needed for indexes below `index`. */
   compact(index: number): void {
     const first = this.#changes.findLastIndex((change) => change.index <= index);
     if (first > 0) this.#changes = this.#changes.slice(first);

@@ -2,32 +2,32 @@ import { limits } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import { NO_MEMBER, type ConfState, type Entry, type HardState, type MemberId } from './types.ts';
 
-/** What a core starts from. Everything here was durable before. */
+/** The durable state from which a Raft node starts. */
 export interface InitialState extends InitialLog {
   /** The configuration at `appliedIndex`. */
   readonly confState: ConfState;
 }
 
-/** What the core of any engine starts from. */
+/** The durable state from which either engine starts. */
 export interface InitialLog {
   readonly hardState: HardState;
-  /** The entry before the first of `entries`: where the log was cut, (0, 0) if never. */
+  /** The index and term of the entry before `entries`; (0, 0) if the log was never compacted. */
   readonly baseIndex: number;
   readonly baseTerm: number;
   readonly entries: readonly Entry[];
-  /** The applied state's index, at least `baseIndex`. */
+  /** The last index applied to the state machine; at least `baseIndex`. */
   readonly appliedIndex: number;
   /**
-   * Log time at `appliedIndex`, in milliseconds. Where the log was cut behind its last entry nothing else tells it,
-   * and without it the stamps of a new leader would start over from 0.
+   * Log time at `appliedIndex`, in milliseconds. If the log is empty after a compaction, this is the only
+   * record of the time; without it, a new leader's timestamps would restart at 0.
    */
   readonly appliedStampMs?: number;
 }
 
-/** Where nobody is a member. */
+/** The configuration without members. */
 export const NO_CONF: ConfState = { voters: [], votersOutgoing: [], learners: [], learnersNext: [] };
 
-/** What a member starts from that holds nothing yet; `voters` are those who found the group, the same on all of them. */
+/** The initial state of a new member. All founding members must pass the same `voters`. */
 export const emptyState = (voters: readonly MemberId[]): InitialState => ({
   hardState: { term: 0, votedFor: NO_MEMBER, commitIndex: 0 },
   baseIndex: 0,
@@ -37,26 +37,29 @@ export const emptyState = (voters: readonly MemberId[]): InitialState => ({
   confState: { ...NO_CONF, voters },
 });
 
-/** Timings and bounds of a core. How long a tick is, is up to whoever drives it. */
+/** Timeouts and limits of a Raft node. The caller decides how long a tick is. */
 export interface Tuning extends LogTuning {
   /** Election timeout in ticks; the randomised one is drawn from [electionTicks, 2 * electionTicks). */
   readonly electionTicks: number;
-  /** At rest, ticks from one heartbeat to the next, where that is more than `heartbeatTicks`. 1: there is no rest. */
+  /** Ticks between heartbeats in an idle cluster, if greater than `heartbeatTicks`. 1 disables the idle mode. */
   readonly restTicks?: number;
 }
 
-/** Those of the core of any engine. */
+/** The timeouts and limits that both engines share. */
 export interface LogTuning {
   readonly heartbeatTicks: number;
-  /** Bounds of one AppendEntries; one entry always fits. */
+  /** Limits of one AppendEntries message. A single entry is always sent, even if it exceeds them. */
   readonly appendEntriesMax: number;
   readonly appendBytesMax: number;
-  /** Bounds of what may be unanswered per follower. */
+  /** Limits of the unacknowledged messages per follower. */
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
-  /** Past this many bytes appended in this term but not committed, `propose` refuses; one proposal always fits. */
+  /**
+   * `propose` refuses to exceed this many uncommitted bytes in the current term. A single proposal always
+   * fits.
+   */
   readonly uncommittedBytesMax: number;
-  /** Bytes of committed entries handed out per Ready; one entry always fits. */
+  /** Bytes of committed entries returned per Ready. A single entry always fits. */
   readonly committedBytesMax: number;
 }
 
@@ -78,5 +81,5 @@ export interface RaftConfig extends Tuning {
   readonly prng: Prng;
 }
 
-/** Why a proposal was surely not taken. */
+/** The reason why a proposal was rejected. A rejected proposal was not appended. */
 export type Refusal = 'not-leader' | 'transferring' | 'overloaded' | 'conf-change-pending' | 'invalid';

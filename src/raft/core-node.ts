@@ -15,7 +15,7 @@ import {
   type SoftState,
 } from './types.ts';
 
-/** A leader's view of another member, in any engine. */
+/** The leader's view of a follower, in either engine. */
 export interface FollowerProgress {
   readonly member: MemberId;
   readonly state: ProgressState;
@@ -23,10 +23,10 @@ export interface FollowerProgress {
   readonly recentActive: boolean;
 }
 
-/** A Ready that must be synced, was handed out and is not known to be durable. */
+/** A Ready that was returned to the caller and has not been reported as durable yet. */
 interface Unpersisted {
   readonly seq: number;
-  /** The last entry (or snapshot) in it and its term; 0 where it had none. */
+  /** The index and term of the Ready's last entry or snapshot; 0 if it had neither. */
   readonly lastIndex: number;
   readonly lastTerm: number;
   readonly term: number;
@@ -34,18 +34,18 @@ interface Unpersisted {
 }
 
 /**
- * The core of any engine as a program drives it: while `hasReady()`, take a `Ready`, do what it says, and report back
- * through `persisted` and `applied`.
+ * The interface to the core of either engine. While `hasReady()` is true, the caller takes a `Ready`, carries
+ * it out, and reports progress through `persisted` and `applied`.
  */
 export abstract class CoreNode<M = unknown> {
   readonly #state: CoreState<M>;
   readonly #unpersisted = new RingQueue<Unpersisted>();
   #seq = 0;
-  /** The end of the log as it was handed out to be written last. */
+  /** The last log index at the time of the latest Ready. */
   #writtenIndex: number;
   #softState: SoftState;
   #hardState: HardState;
-  /** Committed entries up to here were handed out to be applied. */
+  /** The last committed index that was returned to the caller to apply. */
   #handedOut: number;
 
   constructor(state: CoreState<M>) {
@@ -74,7 +74,7 @@ export abstract class CoreNode<M = unknown> {
   get appliedIndex(): number {
     return this.#state.appliedIndex;
   }
-  /** The own log is durable up to here. */
+  /** The last index that is durable in the local log. */
   get persistedIndex(): number {
     return this.#state.persistedIndex;
   }
@@ -90,14 +90,14 @@ export abstract class CoreNode<M = unknown> {
   get lastStampMs(): number {
     return this.#state.log.lastStampMs;
   }
-  /** What the log takes in memory since its last compaction. */
+  /** The memory used by the log entries since the last compaction, in bytes. */
   get logBytes(): number {
     return this.#state.log.bytes;
   }
   get uncommittedBytes(): number {
     return this.#state.uncommittedBytes;
   }
-  /** Index of a snapshot that was taken and waits in the next Ready, else 0. */
+  /** The index of the accepted snapshot that the next Ready will contain, or 0. */
   get pendingSnapshotIndex(): number {
     return this.#state.pendingSnapshot?.index ?? 0;
   }
@@ -106,56 +106,56 @@ export abstract class CoreNode<M = unknown> {
     return this.#state.log.termAt(index);
   }
 
-  /** Entries from `from` up to, not including, `to`. */
+  /** Returns the entries in the index range [from, to). */
   entries(from: number, to: number): readonly Entry[] {
     return this.#state.log.slice(from, to);
   }
 
-  /** The first index from which on the log takes no more than `bytes` in memory. */
+  /** Returns the first index of the longest log suffix that fits in `bytes` of memory. */
   indexFromEnd(bytes: number): number {
     return this.#state.log.indexFromEnd(bytes);
   }
 
-  // What each engine does in its own way.
+  // Implemented by each engine.
 
-  /** Whether the leader was heard of lately. */
+  /** True if a message from the leader arrived recently. */
   abstract readonly hearsLeader: boolean;
-  /** How many ticks may pass at once as long as nothing happens but time; 1: each counts. */
+  /** How many ticks the caller can deliver at once while the node is idle. 1 means that every tick matters. */
   get restTicks(): number {
     return 1;
   }
-  /** The configuration at an index from the last compaction on. */
+  /** Returns the configuration at `index`, which must not be compacted. */
   abstract confStateAt(index: number): ConfState;
-  /** What a leader knows of the others; anybody else knows nothing. */
+  /** The replication progress of the followers. Empty unless this node is the leader. */
   abstract progress(): readonly FollowerProgress[];
   abstract step(message: M | InstallSnapshot): void;
-  /** Appends as the leader. Gives the entry's index, or why it was surely not taken. */
+  /** Appends an entry on the leader. Returns the entry's index, or the reason why it was rejected. */
   abstract propose(data: Uint8Array, stampMs: number): number | Refusal;
   /**
-   * Asks for the index that a read of `from` must include; as leader: at least `minIndex`. False when there is nobody to
-   * ask, or too many wait.
+   * Requests a read index for the member `from`; on the leader, the index is at least `minIndex`. Returns
+   * false if no leader is known or too many reads are pending.
    */
   abstract readIndex(
     context: number,
     asker: { readonly from: MemberId; readonly minIndex: number; readonly stampMs: number },
   ): boolean;
-  /** The leader's process is surely gone. */
+  /** Reports that the leader's process is known to have exited. */
   abstract forgetLeader(): void;
 
-  // What becomes of the followers.
+  // Reports about followers.
 
   reportUnreachable(to: MemberId): void {
     const peer = this.#state.peer(to);
     if (peer?.state === 'replicate') peer.becomeProbe();
   }
 
-  /** A snapshot of that index is on its way to the member. */
+  /** Reports that a snapshot at `index` is being sent to the member. */
   snapshotStarted(to: MemberId, index: number): void {
     const peer = this.#state.peer(to);
     if (peer?.state === 'snapshot') peer.snapshotIndex = index;
   }
 
-  /** The snapshot will not arrive: the member is tried again when it is heard next. */
+  /** Reports that the snapshot transfer failed. Replication resumes when the member next responds. */
   snapshotFailed(to: MemberId): void {
     const peer = this.#state.peer(to);
     if (peer?.state !== 'snapshot') return;
@@ -164,17 +164,17 @@ export abstract class CoreNode<M = unknown> {
   }
 
   /**
-   * Tells a follower the commit index at once, as far as it is known to hold the log, instead of with the next entries or
-   * heartbeat. Returns how far it has been told by now; Infinity where there is nobody to tell.
+   * Sends the commit index to a follower now, instead of with the next entries or heartbeat. Returns the
+   * highest commit index sent to that follower, or Infinity if this node does not replicate to it.
    */
   sendCommit(to: MemberId): number {
     const peer = this.#state.role === 'leader' ? this.#state.peer(to) : undefined;
     if (peer === undefined) return Infinity;
     sendCommitTo(this.#state, peer);
-    return peer.toldCommit;
+    return peer.sentCommitIndex;
   }
 
-  // What the core wants done.
+  // Output of the core.
 
   hasReady(): boolean {
     const state = this.#state;
@@ -215,7 +215,8 @@ export abstract class CoreNode<M = unknown> {
       readStates: state.readStates,
       snapshotsWanted: state.snapshotsWanted,
     };
-    // Of the others nobody need say that they are durable: in a cluster at rest nothing is written for days.
+    // Track only Readys that need a sync. An idle cluster writes nothing for days, so the others would pile
+    // up.
     if (ready.mustSync) {
       this.#unpersisted.push({
         seq: ready.seq,
@@ -237,22 +238,23 @@ export abstract class CoreNode<M = unknown> {
   }
 
   /**
-   * Entries from `index` on are to be written, or all of them with a snapshot, so what pending writes put there does
-   * not last, be it even the same: a write in between may hold others.
+   * Entries from `index` on (all entries, after a snapshot) are about to be rewritten, so pending writes no
+   * longer count for those indexes. This holds even for identical entries, because a write in between may
+   * contain different ones.
    */
   #overtake(index: number): void {
     const isReplaced = index <= this.#writtenIndex;
     this.#writtenIndex = this.#state.log.lastIndex;
     for (let left = isReplaced ? this.#unpersisted.length : 0; left > 0; left--) {
       const write = this.#unpersisted.shift();
-      assert(write !== undefined, 'as many writes are pending as were counted');
+      assert(write !== undefined, 'the queue holds as many pending writes as were counted');
       const lasts = write.lastIndex < index;
       const lastTerm = lasts ? write.lastTerm : (this.#state.log.termAt(index - 1) ?? 0);
       this.#unpersisted.push(lasts ? write : { ...write, lastIndex: index - 1, lastTerm });
     }
   }
 
-  /** Everything of this Ready and those before it is durable. */
+  /** Reports that the Ready `seq` and all earlier ones are durable. */
   persisted(seq: number): void {
     const state = this.#state;
     for (
@@ -262,7 +264,7 @@ export abstract class CoreNode<M = unknown> {
     ) {
       this.#unpersisted.shift();
       state.durableVote = next;
-      // Entries that were replaced meanwhile are durable in vain.
+      // Ignore entries that were replaced while they were being written.
       if (next.lastIndex > state.persistedIndex && state.log.termAt(next.lastIndex) === next.lastTerm) {
         state.persistedIndex = next.lastIndex;
       }
@@ -270,8 +272,8 @@ export abstract class CoreNode<M = unknown> {
   }
 
   /**
-   * The state machine has executed everything up to `index`. An index below that of a snapshot that was taken
-   * meanwhile is late, and says nothing.
+   * Reports that the state machine has applied all entries up to `index`. A late report for an index below an
+   * installed snapshot is ignored.
    */
   applied(index: number): void {
     const state = this.#state;
@@ -279,10 +281,10 @@ export abstract class CoreNode<M = unknown> {
     state.appliedIndex = Math.max(state.appliedIndex, index);
   }
 
-  /** Forgets the log up to `index`: the state on disk holds it. */
+  /** Discards the log up to `index`. The state on disk must already include those entries. */
   compact(index: number): void {
     const { log, appliedIndex } = this.#state;
-    assert(index <= appliedIndex, 'what is not applied is not forgotten');
+    assert(index <= appliedIndex, 'only applied entries are compacted');
     if (index >= log.firstIndex) log.compact(index);
   }
 

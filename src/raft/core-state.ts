@@ -5,31 +5,34 @@ import type { Progress } from './tracker/progress.ts';
 import type { Entry, EntryType, MemberId, ReadState, Role, SnapshotMeta } from './types.ts';
 
 /**
- * What the core of every engine keeps: the log, how far it has come here, and what is to be done next. Who leads, whom a
- * leader feeds and what it takes to commit is up to the engine.
+ * The state that both engines share: the log, its commit and apply positions, and the pending output. Each
+ * engine decides who leads, who is replicated to, and when an entry is committed.
  */
 export abstract class CoreState<M = unknown> {
   readonly log: RaftLog;
   term: number;
   votedFor: MemberId;
-  /** The own vote and term as they are on disk. */
+  /** This member's term and vote as stored on disk. */
   durableVote: { readonly term: number; readonly votedFor: MemberId };
   commitIndex: number;
-  /** The state machine has executed everything up to here. */
+  /** The last index applied to the state machine. */
   appliedIndex: number;
-  /** The own log is durable up to here. */
+  /** The last index that is durable in the local log. */
   persistedIndex: number;
-  /** The first entry that was not handed out to be persisted. */
+  /** The first index that has not been returned in a Ready to be persisted. */
   unstableIndex: number;
   pendingSnapshot: SnapshotMeta | null = null;
-  /** Bytes that this leader appended and that are not committed. */
+  /** Bytes that this leader has appended but not yet committed. */
   uncommittedBytes = 0;
-  /** Whether there may be something to send to followers. */
+  /** True if some follower may need entries. */
   appendsDue = false;
 
-  /** To send at once, because nothing in them depends on this server's disk. */
+  /** Messages that can be sent at once, because they do not depend on this server's disk. */
   messages: M[] = [];
-  /** To send when all that was decided before them is durable, because the receiver counts on it after a crash here. */
+  /**
+   * Messages to send after all earlier changes are durable, because the receiver relies on them surviving a
+   * crash.
+   */
   messagesAfterAppend: M[] = [];
   readStates: ReadState[] = [];
   snapshotsWanted: MemberId[] = [];
@@ -44,21 +47,21 @@ export abstract class CoreState<M = unknown> {
     this.appliedIndex = appliedIndex;
     this.persistedIndex = this.log.lastIndex;
     this.unstableIndex = this.log.lastIndex + 1;
-    assert(this.commitIndex <= this.log.lastIndex, 'what is committed is in the log');
-    assert(appliedIndex >= baseIndex, 'the log reaches back to the state');
+    assert(this.commitIndex <= this.log.lastIndex, 'committed entries are in the log');
+    assert(appliedIndex >= baseIndex, 'the log has no gap after the applied index');
   }
 
   abstract readonly id: MemberId;
-  /** Without the entries that it started from: they would stay in memory for good. */
+  /** The settings, without the initial entries, which would otherwise never be garbage collected. */
   abstract readonly config: LogTuning;
   abstract readonly role: Role;
   abstract readonly leaderId: MemberId;
 
-  /** What a leader knows of the others. */
+  /** The leader's replication progress for each other member. */
   abstract readonly peers: Iterable<Progress>;
   abstract peer(member: MemberId): Progress | undefined;
 
-  /** Sends entries that follow the one at `prevIndex`; the receiver is told that `commitIndex` is committed. */
+  /** Sends the entries that follow `prevIndex`, together with the commit index. */
   abstract sendAppend(
     to: MemberId,
     prevIndex: number,
@@ -67,7 +70,10 @@ export abstract class CoreState<M = unknown> {
     commitIndex: number,
   ): void;
 
-  /** Answers that, once it is true of the disk, too; the fields are those of `AppendEntriesResponse`. */
+  /**
+   * Responds to an append once the response is durable. The arguments are the fields of
+   * `AppendEntriesResponse`.
+   */
   abstract answerAppend(
     to: MemberId,
     success: boolean,
@@ -76,7 +82,7 @@ export abstract class CoreState<M = unknown> {
     hintTerm: number,
   ): void;
 
-  /** As leader: appends as long as not too much waits to be committed; one entry always fits. */
+  /** Appends an entry on the leader, unless too many bytes are uncommitted. A single entry always fits. */
   propose(data: Uint8Array, stampMs: number): number | 'overloaded' {
     const { uncommittedBytes } = this;
     if (uncommittedBytes > 0 && uncommittedBytes + data.length > this.config.uncommittedBytesMax)
@@ -84,7 +90,7 @@ export abstract class CoreState<M = unknown> {
     return this.appendOwn('normal', data, stampMs);
   }
 
-  /** As leader. The stamp is raised where it would fall behind the last entry's. */
+  /** Appends an entry on the leader. The timestamp is raised if it is below that of the previous entry. */
   appendOwn(type: EntryType, data: Uint8Array, stampMs: number): number {
     const index = this.log.lastIndex + 1;
     this.append({ index, term: this.term, type, stampMs: Math.max(stampMs, this.log.lastStampMs), data });
@@ -93,14 +99,14 @@ export abstract class CoreState<M = unknown> {
     return index;
   }
 
-  /** What stood in the place of the entry was truncated. */
+  /** Appends an entry. The caller must have truncated any conflicting entry at that index. */
   append(entry: Entry): void {
     this.log.append(entry);
   }
 
-  /** Removes the entry at `index` and those behind it: the leader has others (§5.3). */
+  /** Removes the entries at `index` and later, which conflict with the leader's log (§5.3). */
   truncateFrom(index: number): void {
-    assert(index > this.commitIndex, 'what is committed is never replaced');
+    assert(index > this.commitIndex, 'committed entries are never replaced');
     this.log.truncateFrom(index);
     this.persistedIndex = Math.min(this.persistedIndex, index - 1);
     this.unstableIndex = Math.min(this.unstableIndex, index);
@@ -115,7 +121,7 @@ export abstract class CoreState<M = unknown> {
     this.commitIndex = index;
   }
 
-  /** A snapshot takes the place of state and log. */
+  /** Replaces the state and the log with a snapshot. */
   restore(snapshot: SnapshotMeta): void {
     this.log.reset(snapshot.index, snapshot.term, snapshot.stampMs);
     this.commitIndex = snapshot.index;

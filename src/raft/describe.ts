@@ -15,12 +15,12 @@ import type {
 } from './types.ts';
 import { NO_MEMBER, generationOf, serverOf } from './types.ts';
 
-/** Longest piece of an entry's data that is printed; the rest is told as a number of bytes. */
+/** How many bytes of an entry's data are printed. For longer data, the total size follows. */
 const DATA_BYTES_SHOWN = 40;
-/** Entries of one list that are printed one by one; a longer list is told by its ends. */
+/** How many entries of a list are printed. For a longer list, only the first and last are. */
 const ENTRIES_SHOWN = 6;
 
-/** `3`, or `3.1` in the first life after a rebuild; `none` for no member. */
+/** Formats a member id: `3`, `3.1` after the server's first rebuild, or `none`. */
 export function describeMember(member: MemberId): string {
   if (member === NO_MEMBER) return 'none';
   const generation = generationOf(member);
@@ -29,7 +29,7 @@ export function describeMember(member: MemberId): string {
 
 const members = (list: readonly MemberId[]): string => `(${list.map(describeMember).join(' ')})`;
 
-/** `(1 2 3)`, `(1 2 3)&(1 4) learners(5) next(6)`. */
+/** Formats a configuration, for example `(1 2 3)` or `(1 2 3)&(1 4) learners(5) next(6)`. */
 export function describeConfState(conf: ConfState): string {
   let line = members(conf.voters);
   if (conf.votersOutgoing.length > 0) line += `&${members(conf.votersOutgoing)}`;
@@ -44,13 +44,13 @@ const stepSigns: Record<ConfChangeStep['type'], string> = {
   remove: '-',
 };
 
-/** `+4 ~5 -2` (voter, learner, removed), or `leave-joint`. */
+/** Formats a membership change: `+4 ~5 -2` (voter, learner, removed), or `leave-joint`. */
 export function describeConfChange(change: ConfChange): string {
   if (change.steps.length === 0) return 'leave-joint';
   return change.steps.map((step) => stepSigns[step.type] + describeMember(step.member)).join(' ');
 }
 
-/** Printable ASCII in quotes, anything else in hexadecimal; cut after some bytes. */
+/** Formats printable ASCII in quotes and other data in hexadecimal. Long data is truncated. */
 export function describeData(data: Uint8Array): string {
   const shown = data.subarray(0, DATA_BYTES_SHOWN);
   const rest = data.length > shown.length ? `…${data.length}B` : '';
@@ -60,18 +60,18 @@ export function describeData(data: Uint8Array): string {
     : `x${Buffer.from(shown).toString('hex')}${rest}`;
 }
 
-/** `7/2 "set x"`: index, term, data. A stamp other than 0 stands after `@`. */
+/** Formats an entry as index, term and data: `7/2 "set x"`. A nonzero timestamp follows an `@`. */
 export function describeEntry(entry: Entry): string {
   const stamp = entry.stampMs === 0 ? '' : `@${entry.stampMs}`;
-  const place = `${entry.index}/${entry.term}${stamp}`;
+  const position = `${entry.index}/${entry.term}${stamp}`;
   if (entry.type === 'conf-change') {
     const content = decodeConfEntry(entry.data);
-    return `${place} conf ${content === null ? describeData(entry.data) : describeConfChange(content.change)}`;
+    return `${position} conf ${content === null ? describeData(entry.data) : describeConfChange(content.change)}`;
   }
-  return entry.data.length === 0 ? `${place} no-op` : `${place} ${describeData(entry.data)}`;
+  return entry.data.length === 0 ? `${position} no-op` : `${position} ${describeData(entry.data)}`;
 }
 
-/** Entries in brackets; of a long list only the first, the last and how many. */
+/** Formats entries in brackets. A long list is shown as its first entry, last entry and length. */
 export function describeEntries(entries: readonly Entry[]): string {
   if (entries.length <= ENTRIES_SHOWN) return `[${entries.map(describeEntry).join(', ')}]`;
   const first = entries[0] as Entry;
@@ -83,7 +83,7 @@ export function describeHardState(state: HardState): string {
   return `term ${state.term} vote ${describeMember(state.votedFor)} commit ${state.commitIndex}`;
 }
 
-/** `leader`, `candidate`, `follower of 2`, or `follower` alone when it knows no leader. */
+/** Formats a role: `leader`, `candidate`, `follower of 2`, or `follower` if no leader is known. */
 export function describeSoftState({ role, leaderId }: SoftState): string {
   return role === 'leader' || leaderId === NO_MEMBER ? role : `${role} of ${describeMember(leaderId)}`;
 }
@@ -102,7 +102,7 @@ export function describeRefusal(result: number | Refusal): string {
   return typeof result === 'number' ? `index ${result}` : `refused: ${result}`;
 }
 
-/** `1->2 t3 Append prev 4/2 commit 4 [5/3 "x"]`: who to whom, term, and what the message carries. */
+/** Formats a message as sender, receiver, term and content: `1->2 t3 Append prev 4/2 commit 4 [5/3 "x"]`. */
 export function describeMessage(message: Message): string {
   return `${describeMember(message.from)}->${describeMember(message.to)} t${message.term} ${body(message)}`;
 }
@@ -140,7 +140,7 @@ function body(message: Message): string {
 
 const round = (readRound: number): string => (readRound === 0 ? '' : ` round ${readRound}`);
 
-/** Everything of a Ready that is not empty, in the order in which it is to be done. */
+/** Formats the non-empty parts of a Ready, in the order in which they must be carried out. */
 export function describeReady(ready: Ready): string {
   const parts = [`ready ${ready.seq}`];
   if (ready.softState !== null) parts.push(describeSoftState(ready.softState));
@@ -158,7 +158,7 @@ export function describeReady(ready: Ready): string {
 
 const messages = (list: readonly Message[]): string => `{${list.map(describeMessage).join('; ')}}`;
 
-/** What a line about a node tells; RawNode has it all. */
+/** The part of RawNode that `describeNode` prints. */
 export interface DescribedNode {
   readonly id: MemberId;
   readonly term: number;
@@ -174,7 +174,7 @@ export interface DescribedNode {
   confState(): ConfState;
 }
 
-/** `2 follower of 1 t3 vote none log 1..5/2 persisted 5 commit 4 applied 4 (1 2 3)`. */
+/** Formats a node: `2 follower of 1 t3 vote none log 1..5/2 persisted 5 commit 4 applied 4 (1 2 3)`. */
 export function describeNode(node: DescribedNode): string {
   return [
     `${describeMember(node.id)} ${describeSoftState(node)} t${node.term} vote ${describeMember(node.votedFor)}`,

@@ -4,27 +4,30 @@ import type { Raft } from './raft.ts';
 import { members } from './confchange/apply.ts';
 import { NO_MEMBER, type MemberId, type RequestVote } from './types.ts';
 
-/** Asks whether an election could be won before one is started, so that a member that was cut off disturbs nobody. */
+/**
+ * Checks whether an election can be won before starting one, so that a partitioned member cannot disrupt the
+ * cluster.
+ */
 export function preCampaign(raft: Raft): void {
   if (!raft.promotable) return;
   raft.becomePreCandidate();
   requestVotes(raft, { preVote: true, transfer: false });
-  // Nothing is promised by a pre-vote, so the own one counts at once.
+  // A pre-vote promises nothing, so the member's own pre-vote counts without being durable.
   countVote(raft, raft.id, true);
 }
 
-/** `transfer`: the leader asked for it, so nobody need protect that leader. */
+/** Starts an election. With `transfer`, the leader requested it, so voters do not protect that leader. */
 export function campaign(raft: Raft, transfer: boolean): void {
   if (!raft.promotable) return;
   raft.becomeCandidate();
   requestVotes(raft, { preVote: false, transfer });
-  // The own vote is counted once it is durable: see `RawNode.persisted`.
+  // The candidate's own vote is counted once it is durable: see `RawNode.persisted`.
 }
 
 /**
- * Vote requests leave after the new term is durable, though they promise nothing: a candidate that forgot its term
- * in a crash, and part of its log with it, would ask in that term again, and take a late answer to the longer log
- * for one to the shorter.
+ * Vote requests are sent only after the new term is durable. Otherwise a candidate that lost its term and
+ * part of its log in a crash could campaign in the same term again, and count a late vote that was granted to
+ * its longer log.
  */
 function requestVotes(raft: Raft, { preVote, transfer }: { preVote: boolean; transfer: boolean }): void {
   for (const member of members(raft.conf)) {
@@ -44,7 +47,7 @@ function requestVotes(raft: Raft, { preVote, transfer }: { preVote: boolean; tra
   }
 }
 
-/** An answer, or the own vote. Each member's first one of a campaign counts. */
+/** Counts a vote, including the candidate's own. Only each member's first response in a campaign counts. */
 export function countVote(raft: Raft, from: MemberId, granted: boolean): void {
   if (!raft.votes.has(from)) raft.votes.set(from, granted);
   const result = jointVoteResult(raft.conf, (voter) => raft.votes.get(voter));
@@ -56,12 +59,12 @@ export function countVote(raft: Raft, from: MemberId, granted: boolean): void {
   }
 }
 
-/** Whether a leader was heard so recently that nobody should be helped to replace it (thesis §4.2.3, §6.4.1). */
+/** True if the leader was heard from so recently that vote requests must be ignored (thesis §4.2.3, §6.4.1). */
 export function hearsLeader(raft: Raft): boolean {
   return raft.leaderId !== NO_MEMBER && raft.electionElapsed < raft.config.electionTicks;
 }
 
-/** A request of this term, or, for a pre-vote, of one to come. */
+/** Handles a vote request for the current term, or a pre-vote request for a future term. */
 export function handleRequestVote(raft: Raft, message: RequestVote): void {
   const { from, preVote, lastLogIndex, lastLogTerm } = message;
   const free =
@@ -73,7 +76,7 @@ export function handleRequestVote(raft: Raft, message: RequestVote): void {
     (lastLogTerm === raft.log.lastTerm && lastLogIndex >= raft.log.lastIndex);
   const granted = free && upToDate;
   if (granted && !preVote) {
-    // Who helps another to this term no longer asks for the next one.
+    // A pre-candidate that votes for another member in this term abandons its own campaign.
     if (raft.role === 'pre-candidate') raft.becomeFollower(raft.term, NO_MEMBER);
     raft.votedFor = from;
     raft.resetElectionTimer();
@@ -83,7 +86,7 @@ export function handleRequestVote(raft: Raft, message: RequestVote): void {
     type: 'RequestVoteResponse',
     from: raft.id,
     to: from,
-    // A pre-vote is granted for the term that was asked for; a refusal tells the own one.
+    // A granted pre-vote carries the requested term; a rejection carries the voter's current term.
     term: preVote && granted ? message.term : raft.term,
     preVote,
     granted,

@@ -1,4 +1,4 @@
-/** The Raft core as a library: consensus without I/O, clock or chance of its own. */
+/** The Raft core as a library. It does no I/O, reads no clock, and takes its randomness from the caller. */
 export { createPrng, type Prng } from '../base/prng.ts';
 export { RawNode, type PeerProgress } from './raw-node.ts';
 export type { Ready } from './ready.ts';

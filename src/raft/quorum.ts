@@ -3,12 +3,12 @@ import type { ConfState, MemberId } from './types.ts';
 export type VoteResult = 'won' | 'lost' | 'pending';
 
 /**
- * The highest index that a majority of the voters has reached. No voters agree to everything: it is how the empty
- * half of a joint configuration never holds the other half up.
+ * Returns the highest index that a majority of the voters has reached. An empty set of voters agrees to
+ * everything, so the empty half of a joint configuration never blocks the other half.
  */
 export function committedIndex(voters: readonly MemberId[], matchIndex: (voter: MemberId) => number): number {
   if (voters.length === 0) return Infinity;
-  // Kept in falling order as they come; a handful of voters, and asked for with every acknowledgement.
+  // Insertion sort, descending: there are few voters, and this runs for every acknowledgement.
   const indexes: number[] = [];
   for (const voter of voters) {
     const index = matchIndex(voter);
@@ -19,7 +19,10 @@ export function committedIndex(voters: readonly MemberId[], matchIndex: (voter: 
   return indexes[voters.length >> 1] ?? 0;
 }
 
-/** How a vote stands; `vote` gives undefined for a voter that has not answered. No voters agree to everything. */
+/**
+ * Tallies a vote. `vote` returns undefined for a voter that has not responded. An empty set of voters always
+ * wins.
+ */
 export function voteResult(
   voters: readonly MemberId[],
   vote: (voter: MemberId) => boolean | undefined,
@@ -39,12 +42,12 @@ export function voteResult(
 
 type Voters = Pick<ConfState, 'voters' | 'votersOutgoing'>;
 
-/** What both majorities of a joint configuration have reached (paper §6); of a simple one, what its majority has. */
+/** Returns the highest index that both majorities of a joint configuration have reached (paper §6). */
 export function jointCommittedIndex(conf: Voters, matchIndex: (voter: MemberId) => number): number {
   return Math.min(committedIndex(conf.voters, matchIndex), committedIndex(conf.votersOutgoing, matchIndex));
 }
 
-/** A vote is won with both majorities, and lost as soon as one of them cannot be had any more. */
+/** A vote is won with both majorities, and lost as soon as either majority becomes impossible. */
 export function jointVoteResult(conf: Voters, vote: (voter: MemberId) => boolean | undefined): VoteResult {
   const incoming = voteResult(conf.voters, vote);
   const outgoing = voteResult(conf.votersOutgoing, vote);

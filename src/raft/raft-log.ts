@@ -1,32 +1,35 @@
 import { assert } from '../base/assert.ts';
 import type { Entry } from './types.ts';
 
-/** Compacted entries that may lie in the array before it is cut, so that compaction costs little each time. */
+/**
+ * How many compacted slots may remain in the array before it is copied. This amortizes the cost of
+ * compaction.
+ */
 const SLACK_ENTRIES = 4_096;
 
-/** What an entry takes in memory beside its data: the object, and its view of the bytes. Of a small one that is most. */
+/** The memory overhead of an entry (the object and its byte view), which dominates for small entries. */
 export const ENTRY_BYTES = 200;
 
 const bytesOf = (entry: Entry | undefined): number =>
   entry === undefined ? 0 : ENTRY_BYTES + entry.data.length;
 
-/** Stands where a compacted entry was, so that its data is free at once. */
+/** A placeholder for compacted entries, so that their data can be garbage collected at once. */
 const COMPACTED: Entry = { index: 0, term: 0, type: 'normal', stampMs: 0, data: new Uint8Array(0) };
 
 /**
- * The log since the last compaction, in memory. It starts behind a base: the index and term of the entry before its
- * first one. Indexes are contiguous, terms and stamps never fall.
+ * The in-memory log since the last compaction. It starts after a base: the index and term of the last
+ * compacted entry. Indexes are contiguous, and terms and timestamps never decrease.
  */
 export class RaftLog {
   #entries: Entry[];
-  /** Entries at the start of the array that were compacted. */
+  /** The number of compacted slots at the start of the array. */
   #skipped = 0;
   #baseIndex: number;
   #baseTerm: number;
   #baseStampMs: number;
   #bytes = 0;
 
-  /** `baseStampMs` counts only while the log is empty; later stamps are told by the entries. */
+  /** `baseStampMs` is used only while the log is empty; after that, the last entry provides the timestamp. */
   constructor(baseIndex: number, baseTerm: number, entries: readonly Entry[], baseStampMs = 0) {
     this.#baseStampMs = baseStampMs;
     this.#baseIndex = baseIndex;
@@ -51,17 +54,20 @@ export class RaftLog {
     return this.#last()?.stampMs ?? this.#baseStampMs;
   }
 
-  /** What all entries take in memory. */
+  /** The memory used by all entries, in bytes. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The term of the entry at `index`, also of the one before the first; undefined where the log does not reach. */
+  /**
+   * Returns the term of the entry at `index` (including the base), or undefined if the index is outside the
+   * log.
+   */
   termAt(index: number): number | undefined {
     return index === this.#baseIndex ? this.#baseTerm : this.#at(index)?.term;
   }
 
-  /** Entries from `from` up to, not including, `to`; both within the log. */
+  /** Returns the entries in the index range [from, to), which must be within the log. */
   slice(from: number, to: number): Entry[] {
     if (from <= this.#baseIndex || to > this.lastIndex + 1 || from > to) {
       assert(false, `entries ${from} to ${to} are in the log`);
@@ -69,7 +75,7 @@ export class RaftLog {
     return this.#entries.slice(this.#position(from), this.#position(to));
   }
 
-  /** Entries from `from` on, as many as fit the bounds, but at least one where there is one. */
+  /** Returns as many entries from `from` on as fit the limits, but at least one if any exists. */
   sliceWithin(from: number, countMax: number, bytesMax: number): Entry[] {
     const start = this.#position(from);
     const end = Math.min(this.#entries.length, start + countMax);
@@ -81,7 +87,7 @@ export class RaftLog {
     return this.#entries.slice(start, at);
   }
 
-  /** Bytes of the data of those entries from `from` up to, not including, `to` that are of the term. */
+  /** Returns the total data size of the entries of `term` in the index range [from, to). */
   bytesOfTerm(term: number, from: number, to: number): number {
     let bytes = 0;
     const end = this.#position(to);
@@ -93,7 +99,7 @@ export class RaftLog {
   }
 
   append(entry: Entry): void {
-    // Once for every entry of the cluster: messages of assertions are made only when they fail.
+    // This runs for every entry, so the assertion message is built only on failure.
     if (entry.index !== this.lastIndex + 1 || entry.term < this.lastTerm) {
       assert(false, `entry ${entry.index}/${entry.term} follows ${this.lastIndex}/${this.lastTerm}`);
     }
@@ -101,15 +107,15 @@ export class RaftLog {
     this.#bytes += bytesOf(entry);
   }
 
-  /** Removes the entry at `index` and all behind it. */
+  /** Removes the entries at `index` and later. */
   truncateFrom(index: number): void {
-    assert(index > this.#baseIndex, 'what was compacted is not truncated');
+    assert(index > this.#baseIndex, 'compacted entries are never truncated');
     const position = this.#position(index);
     for (let at = position; at < this.#entries.length; at++) this.#bytes -= bytesOf(this.#entries[at]);
     this.#entries.length = position;
   }
 
-  /** Removes all entries up to and with `index`. */
+  /** Removes all entries up to and including `index`. */
   compact(index: number): void {
     const last = this.#at(index);
     if (last === undefined) assert(false, `entry ${index} is in the log`);
@@ -125,7 +131,7 @@ export class RaftLog {
     if (this.#skipped > SLACK_ENTRIES && this.#skipped * 2 > this.#entries.length) this.#cut();
   }
 
-  /** Forgets everything: the log goes on behind a snapshot. */
+  /** Discards all entries, so that the log continues after a snapshot. */
   reset(index: number, term: number, stampMs: number): void {
     this.#entries = [];
     this.#skipped = 0;
@@ -136,13 +142,13 @@ export class RaftLog {
   }
 
   /**
-   * The last index, at most `index`, whose term is at most `term`: what a log that ends with `term` could share
-   * with this one. With the other side doing the same, backing up takes one round a term (paper §5.3, end). Where
-   * the search leaves the log at its start, the base is given, or `index` itself (term 0) if it lies before that.
+   * Returns the last index up to `index` whose term is at most `term`: the last entry that could match a log
+   * ending in `term`. When both sides do this, finding the common prefix takes one round trip per term (paper
+   * §5.3, end). If no entry qualifies, returns the base, or `index` with term 0 if `index` is below the base.
    */
   lastWithTermAtMost(index: number, term: number): { index: number; term: number } {
     if (index < this.#baseIndex) return { index, term: 0 };
-    // Terms never fall along the log, so the end of those that are at most `term` is found by halving.
+    // Terms never decrease along the log, so a binary search works.
     let low = this.#baseIndex;
     let high = Math.min(index, this.lastIndex);
     while (low < high) {
@@ -153,7 +159,7 @@ export class RaftLog {
     return { index: low, term: this.termAt(low) ?? 0 };
   }
 
-  /** The first index from which on the entries take no more than `bytes` in memory. */
+  /** Returns the first index of the longest log suffix that fits in `bytes` of memory. */
   indexFromEnd(bytes: number): number {
     let rest = bytes;
     for (let index = this.lastIndex; index > this.#baseIndex; index--) {

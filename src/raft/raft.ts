@@ -17,7 +17,7 @@ import {
   type SnapshotMeta,
 } from './types.ts';
 
-/** A message without what every message has; the sender and its term are filled in. */
+/** A message without its sender and term, which `send` fills in. */
 export type Outgoing = Message extends infer M
   ? M extends Message
     ? Omit<M, 'from' | 'term'>
@@ -25,8 +25,8 @@ export type Outgoing = Message extends infer M
   : never;
 
 /**
- * The state of one Raft member, and the changes to it that do not depend on a role (paper, figure 2). The `step-*`
- * files say what each role does with a message; `RawNode` wraps it all up for the outside.
+ * The state of one Raft member, and the transitions that do not depend on its role (paper, figure 2). The
+ * `step-*` files define how each role handles messages, and `RawNode` is the public interface.
  */
 export class Raft extends CoreState<Message> {
   readonly id: MemberId;
@@ -37,17 +37,17 @@ export class Raft extends CoreState<Message> {
 
   role: Role = 'follower';
   leaderId: MemberId = NO_MEMBER;
-  /** A leader told this member that it has acknowledged entries up to here, and its log ended before. */
+  /** An index that this member acknowledged according to the leader, but that is missing from its log. */
   lostIndex = 0;
 
-  /** Ticks since the last sign of a leader, or, as leader, since the last check of the quorum. */
+  /** Ticks since the last message from the leader or, on the leader, since the last quorum check. */
   electionElapsed = 0;
   heartbeatElapsed = 0;
-  /** Drawn anew for every wait, from [electionTicks, 2 × electionTicks). */
+  /** The current election timeout, drawn from [electionTicks, 2 × electionTicks) at every timer reset. */
   electionTimeout = 0;
-  /** Answers of this campaign; each member's first one counts. */
+  /** The votes received in this campaign. Only each member's first response counts. */
   votes = new Map<MemberId, boolean>();
-  /** Where leadership is being handed to, and for how many ticks so far (thesis §3.10). */
+  /** The target of the leadership transfer in progress, and the ticks since it began (thesis §3.10). */
   transferee: MemberId = NO_MEMBER;
   transferElapsed = 0;
   readonly askedReads = new AskedReads();
@@ -69,15 +69,16 @@ export class Raft extends CoreState<Message> {
   }
 
   /**
-   * Whether this member may start elections. Also when only the committed configuration has it as a voter: if the
-   * newer one is on this server alone, nobody else can win (thesis §4.2.2).
+   * True if this member can start elections. That includes a member that is a voter only in the committed
+   * configuration: if the newer configuration exists only on this server, no other server can win (thesis
+   * §4.2.2).
    */
   get promotable(): boolean {
     const votes = isVoter(this.conf, this.id) || isVoter(this.confs.at(this.commitIndex), this.id);
     return votes && this.pendingSnapshot === null;
   }
 
-  /** Whether this leader has committed an entry of its own term, and so knows what is committed (§8). */
+  /** True once this leader has committed an entry of its own term, so that its commit index is current (§8). */
   get commitIsKnown(): boolean {
     return this.log.termAt(this.commitIndex) === this.term;
   }
@@ -91,12 +92,12 @@ export class Raft extends CoreState<Message> {
   }
 
   /**
-   * For what promises nothing that is on this server's disk alone:
-   * - pre-votes, both ways: they change neither term nor vote;
-   * - what a leader sends: its term and own vote were durable before it could win, and of its own log it promises
-   *   nothing (an entry that it loses in a crash is never replaced by another of the same term, as it would have to
-   *   win a later one first); it counts its own copy when that is durable (thesis §10.2.1);
-   * - answers to heartbeats while the term and vote on disk are those in memory.
+   * Sends a message that does not depend on this server's disk:
+   * - pre-vote requests and responses, which change neither term nor vote;
+   * - the leader's messages. Its term and vote were durable before it won, and it counts its own copy of an
+   *   entry only once that is durable (thesis §10.2.1). An entry that it loses in a crash is never replaced
+   *   by another of the same term, because it would have to win a later term first;
+   * - heartbeat responses, while the term and vote on disk equal those in memory.
    */
   send(message: Outgoing): void {
     this.messages.push({ ...message, from: this.id, term: this.term });
@@ -123,12 +124,12 @@ export class Raft extends CoreState<Message> {
   }
 
   /**
-   * For what the receiver counts on after a crash here:
-   * - votes (§5.2: at most one a term), and the request for them, with which a candidate votes for itself;
+   * Sends a message after pending changes are durable, because the receiver relies on it surviving a crash:
+   * - votes (§5.2: at most one per term) and vote requests, which imply the candidate's own vote;
    * - acknowledgements of entries and snapshots (§5.3: a committed entry is on a majority of disks);
-   * - refusals, which tell only a term, go along in the same order;
-   * - answers to heartbeats in a term, or after a vote, that is not durable: they confirm a leader to its readers, and
-   *   a member that forgot its term could confirm an old leader after it has helped a new one.
+   * - rejections, to keep them in order with the other responses;
+   * - heartbeat responses while the term or vote is not durable. They confirm leadership for reads, and a
+   *   member that lost its term could confirm an old leader after voting for a new one.
    */
   sendAfterAppend(message: Outgoing): void {
     this.messagesAfterAppend.push({ ...message, from: this.id, term: this.term });
@@ -162,7 +163,7 @@ export class Raft extends CoreState<Message> {
     this.leaderId = leaderId;
   }
 
-  /** Changes nothing but the role: neither term nor vote (thesis §9.6). */
+  /** Changes only the role; the term and vote stay the same (thesis §9.6). */
   becomePreCandidate(): void {
     this.role = 'pre-candidate';
     this.leaderId = NO_MEMBER;
@@ -182,7 +183,7 @@ export class Raft extends CoreState<Message> {
     this.role = 'leader';
     this.leaderId = this.id;
     this.tracker.reset(this.conf, this.log.lastIndex);
-    // Nothing of an earlier term is committed by counting (§5.4.2): this entry carries them along.
+    // Entries of earlier terms cannot be committed by counting replicas (§5.4.2). This no-op commits them.
     this.appendOwn('normal', new Uint8Array(0), this.log.lastStampMs);
   }
 
@@ -193,7 +194,7 @@ export class Raft extends CoreState<Message> {
   }
 
   #reset(term: number): void {
-    assert(term >= this.term, 'the term never falls');
+    assert(term >= this.term, 'the term never decreases');
     if (term !== this.term) {
       this.term = term;
       this.votedFor = NO_MEMBER;
@@ -221,7 +222,7 @@ export class Raft extends CoreState<Message> {
     if (this.confs.truncateFrom(index)) this.#confChanged();
   }
 
-  /** A configuration is used from its entry on, committed or not (§6). */
+  /** A configuration takes effect when its entry is appended, whether or not it is committed (§6). */
   #activate(entry: Entry): void {
     if (entry.type !== 'conf-change') return;
     const decoded = decodeConfEntry(entry.data);
@@ -231,11 +232,11 @@ export class Raft extends CoreState<Message> {
   }
 
   #confChanged(): void {
-    // A new member is first sent the entry that made it one.
+    // Replication to a new member starts at the entry that added it.
     if (this.role === 'leader') this.tracker.follow(this.conf, this.log.lastIndex - 1);
   }
 
-  /** As leader: commits what a quorum holds, if it is of the own term (§5.3, §5.4.2). */
+  /** On the leader, commits the highest entry of the current term that a quorum has stored (§5.3, §5.4.2). */
   maybeCommit(): void {
     const index = this.tracker.committedIndex(this.conf, this.persistedIndex);
     if (index <= this.commitIndex || this.log.termAt(index) !== this.term) return;
@@ -245,7 +246,7 @@ export class Raft extends CoreState<Message> {
   }
 
   #confCommitted(): void {
-    // So it is but for the moments after a change.
+    // The common case: no membership change is in progress.
     if (!isJoint(this.conf) && isVoter(this.conf, this.id)) return;
     if (this.confs.activeIndex > this.commitIndex) return;
     if (isJoint(this.conf)) {
@@ -258,12 +259,12 @@ export class Raft extends CoreState<Message> {
     }
   }
 
-  /** A leader that is no member any more has told the others of it, and steps down (§6). */
+  /** A leader that is no longer a voter sends the final commit index to the others and steps down (§6). */
   #leave(): void {
     let best: { member: MemberId; matchIndex: number } | null = null;
     for (const { member, matchIndex } of this.tracker.peers) {
-      const told = Math.min(matchIndex, this.commitIndex);
-      this.sendAppend(member, told, this.log.termAt(told) ?? 0, [], told);
+      const sentIndex = Math.min(matchIndex, this.commitIndex);
+      this.sendAppend(member, sentIndex, this.log.termAt(sentIndex) ?? 0, [], sentIndex);
       if (this.conf.voters.includes(member) && matchIndex > (best?.matchIndex ?? -1))
         best = { member, matchIndex };
     }

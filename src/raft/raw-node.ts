@@ -6,22 +6,23 @@ import { countVote, hearsLeader, preCampaign } from './election.ts';
 import { Raft } from './raft.ts';
 import type { Ready } from './ready.ts';
 import { isVoteDurable } from './step-follower.ts';
-import { isAtRest, startReadRound, takeRead } from './step-leader.ts';
+import { isIdle, startReadRound, takeRead } from './step-leader.ts';
 import { step, tick } from './step.ts';
 import { NO_MEMBER, type ConfChange, type ConfState, type MemberId, type Message } from './types.ts';
 
-/** A leader's view of another member. */
+/** The leader's view of another member. */
 export interface PeerProgress extends FollowerProgress {
   readonly nextIndex: number;
   readonly isLearner: boolean;
 }
 
-/** Enough for an election when no disk is slow; the ticks of two members are up to one apart. */
+/** Enough time for an election if no disk is slow, given that the ticks of two members can be one apart. */
 const TICKS_BETWEEN_CANDIDATES = 2;
 
 /**
- * A Raft member as a program drives it: give it ticks, messages and proposals; while `hasReady()`, take a `Ready`,
- * do what it says, and report back through `persisted` and `applied`.
+ * The public interface of a Raft member. The caller feeds it ticks, messages and proposals. While
+ * `hasReady()` is true, the caller takes a `Ready`, carries it out, and reports progress through `persisted`
+ * and `applied`.
  */
 export class RawNode extends CoreNode<Message> {
   readonly #raft: Raft;
@@ -35,35 +36,35 @@ export class RawNode extends CoreNode<Message> {
   get votedFor(): MemberId {
     return this.#raft.votedFor;
   }
-  /** Whether the leader was heard of within the election timeout; one hears itself as long as it leads. */
+  /** True if the leader was heard from within the election timeout. Always true on the leader itself. */
   get hearsLeader(): boolean {
     return hearsLeader(this.#raft);
   }
-  /** The last entry that this member has acknowledged, where its disk has lost that since; else 0. */
+  /** The last index that this member acknowledged, if its disk has since lost that entry; otherwise 0. */
   get lostIndex(): number {
     const { lostIndex, log } = this.#raft;
     return lostIndex > log.lastIndex ? lostIndex : 0;
   }
   /**
-   * Ticks since a sign of the leader, and how many without one end in an election; for a leader: since it last checked that it
-   * reaches a quorum, and when it does so next.
+   * The election timer: ticks since the last message from the leader, and the timeout. On the leader: ticks
+   * since the last quorum check, and the interval between checks.
    */
   get patience(): { readonly elapsed: number; readonly ticks: number } {
     const { role, electionElapsed, electionTimeout, config } = this.#raft;
     return { elapsed: electionElapsed, ticks: role === 'leader' ? config.electionTicks : electionTimeout };
   }
   /**
-   * How many ticks may pass at once as long as nothing happens but time; 1: each counts. A follower that hears the next heartbeat before
-   * that need not wake up for them.
+   * How many ticks the caller can deliver at once while the node is idle; 1 means that every tick matters. A
+   * follower that receives the next heartbeat first does not need to wake up for these ticks.
    */
   override get restTicks(): number {
     const { role, config, heartbeatElapsed, electionTimeout, electionElapsed } = this.#raft;
     const { restTicks = 1 } = config;
     if (restTicks === 1 || !this.hearsLeader) return 1;
-    if (role === 'leader') return isAtRest(this.#raft) ? Math.max(1, restTicks - heartbeatElapsed) : 1;
+    if (role === 'leader') return isIdle(this.#raft) ? Math.max(1, restTicks - heartbeatElapsed) : 1;
     return role === 'follower' ? Math.min(2 * restTicks, electionTimeout - electionElapsed) : 1;
   }
-  /** Where leadership is being handed to. */
+  /** The target of the leadership transfer in progress. */
   get transferee(): MemberId {
     return this.#raft.transferee;
   }
@@ -73,12 +74,12 @@ export class RawNode extends CoreNode<Message> {
     return this.#raft.conf;
   }
 
-  /** The configuration at an index from the last compaction on. */
+  /** Returns the configuration at `index`, which must not be compacted. */
   confStateAt(index: number): ConfState {
     return this.#raft.confs.at(index);
   }
 
-  /** What a leader knows of all members, itself included; anybody else knows nothing. */
+  /** The replication progress of all members, including this one. Empty unless this member is the leader. */
   progress(): readonly PeerProgress[] {
     const raft = this.#raft;
     if (raft.role !== 'leader') return [];
@@ -104,7 +105,10 @@ export class RawNode extends CoreNode<Message> {
     return rows.sort((a, b) => a.member - b.member);
   }
 
-  /** Messages that say no more than that this member lives: they commit nothing and confirm no read, and may be sent at any time. */
+  /**
+   * Returns messages that only show that this member is alive. They commit nothing and confirm no read, so
+   * they are safe to send at any time.
+   */
   applyHeartbeats(): Message[] {
     const { id: from, role, term, leaderId, tracker } = this.#raft;
     const common = { from, term, readRound: 0 };
@@ -119,14 +123,20 @@ export class RawNode extends CoreNode<Message> {
     return mayAnswer ? [{ ...common, type: 'HeartbeatResponse', to: leaderId }] : [];
   }
 
-  // What happens to a member.
+  // Input of the core.
 
-  /** `mayCampaign`: false keeps it from asking for votes; it must notice all the same when its leader falls silent. */
+  /**
+   * Advances time by one tick. If `mayCampaign` is false, the member still detects a silent leader but starts
+   * no election.
+   */
   tick(mayCampaign = true): void {
     tick(this.#raft, mayCampaign);
   }
 
-  /** Takes a message of another member. For a `ReadIndex`, the leader's replica calls `readIndex`: it knows what else the read must include. */
+  /**
+   * Handles a message from another member. For a `ReadIndex`, the leader's replica calls `readIndex` instead,
+   * because it knows the minimum index of the read.
+   */
   step(message: Message): void {
     step(this.#raft, message);
   }
@@ -136,7 +146,7 @@ export class RawNode extends CoreNode<Message> {
     if (this.#raft.role !== 'leader') preCampaign(this.#raft);
   }
 
-  /** Appends as the leader. Gives the entry's index, or why it was surely not taken. */
+  /** Appends an entry on the leader. Returns the entry's index, or the reason why it was rejected. */
   propose(data: Uint8Array, stampMs: number): number | Refusal {
     const raft = this.#raft;
     if (raft.role !== 'leader') return 'not-leader';
@@ -144,7 +154,10 @@ export class RawNode extends CoreNode<Message> {
     return raft.propose(data, stampMs);
   }
 
-  /** Appends a change of the membership; one at a time, and only once the log of earlier terms is settled (§6). */
+  /**
+   * Appends a membership change. Only one can be in progress, and only after the leader has committed an
+   * entry of its term (§6).
+   */
   proposeConfChange(change: ConfChange, stampMs: number): number | Refusal {
     const raft = this.#raft;
     if (raft.role !== 'leader') return 'not-leader';
@@ -152,14 +165,15 @@ export class RawNode extends CoreNode<Message> {
     if (!raft.commitIsKnown || raft.confs.activeIndex > raft.commitIndex) return 'conf-change-pending';
     const conf = applyConfChange(raft.conf, change.steps);
     const data = conf === null ? null : encodeConfEntry({ change, conf });
-    // Followers drop a message with an entry that they cannot read: there must be none in the log.
+    // Followers drop messages with an undecodable entry, so such an entry must never enter the log.
     if (data === null || decodeConfEntry(data) === null) return 'invalid';
     return raft.appendOwn('conf-change', data, stampMs);
   }
 
   /**
-   * Asks for a read index, on behalf of `from` (this member by default). As leader: at least `minIndex`, confirmed by
-   * a quorum. False when there is no leader to ask, or too many wait.
+   * Requests a read index for the member `from` (default: this member). On the leader, the index is at least
+   * `minIndex` and is confirmed by a quorum. Returns false if no leader is known or too many reads are
+   * pending.
    */
   readIndex(
     context: number,
@@ -176,7 +190,7 @@ export class RawNode extends CoreNode<Message> {
     return true;
   }
 
-  /** As leader, hands leadership to a voter (thesis §3.10). Proposals are refused until then, or until it failed. */
+  /** Transfers leadership to a voter (thesis §3.10). Proposals are rejected until the transfer ends. */
   transferLeadership(to: MemberId): boolean {
     const raft = this.#raft;
     const progress = raft.tracker.get(to);
@@ -188,29 +202,30 @@ export class RawNode extends CoreNode<Message> {
     return true;
   }
 
-  /** A leader that cannot do its work any more becomes a follower in the same term. */
+  /** Makes the leader a follower in the same term, for when it can no longer do its work. */
   stepDown(): void {
     if (this.#raft.role === 'leader') this.#raft.becomeFollower(this.#raft.term, NO_MEMBER);
   }
 
   /**
-   * The leader's process is surely gone: the wait for it is cut to a few ticks, and others may be helped at once. All hear of it
-   * at the same moment, so they ask for votes one after the other: who asked together could split the votes.
+   * Reports that the leader's process is known to have exited. This cuts the election timeout to a few ticks
+   * and allows voting at once. All followers learn this at the same moment, so they campaign one after
+   * another to avoid a split vote.
    */
   forgetLeader(): void {
     const raft = this.#raft;
     if (raft.role !== 'follower' || raft.leaderId === NO_MEMBER) return;
     const isBefore = (member: MemberId): boolean =>
       member < raft.id && member !== raft.leaderId && isVoter(raft.conf, member);
-    const place = [...members(raft.conf)].filter(isBefore).length;
+    const rank = [...members(raft.conf)].filter(isBefore).length;
     raft.leaderId = NO_MEMBER;
     raft.electionTimeout = Math.min(
       raft.electionTimeout,
-      raft.electionElapsed + 1 + place * TICKS_BETWEEN_CANDIDATES,
+      raft.electionElapsed + 1 + rank * TICKS_BETWEEN_CANDIDATES,
     );
   }
 
-  // What a member wants done.
+  // Output of the core.
 
   override hasReady(): boolean {
     const { role, readOnly } = this.#raft;

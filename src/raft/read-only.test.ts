@@ -75,7 +75,7 @@ test('with the leadership all reads end, and old answers fit no later round', ()
   reads.reset();
   reads.commitKnown(9);
   assert.equal(reads.roundDue, false);
-  assert.equal(reads.roundUnderWay, false);
+  assert.equal(reads.isRoundInFlight, false);
   reads.add(read(4), true, 9);
   reads.startRound(1);
   assert.equal(reads.acknowledge(2, round), false);

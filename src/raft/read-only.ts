@@ -1,49 +1,50 @@
 import type { MemberId } from './types.ts';
 
-/** Reads that may wait; more are dropped, and asked for again by those who want them. */
+/** The maximum number of pending reads. Further reads are dropped, and their senders retry. */
 export const WAITING_MAX = 100_000;
 
 export interface PendingRead {
   readonly context: number;
-  /** Who wants to know. */
+  /** The member that requested the read index. */
   readonly from: MemberId;
   readonly minIndex: number;
   readonly stampMs: number;
-  /** The read index; 0 until the leader knows how far the log is committed. */
+  /** The read index; 0 until the leader has committed an entry of its term. */
   index: number;
 }
 
 /**
- * Reads that wait for the confirmation that this server still leads (thesis §6.4). One round of heartbeats confirms
- * all reads that came before it was sent; while it is under way, later ones gather for the next.
+ * Reads that wait for confirmation that this server is still the leader (thesis §6.4). One round of
+ * heartbeats confirms all reads that arrived before it was sent. Reads that arrive while it is in flight wait
+ * for the next round.
  */
 export class ReadOnly {
-  /** Of all reads that wait. Mostly there are none, and nothing else need be asked. */
+  /** The number of pending reads. Usually 0, which lets callers skip all other checks. */
   count = 0;
-  /** Came before the leader committed an entry of its term: the commit index may still lag. */
+  /** Reads that arrived before the leader committed an entry of its term, when its commit index may be stale. */
   #uncommitted: PendingRead[] = [];
   #waiting: PendingRead[] = [];
   #inRound: PendingRead[] = [];
   #round = 0;
   #acknowledged = new Set<MemberId>();
-  /** Who confirmed the last round that ended. */
+  /** The members that confirmed the last completed round. */
   #quorum: ReadonlySet<MemberId> = new Set();
 
-  /** The newest round, 0 before the first; goes with every heartbeat. */
+  /** The number of the latest round, or 0 before the first. Every heartbeat carries it. */
   get round(): number {
     return this.#round;
   }
 
-  get roundUnderWay(): boolean {
+  get isRoundInFlight(): boolean {
     return this.#inRound.length > 0;
   }
 
-  /** Whether a round is to be started. */
+  /** True if reads are waiting and no round is in flight. */
   get roundDue(): boolean {
     return this.#inRound.length === 0 && this.#waiting.length > 0;
   }
 
-  /** Whether there was room. */
+  /** Queues a read. Returns false if too many reads are pending. */
   add(read: PendingRead, commitIsKnown: boolean, commitIndex: number): boolean {
     if (this.#uncommitted.length + this.#waiting.length >= WAITING_MAX) return false;
     this.count++;
@@ -56,7 +57,7 @@ export class ReadOnly {
     return true;
   }
 
-  /** The leader committed an entry of its own term, and so knows what is committed. */
+  /** Releases the reads that waited for the leader to commit an entry of its own term. */
   commitKnown(commitIndex: number): void {
     for (const read of this.#uncommitted) {
       read.index = Math.max(commitIndex, read.minIndex);
@@ -72,9 +73,9 @@ export class ReadOnly {
     return ++this.#round;
   }
 
-  /** A member answered the heartbeat of `round`; whether that counts for the round under way. */
+  /** Records a heartbeat response. Returns true if it belongs to the round in flight. */
   acknowledge(from: MemberId, round: number): boolean {
-    if (!this.roundUnderWay || round !== this.#round) return false;
+    if (!this.isRoundInFlight || round !== this.#round) return false;
     this.#acknowledged.add(from);
     return true;
   }
@@ -83,12 +84,12 @@ export class ReadOnly {
     return this.#acknowledged.has(member) ? true : undefined;
   }
 
-  /** Whether the last round was confirmed by this member, among others. */
+  /** True if the member was part of the quorum that confirmed the last round. */
   wasConfirmedBy(member: MemberId): boolean {
     return this.#quorum.has(member);
   }
 
-  /** A quorum has answered: gives out the reads of the round. */
+  /** Ends the round after a quorum has responded, and returns its reads. */
   endRound(): PendingRead[] {
     this.#quorum = this.#acknowledged;
     const confirmed = this.#inRound;
@@ -97,7 +98,10 @@ export class ReadOnly {
     return confirmed;
   }
 
-  /** Leadership is over: whoever waits has to ask again. Rounds go on counting, so old answers fit no new round. */
+  /**
+   * Drops all reads when leadership ends; their senders must retry. The round number is kept, so that old
+   * responses match no new round.
+   */
   reset(): void {
     this.count = 0;
     this.#quorum = new Set();
@@ -107,18 +111,21 @@ export class ReadOnly {
   }
 }
 
-/** As follower: the reads that the leader was asked for. The network may repeat an answer; each read counts once. */
+/**
+ * The read index requests that a follower has sent. The network can duplicate a response, and each must count
+ * only once.
+ */
 export class AskedReads {
   readonly #contexts = new Set<number>();
 
-  /** Of too many, the one that waits longest is given up: its answer is lost, most likely. */
+  /** Records a request. At the limit, the oldest request is dropped, because its response was probably lost. */
   add(context: number): void {
     this.#contexts.add(context);
     const [oldest] = this.#contexts;
     if (this.#contexts.size > WAITING_MAX && oldest !== undefined) this.#contexts.delete(oldest);
   }
 
-  /** An answer came; whether it was waited for. */
+  /** Removes a request when its response arrives. Returns false if the request was not pending. */
   take(context: number): boolean {
     return this.#contexts.delete(context);
   }

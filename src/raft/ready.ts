@@ -1,30 +1,36 @@
 import type { Entry, HardState, MemberId, Message, ReadState, SnapshotMeta, SoftState } from './types.ts';
 
 /**
- * What the core wants done since the last `ready()`. Several may be under way at once: they are persisted in
- * their order (`seq`), and `RawNode.persisted(seq)` covers that one and all before it.
+ * The output of the core since the last `ready()`. Several Readys can be in flight at once. They are
+ * persisted in `seq` order, and `RawNode.persisted(seq)` covers that Ready and all earlier ones.
  */
 export interface Ready<M = Message> {
-  /** Counts the Readys of this core from 1. */
+  /** The sequence number of this Ready, starting at 1. */
   readonly seq: number;
   /** Set when role or leader changed. */
   readonly softState: SoftState | null;
-  /** Set when term, vote or commit index changed; to persist before `messagesAfterAppend`. */
+  /** Set when the term, vote or commit index changed. Persist it before sending `messagesAfterAppend`. */
   readonly hardState: HardState | null;
-  /** A staged snapshot that the core took: replaces the state and the whole log, before `entries`. */
+  /**
+   * A staged snapshot that the core accepted. It replaces the state and the whole log, before `entries` are
+   * appended.
+   */
   readonly snapshot: SnapshotMeta | null;
-  /** To append to the log. The first may lie at or below the last one persisted: it then replaces the tail. */
+  /** Entries to append to the log. If the first index is already in the log, they replace the log's tail. */
   readonly entries: readonly Entry[];
-  /** Whether term, vote, entries or snapshot must be synced; a new commit index alone need not be. */
+  /** True if the term, vote, entries or snapshot must be synced. A new commit index alone needs no sync. */
   readonly mustSync: boolean;
-  /** To send at once, in parallel with the disk write. */
+  /** Messages to send at once, in parallel with the disk write. */
   readonly messages: readonly M[];
-  /** To send once this Ready and all before it are durable: votes, vote requests and append acknowledgements. */
+  /**
+   * Messages to send once this Ready and all earlier ones are durable: votes, vote requests and
+   * acknowledgements.
+   */
   readonly messagesAfterAppend: readonly M[];
-  /** To apply, in order. May hold entries that are not durable here yet: a majority elsewhere holds them. */
+  /** Entries to apply, in order. They are durable on a majority, but not necessarily on this server yet. */
   readonly committedEntries: readonly Entry[];
   /** Reads whose index a quorum has confirmed. */
   readonly readStates: readonly ReadState[];
-  /** Followers whose next entry the log no longer has: they are to be sent a snapshot. */
+  /** Followers that need a snapshot, because their next entry has been compacted. */
   readonly snapshotsWanted: readonly MemberId[];
 }

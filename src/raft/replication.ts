@@ -1,6 +1,6 @@
 /**
- * How a leader feeds its followers, and what they keep of it (paper §5.3). That is the same in every engine; each has messages
- * of its own for it.
+ * Log replication on the leader and the followers (paper §5.3). Both engines share this logic, but each has
+ * its own message types.
  */
 import { decodeConfEntry } from './confchange/encoding.ts';
 import type { CoreState } from './core-state.ts';
@@ -9,7 +9,7 @@ import type { Entry, InstallSnapshot, MemberId } from './types.ts';
 
 // The leader.
 
-/** Whether some follower may be sent what it has not. */
+/** True if some follower lacks entries and is not paused by flow control. */
 export function hasAppends(state: CoreState): boolean {
   for (const peer of state.peers) {
     if (!peer.paused && peer.nextIndex <= state.log.lastIndex) return true;
@@ -18,7 +18,7 @@ export function hasAppends(state: CoreState): boolean {
   return false;
 }
 
-/** Sends every follower what it has no more than the flow control allows. */
+/** Sends each follower the entries that it lacks, as far as flow control allows. */
 export function sendAppends(state: CoreState): void {
   state.appendsDue = false;
   for (const peer of state.peers) sendAppendsTo(state, peer);
@@ -30,7 +30,7 @@ function sendAppendsTo(state: CoreState, peer: Progress): void {
     const prevIndex = peer.nextIndex - 1;
     const prevTerm = log.termAt(prevIndex);
     if (prevTerm === undefined) {
-      // The log was compacted past it. A follower that does not answer would not take a snapshot either.
+      // The follower's next entry has been compacted. Send a snapshot only if the follower is responding.
       if (!peer.isActive) return;
       peer.becomeSnapshot();
       state.snapshotsWanted.push(peer.member);
@@ -39,63 +39,70 @@ function sendAppendsTo(state: CoreState, peer: Progress): void {
     const entries = log.sliceWithin(peer.nextIndex, config.appendEntriesMax, config.appendBytesMax);
     let bytes = 0;
     for (const entry of entries) bytes += entry.data.length;
-    // At once, in parallel with the own disk: the entries count here only when they are durable here (thesis §10.2.1).
+    // Send in parallel with the local write. The leader counts its own copy only once it is durable (thesis
+    // §10.2.1).
     state.sendAppend(peer.member, prevIndex, prevTerm, entries, commitIndex);
-    peer.toldCommit = Math.min(commitIndex, prevIndex + entries.length);
+    peer.sentCommitIndex = Math.min(commitIndex, prevIndex + entries.length);
     peer.sent(prevIndex + entries.length, bytes);
   }
 }
 
-/** Tells a follower how far the log is committed, as far as it is known to hold it. */
+/** Sends a follower the commit index, capped at the last entry that the follower is known to have. */
 export function sendCommitTo(state: CoreState, peer: Progress): void {
   const { member, matchIndex } = peer;
   const commitIndex = Math.min(matchIndex, state.commitIndex);
   const term = state.log.termAt(matchIndex);
-  if (peer.state !== 'replicate' || commitIndex <= peer.toldCommit || term === undefined) return;
-  peer.toldCommit = commitIndex;
+  if (peer.state !== 'replicate' || commitIndex <= peer.sentCommitIndex || term === undefined) return;
+  peer.sentCommitIndex = commitIndex;
   state.sendAppend(member, matchIndex, term, [], commitIndex);
 }
 
 /**
- * A follower was heard, so messages get through: what may be lost is asked about. Not more than once an interval, as rounds
- * of reads are answered in the same way, thousands of times a second.
+ * Called when a follower responds to a heartbeat: checks for lost appends. This runs at most once per
+ * heartbeat interval, because read rounds produce the same responses thousands of times a second.
  */
 export function heard(state: CoreState, peer: Progress): void {
   if (peer.matchIndex >= state.log.lastIndex || !peer.takeBeat()) return;
-  if (peer.state === 'snapshot' || peer.probeSent || peer.stuck) askWhatArrived(state, peer);
+  if (peer.state === 'snapshot' || peer.probeSent || peer.stuck) probeForLoss(state, peer);
   state.appendsDue = true;
 }
 
 /**
- * A follower was heard, but has not acknowledged the entries or the snapshot that it was sent last: it is asked whether its log
- * reaches there by now. The question goes behind the entries. So they are lost if it is refused, and sent again only then: on a
- * slow connection they are still on their way, and would come later for every copy before them.
+ * Sends an empty append to a follower that responds but has not acknowledged its last entries or snapshot.
+ * The empty append queues behind the entries, so a rejection proves that they were lost, and only then are
+ * they resent. On a slow connection they are still in transit, and resending would only add delay.
  */
-function askWhatArrived(state: CoreState, peer: Progress): void {
+function probeForLoss(state: CoreState, peer: Progress): void {
   const { member, snapshotIndex, nextIndex } = peer;
   const isSnapshot = peer.state === 'snapshot';
   if (isSnapshot && snapshotIndex === 0) return;
   const prevIndex = isSnapshot ? snapshotIndex : nextIndex - 1;
   const prevTerm = state.log.termAt(prevIndex);
-  // Without a term, the log was cut behind it, and it would not help any more.
+  // The entry has been compacted in the meantime, so start probing again.
   if (prevTerm === undefined) peer.becomeProbe();
   else state.sendAppend(member, prevIndex, prevTerm, [], 0);
 }
 
-/** The follower's log is durable up to `index` and equal to this one. Whether that is news. */
+/**
+ * Records that the follower's log is durable and matches up to `index`. Returns true if that is new
+ * information.
+ */
 export function accepted(state: CoreState, peer: Progress, index: number): boolean {
   if (index > state.log.lastIndex || !peer.update(index)) return false;
   const { nextIndex, snapshotIndex } = peer;
-  // By a snapshot or in another way: the log reaches back to what it needs next.
+  // The follower no longer needs a snapshot if its next entry is still in the log.
   const arrived = peer.state === 'snapshot' && nextIndex >= state.log.firstIndex;
   if (peer.state === 'probe' || arrived) peer.becomeReplicate();
-  // It has the snapshot, but the log was cut behind that meanwhile: it needs another one.
+  // The follower has the snapshot, but the log has since been compacted past it, so it needs a newer one.
   else if (peer.state === 'snapshot' && snapshotIndex > 0 && index >= snapshotIndex) peer.becomeProbe();
   state.appendsDue = true;
   return true;
 }
 
-/** Backs up to where the two logs can agree; answers to what was sent earlier are told by their index. */
+/**
+ * Handles a rejected append by backing up to where the logs can match. Stale rejections are recognized by
+ * their index.
+ */
 export function refused(
   state: CoreState,
   peer: Progress,
@@ -117,7 +124,7 @@ export function refused(
 
 // The follower.
 
-/** Takes what fits the log behind `prevIndex`. The answer promises that the entries are durable. */
+/** Appends the entries if the log matches at `prevIndex`. The response promises that they are durable. */
 export function receiveAppend(
   state: CoreState,
   from: MemberId,
@@ -128,11 +135,11 @@ export function receiveAppend(
 ): void {
   if (!areWellFormed(entries, prevIndex, prevTerm, state.term)) return;
   const verified = prevIndex + entries.length;
-  // It is about entries that were acknowledged: an answer would say nothing new.
-  const onlyTellsCommit = entries.length === 0 && leaderCommit > 0;
-  // Committed entries are the same everywhere: a late message has nothing new to say of them, only behind them.
+  // A message that only carries the commit index needs no response.
+  const isCommitOnly = entries.length === 0 && leaderCommit > 0;
+  // Committed entries are identical on all members, so skip that part of a delayed message.
   const committed = Math.max(0, state.commitIndex - prevIndex);
-  if (committed > entries.length) return onlyTellsCommit ? undefined : accept(state, from, state.commitIndex);
+  if (committed > entries.length) return isCommitOnly ? undefined : accept(state, from, state.commitIndex);
   const term = committed === 0 ? prevTerm : entries[committed - 1]?.term;
   if (state.log.termAt(prevIndex + committed) !== term) {
     const hint = state.log.lastWithTermAtMost(prevIndex, prevTerm);
@@ -140,15 +147,18 @@ export function receiveAppend(
   }
   takeEntries(state, entries, committed);
   state.commitTo(Math.min(leaderCommit, verified));
-  if (!onlyTellsCommit) accept(state, from, verified);
+  if (!isCommitOnly) accept(state, from, verified);
 }
 
-/** After the append: the leader counts this as a durable copy (§5.3), so it must survive a crash from here on. */
+/**
+ * Acknowledges entries once they are durable, because the leader counts the response as a durable copy
+ * (§5.3).
+ */
 function accept(state: CoreState, from: MemberId, index: number): void {
   state.answerAppend(from, true, index, 0, 0);
 }
 
-/** Entries of a message follow one another and its position, and none is from a term to come. */
+/** Checks that the entries are contiguous after `prevIndex`, and that none is from a future term. */
 function areWellFormed(
   entries: readonly Entry[],
   prevIndex: number,
@@ -165,7 +175,10 @@ function areWellFormed(
   return true;
 }
 
-/** Entries that are there already stay: a message that was delayed must not take away what came after it (§5.3). */
+/**
+ * Appends entries, keeping those that already match: a delayed message must not truncate newer entries
+ * (§5.3).
+ */
 function takeEntries(state: CoreState, entries: readonly Entry[], from: number): void {
   for (let i = from; i < entries.length; i++) {
     const entry = entries[i] as Entry;
@@ -177,9 +190,9 @@ function takeEntries(state: CoreState, entries: readonly Entry[], from: number):
   }
 }
 
-/** The complete snapshot is at hand. It is not needed when the log holds what it speaks of. */
+/** Handles a completely received snapshot. It is not installed if the log already contains its last entry. */
 export function receiveSnapshot(state: CoreState, { from, snapshot }: InstallSnapshot): void {
-  // No log has entries of a term that its leader did not reach; a log that starts with one could not go on.
+  // Ignore a snapshot from a future term: no valid leader sends one, and no entry could be appended after it.
   if (snapshot.term > state.term) return;
   if (snapshot.index > state.commitIndex) {
     if (state.log.termAt(snapshot.index) === snapshot.term) state.commitTo(snapshot.index);

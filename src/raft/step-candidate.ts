@@ -3,7 +3,7 @@ import type { Raft } from './raft.ts';
 import { stepFollower } from './step-follower.ts';
 import type { Message, RequestVoteResponse } from './types.ts';
 
-/** A message of the current term, to a candidate or one that asks whether it should become one. */
+/** Handles a message of the current term on a candidate or pre-candidate. */
 export function stepCandidate(raft: Raft, message: Message): void {
   switch (message.type) {
     case 'RequestVoteResponse':
@@ -11,14 +11,14 @@ export function stepCandidate(raft: Raft, message: Message): void {
     case 'AppendEntries':
     case 'InstallSnapshot':
     case 'Heartbeat':
-      // Somebody else has won this term.
+      // Another member has won this term.
       raft.becomeFollower(message.term, message.from);
       return stepFollower(raft, message);
     default:
   }
 }
 
-/** An answer counts only for what was asked: the kind of campaign, and for a pre-vote the term that would be next. */
+/** Counts a response only if it matches the campaign: vote or pre-vote, and for a pre-vote, the next term. */
 function stepVote(raft: Raft, { from, term, preVote, granted }: RequestVoteResponse): void {
   if (preVote !== (raft.role === 'pre-candidate')) return;
   if (preVote && granted && term !== raft.term + 1) return;

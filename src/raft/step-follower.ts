@@ -3,7 +3,7 @@ import type { Raft } from './raft.ts';
 import { receiveAppend, receiveSnapshot } from './replication.ts';
 import { NO_MEMBER, type Message } from './types.ts';
 
-/** A message of the current term, to a follower. */
+/** Handles a message of the current term on a follower. */
 export function stepFollower(raft: Raft, message: Message): void {
   switch (message.type) {
     case 'AppendEntries': {
@@ -15,7 +15,8 @@ export function stepFollower(raft: Raft, message: Message): void {
       return hear(raft, message) ? receiveSnapshot(raft, message) : undefined;
     case 'Heartbeat':
       if (!hear(raft, message)) return;
-      // It is told of no more than it has acknowledged. What stands in the place of lost entries may be something else.
+      // The leader never sends a commit index above what this follower acknowledged. If the log is shorter,
+      // the disk lost entries, and the remaining ones may differ from the leader's.
       if (message.leaderCommit > raft.log.lastIndex) raft.lostIndex = message.leaderCommit;
       else raft.commitTo(message.leaderCommit);
       if (message.isSilent !== true) answerHeartbeat(raft, message.from, message.readRound);
@@ -30,7 +31,10 @@ export function stepFollower(raft: Raft, message: Message): void {
   }
 }
 
-/** Whether the message is from the leader of the term. There is only one (§5.2), so anybody else is no leader. */
+/**
+ * Records contact with the leader. Returns false for any other sender, because a term has only one leader
+ * (§5.2).
+ */
 function hear(raft: Raft, { from }: Message): boolean {
   if (raft.leaderId !== NO_MEMBER && raft.leaderId !== from) return false;
   raft.leaderId = from;
@@ -38,7 +42,7 @@ function hear(raft: Raft, { from }: Message): boolean {
   return true;
 }
 
-/** The answer vouches for the term: once a later one was promised, it must not be given any more. */
+/** A heartbeat response vouches for the term, so it waits until the term and vote are durable. */
 function answerHeartbeat(raft: Raft, to: number, readRound: number): void {
   const queue = isVoteDurable(raft) ? raft.messages : raft.messagesAfterAppend;
   queue.push({ type: 'HeartbeatResponse', from: raft.id, to, term: raft.term, readRound });

@@ -5,7 +5,7 @@ import type { PendingRead } from './read-only.ts';
 import type { Progress } from './tracker/progress.ts';
 import { NO_MEMBER, type AppendEntriesResponse, type MemberId, type Message } from './types.ts';
 
-/** A message of the current term, to its leader. */
+/** Handles a message of the current term on the leader. */
 export function stepLeader(raft: Raft, message: Message): void {
   const progress = raft.tracker.get(message.from);
   if (progress === undefined) return;
@@ -32,11 +32,12 @@ function handleAppendEntriesResponse(
   }
 }
 
-/** Whether there was room for the read. */
+/** Answers or queues a read index request. Returns false if too many reads are pending. */
 export function takeRead(raft: Raft, read: PendingRead): boolean {
   const { conf, id, readOnly, commitIsKnown, commitIndex } = raft;
   const { from, minIndex } = read;
-  // A follower asks after the read has come to it, and whom it takes for the leader: that confirms as much as its answer to a heartbeat.
+  // A follower sends this request after the read arrived, to the member that it considers the leader. That
+  // confirms leadership as well as a heartbeat response does.
   const vouches = (voter: MemberId): boolean => voter === id || voter === from;
   if (from !== id && commitIsKnown && minIndex <= commitIndex && jointVoteResult(conf, vouches) === 'won') {
     answerRead(raft, { ...read, index: commitIndex });
@@ -46,8 +47,9 @@ export function takeRead(raft: Raft, read: PendingRead): boolean {
 }
 
 /**
- * Starts a round for the reads that wait, unless one is under way. Whoever was quick to confirm the last one is asked, if that makes a quorum:
- * the answers of others would come too late to count, and cost as much. All are asked with the next heartbeat, if it is still under way then.
+ * Starts a heartbeat round for the waiting reads, unless one is in flight. Only the members that confirmed
+ * the last round are asked, if they form a quorum, because slower responses would cost as much and arrive too
+ * late to count. If the round is still open at the next regular heartbeat, all members are asked.
  */
 export function startReadRound(raft: Raft): void {
   const { readOnly, conf, id, tracker } = raft;
@@ -59,11 +61,14 @@ export function startReadRound(raft: Raft): void {
   confirmReads(raft);
 }
 
-/** `isForRest`: who was heard since the quorum was counted last need not say so again, which would wake up both ends. */
-function sendHeartbeats(raft: Raft, to: Iterable<Progress>, isForRest = false): void {
+/**
+ * Sends heartbeats. In an idle cluster, followers that responded since the last quorum check are asked not to
+ * respond, which saves a wake-up on both sides.
+ */
+function sendHeartbeats(raft: Raft, to: Iterable<Progress>, isClusterIdle = false): void {
   for (const progress of to) {
     const leaderCommit = Math.min(progress.matchIndex, raft.commitIndex);
-    progress.toldCommit = Math.max(progress.toldCommit, leaderCommit);
+    progress.sentCommitIndex = Math.max(progress.sentCommitIndex, leaderCommit);
     raft.messages.push({
       type: 'Heartbeat',
       from: raft.id,
@@ -71,31 +76,34 @@ function sendHeartbeats(raft: Raft, to: Iterable<Progress>, isForRest = false): 
       term: raft.term,
       leaderCommit,
       readRound: raft.readOnly.round,
-      ...(isForRest && progress.recentActive && { isSilent: true }),
+      ...(isClusterIdle && progress.recentActive && { isSilent: true }),
     });
   }
 }
 
-/** Whether heartbeats have nothing to tell but that this server leads, and all others were heard. */
-export function isAtRest({ config, tracker, log, commitIndex, readOnly, transferee }: Raft): boolean {
+/** True if the cluster is idle: all followers are active and up to date, and no read or transfer is pending. */
+export function isIdle({ config, tracker, log, commitIndex, readOnly, transferee }: Raft): boolean {
   const { restTicks = 1 } = config;
   if (restTicks === 1) return false;
   if (readOnly.count > 0 || transferee !== NO_MEMBER || commitIndex < log.lastIndex) return false;
-  for (const { matchIndex, toldCommit, isActive } of tracker.peers) {
-    if (matchIndex < commitIndex || toldCommit < commitIndex || !isActive) return false;
+  for (const { matchIndex, sentCommitIndex, isActive } of tracker.peers) {
+    if (matchIndex < commitIndex || sentCommitIndex < commitIndex || !isActive) return false;
   }
   return true;
 }
 
-/** Once a heartbeat interval. A round that is under way goes along again, as its messages may have been lost. */
+/**
+ * Runs once per heartbeat interval. The heartbeats repeat the read round in flight, in case its messages were
+ * lost.
+ */
 export function beat(raft: Raft): void {
   for (const progress of raft.tracker.peers) progress.beat();
-  sendHeartbeats(raft, raft.tracker.peers, isAtRest(raft));
-  // The configuration may have shrunk since the last answer to the round, and nobody else need answer it.
-  if (raft.readOnly.roundUnderWay) confirmReads(raft);
+  sendHeartbeats(raft, raft.tracker.peers, isIdle(raft));
+  // The configuration may have shrunk, so the responses already received may now form a quorum.
+  if (raft.readOnly.isRoundInFlight) confirmReads(raft);
 }
 
-/** Reads are safe once a quorum has answered a heartbeat that was sent after they came (thesis §6.4). */
+/** Reads are safe once a quorum has responded to a heartbeat that was sent after they arrived (thesis §6.4). */
 function confirmReads(raft: Raft): void {
   const { readOnly } = raft;
   if (jointVoteResult(raft.conf, (voter) => readOnly.acknowledgedBy(voter)) !== 'won') return;
@@ -107,7 +115,7 @@ function answerRead(raft: Raft, { context, from, index, stampMs }: PendingRead):
     raft.readStates.push({ context, index, stampMs });
     return;
   }
-  // It waits until it has applied that index, and would learn of the commit only by and by.
+  // The follower must apply the read index before it answers, so send it the commit index now.
   const progress = raft.tracker.get(from);
   if (progress !== undefined) sendCommitTo(raft, progress);
   raft.send({ type: 'ReadIndexResponse', to: from, context, index, stampMs });

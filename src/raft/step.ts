@@ -2,16 +2,16 @@ import { handleRequestVote, hearsLeader, preCampaign } from './election.ts';
 import type { Raft } from './raft.ts';
 import { stepCandidate } from './step-candidate.ts';
 import { stepFollower } from './step-follower.ts';
-import { beat, isAtRest, stepLeader } from './step-leader.ts';
+import { beat, isIdle, stepLeader } from './step-leader.ts';
 import { NO_MEMBER, type Message } from './types.ts';
 
 const fromLeader = (message: Message): boolean =>
   message.type === 'AppendEntries' || message.type === 'Heartbeat' || message.type === 'InstallSnapshot';
 
-/** No term ever gets there. A peer that says so is broken, and would leave no next term to anybody. */
+/** No real term reaches this value. Accepting one from a faulty peer would leave no valid next term. */
 const TERM_MAX = 2 ** 52;
 
-/** Takes one message: first what its term means (paper §5.1), then what the role makes of it. */
+/** Handles a message: first by its term (paper §5.1), then by this member's role. */
 export function step(raft: Raft, message: Message): void {
   if (message.from === raft.id || message.to !== raft.id || message.term > TERM_MAX) return;
   if (message.term > raft.term && !stepHigherTerm(raft, message)) return;
@@ -28,23 +28,24 @@ export function step(raft: Raft, message: Message): void {
   }
 }
 
-/** Whether the message is to be looked at further. */
+/** Handles a message from a higher term. Returns false if the message must be ignored. */
 function stepHigherTerm(raft: Raft, message: Message): boolean {
   if (message.type === 'RequestVote') {
     if (!message.transfer && hearsLeader(raft)) return false;
     if (message.preVote) return true;
   }
-  // A pre-vote is granted in a term that nobody is in yet.
+  // A granted pre-vote carries a future term that no member has entered yet.
   if (message.type === 'RequestVoteResponse' && message.preVote && message.granted) return true;
   raft.becomeFollower(message.term, fromLeader(message) ? message.from : NO_MEMBER);
   return true;
 }
 
-/** Nothing of an earlier term counts, but its sender is told of the newer one where that helps it on. */
+/** Ignores a message from an earlier term, but sends the current term to a stale leader or candidate. */
 function stepLowerTerm(raft: Raft, message: Message): void {
   if (fromLeader(message)) {
-    // This member is cut off from elections by the others' contact with that leader, and the leader cannot reach it
-    // in its term: the answer makes the leader step down, and all go on in a newer term.
+    // This member cannot win an election while the others hear from the old leader, and it cannot follow that
+    // leader's lower term. The response makes the leader step down, so that the cluster moves to a newer
+    // term.
     raft.answerAppend(message.from, false, 0, 0, 0);
   } else if (message.type === 'RequestVote') {
     raft.sendAfterAppend({
@@ -56,7 +57,7 @@ function stepLowerTerm(raft: Raft, message: Message): void {
   }
 }
 
-/** Lets one tick pass: the only measure of time that a member has. */
+/** Advances time by one tick, the only measure of time that a member has. */
 export function tick(raft: Raft, mayCampaign: boolean): void {
   if (raft.role === 'leader') tickLeader(raft);
   else tickOther(raft, mayCampaign);
@@ -64,21 +65,25 @@ export function tick(raft: Raft, mayCampaign: boolean): void {
 
 function tickLeader(raft: Raft): void {
   const { electionTicks, heartbeatTicks, restTicks = 1 } = raft.config;
-  // The one to take over did not in time: proposals are taken again (thesis §3.10).
+  // The leadership transfer timed out, so accept proposals again (thesis §3.10).
   if (raft.transferee !== NO_MEMBER && ++raft.transferElapsed >= electionTicks) raft.transferee = NO_MEMBER;
   if (++raft.electionElapsed >= electionTicks) {
     raft.electionElapsed = 0;
-    // Check-quorum (thesis §6.2): clients must not wait for a leader that reaches nobody.
+    // Check-quorum (thesis §6.2): a leader that cannot reach a quorum steps down, so that clients do not wait
+    // for it.
     if (!raft.tracker.takeQuorumActive(raft.conf)) return raft.becomeFollower(raft.term, NO_MEMBER);
   }
   const elapsed = ++raft.heartbeatElapsed;
-  if (elapsed >= heartbeatTicks && (elapsed >= restTicks || !isAtRest(raft))) {
+  if (elapsed >= heartbeatTicks && (elapsed >= restTicks || !isIdle(raft))) {
     raft.heartbeatElapsed = 0;
     beat(raft);
   }
 }
 
-/** Who has heard no leader for a randomised time asks for votes (§5.2); who may not be elected goes on waiting. */
+/**
+ * Starts a campaign after a randomized timeout without a leader (§5.2). A member that cannot be elected keeps
+ * waiting.
+ */
 function tickOther(raft: Raft, mayCampaign: boolean): void {
   if (++raft.electionElapsed < raft.electionTimeout) return;
   raft.resetElectionTimer();

@@ -1,11 +1,11 @@
 /**
- * A Raft member: one life of a server's data folder. `serverOf` gives the configured server id, the rest counts
- * how often that server was rebuilt with an empty folder, so a rebuilt server is a new member and its
- * predecessor's votes are never mistaken for its own.
+ * Identifies a Raft member: one incarnation of a server's data directory. The id combines the configured
+ * server id (`serverOf`) with the number of times that the server was rebuilt from an empty directory. A
+ * rebuilt server is therefore a new member, and its predecessor's votes are never mistaken for its own.
  */
 export type MemberId = number;
 
-/** No member: an unknown leader, a vote not given. */
+/** Stands for an unknown leader, or for no vote. */
 export const NO_MEMBER: MemberId = -1;
 
 const SERVER_IDS = 65_536;
@@ -22,28 +22,28 @@ export interface Entry {
   readonly index: number;
   readonly term: number;
   readonly type: EntryType;
-  /** Log time in milliseconds, given by the leader; never falls from one entry to the next. */
+  /** Log time in milliseconds, assigned by the leader. It never decreases from one entry to the next. */
   readonly stampMs: number;
   /** Opaque to Raft; empty in the no-op that starts a term. */
   readonly data: Uint8Array;
 }
 
-/** What must be durable before a message that depends on it leaves (paper, figure 2; `commitIndex` may lag). */
+/** The state that must be durable before dependent messages are sent (paper, figure 2). `commitIndex` may lag. */
 export interface HardState {
   readonly term: number;
   readonly votedFor: MemberId;
   readonly commitIndex: number;
 }
 
-/** The members at some index. Joint while `votersOutgoing` is not empty (paper §6, thesis §4.3). */
+/** The membership at some log index. It is joint while `votersOutgoing` is not empty (paper §6, thesis §4.3). */
 export interface ConfState {
-  /** Voters; in a joint configuration those of the new one. Sorted, without repeats, as all four lists. */
+  /** The voters; in a joint configuration, the new voters. All four lists are sorted and have no duplicates. */
   readonly voters: readonly MemberId[];
-  /** Voters of the old configuration while joint, else empty. */
+  /** The old voters of a joint configuration; otherwise empty. */
   readonly votersOutgoing: readonly MemberId[];
-  /** Members that get the log but have no vote (thesis §4.2.1). */
+  /** Members that receive the log but do not vote (thesis §4.2.1). */
   readonly learners: readonly MemberId[];
-  /** Voters of the old configuration that become learners when the joint one is left. */
+  /** Old voters that become learners when the joint configuration ends. */
   readonly learnersNext: readonly MemberId[];
 }
 
@@ -53,17 +53,17 @@ export type ConfChangeStep =
   | { readonly type: 'remove'; readonly member: MemberId };
 
 /**
- * A change of the membership: empty `steps` leaves a joint configuration. One voter added or removed, and any
- * number of learners, is done in one entry; more goes through a joint configuration, which the leader leaves by
- * itself once it is committed.
+ * A membership change. Empty `steps` end a joint configuration. One entry can add or remove one voter and any
+ * number of learners. Larger changes go through a joint configuration, which the leader ends automatically
+ * once it is committed.
  */
 export interface ConfChange {
   readonly steps: readonly ConfChangeStep[];
-  /** Opaque to Raft: what the application binds to the change. */
+  /** Application data attached to the change. Opaque to Raft. */
   readonly context: Uint8Array;
 }
 
-/** Where a snapshot stands. Its data never passes through the core. */
+/** The log position and membership of a snapshot. The snapshot's data never passes through the core. */
 export interface SnapshotMeta {
   readonly index: number;
   readonly term: number;
@@ -79,9 +79,15 @@ interface Envelope {
 
 export interface RequestVote extends Envelope {
   readonly type: 'RequestVote';
-  /** Pre-vote (thesis §9.6): asks only whether a vote would be given; `term` is then the one to be. */
+  /**
+   * A pre-vote (thesis §9.6) only asks whether a vote would be granted. `term` is then the candidate's next
+   * term.
+   */
   readonly preVote: boolean;
-  /** Asked by the leader to take over (thesis §3.10): recent contact with a leader does not refuse it. */
+  /**
+   * Set for a leadership transfer (thesis §3.10): voters grant the request despite recent contact with a
+   * leader.
+   */
   readonly transfer: boolean;
   readonly lastLogIndex: number;
   readonly lastLogTerm: number;
@@ -104,24 +110,27 @@ export interface AppendEntries extends Envelope {
 export interface AppendEntriesResponse extends Envelope {
   readonly type: 'AppendEntriesResponse';
   readonly success: boolean;
-  /** On success, the last index known to equal the leader's and to be durable here; else the refused prevLogIndex. */
+  /**
+   * On success, the last index that is durable on the sender and matches the leader; otherwise the rejected
+   * prevLogIndex.
+   */
   readonly index: number;
-  /** On refusal: the last index whose term could match the leader's, and the term there (0, 0 on success). */
+  /** On rejection, the last index whose term could match the leader's, and that term. (0, 0) on success. */
   readonly hintIndex: number;
   readonly hintTerm: number;
-  /** What the disk took before the answer could go, milliseconds: for people. From release 2 on. */
+  /** How long the disk sync delayed this response, in milliseconds. For diagnostics only. Since release 2. */
   readonly syncMs?: number;
-  /** Somebody waits for changes at the sender, which is therefore told of commits at once. From release 2 on. */
+  /** The sender has active watches, so the leader sends it each new commit index at once. Since release 2. */
   readonly isWatched?: boolean;
 }
 
 export interface Heartbeat extends Envelope {
   readonly type: 'Heartbeat';
-  /** Never past what the follower is known to hold. */
+  /** The commit index, capped at the last entry that the follower is known to have. */
   readonly leaderCommit: number;
-  /** The newest round of leadership confirmation (ReadIndex, thesis §6.4); 0 when there was none. */
+  /** The latest round of leadership confirmation for reads (thesis §6.4), or 0 before the first. */
   readonly readRound: number;
-  /** The leader has heard the follower lately, and wants no answer. From release 2 on. */
+  /** The leader has heard from the follower recently and needs no response. Since release 2. */
   readonly isSilent?: boolean;
 }
 
@@ -130,7 +139,7 @@ export interface HeartbeatResponse extends Envelope {
   readonly readRound: number;
 }
 
-/** Handed to the follower's core when its server holds the complete snapshot, staged but not yet installed. */
+/** Passed to the follower's core once its server has staged the complete snapshot, before installing it. */
 export interface InstallSnapshot extends Envelope {
   readonly type: 'InstallSnapshot';
   readonly snapshot: SnapshotMeta;
@@ -167,7 +176,7 @@ export type Message =
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
-/** Volatile state worth telling others. */
+/** The volatile state that the caller is notified about. */
 export interface SoftState {
   readonly role: Role;
   readonly leaderId: MemberId;

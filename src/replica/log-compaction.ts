@@ -61,7 +61,7 @@ export class LogCompaction {
     const { node, store, wal, prng, options } = this.#parts;
     // By itself the store may be content to hold more than what the replica stops at.
     if (store.dirtyBytes > options.dirtyBytesMax) store.checkpoint();
-    const cutAboveBytes = this.#isAtRest() ? this.#cutAboveAtRest : this.#cutShare * options.logBytesMax;
+    const cutAboveBytes = this.#isIdle() ? this.#cutAboveAtRest : this.#cutShare * options.logBytesMax;
     if (node.logBytes <= cutAboveBytes) return;
     let neededIndex = Infinity;
     for (const peer of node.progress()) {
@@ -91,7 +91,7 @@ export class LogCompaction {
     this.#cutShare = drawCutShare(prng);
   }
 
-  #isAtRest(): boolean {
+  #isIdle(): boolean {
     const { node, store, options } = this.#parts;
     const { index } = store.durablePosition;
     if (index === store.position.index) return true;

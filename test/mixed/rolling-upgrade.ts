@@ -154,12 +154,12 @@ export async function rollingUpgrade(
 async function atRest(cluster: MixedCluster): Promise<void> {
   const leader = await cluster.leader();
   let last = { index: -1, sinceMs: 0 };
-  const isAtRest = async (): Promise<boolean> => {
+  const isIdle = async (): Promise<boolean> => {
     const index = (await cluster.servers.status(leader))?.commitIndex ?? -1;
     if (index !== last.index) last = { index, sinceMs: nowMs() };
     return nowMs() - last.sinceMs > REST_MS;
   };
-  await until('the log stands still', isAtRest, REST_PATIENCE_MS);
+  await until('the log stands still', isIdle, REST_PATIENCE_MS);
 }
 
 /** What was answered in a span of time. */

@@ -2,7 +2,7 @@ import type { ConfChangeStep, ConfState, MemberId } from '../types.ts';
 
 export const isJoint = (conf: ConfState): boolean => conf.votersOutgoing.length > 0;
 
-/** Every member, whatever its part. */
+/** All voters and learners of the configuration. */
 export function members(conf: ConfState): Set<MemberId> {
   return new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners, ...conf.learnersNext]);
 }
@@ -11,9 +11,11 @@ export const isVoter = (conf: ConfState, member: MemberId): boolean =>
   conf.voters.includes(member) || conf.votersOutgoing.includes(member);
 
 /**
- * The configuration after a change, or null when the change cannot be made: empty steps outside of a joint
- * configuration, any other steps inside of one, no voter left, or a member removed that is none. More than one voter
- * that comes or goes makes a joint configuration (paper §6); up to one is safe in a single step (thesis §4.1).
+ * Returns the configuration after a change. Adding or removing more than one voter creates a joint
+ * configuration (paper §6); one voter is safe in a single step (thesis §4.1).
+ *
+ * Returns null for an invalid change: no steps outside a joint configuration, any step inside one, no voter
+ * left, or the removal of an unknown member.
  */
 export function applyConfChange(conf: ConfState, steps: readonly ConfChangeStep[]): ConfState | null {
   if (isJoint(conf)) return steps.length === 0 ? leaveJoint(conf) : null;
@@ -32,7 +34,7 @@ export function applyConfChange(conf: ConfState, steps: readonly ConfChangeStep[
   if (changed + added <= 1) {
     return { voters: sorted(voters), votersOutgoing: [], learners: sorted(learners), learnersNext: [] };
   }
-  // A voter that becomes a learner keeps its vote in the old half until the joint configuration is left.
+  // A demoted voter keeps its vote in the old configuration until the joint configuration ends.
   const demoted = new Set([...learners].filter((member) => conf.voters.includes(member)));
   return {
     voters: sorted(voters),
@@ -42,7 +44,7 @@ export function applyConfChange(conf: ConfState, steps: readonly ConfChangeStep[
   };
 }
 
-/** The configuration behind a joint one. */
+/** Returns the configuration that follows a joint configuration. */
 export function leaveJoint(conf: ConfState): ConfState {
   return {
     voters: conf.voters,

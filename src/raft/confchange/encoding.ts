@@ -3,21 +3,21 @@ import type { ConfChange, ConfChangeStep, ConfState, MemberId } from '../types.t
 const TYPES: readonly string[] = ['add-voter', 'add-learner', 'remove'] satisfies ConfChangeStep['type'][];
 
 /**
- * What an entry of type `conf-change` holds: the change, and the configuration that it leads to, so that a member
- * that starts without any needs to know nothing from before.
+ * The content of a `conf-change` entry. It includes the resulting configuration, so that a new member needs
+ * no earlier configuration to apply it.
  */
 export interface ConfEntry {
   readonly change: ConfChange;
   readonly conf: ConfState;
 }
 
-/** As JSON: changes are rare, and people look at them. */
+/** Encodes the entry as JSON, because membership changes are rare and operators read them in log dumps. */
 export function encodeConfEntry({ change, conf }: ConfEntry): Uint8Array {
   const context = Buffer.from(change.context).toString('base64');
   return Buffer.from(JSON.stringify({ steps: change.steps, context, conf }), 'utf8');
 }
 
-/** Null if the bytes are no such entry. */
+/** Returns null if the bytes are not a valid `conf-change` entry. */
 export function decodeConfEntry(bytes: Uint8Array): ConfEntry | null {
   let value: unknown;
   try {

@@ -2,8 +2,10 @@ import { RingQueue } from '../../base/ring-queue.ts';
 import type { MemberId } from '../types.ts';
 
 /**
- * How a follower is fed: `probe`, one message at a time until one is accepted; `replicate`, messages ahead of their
- * answers; `snapshot`, nothing until it has installed one.
+ * How the leader replicates to a follower:
+ * - `probe`: one message at a time, until one is accepted;
+ * - `replicate`: pipelined, without waiting for responses;
+ * - `snapshot`: paused until the follower has installed a snapshot.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
@@ -17,27 +19,27 @@ export interface FlowLimits {
   readonly inflightBytesMax: number;
 }
 
-/** What a leader knows of one member. */
+/** The leader's replication state for one follower. */
 export class Progress {
   readonly member: MemberId;
   readonly #limits: FlowLimits;
   readonly #inflight = new RingQueue<Inflight>();
   #inflightBytes = 0;
   state: ProgressState = 'probe';
-  /** The highest index known to be durable there and equal to the leader's log. */
+  /** The highest index that is known to be durable on the follower and to match the leader's log. */
   matchIndex = 0;
   /** The next index to send. */
   nextIndex: number;
-  /** In `probe`: a message is under way, nothing else is sent until it is known what came of it. */
+  /** In `probe`: a message is in flight, and nothing else is sent until its outcome is known. */
   probeSent = false;
-  /** In `snapshot`: the index of the one that is being sent, 0 until it is known. */
+  /** In `snapshot`: the index of the snapshot being sent, or 0 until it is known. */
   snapshotIndex = 0;
-  /** Whether it was heard in this election timeout (check-quorum), and in the one before. */
+  /** Whether the follower responded in the current election timeout (check-quorum), and in the previous one. */
   recentActive = false;
   #wasActive = false;
-  /** The highest commit index that it was told. */
-  toldCommit = 0;
-  /** `matchIndex` at the last heartbeat tick and at the one before; -1 where nothing was under way then. */
+  /** The highest commit index sent to the follower. */
+  sentCommitIndex = 0;
+  /** `matchIndex` at the last two heartbeat ticks; -1 if no message was in flight at that tick. */
   #matchAtBeat = -1;
   #matchAtBeatBefore = -1;
   #beaten = false;
@@ -48,7 +50,7 @@ export class Progress {
     this.#limits = limits;
   }
 
-  /** Whether nothing may be sent now. */
+  /** True if flow control currently forbids sending to the follower. */
   get paused(): boolean {
     if (this.state === 'snapshot') return true;
     if (this.state === 'probe') return this.probeSent;
@@ -56,32 +58,32 @@ export class Progress {
     return this.#inflight.length >= inflightMessagesMax || this.#inflightBytes >= inflightBytesMax;
   }
 
-  /** Whether it was heard lately, also where an election timeout has just begun. */
+  /** True if the follower responded in the current or the previous election timeout. */
   get isActive(): boolean {
     return this.recentActive || this.#wasActive;
   }
 
-  /** An election timeout begins. */
+  /** Called at the start of each election timeout. */
   forgetContact(): void {
     this.#wasActive = this.recentActive;
     this.recentActive = false;
   }
 
-  /** A heartbeat interval begins. */
+  /** Called at the start of each heartbeat interval. */
   beat(): void {
     this.#beaten = true;
     this.#matchAtBeatBefore = this.#matchAtBeat;
     this.#matchAtBeat = this.#inflight.length > 0 ? this.matchIndex : -1;
   }
 
-  /** Whether an interval began since this was asked last. */
+  /** Returns true if a heartbeat interval has started since the last call. */
   takeBeat(): boolean {
     const beaten = this.#beaten;
     this.#beaten = false;
     return beaten;
   }
 
-  /** Whether a whole heartbeat interval brought nothing: what was sent then may be lost. */
+  /** True if the follower acknowledged nothing for a whole heartbeat interval, so messages may have been lost. */
   get stuck(): boolean {
     return this.state === 'replicate' && this.matchIndex === this.#matchAtBeatBefore;
   }
@@ -100,7 +102,7 @@ export class Progress {
     this.#reset('snapshot');
   }
 
-  /** Entries up to `lastIndex` were sent. */
+  /** Records that the entries up to `lastIndex` were sent. */
   sent(lastIndex: number, bytes: number): void {
     if (this.state === 'probe') {
       this.probeSent = true;
@@ -111,7 +113,7 @@ export class Progress {
     this.#inflightBytes += bytes;
   }
 
-  /** The member holds everything up to `index`; whether that is news. */
+  /** Records that the follower has all entries up to `index`. Returns true if that is new information. */
   update(index: number): boolean {
     if (index > this.matchIndex) {
       this.matchIndex = index;

@@ -3,12 +3,12 @@ import { members } from '../confchange/apply.ts';
 import { jointCommittedIndex, jointVoteResult } from '../quorum.ts';
 import { Progress, type FlowLimits } from './progress.ts';
 
-/** What a leader knows of every member but itself, and what follows from it. */
+/** The leader's replication state for all other members, and the quorum decisions based on it. */
 export class Tracker {
   readonly #self: MemberId;
   readonly #limits: FlowLimits;
   #peers = new Map<MemberId, Progress>();
-  /** This server's own log is durable up to here, while the committed index is looked for. */
+  /** The leader's own durable index, kept here so that `committedIndex` allocates no closure. */
   #own = 0;
 
   constructor(self: MemberId, limits: FlowLimits) {
@@ -24,14 +24,17 @@ export class Tracker {
     return this.#peers.get(member);
   }
 
-  /** A new leader knows nothing of the others, not even whether they are there. */
+  /** Starts over for a new leader, which does not yet know whether any follower is reachable. */
   reset(conf: ConfState, lastIndex: number): void {
     this.#peers = new Map();
     this.follow(conf, lastIndex);
     for (const progress of this.#peers.values()) progress.recentActive = false;
   }
 
-  /** The configuration changed: members that left are forgotten, new ones are given an election timeout to answer. */
+  /**
+   * Applies a new configuration. Removed members are dropped, and new ones get one election timeout to
+   * respond.
+   */
   follow(conf: ConfState, lastIndex: number): void {
     const present = members(conf);
     for (const member of this.#peers.keys()) if (!present.has(member)) this.#peers.delete(member);
@@ -43,7 +46,7 @@ export class Tracker {
     }
   }
 
-  /** The highest index that a quorum holds durably; `own` is this server's. */
+  /** Returns the highest index that is durable on a quorum. `own` is this server's durable index. */
   committedIndex(conf: ConfState, own: number): number {
     this.#own = own;
     return jointCommittedIndex(conf, this.#matchIndex);
@@ -52,7 +55,7 @@ export class Tracker {
   readonly #matchIndex = (voter: MemberId): number =>
     voter === this.#self ? this.#own : (this.#peers.get(voter)?.matchIndex ?? 0);
 
-  /** Whether a quorum was heard since the last call (check-quorum, thesis §6.2). */
+  /** Returns true if a quorum has responded since the last call (check-quorum, thesis §6.2). */
   takeQuorumActive(conf: ConfState): boolean {
     const active = jointVoteResult(conf, (voter) =>
       voter === this.#self ? true : (this.#peers.get(voter)?.recentActive ?? false),

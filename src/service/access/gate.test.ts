@@ -41,14 +41,14 @@ class Bench {
     const begunMs = this.clock.monotonicMs();
     this.gate.enter(principal, credentials, Infinity, (refusal) => answers.push(refusal));
     assert.equal(answers.length, 0, 'never at once');
-    while (answers.length === 0) this.clock.advance(answers.length === 0 && this.#isAtRest() ? 50 : 0);
+    while (answers.length === 0) this.clock.advance(answers.length === 0 && this.#isIdle() ? 50 : 0);
     return { code: answers[0]?.code ?? null, ms: this.clock.monotonicMs() - begunMs };
   }
 
   #turns = 0;
 
   /** Callbacks of this moment take a few turns. */
-  #isAtRest(): boolean {
+  #isIdle(): boolean {
     return ++this.#turns % 8 === 0;
   }
 }
