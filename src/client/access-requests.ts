@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
 import { parseReply, type AccessPage, type OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
-import { encodeAccessChange, tooNew, type AccessChange } from '../protocols/rpc/wire/rpc-requests.ts';
+import { tooNew, type AccessChange } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { CallOptions } from './options.ts';
 import type { Sender } from './sender.ts';
 
@@ -14,7 +14,8 @@ export async function changeAccess(
   { signal, timeout }: CallOptions,
   reasons: Reasons,
 ): Promise<void> {
-  const op = { op: 'access', change: encodeAccessChange(change) } as const;
+  // The operation is encoded later: copy the caller's arrays now.
+  const op = { op: 'access', change: structuredClone(change) } as const;
   const { status } = await sender.perform(op, {
     ...(signal !== undefined && { signal }),
     ...(timeout !== undefined && { timeout }),
@@ -39,6 +40,6 @@ async function pageFrom(sender: Sender, after: string, options: CallOptions): Pr
   } catch (error) {
     // A server of the first release does not know the question.
     const isOld = error instanceof KvraftError && error.code === 'INVALID_ARGUMENT';
-    throw (isOld && tooNew([{ op: 'access', change: new Uint8Array() }], 1)) || error;
+    throw (isOld && tooNew([{ op: 'access', change: null }], 1)) || error;
   }
 }

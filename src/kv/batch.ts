@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.ts';
-import { decodeAccessChange, isQuotaChange } from './access/access-change.ts';
+import { isQuotaChange } from './access/access-change.ts';
 import type { Access } from './access/access.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Leases } from './leases.ts';
@@ -11,7 +11,7 @@ import type { OpResult } from './replies.ts';
 import type { RewriteBudget } from './rewrite-budget.ts';
 import { type Effect, type OpContext, failed, runOp } from './run-op.ts';
 import { runTransaction } from './transactions/run-transaction.ts';
-import { decodeTransaction } from './transactions/transaction-codec.ts';
+import type { Transaction } from './transactions/transaction.ts';
 
 export interface BatchContext extends OpContext {
   readonly leases: Leases;
@@ -53,7 +53,7 @@ function runEach(keys: KeySpace, ops: readonly Op[], context: BatchContext): OpR
       // There is hardly one that neither brings a deadline nor takes one away.
       keys.hasNewDeadlines = true;
       if (op.op !== 'transaction') return runStateOp(keys, op, context);
-      const result = runPlan(keys, op.plan, context, room);
+      const result = runPlan(keys, op.transaction, context, room);
       isDeferred = result.status === 'deferred';
       return result;
     }
@@ -70,8 +70,12 @@ function runEach(keys: KeySpace, ops: readonly Op[], context: BatchContext): OpR
   });
 }
 
-function runPlan(keys: KeySpace, plan: Uint8Array, context: BatchContext, room: ReplyRoom): OpResult {
-  const transaction = decodeTransaction(plan);
+function runPlan(
+  keys: KeySpace,
+  transaction: Transaction | null,
+  context: BatchContext,
+  room: ReplyRoom,
+): OpResult {
   if (transaction === null) return { status: 'not-applied', version: 0 };
   const result = runTransaction(keys, transaction, context, {
     replyBytesMax: context.replyBytesMax,
@@ -165,7 +169,7 @@ function runStateOp(
     case 'lease-revoke':
       return { status: leases.revoke(op.lease, stampMs) ? 'ok' : 'lease-not-found', version: 0 };
     case 'access': {
-      const change = decodeAccessChange(op.change);
+      const { change } = op;
       if (change === null) return { status: 'not-applied', version: 0 };
       const status = isQuotaChange(change)
         ? keys.quotas.change(change, stampMs)

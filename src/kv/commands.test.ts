@@ -10,6 +10,7 @@ import type { OpParts } from './op-arbitraries.test-support.ts';
 import { allOps, keyOps } from './op-arbitraries.test-support.ts';
 import { isKeyOp } from './ops.ts';
 import { bytes, open, run, set } from './kv.test-support.ts';
+import { encodeTransaction } from './transactions/transaction-codec.ts';
 
 const packr = new Packr({ useRecords: false });
 const uint = fc.maxSafeNat();
@@ -98,8 +99,8 @@ const unbuffered = (command: Command): unknown => {
   if (command.command === 'restore-block') return plain({ ...command, block: [...command.block] });
   if (command.command !== 'batch') return plain(command);
   const ops = command.ops.map((op) => {
-    if ('change' in op) return { ...op, change: [...op.change] };
-    if ('plan' in op) return { ...op, plan: [...op.plan] };
+    if (op.op === 'transaction' && op.transaction !== null)
+      return { ...op, transaction: [...encodeTransaction(op.transaction)] };
     return 'value' in op ? { ...op, value: [...op.value] } : op;
   });
   return plain({ ...command, ops });

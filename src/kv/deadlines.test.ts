@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { RELEASE } from '../base/releases.ts';
-import { encodeAccessChange, type AccessChange } from './access/access-change.ts';
+import { type AccessChange } from './access/access-change.ts';
 import type { ManagingCommand } from './commands.ts';
 import { bytes, expire, open, register, run, type Opened } from './kv.test-support.ts';
 import { allOps, keyOps, type OpParts } from './op-arbitraries.test-support.ts';
@@ -55,7 +55,7 @@ const batch = fc.oneof(
     weight: 2,
     arbitrary: change.map((each) => ({
       atomic: false,
-      ops: [{ op: 'access' as const, change: encodeAccessChange(each) }],
+      ops: [{ op: 'access' as const, change: each }],
     })),
   },
 );

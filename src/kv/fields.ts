@@ -35,7 +35,7 @@ export function decodeKey(field: unknown): string | null {
 export type FieldKind =
   | 'value'
   | 'change'
-  | 'plan'
+  | 'transaction'
   | 'flags'
   | 'ttl'
   | 'duration'
@@ -88,11 +88,23 @@ const plain = <T>(kind: FieldKind, accepts: (encoded: unknown) => encoded is T):
     decode: (encoded) => (accepts(encoded) ? encoded : undefined),
   });
 
+const MALFORMED = new Uint8Array(0);
+
+/**
+ * A field that the log holds as a byte string with an encoding of its own. Malformed bytes decode to null: they fail their
+ * operation, not the whole command.
+ */
+export const embedded = <T>(
+  kind: FieldKind,
+  encode: (value: T) => Uint8Array,
+  decode: (bytes: Uint8Array) => T | null,
+): Needed<T | null> =>
+  field<T | null>(kind, {
+    encode: (value) => (value === null ? MALFORMED : encode(value)),
+    decode: (encoded) => (isBytes(encoded) ? decode(encoded) : undefined),
+  });
+
 export const value = plain('value', isBytes);
-/** Of users and roles: see `access-change.ts`. */
-export const change = plain('change', isBytes);
-/** Of several reads and writes: see `transactions/transaction-codec.ts`. */
-export const plan = plain('plan', isBytes);
 export const flags = plain('flags', isUint32);
 export const ttl = plain('ttl', isTtl);
 export const version = plain('version', isUint);

@@ -30,6 +30,7 @@ import { runBatch } from './batch.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import { type SessionVerdict, Sessions } from './sessions.ts';
 import { StateHash } from './state-hash.ts';
+import { withOutcomes } from './transactions/transaction-codec.ts';
 import { Upkeep } from './upkeep.ts';
 
 /**
@@ -430,7 +431,8 @@ export class KvStateMachine implements StateMachine<Reply> {
       return { status: access === undefined && isUndone ? 'access-changed' : 'session-expired' };
     }
     const admission = this.#sessions.admit(session, number, lowest, stampMs);
-    if (admission.verdict === 'repeated') return { status: 'ok', results: admission.results };
+    if (admission.verdict === 'repeated')
+      return { status: 'ok', results: withOutcomes(batch.ops, admission.results) };
     if (admission.verdict !== 'execute') return { status: admission.verdict };
     if ((access?.version ?? 0) !== this.#access.version) return { status: 'access-changed' };
     const { valueBytesMax, sessionReplyBytesMax } = this.#options;

@@ -57,7 +57,7 @@ test('all records get a history, in pieces, and stay what they were', () => {
     before,
   );
   const { version } = opened.machine.get('key 7')!;
-  assert.deepEqual(history(opened, 'key 7'), { created: version, changes: 1, transaction: version });
+  assert.deepEqual(history(opened, 'key 7'), { created: version, changes: 1, modified: version });
   checkSaved(opened);
 });
 
@@ -90,10 +90,10 @@ test('a history tells which version made the key and how often it was changed', 
   const { version } = client.do(200, set('a', 'second', { ttlMs: 500 }));
   client.do(200, { op: 'touch', key: 'a', ttlMs: 900 });
   client.do(200, set('key 0', 'new'));
-  assert.deepEqual(history(opened, 'a'), { created: version - 1, changes: 2, transaction: version });
-  assert.deepEqual(history(opened, 'key 0'), { created: 1, changes: 2, transaction: version + 1 });
+  assert.deepEqual(history(opened, 'a'), { created: version - 1, changes: 2, modified: version });
+  assert.deepEqual(history(opened, 'key 0'), { created: 1, changes: 2, modified: version + 1 });
   client.batch(300, [remove('a'), set('a', 'third')], true);
-  assert.deepEqual(history(opened, 'a'), { created: version + 3, changes: 1, transaction: version + 3 });
+  assert.deepEqual(history(opened, 'a'), { created: version + 3, changes: 1, modified: version + 3 });
 });
 
 /** What somebody would say who counted the changes of an atomic batch and those before it. */
@@ -122,9 +122,9 @@ test('records that one atomic batch has written name its last change', () => {
       for (const { key, version, type } of changes) {
         if (type !== 'put') expected.delete(key);
         else {
-          const transaction = atomic ? opened.machine.version : version;
-          const { created, changes } = expected.get(key) ?? { created: transaction, changes: 0 };
-          expected.set(key, { created, changes: changes + 1, transaction });
+          const modified = atomic ? opened.machine.version : version;
+          const { created, changes } = expected.get(key) ?? { created: modified, changes: 0 };
+          expected.set(key, { created, changes: changes + 1, modified });
         }
       }
       for (const key of keys) {

@@ -8,8 +8,8 @@ import { bytes } from './kv.test-support.ts';
 import type { Fence, KeyOp, Op } from './ops.ts';
 import type { Usage } from './quotas.ts';
 import type { OpResult } from './replies.ts';
-import type { FoundKey } from './transactions/transaction.ts';
-import { decodeTransaction, encodeResult, OWN_VERSION } from './transactions/transaction-codec.ts';
+import type { FoundKey, Transaction } from './transactions/transaction.ts';
+import { decodeResult, encodeResult, OWN_VERSION } from './transactions/transaction-codec.ts';
 import { decide, putsOf, runPlainly, type PlainKeys } from './transactions/transactions.test-support.ts';
 
 export interface NaiveRecord {
@@ -106,13 +106,12 @@ export class NaiveModel {
         created = earlier.version;
         changes++;
       }
-      const history = { created: transactionOf(created), changes, transaction: transactionOf(version) };
+      const history = { created: transactionOf(created), changes, modified: transactionOf(version) };
       return { key, value: bytes(value), lease, ...history };
     });
   }
 
-  #transact(plan: Uint8Array, stampMs: number): OpResult {
-    const transaction = decodeTransaction(plan);
+  #transact(transaction: Transaction | null, stampMs: number): OpResult {
     if (transaction === null) return { status: 'not-applied', version: 0 };
     this.state.expiredAtMs = Math.max(this.state.expiredAtMs, stampMs);
     const held = decide(this.#found(Infinity), transaction);
@@ -137,11 +136,13 @@ export class NaiveModel {
       return { status: typeof result === 'string' ? result : 'quota-exceeded', version: 0 };
     }
     for (const made of this.moments.slice(before.version + 1)) made.transaction = this.state.version;
-    return { status: 'ok', version: this.state.version, value: encodeResult(result), flags: 0 };
+    const { version } = this.state;
+    const value = encodeResult(result);
+    return { status: 'ok', version, value, flags: 0, outcome: decodeResult(transaction, version, value) };
   }
 
   #executeAlone(op: Op, stampMs: number): OpResult {
-    if (op.op === 'transaction') return this.#transact(op.plan, stampMs);
+    if (op.op === 'transaction') return this.#transact(op.transaction, stampMs);
     if ('key' in op) this.#dropDue(op.key, stampMs);
     if (this.quotas.size === 0) return this.#execute(op, stampMs, false).result;
     const before = structuredClone(this.state);

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { RELEASE } from '../base/releases.ts';
-import { encodeAccessChange } from './access/access-change.ts';
 import { bytes, checkSaved, Client, expire, open, run } from './kv.test-support.ts';
 import type { Opened } from './kv.test-support.ts';
 import type { KvStateMachine } from './machine.ts';
@@ -12,6 +11,7 @@ import type { OpParts } from './op-arbitraries.test-support.ts';
 import { tooNew } from './operations.ts';
 import type { KvOptions } from './options.ts';
 import type { OpResult } from './replies.ts';
+import { encodeResult } from './transactions/transaction-codec.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 400 : 20_000;
 
@@ -70,7 +70,11 @@ const step = fc.record({
 });
 
 const comparable = (results: readonly OpResult[]): unknown =>
-  results.map(({ value, ...rest }) => ({ ...rest, value: value && Buffer.from(value).toString('latin1') }));
+  results.map(({ value, outcome, ...rest }) => ({
+    ...rest,
+    value: value && Buffer.from(value).toString('latin1'),
+    outcome: outcome && Buffer.from(encodeResult(outcome)).toString('latin1'),
+  }));
 
 /** Keys and values as somebody knows them who watched all changes. */
 function watched(machine: KvStateMachine): Map<string, string> {
@@ -129,7 +133,7 @@ test('the machine does what a naive model does, whatever the operations, restart
       } else if (action.kind === 'quota') {
         const { kind: _kind, prefix, ...limits } = action;
         if (opened.machine.release < 2) continue;
-        const change = encodeAccessChange({ action: 'set-quota', prefix, ...limits });
+        const change = { action: 'set-quota', prefix, ...limits } as const;
         client.machine = opened.machine;
         // A flush may be due.
         model.batch([], false, stampMs);

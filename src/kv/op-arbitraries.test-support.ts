@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { EXPIRED } from './fields.ts';
 import { table, type AnyRow, type NamedField, type OpName } from './operations.ts';
 import type { KeyOp, Op } from './ops.ts';
-import { plans, type TransactionParts } from './transactions/transactions.test-support.ts';
+import { transactions, type TransactionParts } from './transactions/transactions.test-support.ts';
 
 /** What random operations are made of. */
 export interface OpParts extends TransactionParts {
@@ -22,8 +22,8 @@ function arbitraryOf(
   const arbitrary: fc.Arbitrary<unknown> = {
     value,
     // Nothing that changes users: they have tests of their own.
-    change: value,
-    plan: plans(parts),
+    change: fc.constant(null),
+    transaction: transactions(parts),
     flags,
     ttl: fc.oneof({ weight: 5, arbitrary: ttlMs }, fc.constant(EXPIRED)),
     duration: ttlMs.map((ttlMs) => Math.max(1, ttlMs)),

@@ -49,10 +49,13 @@ const stored: readonly (readonly [op: Op, hex: string])[] = [
   [{ op: 'invalidate', key: 'k', version: 5, ttlMs: 9 }, '9415c4016b0509'],
   [{ op: 'getset', key: 'k', value }, '930ec4016bc40176'],
   [{ op: 'lease-grant', ttlMs: 9, owner: 16 }, '940bc00910'],
-  [{ op: 'access', change: Buffer.from('{}') }, '930fc0c4027b7d'],
+  [
+    { op: 'access', change: { action: 'switch', on: true } },
+    `930fc0c41d${Buffer.from('{"action":"switch","on":true}').toString('hex')}`,
+  ],
   [{ op: 'lease-open', ttlMs: 9, name: 2n ** 63n - 1n }, '9410c009d37fffffffffffffff'],
   [{ op: 'lease-open', ttlMs: 9, name: 2n ** 64n - 1n, owner: 16 }, '9510c009cfffffffffffffffff10'],
-  [{ op: 'transaction', plan: value }, '9311c0c40176'],
+  [{ op: 'transaction', transaction: { conditions: [], ifHeld: [], otherwise: [] } }, '9311c0c40493909090'],
 ];
 
 /** The operation alone, under a fence: plain batches have a form of their own. */
@@ -73,6 +76,18 @@ test('the form of each operation that is in logs does not change', () => {
     [],
     'each operation has its form here',
   );
+});
+
+test('a malformed access change or transaction decodes to null and stays malformed when it is encoded again', () => {
+  const malformed: readonly (readonly [code: number, op: Op])[] = [
+    [15, { op: 'access', change: null }],
+    [17, { op: 'transaction', transaction: null }],
+  ];
+  for (const [code, op] of malformed) {
+    assert.deepEqual(decodeOp([code, null, value]), op);
+    assert.deepEqual(decodeOp(encodeOp(op)), op);
+    assert.equal(decodeOp([code, null, null]), null);
+  }
 });
 
 test('no two operations share a code, and it tells them apart for good', () => {

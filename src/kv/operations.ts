@@ -4,11 +4,12 @@
  */
 import { KvraftError } from '../base/errors.ts';
 import { versionFor } from '../base/releases.ts';
+import { decodeAccessChange, encodeAccessChange } from './access/access-change.ts';
 import type { Right } from './access/permissions.ts';
 import {
   boolean,
-  change,
   duration,
+  embedded,
   EXPIRED,
   flags,
   lease,
@@ -17,7 +18,6 @@ import {
   optional,
   orNull,
   paired,
-  plan,
   span,
   ttl,
   usually,
@@ -28,6 +28,7 @@ import {
   type Optional,
 } from './fields.ts';
 import type { Op } from './ops.ts';
+import { decodeTransaction, encodeTransaction } from './transactions/transaction-codec.ts';
 
 export type OpName = Op['op'];
 
@@ -251,7 +252,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   access: {
     code: 15,
     release: 2,
-    fields: { change },
+    fields: { change: embedded('change', encodeAccessChange, decodeAccessChange) },
     hasKey: false,
     right: 'manage',
     isPublic: true,
@@ -273,7 +274,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   transaction: {
     code: 17,
     release: 2,
-    fields: { plan },
+    fields: { transaction: embedded('transaction', encodeTransaction, decodeTransaction) },
     hasKey: false,
     right: 'write',
     isPublic: true,

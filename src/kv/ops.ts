@@ -1,4 +1,6 @@
 /** The operations of a batch, as everybody passes them on. What is known of each stands in `operations.ts`. */
+import type { AccessChange } from './access/access-change.ts';
+import type { Transaction } from './transactions/transaction.ts';
 
 /** Whether a `set` depends on the key being there. */
 export type When = 'always' | 'absent' | 'present';
@@ -169,8 +171,8 @@ export interface LeaseOp<Name extends 'lease-keep-alive' | 'lease-revoke'> {
 /** Changes users, roles or tokens. */
 export interface AccessOp {
   readonly op: 'access';
-  /** As `encodeAccessChange` made it. */
-  readonly change: Uint8Array;
+  /** Null if the encoded change was malformed: the result is `not-applied`. */
+  readonly change: AccessChange | null;
 }
 
 /**
@@ -179,8 +181,8 @@ export interface AccessOp {
  */
 export interface TransactionOp {
   readonly op: 'transaction';
-  /** As `encodeTransaction` made it. */
-  readonly plan: Uint8Array;
+  /** Null if the encoded transaction was malformed: the result is `not-applied`. */
+  readonly transaction: Transaction | null;
 }
 
 /** An operation on the whole state, on a lease, or on several keys. */

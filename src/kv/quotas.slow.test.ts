@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { encodeAccessChange, type QuotaChange, type QuotaLimits } from './access/access-change.ts';
+import { type QuotaChange, type QuotaLimits } from './access/access-change.ts';
 import { append, checkSaved, Client, expire, open, remove, set, type Opened } from './kv.test-support.ts';
 import type { KvStateMachine } from './machine.ts';
 import type { Op } from './ops.ts';
@@ -36,7 +36,7 @@ class Bench {
   }
 
   change(change: QuotaChange): OpResult['status'][] {
-    return this.do({ op: 'access', change: encodeAccessChange(change) });
+    return this.do({ op: 'access', change });
   }
 
   /** One expire command, if any is due. */

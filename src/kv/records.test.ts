@@ -81,13 +81,13 @@ test('a history is exact however long it is, and whatever forms the record has h
     let record = encodeRecord({ version: created, ...EMPTY });
     writeUint53(record, 16, changes);
     record[23] = 0x40;
-    let expected = { created, changes, transaction: created };
+    let expected = { created, changes, modified: created };
     for (const { isAtomic, isSameChange, ...ends } of steps) {
       const version = recordVersion(record) + (isSameChange ? 0 : 3);
       record = encodeRecord({ ...EMPTY, ...ends, version }, record, { ...ALONE, isAtomic });
-      if (!isSameChange) expected = { created, changes: expected.changes + 1, transaction: version };
+      if (!isSameChange) expected = { created, changes: expected.changes + 1, modified: version };
       if (isAtomic && !isSameChange) {
-        expected.transaction = version + 2;
+        expected.modified = version + 2;
         nameTransaction(record, version - 1, version + 2);
       }
       assert.deepEqual(historyOf(record), expected);

@@ -10,10 +10,10 @@
  *    28      value crc           value crc          u32   CRC-32 of the value
  *    32      value               created            u64
  *    40                          changes            u64
- *    48                          transaction        u64
+ *    48                          modified           u64
  *    56                          value
  *
- * `KeyHistory` says what `created`, `changes` and `transaction` are. A short record neither expires nor has a lease, and it is the
+ * `KeyHistory` says what `created`, `changes` and `modified` are. A short record neither expires nor has a lease, and it is the
  * last change of its transaction. Release 1 knows no history: its records have the long form up to the checksum, and the value
  * behind it. `Migration` gives them a history.
  *
@@ -31,7 +31,7 @@ const VALUE_CRC = 28;
 const SHORT_HEADER_BYTES = 32;
 const LONG_HEADER_BYTES = 56;
 const SHORT = { created: 8, changes: 16 } as const;
-const LONG = { expiresAtMs: 8, lease: 16, created: 32, changes: 40, transaction: 48 } as const;
+const LONG = { expiresAtMs: 8, lease: 16, created: 32, changes: 40, modified: 48 } as const;
 
 /** The bits of the marks that tell the form of a record; neither: it is of release 1. */
 const FORM = { short: 0x40, long: 0x80 } as const;
@@ -52,7 +52,7 @@ export interface KeyHistory {
   /** How often the key was changed since, that one included. */
   readonly changes: number;
   /** The version of the last change that was made together with this one, by an atomic batch; else its own. */
-  readonly transaction: number;
+  readonly modified: number;
 }
 
 /** A record, read. */
@@ -157,8 +157,8 @@ function makeRecord(
   const isSameChange = old !== undefined && recordVersion(old) === version;
   const created = old === undefined ? version : createdBy(old);
   const changes = old === undefined ? 1 : changesOf(old) + (isSameChange ? 0 : 1);
-  const transaction = isSameChange ? transactionOf(old) : version;
-  const isShort = hasHistory && !isAtomic && expiresAtMs === 0 && lease === 0 && transaction === version;
+  const modified = isSameChange ? modifiedBy(old) : version;
+  const isShort = hasHistory && !isAtomic && expiresAtMs === 0 && lease === 0 && modified === version;
   const isLong = hasHistory && !isShort;
   const record = allocate((isLong ? LONG_HEADER_BYTES : SHORT_HEADER_BYTES) + length);
   writeUint53(record, 0, version);
@@ -170,7 +170,7 @@ function makeRecord(
   if (isLong) {
     writeUint53(record, LONG.created, created);
     writeUint53(record, LONG.changes, changes);
-    writeUint53(record, LONG.transaction, transaction);
+    writeUint53(record, LONG.modified, modified);
   }
   return record;
 }
@@ -178,7 +178,7 @@ function makeRecord(
 /** Tells a record that was made together with others, behind version `after`, the version of the last one of them. */
 export function nameTransaction(record: Uint8Array, after: number, version: number): void {
   if (formOf(record) !== FORM.long) return;
-  writeUint53(record, LONG.transaction, version);
+  writeUint53(record, LONG.modified, version);
   if (readUint53(record, LONG.created) > after) writeUint53(record, LONG.created, version);
 }
 
@@ -230,7 +230,7 @@ export const hasHistory = (record: Uint8Array): boolean => formOf(record) !== 0;
 export const historyOf = (record: Uint8Array): KeyHistory => ({
   created: createdBy(record),
   changes: changesOf(record),
-  transaction: transactionOf(record),
+  modified: modifiedBy(record),
 });
 
 function createdBy(record: Uint8Array): number {
@@ -245,8 +245,8 @@ function changesOf(record: Uint8Array): number {
   return form === FORM.long ? readUint53(record, LONG.changes) : 1;
 }
 
-const transactionOf = (record: Uint8Array): number =>
-  formOf(record) === FORM.long ? readUint53(record, LONG.transaction) : recordVersion(record);
+const modifiedBy = (record: Uint8Array): number =>
+  formOf(record) === FORM.long ? readUint53(record, LONG.modified) : recordVersion(record);
 
 /** The marks take the eighth. */
 const readSevenBytes = (record: Uint8Array, at: number): number =>

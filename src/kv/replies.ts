@@ -1,5 +1,6 @@
 import { Packr } from 'msgpackr/pack';
 import { isBytes, isUint, isUint32 } from './fields.ts';
+import type { TransactionResult } from './transactions/transaction.ts';
 
 /** How one operation ended, with its number in storage and state hash: never given to another. */
 const statusCodes = {
@@ -47,6 +48,11 @@ export interface OpResult {
   readonly expiresAtMs?: number;
   /** Of a visit that was done: of the record, absent for none. */
   readonly marks?: number;
+  /**
+   * With `ok`, the result of a transaction. `value` then holds its encoding, which is what reply limits count, the state hash
+   * covers, sessions store and RPC sends.
+   */
+  readonly outcome?: TransactionResult;
 }
 
 /** What a command of a restore answers. */

@@ -188,7 +188,7 @@ const role: AccessChange = {
 };
 
 function change(machine: KvStateMachine, stampMs: number, ...changes: readonly AccessChange[]): void {
-  const ops = changes.map((each) => ({ op: 'access', change: encodeAccessChange(each) }) as const);
+  const ops = changes.map((each) => ({ op: 'access', change: each }) as const);
   new Client(machine, stampMs).batch(stampMs, ops);
 }
 
@@ -257,7 +257,7 @@ test('records of release 1 get a history', () => {
 });
 
 test('quotas come back and count what came back, unless the cluster has its own', () => {
-  const change = (quota: QuotaChange) => ({ op: 'access', change: encodeAccessChange(quota) }) as const;
+  const change = (quota: QuotaChange) => ({ op: 'access', change: quota }) as const;
   const source = release2();
   const ops = [
     change({ action: 'set-quota', prefix: 'a', keys: 3, bytes: 99 }),
@@ -357,11 +357,11 @@ test('who has lost the right to since somebody looked brings nothing back', () =
   const drop = { command: 'restore-drop' } as const;
   new Client(machine).do(0, {
     op: 'access',
-    change: encodeAccessChange({
+    change: {
       action: 'set-role',
       role: 'r',
       grants: { read: [], write: [], manage: [] },
-    }),
+    },
   });
   assert.deepEqual(run(machine, drop, 0), { status: 'access-changed' });
   assert.deepEqual(run(machine, { ...drop, access: machine.access.version }, 0), { status: 'no-restore' });

@@ -296,7 +296,8 @@ function lasting(result: OpResult): OpResult {
   if (result.value === undefined) return result;
   const value = Buffer.allocUnsafeSlow(result.value.length);
   value.set(result.value);
-  return { ...result, value };
+  const { outcome: _decoded, ...stored } = result;
+  return { ...stored, value };
 }
 
 function newState({ id, lastActivityMs, lowest, owner }: HashedSession): State {

@@ -4,8 +4,7 @@ import { tooNew } from '../kv/operations.ts';
 import { isKeyOp, type CheckedAccess, type Op } from '../kv/ops.ts';
 import type { Reply } from '../kv/replies.ts';
 import { halfRestored } from '../kv/restore.ts';
-import { touchedBy } from '../kv/transactions/transaction.ts';
-import { decodeTransaction } from '../kv/transactions/transaction-codec.ts';
+import { touchedBy, type Transaction } from '../kv/transactions/transaction.ts';
 import type { ReadOutcome, ReadRefusal, Replicator } from '../replica/replicator.ts';
 import type { Caller } from './access/caller.ts';
 
@@ -41,14 +40,13 @@ export function confirmRefusal(
 /** The keys of which operations ask more than whether a condition holds, one by one: mostly nobody counts them. */
 export function* keysOf(ops: readonly Op[]): Generator<string, undefined> {
   for (const op of ops) {
-    if (op.op === 'transaction') yield* keysTouchedBy(op.plan);
+    if (op.op === 'transaction') yield* keysTouchedBy(op.transaction);
     else if (isKeyOp(op) && op.op !== 'check') yield op.key;
   }
 }
 
 /** Of a range: where it begins. */
-function* keysTouchedBy(plan: Uint8Array): Generator<string, undefined> {
-  const transaction = decodeTransaction(plan);
+function* keysTouchedBy(transaction: Transaction | null): Generator<string, undefined> {
   if (transaction !== null) for (const { range } of touchedBy(transaction)) yield range.start;
   return undefined;
 }

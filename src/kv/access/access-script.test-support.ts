@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { RELEASE } from '../../base/releases.ts';
 import { encodeCommand, SERVER } from '../commands.ts';
 import type { KvStateMachine } from '../machine.ts';
-import { encodeAccessChange, type AccessChange } from './access-change.ts';
+import { type AccessChange } from './access-change.ts';
 
 /** In tests, a password is what its hash says: see `gateTo`. */
 export const known = (password: string) => ({ salt: 'c2FsdA==', hash: password, cost: [2, 1, 1] }) as const;
@@ -25,7 +25,7 @@ export class AccessScript {
     const { access, stampMs } = this.#machine;
     for (const change of changes) {
       const number = ++this.#number;
-      const ops = [{ op: 'access', change: encodeAccessChange(change) } as const];
+      const ops = [{ op: 'access', change } as const];
       const checked = access.version === 0 ? {} : { access: { user: SERVER, version: access.version } };
       const batch = { session: this.#session, number, lowest: number, atomic: false, ops, ...checked };
       const reply = this.#machine.apply(encodeCommand({ command: 'batch', ...batch }), stampMs);

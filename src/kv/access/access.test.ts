@@ -5,7 +5,7 @@ import { encodeCommand, SERVER } from '../commands.ts';
 import { checkSaved, expire, open, register, run, set, type Opened } from '../kv.test-support.ts';
 import type { BatchCommand, Op } from '../ops.ts';
 import type { OpResult, Reply } from '../replies.ts';
-import { encodeAccessChange, type AccessChange } from './access-change.ts';
+import { type AccessChange } from './access-change.ts';
 
 const cost = [2, 1, 1] as const;
 const password = { salt: 'c2FsdA==', hash: 'aGFzaA==', cost };
@@ -43,7 +43,7 @@ class Bench {
   }
 
   change(...changes: readonly AccessChange[]): OpResult['status'][] {
-    const reply = this.batch(changes.map((change) => ({ op: 'access', change: encodeAccessChange(change) })));
+    const reply = this.batch(changes.map((change) => ({ op: 'access', change })));
     assert(reply.status === 'ok', reply.status);
     return reply.results.map(({ status }) => status);
   }
@@ -198,7 +198,7 @@ test('a write of before there were users, which comes a second time after them, 
   const change = (change: AccessChange, number: number): Reply => {
     const { version } = machine.access;
     const access = version === 0 ? {} : { access: { user: SERVER, version } };
-    const ops = [{ op: 'access', change: encodeAccessChange(change) } as const];
+    const ops = [{ op: 'access', change } as const];
     return run(machine, { ...old, ...access, session: admin, number, lowest: number, ops }, bench.stampMs);
   };
   change(makeAda, 1);

@@ -33,8 +33,8 @@ export interface TransactionRoom {
 const refused = (status: OpStatus): OpResult => ({ status, version: 0 });
 
 /**
- * Executes a transaction: all of it or nothing. What is due at its log time is gone before. The result has `value`, which
- * `decodeResult` reads, and as its version that of the last change.
+ * Executes a transaction: all of it or nothing. What is due at its log time is gone before. The result has the
+ * version of the last change.
  */
 export function runTransaction(
   keys: KeySpace,
@@ -55,11 +55,32 @@ export function runTransaction(
     if (!room.hasCapacityFor(value.length)) return refused('reply-too-large');
     staged.checkRoom();
     staged.carryOut();
-    return { status: 'ok', version: keys.version, value, flags: 0 };
+    return { status: 'ok', version: keys.version, value, flags: 0, outcome: resolved(result, keys.version) };
   } catch (error) {
     if (error instanceof Refusal) return refused(error.status);
     throw error;
   }
+}
+
+/** The result with the transaction's version in place of `OWN_VERSION`. */
+function resolved({ held, results }: TransactionResult, version: number): TransactionResult {
+  const resolve = (found: FoundKey): FoundKey =>
+    found.modified === OWN_VERSION
+      ? { ...found, modified: version, created: Math.min(found.created, version) }
+      : found;
+  const resolveStep = (result: StepResult): StepResult => {
+    switch (result.step) {
+      case 'get':
+        return { ...result, found: result.found.map(resolve) };
+      case 'put':
+        return { ...result, previous: result.previous && resolve(result.previous) };
+      case 'delete':
+        return { ...result, previous: result.previous.map(resolve) };
+      case 'transaction':
+        return { step: 'transaction', ...resolved(result, version) };
+    }
+  };
+  return { held, results: results.map(resolveStep) };
 }
 
 /** Nothing of the transaction is done. */
@@ -240,7 +261,7 @@ class Staged {
     const version = this.#keys.version + this.#changes.length + 1;
     const view = { version, flags: 0, expiresAtMs: 0, ...next };
     const previous = withPrevious && old !== undefined ? this.#tell(key, old) : null;
-    const own = this.#isAlone ? making : { ...making, isAtomic: true, allocate: lastingRecord };
+    const own = { ...making, isAtomic: !this.#isAlone, allocate: lastingRecord };
     this.#change(key, old, encodeRecord(view, old, own));
     return { step: 'put', previous };
   }
@@ -287,7 +308,7 @@ class Staged {
     if (!this.#records.has(key)) return found;
     return {
       ...found,
-      transaction: OWN_VERSION,
+      modified: OWN_VERSION,
       ...(found.created > this.#keys.version && { created: OWN_VERSION }),
     };
   }

@@ -7,24 +7,24 @@ const isWithin = (value: number, min: number, max: number): boolean =>
 export const isPlain = ({
   sortedBy,
   isDescending,
-  transactionMin,
-  transactionMax,
+  modifiedMin,
+  modifiedMax,
   createdMin,
   createdMax,
 }: Selection): boolean =>
-  sortedBy === 'key' && !isDescending && transactionMin + transactionMax + createdMin + createdMax === 0;
+  sortedBy === 'key' && !isDescending && modifiedMin + modifiedMax + createdMin + createdMax === 0;
 
 /** What a selection takes of the keys of its range, which come in their order: whether there are more than its limit. */
 export function selectKeys(
   keys: readonly FoundKey[],
   selection: Selection,
 ): { readonly found: readonly FoundKey[]; readonly isMore: boolean } {
-  const { limit, sortedBy, isDescending, transactionMin, transactionMax, createdMin, createdMax } = selection;
+  const { limit, sortedBy, isDescending, modifiedMin, modifiedMax, createdMin, createdMax } = selection;
   let found = keys;
   if (!isPlain(selection)) {
     found = keys.filter(
-      ({ transaction, created }) =>
-        isWithin(transaction, transactionMin, transactionMax) && isWithin(created, createdMin, createdMax),
+      ({ modified, created }) =>
+        isWithin(modified, modifiedMin, modifiedMax) && isWithin(created, createdMin, createdMax),
     );
     const sign = isDescending ? -1 : 1;
     if (sortedBy !== 'key' || isDescending)

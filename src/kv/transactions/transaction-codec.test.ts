@@ -8,7 +8,7 @@ const value = Buffer.from('v');
 const all = { start: 'a', end: null };
 const one = { start: 'a', end: 'a\0' };
 const nothing: Transaction = { conditions: [], ifHeld: [], otherwise: [] };
-const bounds = { transactionMin: 1, transactionMax: 2, createdMin: 3, createdMax: 4 };
+const bounds = { modifiedMin: 1, modifiedMax: 2, createdMin: 3, createdMax: 4 };
 
 /** Everything that a transaction can hold, and how it stands in logs. */
 const stored: readonly (readonly [Partial<Transaction>, hex: string])[] = [

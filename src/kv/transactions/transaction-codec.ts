@@ -6,6 +6,8 @@ import { Packr } from 'msgpackr/pack';
 import { limits } from '../../base/limits.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../fields.ts';
+import type { Op } from '../ops.ts';
+import type { OpResult } from '../replies.ts';
 import {
   comparedBy,
   relations,
@@ -51,14 +53,13 @@ const rangeFields = ({ start, end }: KeyRange): unknown[] => [
 function stepFields(step: TransactionStep): unknown[] {
   switch (step.step) {
     case 'get': {
-      const { range, limit, isDescending, transactionMin, transactionMax, createdMin, createdMax } =
-        step.selection;
+      const { range, limit, isDescending, modifiedMin, modifiedMax, createdMin, createdMax } = step.selection;
       const choices = [
         sortedBy.indexOf(step.selection.sortedBy),
         isDescending,
         wanted.indexOf(step.selection.what),
       ];
-      const bounds = [transactionMin, transactionMax, createdMin, createdMax];
+      const bounds = [modifiedMin, modifiedMax, createdMin, createdMax];
       return [CODE.get, ...rangeFields(range), limit, ...choices, ...bounds];
     }
     case 'put':
@@ -162,8 +163,8 @@ function parseSelection(fields: readonly unknown[]): Selection | null {
   if (range === null || by === undefined || kind === undefined || typeof isDescending !== 'boolean')
     return null;
   if (!isUint(limit) || bounds.length !== 4 || !bounds.every(isUint)) return null;
-  const [transactionMin, transactionMax, createdMin, createdMax] = bounds as [number, number, number, number];
-  const between = { transactionMin, transactionMax, createdMin, createdMax };
+  const [modifiedMin, modifiedMax, createdMin, createdMax] = bounds as [number, number, number, number];
+  const between = { modifiedMin, modifiedMax, createdMin, createdMax };
   return { range, limit, sortedBy: by, isDescending, ...between, what: kind };
 }
 
@@ -192,8 +193,8 @@ function stepResultFields(result: StepResult): unknown[] {
   }
 }
 
-const foundFields = ({ key, value, created, changes, transaction, lease }: FoundKey): unknown[] => [
-  ...[encodeKey(key), value, created, changes, transaction, lease],
+const foundFields = ({ key, value, created, changes, modified, lease }: FoundKey): unknown[] => [
+  ...[encodeKey(key), value, created, changes, modified, lease],
 ];
 
 type Found = readonly [Uint8Array, Uint8Array, number, number, number, number];
@@ -209,6 +210,19 @@ export function decodeResult(
   return readResult(transaction, version, packr.unpack(bytes) as readonly unknown[]);
 }
 
+/** The stored results of a repeated batch, with the results of its transactions decoded. */
+export const withOutcomes = (ops: readonly Op[], stored: readonly OpResult[]): OpResult[] =>
+  stored.map((result, i) => {
+    const op = ops[i];
+    if (op?.op !== 'transaction' || op.transaction === null || result.value === undefined) return result;
+    try {
+      return { ...result, outcome: decodeResult(op.transaction, result.version, result.value) };
+    } catch {
+      // The client reused the number of a different request.
+      return result;
+    }
+  });
+
 function readResult(
   transaction: Transaction,
   version: number,
@@ -223,7 +237,7 @@ function readStep(step: TransactionStep, version: number, fields: readonly unkno
   const read = ([key, value, created, changes, changed, lease]: Found): FoundKey => ({
     ...{ key: textOf(key), value, changes, lease },
     created: created === OWN_VERSION ? version : created,
-    transaction: changed === OWN_VERSION ? version : changed,
+    modified: changed === OWN_VERSION ? version : changed,
   });
   switch (step.step) {
     case 'get': {

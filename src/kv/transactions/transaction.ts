@@ -14,7 +14,7 @@ export const onlyKeyOf = ({ start, end }: KeyRange): string | null =>
     : null;
 
 /** What a key can be compared by. In the log a name is its place in the list. */
-export const comparedBy = ['changes', 'created', 'transaction', 'value', 'lease'] as const;
+export const comparedBy = ['changes', 'created', 'modified', 'value', 'lease'] as const;
 export const relations = ['equal', 'greater', 'less', 'not-equal'] as const;
 
 /**
@@ -37,8 +37,8 @@ export interface Selection {
   readonly sortedBy: 'key' | (typeof comparedBy)[number];
   readonly isDescending: boolean;
   /** Bounds of versions, both included; 0: none. */
-  readonly transactionMin: number;
-  readonly transactionMax: number;
+  readonly modifiedMin: number;
+  readonly modifiedMax: number;
   readonly createdMin: number;
   readonly createdMax: number;
   readonly what: 'all' | 'keys' | 'count';
@@ -76,7 +76,7 @@ export interface FoundKey {
   /** How often it was changed, the first time included. */
   readonly changes: number;
   /** The version of the transaction that changed it last. */
-  readonly transaction: number;
+  readonly modified: number;
   readonly lease: number;
 }
 

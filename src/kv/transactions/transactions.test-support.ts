@@ -12,7 +12,6 @@ import {
   type TransactionResult,
   type TransactionStep,
 } from './transaction.ts';
-import { encodeTransaction } from './transaction-codec.ts';
 
 /** What random transactions are made of. */
 export interface TransactionParts {
@@ -27,7 +26,7 @@ export const everything: KeyRange = { start: '', end: null };
 /** All keys of a range. */
 export const allOf = (range: KeyRange, more: Partial<Selection> = {}): Selection => ({
   ...{ range, limit: 0, sortedBy: 'key', isDescending: false, what: 'all' },
-  ...{ transactionMin: 0, transactionMax: 0, createdMin: 0, createdMax: 0 },
+  ...{ modifiedMin: 0, modifiedMax: 0, createdMin: 0, createdMax: 0 },
   ...more,
 });
 
@@ -61,8 +60,8 @@ export function transactions(
           limit: fc.constantFrom(0, 1, 2),
           sortedBy: fc.constantFrom('key', ...comparedBy),
           isDescending: fc.boolean(),
-          transactionMin: bound,
-          transactionMax: bound,
+          modifiedMin: bound,
+          modifiedMax: bound,
           createdMin: bound,
           createdMax: bound,
           what: fc.constantFrom('all', 'keys', 'count'),
@@ -98,9 +97,6 @@ export function transactions(
   const steps = fc.array(step, { maxLength: 3 });
   return fc.record({ conditions: fc.array(condition, { maxLength: 2 }), ifHeld: steps, otherwise: steps });
 }
-
-export const plans = (parts: TransactionParts): fc.Arbitrary<Uint8Array> =>
-  transactions(parts).map(encodeTransaction);
 
 /** A store as a plain transaction needs it. */
 export interface PlainKeys {
@@ -162,8 +158,8 @@ export function runPlainly(
     if (what === 'count') return { step: 'get', found: [], isMore: false, count: all.length };
     const chosen = all
       .filter(
-        ({ transaction, created }) =>
-          bounded(transaction, selection.transactionMin, selection.transactionMax) &&
+        ({ modified, created }) =>
+          bounded(modified, selection.modifiedMin, selection.modifiedMax) &&
           bounded(created, selection.createdMin, selection.createdMax),
       )
       .toSorted((a, b) => orderOf(a[sortedBy], b[sortedBy]) * (isDescending ? -1 : 1));

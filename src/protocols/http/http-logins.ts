@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { makeToken, parseToken } from '../../base/token.ts';
-import { encodeAccessChange, type AccessChange } from '../../kv/access/access-change.ts';
+import { type AccessChange } from '../../kv/access/access-change.ts';
 import type { Right, Permissions } from '../../kv/access/permissions.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import { insider, unauthenticated } from '../../service/access/caller.ts';
@@ -118,7 +118,7 @@ export class HttpLogins {
     done: (error: KvraftError | null) => void,
   ): void {
     const { service, gate } = this.#options;
-    const ops = changes.map((change) => ({ op: 'access', change: encodeAccessChange(change) }) as const);
+    const ops = changes.map((change) => ({ op: 'access', change }) as const);
     // Who logs out is nobody any more once that is done.
     const auditor = gate.auditorOf({ user, peer }, 'http');
     service.write(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeAccessChange, type AccessChange } from '../../kv/access/access-change.ts';
+import { type AccessChange } from '../../kv/access/access-change.ts';
 import type { WriteOp } from '../kv-service.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from './guarded-store.test-support.ts';
@@ -15,7 +15,7 @@ const set = (key: string): WriteOp => ({
   ttlMs: 0,
   when: 'always',
 });
-const access = (change: AccessChange): WriteOp => ({ op: 'access', change: encodeAccessChange(change) });
+const access = (change: AccessChange): WriteOp => ({ op: 'access', change });
 
 /** Somebody who has logged in, as far as the store lets him. */
 async function enter(store: GuardedStore, user: string, password: string): Promise<Principal> {

@@ -1,10 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
 import type { KvraftError } from '../../base/errors.ts';
-import { decodeAccessChange, type AccessChange } from '../../kv/access/access-change.ts';
+import { type AccessChange } from '../../kv/access/access-change.ts';
 import { rowOf } from '../../kv/operations.ts';
 import { isKeyOp, type Op } from '../../kv/ops.ts';
-import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
-import { decodeTransaction } from '../../kv/transactions/transaction-codec.ts';
+import { onlyKeyOf, touchedBy, type Transaction } from '../../kv/transactions/transaction.ts';
 import type { Audit } from './audit.ts';
 
 /** Whom a witness watches. */
@@ -35,14 +34,13 @@ export class Auditor {
       if (isKeyOp(op)) {
         const right = rowOf(op).right === 'read' ? 'read' : 'write';
         if (this.#audit.concerns(right, op.key)) this.#record(op.op, op.key, refusal);
-      } else if (op.op === 'transaction') this.#sawTransaction(op.plan, refusal);
-      else if (op.op === 'access') this.#sawAccess(decodeAccessChange(op.change), refusal);
+      } else if (op.op === 'transaction') this.#sawTransaction(op.transaction, refusal);
+      else if (op.op === 'access') this.#sawAccess(op.change, refusal);
       else if (op.op === 'flush' && this.#audit.concerns('write', null)) this.#record(op.op, '', refusal);
     }
   }
 
-  #sawTransaction(plan: Uint8Array, refusal: KvraftError | null): void {
-    const transaction = decodeTransaction(plan);
+  #sawTransaction(transaction: Transaction | null, refusal: KvraftError | null): void {
     if (transaction === null) return;
     for (const { right, range } of touchedBy(transaction)) {
       const key = onlyKeyOf(range);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { KvraftError } from '../../base/errors.ts';
 import { checkPassword, hashPassword } from '../../base/password-hash.ts';
 import { makeToken } from '../../base/token.ts';
-import { encodeAccessChange, type AccessChange } from '../../kv/access/access-change.ts';
+import { type AccessChange } from '../../kv/access/access-change.ts';
 import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
 import { encodeCommand, SERVER } from '../../kv/commands.ts';
 import { KvStateMachine } from '../../kv/machine.ts';
@@ -132,8 +132,7 @@ test('everybody may give himself another password, and nobody else one', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();
   bench.enter(principal, { user: 'app', password: 'word' });
-  const may = (change: AccessChange): boolean =>
-    principal.refusalOf([{ op: 'access', change: encodeAccessChange(change) }]) === null;
+  const may = (change: AccessChange): boolean => principal.refusalOf([{ op: 'access', change }]) === null;
   assert.equal(may({ action: 'set-user', user: 'app', password: known('new') }), true);
   assert.equal(may({ action: 'set-user', user: 'app', password: known('new'), roles: ['admin'] }), false);
   assert.equal(may({ action: 'set-user', user: 'ada', password: known('new') }), false);
@@ -143,7 +142,7 @@ test('everybody may give himself another password, and nobody else one', () => {
 test('quotas are for who may manage everything, as they protect from all others', () => {
   const bench = new Bench();
   bench.change({ action: 'set-role', role: 'app', grants: { read: [], write: [], manage: ['app/'] } });
-  const change = encodeAccessChange({ action: 'set-quota', prefix: 'app/', keys: 9 });
+  const change = { action: 'set-quota', prefix: 'app/', keys: 9 } as const;
   const refusals = ['ada', 'app'].map((certificate) =>
     bench.gate.principal({ address: '', certificate }).refusalOf([{ op: 'access', change }]),
   );
@@ -174,7 +173,7 @@ test('before users are asked for, only an administrator can have them asked', ()
   const bench = new Bench();
   bench.change({ action: 'switch', on: false });
   const principal = bench.gate.principal({ address: '10.0.0.1', certificate: null });
-  const on = [{ op: 'access', change: encodeAccessChange({ action: 'switch', on: true }) } as const];
+  const on = [{ op: 'access', change: { action: 'switch', on: true } } as const];
   assert.equal(codeOf(principal.refusalOf([{ op: 'flush' }])), null);
   assert.equal(codeOf(principal.refusalOf(on)), 'UNAUTHENTICATED');
   assert.deepEqual([...bench.gate.unknown], [['10.0.0.1', 1]]);

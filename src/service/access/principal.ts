@@ -1,6 +1,6 @@
 import type { KvraftError } from '../../base/errors.ts';
 import type { PasswordHash } from '../../base/password-hash.ts';
-import { decodeAccessChange, isQuotaChange, type KeyRange } from '../../kv/access/access-change.ts';
+import { isQuotaChange, type KeyRange } from '../../kv/access/access-change.ts';
 import type { AccessView } from '../../kv/access/access.ts';
 import {
   ALL_PERMISSIONS,
@@ -13,7 +13,6 @@ import { SERVER } from '../../kv/commands.ts';
 import type { OpResult } from '../../kv/replies.ts';
 import { isKeyOp, type Op, type StateOp } from '../../kv/ops.ts';
 import { touchedBy } from '../../kv/transactions/transaction.ts';
-import { decodeTransaction } from '../../kv/transactions/transaction-codec.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 import { denied, unauthenticated, type Caller } from './caller.ts';
 import type { LeaseHolders } from './lease-holders.ts';
@@ -160,7 +159,7 @@ export class Principal implements Caller {
       case 'lease-open':
         return rights.mayAny('write');
       case 'transaction': {
-        const transaction = decodeTransaction(op.plan);
+        const { transaction } = op;
         if (transaction === null) return true;
         return [...touchedBy(transaction)].every(({ right, range: { start, end } }) =>
           rights.mayRange(right, start, end),
@@ -173,7 +172,7 @@ export class Principal implements Caller {
       }
       case 'access': {
         // Everybody may give himself another password.
-        const change = decodeAccessChange(op.change);
+        const { change } = op;
         return change?.action === 'set-user' && change.user === this.user && change.roles === undefined;
       }
     }
@@ -184,7 +183,7 @@ export class Principal implements Caller {
     this.#pass();
     for (const op of ops) {
       if (op.op !== 'access') continue;
-      const change = decodeAccessChange(op.change);
+      const { change } = op;
       if (change?.action !== 'switch' || !change.on) continue;
       const rights = this.#current();
       if (rights === null) return unauthenticated(WHO_SWITCHES);
@@ -226,7 +225,7 @@ const WHO_SWITCHES =
 
 function actionOf(op: StateOp): string {
   if (op.op !== 'access') return op.op.replaceAll('-', ' ');
-  const change = decodeAccessChange(op.change);
+  const { change } = op;
   return change !== null && isQuotaChange(change) ? 'change quotas' : 'manage users';
 }
 

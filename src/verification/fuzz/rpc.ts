@@ -1,8 +1,7 @@
-import type { TransactionStep } from '../../kv/transactions/transaction.ts';
-import { encodeTransaction } from '../../kv/transactions/transaction-codec.ts';
+import type { Transaction, TransactionStep } from '../../kv/transactions/transaction.ts';
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
-import { encodeAccessChange, type AccessChange } from '../../kv/access/access-change.ts';
+import { type AccessChange } from '../../kv/access/access-change.ts';
 import { drawOp } from '../../kv/op-draws.ts';
 import { table } from '../../kv/operations.ts';
 import { RpcBench, type RpcTestClient } from '../../protocols/rpc/connection.test-support.ts';
@@ -23,17 +22,15 @@ const makeKey = (prng: Prng): string => pick(prng, ['a', 'ab', 'b', '\0', '\xff'
 
 const sentOps = table.filter(({ isPublic }) => isPublic);
 
-const makeChange = (prng: Prng): Uint8Array =>
-  encodeAccessChange(
-    pick<AccessChange>(prng, [
-      { action: 'set-user', user: 'a', roles: ['admin'] },
-      { action: 'remove-user', user: 'a' },
-      { action: 'set-role', role: 'r', grants: { read: ['a'], write: [], manage: [] } },
-      { action: 'switch', on: prng.chance(0.5) },
-    ]),
-  );
+const makeChange = (prng: Prng): AccessChange =>
+  pick<AccessChange>(prng, [
+    { action: 'set-user', user: 'a', roles: ['admin'] },
+    { action: 'remove-user', user: 'a' },
+    { action: 'set-role', role: 'r', grants: { read: ['a'], write: [], manage: [] } },
+    { action: 'switch', on: prng.chance(0.5) },
+  ]);
 
-function makePlan(prng: Prng): Uint8Array {
+function makeTransaction(prng: Prng): Transaction {
   const key = makeKey(prng);
   const put: TransactionStep = {
     step: 'put',
@@ -45,7 +42,7 @@ function makePlan(prng: Prng): Uint8Array {
   const range = { start: key, end: prng.chance(0.5) ? null : `${key}\0` };
   const remove = { step: 'delete', range, withPrevious: prng.chance(0.5) } as const;
   const condition = { range, by: 'changes', relation: 'greater', operand: prng.below(3) } as const;
-  return encodeTransaction({ conditions: [condition], ifHeld: [remove], otherwise: [put] });
+  return { conditions: [condition], ifHeld: [remove], otherwise: [put] };
 }
 
 const makeOp = (prng: Prng): Op =>
@@ -53,7 +50,7 @@ const makeOp = (prng: Prng): Op =>
     key: () => makeKey(prng),
     value: () => Buffer.alloc(prng.below(100), 'v'),
     change: () => makeChange(prng),
-    plan: () => makePlan(prng),
+    transaction: () => makeTransaction(prng),
     flags: () => prng.uint32(),
     ttl: () => prng.below(50),
     duration: () => 1 + prng.below(50),

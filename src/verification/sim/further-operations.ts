@@ -20,8 +20,8 @@ export class FurtherOperations {
       key: () => `more-${prng.below(KEYS)}`,
       value: () => Buffer.from(String(prng.below(1_000))),
       // Changes of users have clients of their own.
-      change: () => Buffer.alloc(0),
-      plan: () => Buffer.alloc(0),
+      change: () => null,
+      transaction: () => null,
       flags: () => prng.below(9),
       ttl: () => (prng.chance(0.5) ? 0 : 1 + prng.below(TTL_MS_MAX)),
       duration: () => 1 + prng.below(TTL_MS_MAX),

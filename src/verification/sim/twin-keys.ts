@@ -1,6 +1,5 @@
 import type { Prng } from '../../base/prng.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
-import { decodeResult, encodeTransaction } from '../../kv/transactions/transaction-codec.ts';
 import {
   oneKey,
   type Selection,
@@ -12,7 +11,7 @@ import type { WriteOp, WriteResult } from '../../service/kv-service.ts';
 const TWINS = ['twin-a', 'twin-b'] as const;
 
 const get = (key: string): TransactionStep => {
-  const bounds = { transactionMin: 0, transactionMax: 0, createdMin: 0, createdMax: 0 };
+  const bounds = { modifiedMin: 0, modifiedMax: 0, createdMin: 0, createdMax: 0 };
   const selection: Selection = {
     ...{ range: oneKey(key), limit: 0, sortedBy: 'key', isDescending: false, what: 'all' },
     ...bounds,
@@ -48,18 +47,18 @@ export class TwinKeys {
       otherwise: [...gets, ...puts],
     };
     const done = (result: WriteResult | 'unknown'): string | null => {
-      if (result !== 'unknown') return this.#answered(transaction, bound, result);
+      if (result !== 'unknown') return this.#answered(bound, result);
       this.#unsure++;
       return null;
     };
-    return { op: { op: 'transaction', plan: encodeTransaction(transaction) }, done };
+    return { op: { op: 'transaction', transaction }, done };
   }
 
   /** What is wrong with the keys in the end; null: nothing. */
   check(machine: Pick<KvStateMachine, 'get'>): string | null {
     const [a, b] = TWINS.map((key) => machine.get(key, { withHistory: true }));
     const changes = a?.history?.changes ?? 0;
-    if (changes !== (b?.history?.changes ?? 0) || a?.history?.transaction !== b?.history?.transaction)
+    if (changes !== (b?.history?.changes ?? 0) || a?.history?.modified !== b?.history?.modified)
       return 'two keys that are changed together are apart';
     const isPossible = changes >= this.#written && changes <= this.#written + this.#unsure;
     return isPossible
@@ -67,12 +66,12 @@ export class TwinKeys {
       : `${this.#written} transactions, and perhaps ${this.#unsure} more, were executed ${changes} times`;
   }
 
-  #answered(transaction: Transaction, bound: number, { status, version, value }: WriteResult): string | null {
-    if (status !== 'ok' || value === undefined) return `a transaction ended as ${status}`;
-    const { held, results } = decodeResult(transaction, version, value);
+  #answered(bound: number, { status, outcome }: WriteResult): string | null {
+    if (outcome === undefined) return `a transaction ended as ${status}`;
+    const { held, results } = outcome;
     const [a, b] = results.map((result) => (result.step === 'get' ? result.found[0] : undefined));
     const changes = a?.changes ?? 0;
-    if (changes !== (b?.changes ?? 0) || a?.transaction !== b?.transaction)
+    if (changes !== (b?.changes ?? 0) || a?.modified !== b?.modified)
       return 'a transaction has found the half of another one';
     if (held !== changes > bound) return 'a transaction went the way that its conditions do not lead to';
     if (held) return null;

@@ -1,10 +1,5 @@
 import { hashPassword } from '../../../base/password-hash.ts';
-import {
-  encodeAccessChange,
-  isAccessName,
-  type Grants,
-  type UserChange,
-} from '../../../kv/access/access-change.ts';
+import { isAccessName, type Grants, type UserChange } from '../../../kv/access/access-change.ts';
 import { ADMIN, ADMIN_GRANTS, type User } from '../../../kv/access/access.ts';
 import type { OpStatus } from '../../../kv/replies.ts';
 import { insider } from '../../../service/access/caller.ts';
@@ -64,7 +59,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
           () => attempt(true),
         );
       }
-      write(backend, { op: 'access', change: encodeAccessChange(wanted) }, call, ({ status }) => {
+      write(backend, { op: 'access', change: wanted }, call, ({ status }) => {
         if (status === 'version-mismatch') return attempt(true);
         if (status === 'ok') return call.answer({ header: header() });
         call.fail(refusal(refusals[status] ?? 'invalidAuthManagement'));
@@ -119,7 +114,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
           if (call.principal.peer.certificate === null && !canManagerLogIn()) return call.fail(LOCKED_OUT);
           const op = {
             op: 'access',
-            change: encodeAccessChange({ action: 'switch', on: true, version: access.version }),
+            change: { action: 'switch', on: true, version: access.version },
           } as const;
           call.principal.auditor?.sawOps([op]);
           // Whoever can enable it in etcd has not said who he is; root can disable it again.

@@ -2,7 +2,6 @@ import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { encodeCommand } from '../../../kv/commands.ts';
 import type { OpStatus } from '../../../kv/replies.ts';
-import { decodeResult, encodeTransaction } from '../../../kv/transactions/transaction-codec.ts';
 import {
   onlyKeyOf,
   type FoundKey,
@@ -32,8 +31,6 @@ const refusals: Partial<Record<OpStatus, Parameters<typeof refusal>[0]>> = {
   'quota-exceeded': 'noSpace',
 };
 
-const NOTHING = new Uint8Array(0);
-
 /** Reads and writes of keys. */
 export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.KV'>> {
   const { reads, service, header, machine, clock } = backend;
@@ -55,9 +52,8 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     call: Asked,
     done: (result: TransactionResult, version: number) => void,
   ): void => {
-    const plan = encodeTransaction(transaction);
-    carryOut({ op: 'transaction', plan }, call, ({ status, version, value = NOTHING }) => {
-      if (status === 'ok') done(decodeResult(transaction, version, value), version);
+    carryOut({ op: 'transaction', transaction }, call, ({ version, outcome }) => {
+      if (outcome !== undefined) done(outcome, version);
       else call.fail(refusal('keyNotFound'));
     });
   };

@@ -1,7 +1,6 @@
 import { KvraftError } from '../../../base/errors.ts';
 import { makeToken } from '../../../base/token.ts';
 import { insider } from '../../../service/access/caller.ts';
-import { encodeAccessChange } from '../../../kv/access/access-change.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 
 /** A client whose token has ended logs in again by itself. */
@@ -35,7 +34,7 @@ export class Logins {
       return done(known.text);
     const { id, hash, text } = makeToken();
     const change = { action: 'add-token', user, token: id, hash, ttlMs: TOKEN_MS, isLogin: true } as const;
-    const op = { op: 'access', change: encodeAccessChange(change) } as const;
+    const op = { op: 'access', change } as const;
     service.write(
       [op],
       deadlineMs,

@@ -8,12 +8,12 @@ import { idOfLease, type LeaseNames } from './lease-ids.ts';
 
 /** A key as etcd tells of it. The value aliases what was found. */
 export const keyValueOf = (
-  { key, value, created, changes, transaction, lease }: FoundKey,
+  { key, value, created, changes, modified, lease }: FoundKey,
   names: Pick<LeaseNames, 'leaseName'>,
 ): Draft<ValueOf<typeof KeyValue>> => ({
   key: Buffer.from(key, 'latin1'),
   create_revision: revisionOf(created),
-  mod_revision: revisionOf(transaction),
+  mod_revision: revisionOf(modified),
   version: changes,
   value,
   lease: idOfLease(names, lease),
@@ -21,8 +21,8 @@ export const keyValueOf = (
 
 /** A record that was read with its history. */
 export function foundKeyOf(key: string, { value, version, lease, history }: RecordView): FoundKey {
-  const { created, changes, transaction } = history ?? { created: version, changes: 1, transaction: version };
-  return { key, value, created, changes, transaction, lease };
+  const { created, changes, modified } = history ?? { created: version, changes: 1, modified: version };
+  return { key, value, created, changes, modified, lease };
 }
 
 /** The last version that was made together with this one; null: it is not known any more. */

@@ -30,7 +30,7 @@ const sortedBy = {
   KEY: 'key',
   VERSION: 'changes',
   CREATE: 'created',
-  MOD: 'transaction',
+  MOD: 'modified',
   VALUE: 'value',
 } as const;
 
@@ -46,8 +46,8 @@ export function selectionOf(request: ValueOf<typeof RangeRequest>): Selection {
     limit: Math.max(0, request.limit),
     sortedBy: sortedBy[request.sort_target],
     isDescending: request.sort_order === 'DESCEND',
-    transactionMin: isNone ? Number.MAX_SAFE_INTEGER : bound(request.min_mod_revision),
-    transactionMax: bound(request.max_mod_revision),
+    modifiedMin: isNone ? Number.MAX_SAFE_INTEGER : bound(request.min_mod_revision),
+    modifiedMax: bound(request.max_mod_revision),
     createdMin: bound(request.min_create_revision),
     createdMax: bound(request.max_create_revision),
     what: request.count_only ? 'count' : request.keys_only ? 'keys' : 'all',
@@ -107,7 +107,7 @@ function comparisonOf(compare: ValueOf<typeof Compare>, names: LeaseNames): Comp
     case 'CREATE':
       return { range, by: 'created', ...compareTo(holds, compare.create_revision, versionOf) };
     case 'MOD':
-      return { range, by: 'transaction', ...compareTo(holds, compare.mod_revision, versionOf) };
+      return { range, by: 'modified', ...compareTo(holds, compare.mod_revision, versionOf) };
     case 'VALUE':
       return { range, by: 'value', relation: holds, operand: compare.value };
     case 'LEASE':

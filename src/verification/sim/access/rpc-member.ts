@@ -1,7 +1,7 @@
 import type { KvraftError } from '../../../base/errors.ts';
 import type { ClientCore } from '../../../client/core.ts';
 import type { CallOutcome } from '../../../client/pending-call.ts';
-import { encodeAccessChange, type AccessChange } from '../../../kv/access/access-change.ts';
+import { type AccessChange } from '../../../kv/access/access-change.ts';
 import type { Op } from '../../../kv/ops.ts';
 import { parseReply, type RpcRangePage, type RpcWatchPage } from '../../../protocols/rpc/wire/rpc-replies.ts';
 import { prefixEnd, type RpcRequest } from '../../../protocols/rpc/wire/rpc-requests.ts';
@@ -58,7 +58,7 @@ export class RpcMember {
   /** Changes rights, by a command that makes a key, too. */
   change(change: AccessChange, done: (isDone: boolean) => void): void {
     const key = this.#seat.newKey(CHANGES);
-    const op = { op: 'access', change: encodeAccessChange(change) } as const;
+    const op = { op: 'access', change } as const;
     const isAllowed = (rights: PermissionsModel): boolean => rights.mayChange(this.#seat.badge, change);
     this.#setting.transcript.add(`${this.#seat.name} wants ${JSON.stringify(change)}`);
     this.#write(key, [making(key), op], isAllowed, done, change);
