@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../base/clock.ts';
+import { rethrow, unguarded, type Guard, type OnException } from '../base/guard.ts';
 import { limits } from '../base/limits.ts';
 import { PacedWork } from './paced-work.ts';
 
@@ -32,6 +33,8 @@ export interface AdmissionOptions {
   readonly inFlightBytesMax?: number;
   /** Clients begin to be refused. */
   readonly onFull?: () => void;
+  /** Receives what the guards of the connections catch. Without it, they catch nothing. */
+  readonly onException?: OnException;
 }
 
 /** So many clients at a time, as a part of `connectionsMax`, are told that there is no room for them; more are just closed. */
@@ -72,13 +75,14 @@ const freedPart = 1 / 4;
 export class Admission {
   /** Clients that ask for long answers take turns, and those who ask for short ones go first. */
   readonly longAnswers: PacedWork;
+  readonly onException: OnException;
   readonly #clock: Clock;
   readonly #connectionsMax: number;
   readonly #inFlightBytesMax: number;
   /** By connection, in the order in which they came: the number of each, and since when it is there. */
   readonly #connections = new Map<
     AdmittedConnection,
-    { readonly number: number; readonly sinceMs: number }
+    { readonly number: number; readonly sinceMs: number; readonly guard: Guard }
   >();
   #lastNumber = 0;
   readonly #onFull: () => void;
@@ -94,7 +98,8 @@ export class Admission {
   #patienceMs = patienceMsMax;
   #shedTimer: Timer | null = null;
 
-  constructor({ clock, connectionsMax, inFlightBytesMax, onFull }: AdmissionOptions) {
+  constructor({ clock, connectionsMax, inFlightBytesMax, onFull, onException }: AdmissionOptions) {
+    this.onException = onException ?? rethrow;
     this.#clock = clock;
     this.longAnswers = new PacedWork(clock);
     this.#onFull = onFull ?? (() => undefined);
@@ -112,7 +117,8 @@ export class Admission {
 
   /** All that are connected, in the order in which they came. Times are on the monotonic clock. */
   *clients(): Generator<{ number: number; sinceMs: number; client: ConnectedClient | null }, undefined> {
-    for (const [{ client = null }, since] of this.#connections) yield { ...since, client };
+    for (const [{ client = null }, { number, sinceMs }] of this.#connections)
+      yield { number, sinceMs, client };
   }
 
   /** What all connections together hold: requests that are not answered and replies that are not sent. */
@@ -138,13 +144,17 @@ export class Admission {
   }
 
   /** Whether there is room for one more connection; it counts until `leave`. */
-  join(connection: AdmittedConnection): boolean {
+  join(connection: AdmittedConnection, guard = unguarded): boolean {
     if (this.#connections.size >= this.#connectionsMax) {
       if (!this.#isFull) this.#onFull();
       this.#isFull = true;
       return false;
     }
-    this.#connections.set(connection, { number: ++this.#lastNumber, sinceMs: this.#clock.monotonicMs() });
+    this.#connections.set(connection, {
+      number: ++this.#lastNumber,
+      sinceMs: this.#clock.monotonicMs(),
+      guard,
+    });
     // Else its first bytes would be read all the same, and could begin something long.
     if (this.#underPressure) connection.pressureChanged();
     return true;
@@ -207,7 +217,7 @@ export class Admission {
       this.#hasCapacity = true;
       // Later: connections that make replies now call this themselves.
       this.#clock.defer(() => {
-        for (const connection of this.#connections.keys()) connection.onCapacity();
+        for (const [connection, { guard }] of this.#connections) guard.run(() => connection.onCapacity());
       });
     }
   }

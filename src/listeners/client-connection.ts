@@ -1,3 +1,4 @@
+import type { Guard } from '../base/guard.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { AdmittedConnection } from './admission.ts';
 import type { Http1Request } from './http1/http1-request.ts';
@@ -6,6 +7,8 @@ import type { Http1Request } from './http1/http1-request.ts';
 export interface ConnectionStream {
   /** Absent where nobody knows. */
   readonly peer?: Peer;
+  /** Absent where exceptions are not caught. */
+  readonly guard?: Guard;
   /** What was written and has not been handed to the network yet. */
   readonly unsentBytes: number;
   write(bytes: Uint8Array): void;

@@ -92,6 +92,7 @@ export class FlowControl extends HeldBytes {
 
   gone(): void {
     this.#isGone = true;
+    if (this.#isAbandoned) this.hold(0, 0);
   }
 
   /** The client has sent or taken what was waited for. */
@@ -116,6 +117,7 @@ export class FlowControl extends HeldBytes {
 
   /** Bytes of what the client has started and not finished, of unanswered requests, and of replies held back. */
   count(startedBytes: number, requestBytes: number, heldBytes: number): void {
+    if (this.#isAbandoned) return this.hold(0, 0);
     const unsentBytes = this.#isGone ? 0 : this.#stream.unsentBytes + heldBytes;
     if (startedBytes + unsentBytes === 0) this.waitsForClientSinceMs = null;
     else this.waitsForClientSinceMs ??= this.#clock.monotonicMs();
@@ -151,6 +153,11 @@ export class FlowControl extends HeldBytes {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     if (!this.#isGone) this.#stream.end();
+  }
+
+  /** After an exception some requests never complete. Their bytes must not count against the server's limit forever. */
+  get #isAbandoned(): boolean {
+    return this.#isGone && this.#stream.guard?.hasFailed === true;
   }
 
   #wantsInput(): boolean {

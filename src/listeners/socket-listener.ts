@@ -1,8 +1,10 @@
 import type { Clock } from '../base/clock.ts';
+import { unguarded } from '../base/guard.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Admission } from './admission.ts';
 import type { ClientConnection } from './client-connection.ts';
 import type { ClientPort, ClientPortOptions, ClientStream, StreamHandler } from './client-port.ts';
+import { GuardedStream } from './guarded-stream.ts';
 import type { Listener } from './listener.ts';
 import { SocketPort } from './socket-port.ts';
 import type { ClientThreads } from './threads/client-threads.ts';
@@ -11,20 +13,28 @@ import type { TlsEntrance } from './tls-acceptor.ts';
 interface PortOptions extends ClientPortOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Shared by all listeners of the server. */
+  readonly admission: Admission;
   /** Null: clients do not speak TLS. */
   readonly tls?: TlsEntrance | null;
   /** They hold the sockets; null: this thread does. */
   readonly threads?: ClientThreads | null;
 }
 
-/** A port of the threads for clients, if there are any, or else of this thread. */
+/** A port of the threads for clients, if there are any, or else of this thread. Its streams are guarded. */
 export function clientPort({ threads = null, tls = null, ...options }: PortOptions): ClientPort {
-  return threads === null ? new SocketPort({ ...options, tls }) : threads.port(options);
+  const port = threads === null ? new SocketPort({ ...options, tls }) : threads.port(options);
+  const { onException } = options.admission;
+  return {
+    get port() {
+      return port.port;
+    },
+    open: (accept) => port.open((stream) => accept(new GuardedStream(stream, onException))),
+    close: (closed) => port.close(closed),
+  };
 }
 
 export interface SocketListenerOptions extends PortOptions {
-  /** Shared by all listeners of the server. */
-  readonly admission: Admission;
   /** Makes the logic of a connection. */
   readonly connect: (stream: ClientStream) => ClientConnection;
   /** What a client is told that the server has no room for; its connection ends with it. */
@@ -85,7 +95,7 @@ export class SocketListener implements Listener {
       this.#isClosed = true;
       this.#checkClosed();
     });
-    for (const connection of this.#connections.values()) connection.stop();
+    for (const [{ guard = unguarded }, connection] of this.#connections) guard.run(() => connection.stop());
   }
 
   #checkClosed(): void {
@@ -95,8 +105,9 @@ export class SocketListener implements Listener {
   }
 
   #accept(stream: ClientStream): boolean {
+    const { guard = unguarded } = stream;
     const connection = this.#options.connect(stream);
-    if (!this.#options.admission.join(connection)) {
+    if (!this.#options.admission.join(connection, guard)) {
       this.#refuse(stream);
       return false;
     }
@@ -104,7 +115,7 @@ export class SocketListener implements Listener {
     stream.serve(connection, () => {
       this.#connections.delete(stream);
       this.#options.admission.leave(connection);
-      connection.closed();
+      guard.run(() => connection.closed());
       this.#checkClosed();
     });
     return true;

@@ -17,6 +17,7 @@ import {
 } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { FRAME_HEADER_BYTES } from '../base/frame.ts';
+import { Guard, type OnException } from '../base/guard.ts';
 import { decoded, protocolError } from '../base/protocol-error.ts';
 import type { TcpContext } from './tcp-context.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
@@ -25,6 +26,7 @@ import { AdminConversation, PeerConversation, type OnAdmin } from './tcp-incomin
 export interface AcceptorOptions {
   readonly context: TcpContext;
   readonly onAdmin: OnAdmin | null;
+  readonly onException: OnException;
   readonly secret: ClusterSecret | null;
   /** A server introduced itself and was admitted: it is up. */
   readonly onPeer: (serverId: number) => void;
@@ -33,6 +35,8 @@ export interface AcceptorOptions {
 interface Guest {
   readonly socket: FramedSocket;
   readonly remote: string;
+  /** For the handshake and for administrative requests. Messages of a peer go to the replica, and are not guarded. */
+  readonly guard: Guard;
   onFrame: (payload: Buffer) => void;
   /** Who it turned out to be; null until it has introduced itself. */
   name: string | null;
@@ -81,10 +85,12 @@ export class Acceptor {
   onSocket(socket: Socket, isMember: boolean): void {
     const guest: Guest = {
       socket: new FramedSocket(socket, netLimits.helloBytesMax, {
-        onFrame: (payload) => guest.onFrame(payload),
+        onFrame: (payload) =>
+          guest.member === NO_MEMBER ? guest.guard.run(guest.onFrame, payload) : guest.onFrame(payload),
         onClose: (error) => this.#onClose(guest, error),
       }),
       remote: socket.remoteAddress ?? 'nowhere',
+      guard: new Guard(this.#options.onException, () => guest.socket.destroy(null)),
       onFrame: (payload) => this.#onHello(guest, payload),
       name: null,
       member: NO_MEMBER,
@@ -201,7 +207,7 @@ export class Acceptor {
     if (this.#admins.size >= netLimits.adminConnectionsMax) {
       return this.#turnAway(guest, theCommandLine, 'admin', 'too many requests at once: try again');
     }
-    const conversation = new AdminConversation(context, guest.socket, onAdmin, guest.remote);
+    const conversation = new AdminConversation(context, guest.socket, onAdmin, guest.remote, guest.guard);
     this.#pending.delete(guest);
     this.#admins.set(guest, conversation);
     guest.name = theCommandLine;

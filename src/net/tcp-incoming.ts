@@ -1,6 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../base/frame.ts';
+import type { Guard } from '../base/guard.ts';
 import type { PeerHello } from './handshake.ts';
 import { unpack } from '../base/msgpack.ts';
 import { netLimits } from './net-limits.ts';
@@ -10,8 +11,16 @@ import type { TcpContext } from './tcp-context.ts';
 import type { FramedSocket } from './tcp-framed-socket.ts';
 import type { PeerMessage } from './transport.ts';
 
-/** Answers a request of the command line from this address; `respond` may be called later, and only its first call counts. */
-export type OnAdmin = (request: unknown, respond: (value: unknown) => void, from: string) => void;
+/**
+ * Answers a request of the command line from this address; `respond` may be called later, and only its first call counts. Work that
+ * continues later runs through `guard`.
+ */
+export type OnAdmin = (
+  request: unknown,
+  respond: (value: unknown) => void,
+  from: string,
+  guard: Guard,
+) => void;
 
 /** A peer that was admitted: delivers its messages and answers its questions for a sign of life. */
 export class PeerConversation {
@@ -64,14 +73,16 @@ export class AdminConversation {
   readonly #socket: FramedSocket;
   readonly #onAdmin: OnAdmin;
   readonly #from: string;
+  readonly #guard: Guard;
   #step: 'waiting' | 'working' | 'responded' = 'waiting';
   #ticks = 0;
 
-  constructor(context: TcpContext, socket: FramedSocket, onAdmin: OnAdmin, from: string) {
+  constructor(context: TcpContext, socket: FramedSocket, onAdmin: OnAdmin, from: string, guard: Guard) {
     this.#context = context;
     this.#socket = socket;
     this.#onAdmin = onAdmin;
     this.#from = from;
+    this.#guard = guard;
   }
 
   onFrame(payload: Buffer): void {
@@ -79,7 +90,7 @@ export class AdminConversation {
     if (request instanceof KvraftError) return this.#socket.destroy(request);
     if (this.#step !== 'waiting') return this.#socket.destroy(protocolError('more than one request'));
     this.#step = 'working';
-    this.#onAdmin(request, (value) => this.#respond(value), this.#from);
+    this.#onAdmin(request, (value) => this.#guard.run(() => this.#respond(value)), this.#from, this.#guard);
   }
 
   /** Called once a second. */

@@ -2,6 +2,7 @@ import type { Server, Socket } from 'node:net';
 import { assert } from '../base/assert.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { refusedBySystem, type KvraftError } from '../base/errors.ts';
+import { rethrow, type OnException } from '../base/guard.ts';
 import { ListeningPort } from '../base/listening-port.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Prng } from '../base/prng.ts';
@@ -32,6 +33,8 @@ export interface TcpTransportOptions {
   readonly prng: Prng;
   readonly logger: Logger;
   readonly onAdmin?: OnAdmin;
+  /** Receives exceptions of handshakes and administrative requests. Without it, they are not caught. */
+  readonly onException?: OnException;
 }
 
 /** Carries messages over two TCP connections to each other server: `docs/internals/peer-protocol.md`. */
@@ -111,6 +114,7 @@ export class TcpTransport implements Transport {
     };
     this.#context = context;
     this.#acceptor = new Acceptor({
+      onException: this.#options.onException ?? rethrow,
       context,
       onAdmin: onAdmin ?? null,
       secret: listen.secret ?? null,

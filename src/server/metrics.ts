@@ -1,4 +1,5 @@
 import { performance } from 'node:perf_hooks';
+import type { ExceptionLog } from '../base/guard.ts';
 import { memoryUsage } from '../base/memory-usage.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { Reply } from '../kv/replies.ts';
@@ -18,6 +19,7 @@ export interface MeasuredParts {
   readonly wal: Wal;
   readonly store: Store;
   readonly admission: Admission;
+  readonly exceptions: Pick<ExceptionLog, 'count'>;
   readonly tls: Tls | null;
   readonly audit: Pick<AuditLog, 'lost'> | null;
 }
@@ -67,7 +69,10 @@ export function lagsOf(node: FollowedLog): ReadonlyMap<number, number> {
 }
 
 /** A proposal holds all that clients wrote at a moment, a read is for all that one of them asked. */
-function addRequests(to: PrometheusText, { replica, machine, wal, admission }: MeasuredParts): void {
+function addRequests(
+  to: PrometheusText,
+  { replica, machine, wal, admission, exceptions }: MeasuredParts,
+): void {
   const { proposals, reads } = replica.measures;
   to.gauge('kvraft_proposals_pending', 'Proposals of writes that are under way.', proposals.count);
   to.counter('kvraft_proposals_failed_total', 'Proposals of writes that failed.', proposals.failed);
@@ -78,6 +83,11 @@ function addRequests(to: PrometheusText, { replica, machine, wal, admission }: M
   to.histogram('kvraft_log_sync_duration_seconds', 'Log writes until they are durable.', wal.syncDurations);
   to.gauge('kvraft_connections', 'Connections of clients, on all ports.', admission.connections);
   to.gauge('kvraft_client_bytes', 'Requests and answers in memory.', admission.inFlightBytes);
+  to.counter(
+    'kvraft_handler_exceptions_total',
+    'Unexpected exceptions that closed a connection.',
+    exceptions.count,
+  );
 }
 
 function addState(to: PrometheusText, { replica, machine, wal, store }: MeasuredParts): void {

@@ -1,4 +1,5 @@
 import { KvraftError } from '../base/errors.ts';
+import { ExceptionLog } from '../base/guard.ts';
 import { limits } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
 import { memoryUsage } from '../base/memory-usage.ts';
@@ -11,7 +12,6 @@ import { KvReader } from '../service/kv-reader.ts';
 import { RpcService, type AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
 import { halfRestored } from '../kv/restore.ts';
 import { ServerSession } from '../service/server-session.ts';
-import type { ServerEndpoints } from '../net/server-address.ts';
 import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
 import { TcpTransport, type TcpTransportOptions } from '../net/tcp-transport.ts';
 import { openPrimaryBackup, type OpenPrimaryBackup } from '../replica/open-primary-backup.ts';
@@ -28,7 +28,7 @@ import { monitorAddress, otherServers } from './addresses.ts';
 import { rpcAddress } from './config-listeners.ts';
 import { monitorNode } from './config-monitors.ts';
 import { dataFolder, type ClusterConfig, type ServerConfig } from './config.ts';
-import { addListeners, isRedirectTarget, listenerName, type ListenerConfig } from './config-listeners.ts';
+import type { ListenerConfig } from './config-listeners.ts';
 import { membersOf, type ServerDescription } from './description.ts';
 import { Directory, peersOf } from './directory.ts';
 import { Listeners } from './listeners.ts';
@@ -45,7 +45,8 @@ import { tellReach } from './reach.ts';
 import { isProcessRequest, NewName } from './members/new-name.ts';
 import { prepareRebuild, startOver } from './members/rebuild.ts';
 import { answerAtLeader, isLeaderRequest } from './members/at-leader.ts';
-import { configuredAt, placeOf } from './configured-address.ts';
+import { ownAt, ownConfig } from './own-config.ts';
+import { placeOf } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
 import { answerServing, isServingRequest } from './serving.ts';
 import { finishUpgrade, isFinishRequest } from './finish-upgrade.ts';
@@ -109,14 +110,18 @@ export async function openServer(
   const lock = await lockFolder(folder);
   const known = knownAddresses(setup, folder);
   const own = known === null ? configured : ownAt(known.own, configured, setup);
-  const transport = new TcpTransport(transportOptions(setup, own, () => server));
+  const exceptions = new ExceptionLog(nodeClock, setup.logger);
+  const transport = new TcpTransport({
+    ...transportOptions(setup, own, () => server),
+    onException: exceptions.report,
+  });
   let server: Server | null = null;
   try {
     await listen(transport);
     const begins = newIncarnation ?? (Identity.exists(nodeVfs, folder) ? null : setup.joins) ?? null;
     if (begins !== null) Identity.create(nodeVfs, folder, identitySetup(setup), begins);
     else if (setup.rebuild) await rebuild(setup, folder);
-    server = new Server(setup, { own, folder, known }, lock, transport);
+    server = new Server(setup, { own, folder, known, exceptions }, lock, transport);
     await server.start();
     return server;
   } catch (error) {
@@ -130,32 +135,11 @@ export async function openServer(
   }
 }
 
-function ownConfig({ config, serverId, logger, listen = [] }: ServerSetup): ServerConfig {
-  const configured = config.servers.find(({ id }) => id === serverId);
-  if (configured === undefined) {
-    const ids = config.servers.map(({ id }) => id).join(', ');
-    throw new KvraftError('INVALID_CONFIG', `the configuration has no server ${serverId}, only ${ids}`);
-  }
-  const own = { ...configured, listeners: addListeners(configured, listen) };
-  for (const listener of listen.filter(isRedirectTarget)) {
-    const name = listenerName(listener);
-    const message = `the other servers redirect clients to port ${configured.clientPort}, not to ${name}:${listener.port}: that stands in no configuration`;
-    logger.warn({ port: listener.port }, message);
-  }
-  return own;
-}
-
 /** Null under the engine primary-backup: there the configuration holds. */
 function knownAddresses({ config, serverId, logger }: ServerSetup, folder: string): KnownAddresses | null {
   if (config.engine !== 'raft') return null;
   const configured = new Map(config.servers.map((server) => [server.id, placeOf(server)]));
   return new KnownAddresses({ vfs: nodeVfs, folder, serverId, configured, logger });
-}
-
-/** What this server runs by at its place: besides, it listens at the ports of the command line, which no other one knows. */
-function ownAt(place: ServerEndpoints, configured: ServerConfig, { listen = [] }: ServerSetup): ServerConfig {
-  const own = configuredAt(configured, place);
-  return { ...own, listeners: addListeners(own, listen) };
 }
 
 const identitySetup = ({ config, serverId }: ServerSetup): IdentitySetup => ({
@@ -203,6 +187,7 @@ interface ServerGround {
   readonly folder: string;
   /** Null under the engine primary-backup. */
   readonly known: KnownAddresses | null;
+  readonly exceptions: ExceptionLog;
 }
 
 function openEngine(
@@ -240,6 +225,7 @@ class Server implements OpenServer {
   readonly #open: OpenEngine;
   readonly #directory: Directory;
   readonly #admission: Admission;
+  readonly #exceptions: ExceptionLog;
   readonly #audit: AuditLog | null;
   readonly #rpc: RpcService;
   readonly #listeners: Listeners;
@@ -268,7 +254,9 @@ class Server implements OpenServer {
     this.#directory = directory;
     const { connectionsMax, fullMessage } = clientCapacity(config);
     const onFull = (): void => logger.warn({}, fullMessage);
-    this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull });
+    this.#exceptions = ground.exceptions;
+    const onException = ground.exceptions.report;
+    this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull, onException });
     const reads = new KvReader(machine, nodeClock);
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     const gate = new Gate({
@@ -329,7 +317,13 @@ class Server implements OpenServer {
   }
 
   get #measured(): MeasuredParts {
-    return { ...this.#open, admission: this.#admission, tls: this.#setup.tls, audit: this.#audit };
+    return {
+      ...this.#open,
+      admission: this.#admission,
+      exceptions: this.#exceptions,
+      tls: this.#setup.tls,
+      audit: this.#audit,
+    };
   }
 
   /** From now on this server finds the others wherever they go, and tells its clients. */

@@ -1,4 +1,5 @@
 import { KvraftError } from '../base/errors.ts';
+import { ExceptionLog } from '../base/guard.ts';
 import type { Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import type { ClusterKeys } from '../net/tcp-sockets.ts';
@@ -57,6 +58,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
     clock: nodeClock,
     prng: randomPrng(),
     logger,
+    onException: new ExceptionLog(nodeClock, logger).report,
     onAdmin: (request, respond) => {
       if (open !== null && isServingRequest(request)) answerServing(open.replica, respond);
       else if (open !== null && isFinishRequest(request)) respond(finishUpgrade(open.replica));

@@ -84,7 +84,7 @@ export class EnvReader {
   readonly #onDamage: (error: Error) => void;
   readonly #options: { readonly transaction?: ReadTransaction };
 
-  /** Damage is reported before it is thrown: who reads takes errors for something that passes. */
+  /** A failed read is reported before it is thrown, because the guard of a connection may catch it. */
   constructor(env: Env, onDamage: (error: Error) => void, transaction?: ReadTransaction) {
     this.#env = env;
     this.#onDamage = onDamage;
@@ -92,8 +92,12 @@ export class EnvReader {
   }
 
   get(key: StateKey): Uint8Array | undefined {
-    const sealed = key.length > KEY_BYTES_MAX ? undefined : this.#env.get(key, this.#options);
-    return sealed === undefined ? undefined : this.#open(key, sealed);
+    try {
+      const sealed = key.length > KEY_BYTES_MAX ? undefined : this.#env.get(key, this.#options);
+      return sealed === undefined ? undefined : openValue(key, sealed);
+    } catch (error) {
+      return this.#fail(error);
+    }
   }
 
   positionRecord(where: string): PositionRecord {
@@ -114,7 +118,7 @@ export class EnvReader {
     let isLong = false;
     while (start < end) {
       const walk = this.#walk(start, end, reverse, from, isLong ? keysAlone : count);
-      const entries: [StateKey, Uint8Array][] = isLong ? this.#readKeys(walk) : this.#read(walk);
+      const entries: [StateKey, Uint8Array][] = this.#readNext(walk, isLong);
       for (const entry of entries) {
         if (entry[0] !== POSITION_KEY) yield entry;
       }
@@ -154,20 +158,24 @@ export class EnvReader {
     const entries: [StateKey, Uint8Array][] = [];
     let bytes = 0;
     for (const { key, value } of this.#env.getRange(walk)) {
-      entries.push([key, key === POSITION_KEY ? value : this.#open(key, value)]);
+      entries.push([key, key === POSITION_KEY ? value : openValue(key, value)]);
       bytes += key.length + value.length;
       if (bytes >= READ_AHEAD_BYTES_MAX) break;
     }
     return entries;
   }
 
-  #open(key: StateKey, sealed: Uint8Array): Uint8Array {
+  #readNext(walk: Walk, isKeysOnly: boolean): [StateKey, Uint8Array][] {
     try {
-      return openValue(key, sealed);
+      return isKeysOnly ? this.#readKeys(walk) : this.#read(walk);
     } catch (error) {
-      this.#onDamage(error as Error);
-      throw error;
+      return this.#fail(error);
     }
+  }
+
+  #fail(error: unknown): never {
+    this.#onDamage(error as Error);
+    throw error;
   }
 
   #readKeys(walk: Walk): [StateKey, Uint8Array][] {

@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
+import { unguarded, type Guard } from '../../base/guard.ts';
 
 /** What a request begins with. */
 export interface HttpHead {
@@ -27,6 +28,8 @@ export const bodyBytesOf = ({ headers }: HttpHead): number =>
  */
 export abstract class Http1Request {
   readonly head: HttpHead;
+  /** Of the connection: all callbacks run through it. */
+  guard: Guard = unguarded;
   /** Some of what `unsentBytes` counts has left. */
   onSent = (): void => undefined;
   #isOver = false;
@@ -74,7 +77,7 @@ export abstract class Http1Request {
     const waiting = this.#onClosed ?? [];
     this.#onClosed = null;
     this.#isOver = true;
-    for (const closed of waiting) closed();
+    for (const closed of waiting) this.guard.run(closed);
   }
 
   /** The last of the answer was given. */

@@ -6,6 +6,7 @@ import type { TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { Admission } from '../admission.ts';
 import { clientPort, deaf } from '../socket-listener.ts';
 import { bothWays as test, threadsOfTest } from '../threads/both-ways.test-support.ts';
 import type { Http1Request } from './http1-request.ts';
@@ -13,6 +14,7 @@ import type { Http1Request } from './http1-request.ts';
 /** Gives what connects a client to a port whose requests go to `requested`. */
 async function open(t: TestContext, requested: (request: Http1Request) => void): Promise<() => Socket> {
   const port = clientPort({
+    admission: new Admission({ clock: nodeClock }),
     ...{ port: 0, host: '127.0.0.1', http1: {} },
     ...{ clock: nodeClock, logger: silentLogger, threads: threadsOfTest(nodeClock) },
   });

@@ -38,10 +38,10 @@ export class SocketRequest extends Http1Request {
 
   receive(receiver: BodyReceiver): void {
     this.#request.on('data', (chunk: Buffer) => {
-      if (!this.isOver) receiver.received(chunk);
+      if (!this.isOver) this.guard.run(() => receiver.received(chunk));
     });
     this.#request.on('end', () => {
-      if (!this.isOver) receiver.ended();
+      if (!this.isOver) this.guard.run(() => receiver.ended());
     });
     this.#isReceiving = true;
     if (this.#isPaused) this.#request.pause();
@@ -131,7 +131,7 @@ export class SocketRequest extends Http1Request {
         if (error) return;
         this.#givenBytes -= piece.length;
         this.#goOn();
-        this.onSent();
+        this.guard.run(this.onSent);
       });
     }
     if (!this.isOver || this.#waitingBytes > 0 || response.writableEnded || this.#isLingering) return;

@@ -77,13 +77,12 @@ export class ThreadRequest extends Http1Request {
 
   taken(bytes: number): void {
     this.#unsentBytes -= bytes;
-    this.onSent();
+    this.guard.run(this.onSent);
   }
 
   #read(chunk: Buffer | null): void {
     if (this.isOver) return;
-    if (chunk === null) this.#receiver?.ended();
-    else this.#receiver?.received(chunk);
+    this.guard.run(() => (chunk === null ? this.#receiver?.ended() : this.#receiver?.received(chunk)));
   }
 
   /** Nothing is said once it is over: the other thread would take that for the next request. */

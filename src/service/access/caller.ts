@@ -1,4 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
+import { unguarded, type Guard } from '../../base/guard.ts';
 import type { Right } from '../../kv/access/permissions.ts';
 import { SERVER } from '../../kv/commands.ts';
 import type { Op } from '../../kv/ops.ts';
@@ -11,6 +12,8 @@ export interface Caller {
   readonly userId: number;
   /** Whether nothing that he asks for is checked or counted, as where there are neither users nor quotas. */
   readonly isFree: boolean;
+  /** The service invokes the caller's callbacks through it. */
+  readonly guard: Guard;
   /** These operations of his were done: who makes a lease, or keeps it alive, holds it. */
   sawDone?(ops: readonly Op[], results: readonly OpResult[]): void;
   /** Has the audit log know what he does; absent where there is none. */
@@ -29,6 +32,7 @@ export interface Caller {
 export const insider: Caller = {
   userId: SERVER,
   isFree: true,
+  guard: unguarded,
   refusal: () => null,
   refusalOfAny: () => null,
   refusalOf: () => null,

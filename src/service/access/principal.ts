@@ -1,4 +1,5 @@
 import type { KvraftError } from '../../base/errors.ts';
+import { unguarded, type Guard } from '../../base/guard.ts';
 import type { PasswordHash } from '../../base/password-hash.ts';
 import { isQuotaChange, type KeyRange } from '../../kv/access/access-change.ts';
 import type { AccessView } from '../../kv/access/access.ts';
@@ -48,6 +49,7 @@ export interface PrincipalHost {
 /** Who is at the other end of a connection, and what he may do. */
 export class Principal implements Caller {
   readonly peer: Peer;
+  readonly guard: Guard;
   readonly protocol: string;
   /** That he used last; 0: none. */
   session = 0;
@@ -64,6 +66,7 @@ export class Principal implements Caller {
   constructor(host: PrincipalHost, peer = UNKNOWN_PEER, protocol = 'rpc') {
     this.#host = host;
     this.peer = peer;
+    this.guard = peer.guard ?? unguarded;
     this.protocol = protocol;
     this.auditor = host.auditorOf(this, protocol);
   }

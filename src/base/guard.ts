@@ -1,0 +1,88 @@
+/**
+ * Keeps a bug in a protocol handler from ending the process. Each client connection has a `Guard`. Code that calls a handler from the
+ * event loop, or from a loop that serves many connections, calls it through that guard: the listeners for socket events, the service for
+ * completed requests. Nothing else is guarded, so an exception in the log, the store or the state machine still ends the process.
+ */
+import type { Clock } from './clock.ts';
+import { KvraftError, messageOf } from './errors.ts';
+import type { Logger } from './logger.ts';
+
+/** Receives an exception that a guard has caught. */
+export type OnException = (error: unknown) => void;
+
+/** The exception boundary of one connection. */
+export class Guard {
+  readonly #report: OnException;
+  readonly #close: () => void;
+  #hasFailed = false;
+
+  /** `close` drops the connection, and must not call back before it returns. */
+  constructor(report: OnException, close: () => void) {
+    this.#report = report;
+    this.#close = close;
+  }
+
+  /** A handler has thrown: the state of the connection is unreliable, and some of its requests may never complete. */
+  get hasFailed(): boolean {
+    return this.#hasFailed;
+  }
+
+  /** Calls the handler, even after a failure, because it may have resources to release. Allocates nothing. */
+  run(handler: () => void): void;
+  run<Argument>(handler: (argument: Argument) => void, argument: Argument): void;
+  run(handler: (argument?: unknown) => void, argument?: unknown): void {
+    try {
+      handler(argument);
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  /** Reports the exception and closes the connection. Damaged data is rethrown: a handler only noticed it first. */
+  fail(error: unknown): void {
+    if (error instanceof KvraftError && (error.code === 'STORE_DAMAGED' || error.code === 'LOG_DAMAGED'))
+      throw error;
+    this.#report(error);
+    this.#hasFailed = true;
+    this.#close();
+  }
+}
+
+export const rethrow: OnException = (error) => {
+  throw error;
+};
+
+/** Catches nothing: for the server's own requests, and for the simulator, where every exception is a finding. */
+export const unguarded: Guard = new Guard(rethrow, () => undefined);
+
+/** A client that can trigger an exception at will must not flood the log. */
+const LOG_INTERVAL_MS = 1_000;
+
+/** Counts all exceptions that the guards of a server catch, and logs at most one per second. */
+export class ExceptionLog {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  #count = 0;
+  #loggedMs = -Infinity;
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  readonly report: OnException = (error) => {
+    this.#count++;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return;
+    this.#loggedMs = nowMs;
+    const stack = error instanceof Error ? error.stack : undefined;
+    this.#logger.error(
+      { error: messageOf(error), stack, exceptions: this.#count },
+      'closed a connection after an unexpected exception in its handler; please report this bug',
+    );
+  };
+}
