@@ -1,7 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
 import { accessEntries } from './access/access.ts';
-import { ChangeLog } from './change-log.ts';
+import { ChangeLog } from './legacy/change-log.ts';
 import { expiryKey } from './expiry.ts';
 import { checkHistory } from './history/saved-history.ts';
 import { decodeLease, leaseKey, leaseMemberKey } from './leases.ts';

@@ -1,8 +1,8 @@
 import { assert } from '../base/assert.ts';
 import { limits } from '../base/limits.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
-import type { ChangeLog } from './change-log.ts';
-import type { ChangeType } from './change-segment.ts';
+import type { ChangeLog } from './legacy/change-log.ts';
+import type { ChangeType } from './change-event.ts';
 import type { History } from './history/history.ts';
 import { ExpiryIndex } from './expiry.ts';
 import { member, type Leases } from './leases.ts';

@@ -1,4 +1,5 @@
-import type { ChangeEvent, ChangeLog } from './change-log.ts';
+import type { ChangeEvent } from './change-event.ts';
+import type { ChangeLog } from './legacy/change-log.ts';
 import { changedKeys, type ChangesQuery, readChanges } from './history/changes.ts';
 import type { HistoryParts } from './history/old-keys.ts';
 

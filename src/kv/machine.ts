@@ -2,7 +2,8 @@ import { assert } from '../base/assert.ts';
 import { Access, type AccessView } from './access/access.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 import type { StateStorage } from '../store/store.ts';
-import { type ChangeEvent, ChangeLog } from './change-log.ts';
+import type { ChangeEvent } from './change-event.ts';
+import { ChangeLog } from './legacy/change-log.ts';
 import { type Command, type ManagingCommand, decodeCommand, encodeCommand } from './commands.ts';
 import { describeCommand } from './describe-command.ts';
 import { History, type HistoryLimits } from './history/history.ts';
@@ -17,7 +18,7 @@ import { type StateHeader, hashedCounters, loadChanges, loadHeader, saveHeader }
 import { rewrites } from './operations.ts';
 import { type BatchCommand, isKeyOp } from './ops.ts';
 import { type KvOptions, defaultKvOptions } from './options.ts';
-import { Migration } from './migration.ts';
+import { Migration } from './legacy/migration.ts';
 import type { KeyPin } from './pinned-keys.ts';
 import { Quotas, type QuotaView } from './quotas.ts';
 import type { RangePage, RangeQuery, ReadOptions } from './range.ts';

@@ -3,9 +3,9 @@ import { crc32 } from 'node:zlib';
 import { KvraftError } from '../base/errors.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
-import type { ChangeLog } from './change-log.ts';
+import type { ChangeLog } from './legacy/change-log.ts';
 import type { KeySpaceState } from './key-space.ts';
-import { noMigration, type MigrationState } from './migration.ts';
+import { noMigration, type MigrationState } from './legacy/migration.ts';
 import { namespaces } from './namespaces.ts';
 import type { RemovalState } from './removal.ts';
 

@@ -4,7 +4,7 @@ import type { ExpireCommand } from './commands.ts';
 import type { History } from './history/history.ts';
 import type { KeySpace } from './key-space.ts';
 import type { KnownChanges } from './known-changes.ts';
-import type { Migration } from './migration.ts';
+import type { Migration } from './legacy/migration.ts';
 import type { KvOptions } from './options.ts';
 import type { Quotas } from './quotas.ts';
 import type { Removal } from './removal.ts';

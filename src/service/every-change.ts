@@ -1,4 +1,4 @@
-import type { ChangeEvent } from '../kv/change-log.ts';
+import type { ChangeEvent } from '../kv/change-event.ts';
 import type { ReadScope } from './access/read-scope.ts';
 import type { Found, Find, Watched, WatchingParts } from './watching.ts';
 

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import { limits } from '../base/limits.ts';
-import type { ChangeEvent } from '../kv/change-log.ts';
+import type { ChangeEvent } from '../kv/change-event.ts';
 import type { KeyChange } from '../kv/history/changes.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { RangePage, RangeQuery, ReadOptions } from '../kv/range.ts';

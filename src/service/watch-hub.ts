@@ -1,6 +1,6 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
-import type { ChangeEvent } from '../kv/change-log.ts';
+import type { ChangeEvent } from '../kv/change-event.ts';
 import type { KvReads } from './kv-reader.ts';
 import { PrefixIndex } from './prefix-index.ts';
 

@@ -1,6 +1,5 @@
 import type { StateKey } from '../../store/store.ts';
-import type { ChangeEvent } from '../change-log.ts';
-import type { ChangeType } from '../change-segment.ts';
+import type { ChangeEvent, ChangeType } from '../change-event.ts';
 import { decodeRecord, decodeWithHistory, recordKey, type RecordView } from '../records.ts';
 import { changeTypeOf, entryType, takesVersion } from './entry-log.ts';
 import type { History } from './history.ts';

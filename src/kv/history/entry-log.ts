@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
 import type { StateFile } from '../../base/state-files.ts';
 import { entryBytes, writeEntry } from '../keyed-entry.ts';
-import type { ChangeType } from '../change-segment.ts';
+import type { ChangeType } from '../change-event.ts';
 
 /**
  * What the history says happened, by number. An entry is as in keyed-entry.ts: its key is one of the storage, its value what stood

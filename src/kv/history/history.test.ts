@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { append, bytes, checkSaved, Client, expire, open, remove, run, set } from '../kv.test-support.ts';
-import type { ChangeEvent } from '../change-log.ts';
+import type { ChangeEvent } from '../change-event.ts';
 import type { KvStateMachine } from '../machine.ts';
 import { NaiveModel } from '../naive-model.test-support.ts';
 import type { Op } from '../ops.ts';

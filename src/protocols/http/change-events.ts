@@ -1,5 +1,5 @@
 /** Changes as server-sent events. */
-import type { ChangeEvent } from '../../kv/change-log.ts';
+import type { ChangeEvent } from '../../kv/change-event.ts';
 import type { RecordView } from '../../kv/records.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import { writtenValue, type ValueStyle } from './http-values.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import type { ChangeEvent } from '../../kv/change-log.ts';
+import type { ChangeEvent } from '../../kv/change-event.ts';
 import type { ReadScope } from '../../service/access/read-scope.ts';
 import { everyChange } from '../../service/every-change.ts';
 import type { KvReads } from '../../service/kv-reader.ts';

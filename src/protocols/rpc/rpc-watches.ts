@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { ChangeEvent } from '../../kv/change-log.ts';
+import type { ChangeEvent } from '../../kv/change-event.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
 import { encodeReply, type RpcEvent } from './wire/rpc-replies.ts';
 import type { WatchRequest } from './wire/rpc-requests.ts';

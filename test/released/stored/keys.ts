@@ -1,6 +1,6 @@
 import { parseSortableNumber } from '#dist/kv/binary.js';
 import { checkState } from '#dist/kv/check-state.js';
-import type { ChangeEvent } from '#dist/kv/change-log.js';
+import type { ChangeEvent } from '#dist/kv/change-event.js';
 import { decodeLease, type Lease } from '#dist/kv/leases.js';
 import type { KvStateMachine } from '#dist/kv/machine.js';
 import { namespaces, prefixRange } from '#dist/kv/namespaces.js';

@@ -1,4 +1,4 @@
-import type { ChangeEvent } from '../../../kv/change-log.ts';
+import type { ChangeEvent } from '../../../kv/change-event.ts';
 import { prefixEnd } from '../../../kv/range.ts';
 import { onlyKeyOf, type KeyRange } from '../../../kv/transactions/transaction.ts';
 import type { KvReads } from '../../../service/kv-reader.ts';

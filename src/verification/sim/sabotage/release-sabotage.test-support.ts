@@ -1,5 +1,5 @@
 import { RELEASE } from '../../../base/releases.ts';
-import { Migration } from '../../../kv/migration.ts';
+import { Migration } from '../../../kv/legacy/migration.ts';
 import { ClusterRelease } from '../../../replica/cluster-release.ts';
 import { patch } from './patch.test-support.ts';
 import type { Sabotage } from './sabotage.test-support.ts';

@@ -11,8 +11,8 @@ import {
   set,
   textOf,
   type Opened,
-} from './kv.test-support.ts';
-import { hasHistory, historyOf, recordKey, type KeyHistory } from './records.ts';
+} from '../kv.test-support.ts';
+import { hasHistory, historyOf, recordKey, type KeyHistory } from '../records.ts';
 
 const records = ({ storage }: Opened): [string, Uint8Array][] =>
   [...storage.range({ start: recordKey(''), end: 'l' })].map(([key, record]) => [key.slice(1), record]);

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Prng } from '../base/prng.ts';
-import { createPrng } from '../base/prng.ts';
-import { parseSortableNumber } from './binary.ts';
-import type { ChangeEvent } from './change-log.ts';
+import type { Prng } from '../../base/prng.ts';
+import { createPrng } from '../../base/prng.ts';
+import { parseSortableNumber } from '../binary.ts';
+import type { ChangeEvent, ChangeType } from '../change-event.ts';
 import { ChangeLog } from './change-log.ts';
-import type { ChangeType } from './change-segment.ts';
 import { countChanges } from './change-segment.ts';
-import { MemoryStorage } from './memory-storage.ts';
-import { decodeRecord, encodeRecord } from './records.ts';
+import { MemoryStorage } from '../memory-storage.ts';
+import { decodeRecord, encodeRecord } from '../records.ts';
 
 interface ModelEvent {
   readonly version: number;

@@ -1,8 +1,8 @@
-import type { StateStorage } from '../store/store.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
-import type { KvOptions } from './options.ts';
-import { changeRecord, hasHistory, recordKey } from './records.ts';
-import type { StateHash } from './state-hash.ts';
+import type { StateStorage } from '../../store/store.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import type { KvOptions } from '../options.ts';
+import { changeRecord, hasHistory, recordKey } from '../records.ts';
+import type { StateHash } from '../state-hash.ts';
 
 /** How far the records of a state are on their way to today's form. */
 export interface MigrationState {

@@ -2,14 +2,13 @@
  * Changes as bytes, the same in memory and in the storage: entries as in keyed-entry.ts, with the new record of the key as their
  * value. Their versions follow each other; whoever keeps a segment of them knows the first.
  */
-import { bufferOf } from '../base/buffer-of.ts';
-import { assert } from '../base/assert.ts';
-import { HEADER_BYTES, entryBytes, entryEnd, keyAt, keyEnd, writeEntry } from './keyed-entry.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
+import { assert } from '../../base/assert.ts';
+import type { ChangeType } from '../change-event.ts';
+import { HEADER_BYTES, entryBytes, entryEnd, keyAt, keyEnd, writeEntry } from '../keyed-entry.ts';
 
 /** The place in this list is the type's number in storage. */
-const types = ['put', 'delete', 'expire', 'flush'] as const;
-
-export type ChangeType = (typeof types)[number];
+const types: readonly ChangeType[] = ['put', 'delete', 'expire', 'flush'];
 
 export interface StoredChange {
   readonly type: ChangeType;

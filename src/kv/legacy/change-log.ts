@@ -1,28 +1,13 @@
-import { assert } from '../base/assert.ts';
-import { KvraftError } from '../base/errors.ts';
-import { RingQueue } from '../base/ring-queue.ts';
-import type { StateKey, StateStorage } from '../store/store.ts';
-import { parseSortableNumber, sortableNumber } from './binary.ts';
+import { assert } from '../../base/assert.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { RingQueue } from '../../base/ring-queue.ts';
+import type { StateKey, StateStorage } from '../../store/store.ts';
+import { parseSortableNumber, sortableNumber } from '../binary.ts';
 import { ChangeQueue } from './change-queue.ts';
-import type { ChangeType } from './change-segment.ts';
+import type { ChangeEvent, ChangeType } from '../change-event.ts';
 import { countChanges, countedBytes, decodeKeys, decodeSegment, skipChanges } from './change-segment.ts';
-import { namespaces, prefixRange } from './namespaces.ts';
-import type { RecordView } from './records.ts';
-import { decodeRecord } from './records.ts';
-
-/** One changed key. */
-export interface ChangeEvent {
-  readonly version: number;
-  /** Empty for a flush, which removed every key. */
-  readonly key: string;
-  readonly type: ChangeType;
-  /** The key's new record, null if it is gone. */
-  readonly record: RecordView | null;
-  /** Where it was asked for: the record that the change replaced or removed, null if there was none. */
-  readonly previous?: RecordView | null;
-  /** Where that was asked for: the version of the last change that was made together with this one; else its own. */
-  readonly transaction?: number;
-}
+import { namespaces, prefixRange } from '../namespaces.ts';
+import { decodeRecord } from '../records.ts';
 
 /** Versions of the events of a segment that stands in the storage. */
 interface SavedSegment {
