@@ -1,4 +1,5 @@
 import { RELEASE, versionFor } from '../base/releases.ts';
+import { programVersion } from '../server/program-version.ts';
 import { unnamedLeader } from './unnamed-voters.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 
@@ -38,6 +39,15 @@ const downFaults = (what: string, rows: readonly (StatusRow | MonitorRow)[]): st
 
 /** The version that a server runs: those of release 1 do not say it. */
 export const programOf = ({ program }: { readonly program?: string }): string => program ?? versionFor(1);
+
+/**
+ * A leader of an older version reports an upgrade as finished at its own newest release. Returns what the upgrade still waits
+ * for if another member already runs this version, and an empty string otherwise.
+ */
+export function outdatedLeader(release: number, rows: readonly (StatusRow | MonitorRow)[]): string {
+  const isUnfinished = release < RELEASE && rows.some((row) => row.up && row.program === programVersion);
+  return isUnfinished ? `its leader to run kvraft ${versionFor(RELEASE)} or newer` : '';
+}
 
 /** One line on where the cluster stands, as its leader has it; nothing where none leads. */
 export function releaseLine(servers: readonly StatusRow[]): string[] {

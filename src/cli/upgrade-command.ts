@@ -9,7 +9,8 @@ import type { ServerOptions } from './client/servers.ts';
 import { exitCodes } from './exit-codes.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
-import { programOf, releaseLine, upgradeFaults } from './upgrade-check.ts';
+import type { MonitorRow, StatusRow } from './status-rows.ts';
+import { outdatedLeader, programOf, releaseLine, upgradeFaults } from './upgrade-check.ts';
 
 interface UpgradeOptions extends ServerOptions {
   readonly check?: true;
@@ -34,13 +35,15 @@ export function registerUpgrade(program: Command): void {
       const members = await findMembers(options);
       if (options.finish) {
         const { monitors } = members;
+        const status = await members.ask();
         // The monitors of the engine primary-backup are a cluster of their own.
         if (monitors.length > 0)
           await finish(
             'the monitors',
             monitors.map((monitor) => monitorAddress(monitor, members)),
+            status.monitors,
           );
-        return finish('the cluster', members.locate((await members.ask()).rows));
+        return finish('the cluster', members.locate(status.rows), status.rows);
       }
       const { rows, monitors } = await members.ask();
       for (const row of rows) if (row.up) console.log(`server ${row.id} runs kvraft ${programOf(row)}`);
@@ -57,14 +60,19 @@ export function registerUpgrade(program: Command): void {
     });
 }
 
-async function finish(what: string, members: readonly Address[]): Promise<void> {
+async function finish(
+  what: string,
+  members: readonly Address[],
+  rows: readonly (StatusRow | MonitorRow)[],
+): Promise<void> {
   const response = await askToFinish(members, FINISH_MS_MAX);
   if (response === null) {
     const message = `no leader of ${what} answers that can do it: all servers must run, with kvraft ${versionFor(RELEASE)} or newer`;
     throw new KvraftError('UNREACHABLE', message, { retryable: true });
   }
-  if (response.waiting !== '') {
-    const message = `${what} still stands at release ${response.release}: it waits for ${response.waiting}`;
+  const waiting = response.waiting || outdatedLeader(response.release, rows);
+  if (waiting !== '') {
+    const message = `${what} still stands at release ${response.release}: it waits for ${waiting}`;
     throw new KvraftError('TIMEOUT', message, { retryable: true });
   }
   console.log(`${what} stands at release ${response.release}: the upgrade is finished`);

@@ -22,7 +22,7 @@ import {
   type Judge,
   type PeerHello,
 } from './handshake.ts';
-import { pack } from '../base/msgpack.ts';
+import { pack, unpack } from '../base/msgpack.ts';
 import { netLimits } from './net-limits.ts';
 import type { PeerIdentity } from './transport.ts';
 
@@ -69,6 +69,13 @@ test('in the first version of the protocol nobody tells a release, and speaks of
   assert.deepEqual(said, { ...hello, version: FIRST_VERSION, identity });
   const answer = decodeAnswer(payloadOf(encodeWelcome(identityOf(2), FIRST_VERSION)));
   assert.deepEqual(answer, { kind: 'welcome', identity, version: FIRST_VERSION });
+});
+
+test('a draft number travels in the release field, so the identity has the fields that version 0.2.0 expects', () => {
+  const identity = { ...identityOf(1), release: 3, draft: 5 };
+  const payload = payloadOf(encodeWelcome(identity));
+  assert.deepEqual(decodeAnswer(payload), { kind: 'welcome', identity, version: PROTOCOL_VERSION });
+  assert.deepEqual((unpack(payload) as unknown[]).slice(6), [0x5_0003, 2, '0.2.0', null]);
 });
 
 test('answers come out as they went in', () => {

@@ -25,6 +25,11 @@ const VERSION_CHARS_MAX = 40;
 /** Of the name of a machine, and of a port with what it speaks. */
 const HOST_CHARS_MAX = 255;
 const PORT_CHARS_MAX = 40;
+/**
+ * The draft number travels in the high bits of an identity's release field. Version 0.2.0 rejects an identity with an
+ * additional field, but treats any large release number as a newer release.
+ */
+const DRAFT_FACTOR = 0x1_0000;
 
 /** A version of the protocol that is spoken here. */
 export type SpokenVersion = typeof PROTOCOL_VERSION | typeof FIRST_VERSION;
@@ -65,10 +70,16 @@ export type Answer =
   | { readonly kind: 'other-version'; readonly version: number };
 
 function identityFields(identity: PeerIdentity, version: SpokenVersion): unknown[] {
-  const { clusterId, member, incarnation, release, needs, place } = identity;
+  const { clusterId, member, incarnation, release, draft = 0, needs, place } = identity;
   const fields = [clusterId, member, incarnation];
   if (version === FIRST_VERSION) return fields;
-  return [...fields, release, needs.release, needs.version, place === undefined ? null : placeFields(place)];
+  return [
+    ...fields,
+    draft * DRAFT_FACTOR + release,
+    needs.release,
+    needs.version,
+    place === undefined ? null : placeFields(place),
+  ];
 }
 
 const placeFields = ({ host, logPort, clients, isReplicated }: OwnAddress): unknown[] => [
@@ -96,9 +107,11 @@ function parsePlace(list: readonly unknown[]): OwnAddress {
 function parseIdentity(f: PeerFields, version: SpokenVersion): PeerIdentity {
   const identity = { clusterId: f.hex(0, 32), member: f.member(), incarnation: f.hex(16) };
   if (version === FIRST_VERSION) return { ...identity, release: 1, needs: RELEASE_1 };
-  const known = { release: f.uint(), needs: { release: f.uint(), version: f.text(VERSION_CHARS_MAX) } };
+  const supported = f.uint();
+  const [release, draft] = [supported % DRAFT_FACTOR, Math.floor(supported / DRAFT_FACTOR)];
+  const needs = { release: f.uint(), version: f.text(VERSION_CHARS_MAX) };
   const place = f.optional(() => parsePlace(f.list()));
-  return { ...identity, ...known, ...(place !== null && { place }) };
+  return { ...identity, release, ...(draft !== 0 && { draft }), needs, ...(place !== null && { place }) };
 }
 
 const offerFields = ({ keys, nonce }: SecretOffer, version: SpokenVersion): unknown[] =>

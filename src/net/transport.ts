@@ -89,6 +89,8 @@ export interface PeerIdentity {
   readonly incarnation: string;
   /** The newest release that its program knows: see `base/releases.ts`. */
   readonly release: number;
+  /** The draft of `release` that its build implements; absent for a final release. */
+  readonly draft?: number;
   /** What its cluster needs, as far as it has been told. */
   readonly needs: ReleaseNeed;
   /** Absent: it does not say, as a monitor or a server of release 1. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../base/logger.ts';
 import { createPrng } from '../base/prng.ts';
-import { RELEASE_1, versionFor } from '../base/releases.ts';
+import { DRAFT, needFor, RELEASE, RELEASE_1, versionFor, type ReleaseDraft } from '../base/releases.ts';
 import { MemoryStorage } from '../kv/memory-storage.ts';
 import { ManualClock } from '../net/transport.test-support.ts';
 import type { Entry } from '../raft/types.ts';
@@ -35,7 +35,7 @@ class TestServer {
   readonly upgrades: number[] = [];
   readonly connections = new Set<number>();
 
-  constructor(release?: number) {
+  constructor(release = 2) {
     this.identity = this.open(release);
     this.release = new ClusterRelease({
       identity: this.identity,
@@ -60,9 +60,11 @@ class TestServer {
     return Identity.open(this.vfs, 'data', release === undefined ? setup : { ...setup, release });
   }
 
-  meet(member: number, release: number, needs = RELEASE_1): string | null {
+  /** A release given as a number is the one that this source tree implements. */
+  meet(member: number, release: number | ReleaseDraft, needs = RELEASE_1): string | null {
     this.connections.add(member);
-    return this.release.admit({ clusterId: '', member, incarnation: '', release, needs });
+    const build = typeof release === 'number' ? needFor(release) : release;
+    return this.release.admit({ clusterId: '', member, incarnation: '', ...build, needs });
   }
 
   tick(leads = true): unknown {
@@ -171,4 +173,109 @@ test('a folder whose log has lost a release again needs it no more', () => {
   server.identity.need(RELEASE_2);
   server.identity.need(releaseNeeded(server.store, []));
   assert.equal(server.open(1).needs.release, 1);
+});
+
+const NEWEST: ReleaseRecord = { record: 'release', ...needFor(RELEASE) };
+const risenToNewest = { kind: 'record', record: NEWEST };
+
+test('a cluster of release 1 upgrades directly to the newest release', () => {
+  const server = new TestServer(RELEASE);
+  server.meet(1, RELEASE);
+  server.meet(2, RELEASE);
+  server.release.finish(MEMBERS);
+  assert.deepEqual(server.written, [risenToNewest]);
+  server.release.apply(NEWEST, 5);
+  assert.deepEqual(server.upgrades, [RELEASE]);
+  assert.deepEqual(releaseNeeded(server.store, []), needFor(RELEASE));
+});
+
+test('the rollback window starts again when the members support a later release', () => {
+  const server = new TestServer(RELEASE);
+  server.meet(1, RELEASE);
+  server.meet(2, 2);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(FINISH_MS - 1);
+  server.meet(2, RELEASE);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(FINISH_MS - 1);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(1);
+  assert.deepEqual(server.tick(), risenToNewest);
+});
+
+test('a finish request that fails does not upgrade to an intermediate release, but the timer does', () => {
+  const server = new TestServer(RELEASE);
+  server.meet(1, RELEASE);
+  server.meet(2, 2);
+  server.release.finish(MEMBERS);
+  assert.equal(server.tick(), undefined);
+  assert.ok(server.release.waiting(MEMBERS).includes(`server 2 to run kvraft ${versionFor(RELEASE)}`));
+  server.clock.advance(FINISH_MS);
+  assert.deepEqual(server.tick(), risen);
+});
+
+test('a new store skips the rollback window only for its first release', () => {
+  const server = new TestServer(RELEASE);
+  server.release.begin();
+  server.meet(1, RELEASE);
+  server.meet(2, 2);
+  assert.deepEqual(server.tick(), risen);
+  server.release.apply(RELEASE_2, 5);
+  server.meet(2, RELEASE);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(FINISH_MS);
+  assert.deepEqual(server.tick(), risenToNewest);
+});
+
+test('a log needs the newest release that it names, in any order', () => {
+  assert.deepEqual(releaseNeededBy([entry(NEWEST), entry(RELEASE_2)]), NEWEST);
+  assert.deepEqual(releaseNeededBy([entry(RELEASE_2), entry(NEWEST)]), NEWEST);
+});
+
+/** Every form of the newest release except the one that this build implements. Draft 0 is the final form. */
+const otherDrafts = Array.from({ length: DRAFT + 2 }, (_, draft) => draft)
+  .filter((draft) => draft !== DRAFT)
+  .map((draft) => ({ release: RELEASE, version: versionFor(RELEASE), ...(draft !== 0 && { draft }) }));
+
+test('a data directory of another draft is refused and left unchanged', () => {
+  for (const need of otherDrafts) {
+    const server = new TestServer(RELEASE);
+    server.identity.need(need);
+    const before = server.vfs.readFile('data/identity.json');
+    const message = new RegExp(`^data holds data of .*release ${RELEASE}, but this build implements`);
+    assert.throws(() => server.open(), { code: 'UNSUPPORTED_VERSION', message });
+    assert.deepEqual(server.vfs.readFile('data/identity.json'), before);
+  }
+});
+
+test('a data directory keeps its draft, whether the release came from the log or from the state', () => {
+  const fromLog = new TestServer(RELEASE);
+  fromLog.release.need(releaseNeededBy([entry(NEWEST)]));
+  const fromState = new TestServer(RELEASE);
+  fromState.release.apply(NEWEST, 5);
+  fromState.release.need(releaseNeeded(fromState.store, []));
+  for (const server of [fromLog, fromState]) {
+    assert.equal(server.open().needs.draft ?? 0, DRAFT);
+    for (let older = 1; older < RELEASE; older++)
+      assert.throws(() => server.open(older), { code: 'UNSUPPORTED_VERSION' });
+  }
+});
+
+test('a peer of another draft is refused and does not count for an upgrade', () => {
+  for (const build of otherDrafts) {
+    const server = new TestServer(RELEASE);
+    server.meet(1, RELEASE);
+    assert.match(
+      server.meet(2, build) ?? '',
+      /^server 2 implements .*, but server 0 implements .*same build/,
+    );
+    server.release.finish(MEMBERS);
+    assert.deepEqual(server.written, []);
+  }
+});
+
+test('a final release accepts any draft of a later release as a peer, and a draft does not', () => {
+  assert.equal(new TestServer(2).meet(1, { release: 3, draft: 7 }), null);
+  const refusal = new TestServer(RELEASE).meet(1, { release: RELEASE + 1 });
+  assert.equal(refusal === null, DRAFT === 0);
 });

@@ -1,7 +1,14 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
-import { RELEASE_1, versionFor, type ReleaseNeed } from '../base/releases.ts';
+import {
+  describeRelease,
+  isOtherDraft,
+  needFor,
+  RELEASE_1,
+  versionFor,
+  type ReleaseNeed,
+} from '../base/releases.ts';
 import type { PeerIdentity, Transport } from '../net/transport.ts';
 import { serverOf, type Entry, type MemberId } from '../raft/types.ts';
 import { namespaces, type StateStorage } from '../store/store.ts';
@@ -38,8 +45,8 @@ export class ClusterRelease {
   current = RELEASE_1.release;
   /** What members know that have introduced themselves. */
   readonly #peers = new Map<MemberId, number>();
-  /** Since when no member is known to be too old for the next release, as this server has seen it; null: one is. */
-  #readySinceMs: number | null = null;
+  /** The newest release that no member is known to lack, and since when. The rollback window is counted from that time. */
+  #ready = { release: 0, sinceMs: 0 };
   /** The store has just begun. */
   #isNew = false;
   /** What this leader has written into the log. */
@@ -69,13 +76,23 @@ export class ClusterRelease {
    * Whether to talk with a member that introduced itself: null, or why not. Throws where its cluster is ahead of this program:
    * there is no use in going on.
    */
-  admit({ member, release, needs: theirs }: PeerIdentity): string | null {
+  admit(peer: PeerIdentity): string | null {
+    const { member, release, needs: theirs } = peer;
     if (theirs.release > this.#known) throw new KvraftError('UNSUPPORTED_VERSION', this.#tooOld(theirs));
     const { needs } = this;
     if (release < needs.release) {
       return (
         `server ${serverOf(member)} knows release ${release}, and its cluster has risen to release ${needs.release}: ` +
         `run kvraft ${needs.version} or newer there`
+      );
+    }
+    // A build implements all releases before its newest one in their final form.
+    const common = release <= this.#known ? peer : { release: this.#known };
+    if (isOtherDraft(common)) {
+      return (
+        `server ${serverOf(member)} implements ${describeRelease(common)}, but server ` +
+        `${serverOf(this.#parts.identity.member)} implements ${describeRelease(needFor(common.release))}: ` +
+        'run the same build on both'
       );
     }
     this.#peers.set(member, release);
@@ -98,11 +115,11 @@ export class ClusterRelease {
   }
 
   /** The cluster rises, at this log time. A record that comes again changes nothing. */
-  apply({ release, version }: ReleaseRecord, stampMs: number): void {
+  apply({ release, version, draft }: ReleaseRecord, stampMs: number): void {
     if (release <= this.current) return;
     const { store, machine, logger } = this.#parts;
     this.current = release;
-    store.put(KEY, Buffer.from(JSON.stringify({ release, version }), 'utf8'));
+    store.put(KEY, Buffer.from(JSON.stringify({ release, version, draft }), 'utf8'));
     machine.upgrade?.(release, stampMs);
     logger.info(
       { release },
@@ -111,11 +128,12 @@ export class ClusterRelease {
   }
 
   /**
-   * Somebody does not want to wait: the cluster of these members rises now, if each of them is there and knows more. Else
-   * nothing is kept of the wish: whoever was told that the upgrade is not finished may go back to the program before.
+   * Ends the rollback window now, if every member is connected and supports this build's release. Otherwise the request has no
+   * effect, not even an upgrade to an intermediate release: an operator who is told that it failed can still roll back.
    */
   finish(members: readonly MemberId[]): void {
-    if (this.#missing(members).length === 0) this.#rise(this.#knownByAll(members));
+    if (this.#missing(members).length === 0 && this.#knownByAll(members) === this.#known)
+      this.#rise(this.#known);
   }
 
   /** A store begins that has nothing yet that an older program could go on with: it rises as soon as all are there. */
@@ -134,13 +152,12 @@ export class ClusterRelease {
     if (this.current >= this.#known) return;
     const { clock, options } = this.#parts;
     const release = this.#knownByAll(members);
-    if (release <= this.current) {
-      this.#readySinceMs = null;
-      return;
-    }
-    this.#readySinceMs ??= clock.monotonicMs();
-    const isTime = this.#isNew || clock.monotonicMs() - this.#readySinceMs >= options.finishUpgradeMs;
-    if (leads && isTime && this.#missing(members).length === 0) this.#rise(release);
+    if (release !== this.#ready.release) this.#ready = { release, sinceMs: clock.monotonicMs() };
+    const isTime = this.#isNew || clock.monotonicMs() - this.#ready.sinceMs >= options.finishUpgradeMs;
+    if (!leads || !isTime || this.#missing(members).length > 0) return;
+    this.#rise(release);
+    // The store has its first release now. A later upgrade gets a rollback window.
+    if (release <= Math.max(this.current, this.#written)) this.#isNew = false;
   }
 
   /**
@@ -158,7 +175,7 @@ export class ClusterRelease {
 
   #rise(release: number): void {
     if (release <= Math.max(this.current, this.#written)) return;
-    const record = encodeRecord({ record: 'release', release, version: versionFor(release) });
+    const record = encodeRecord({ record: 'release', ...needFor(release) });
     if (this.#parts.append(record)) this.#written = release;
   }
 
@@ -172,8 +189,8 @@ export class ClusterRelease {
     const missing = this.#missing(members);
     if (missing.length > 0) return `${serversText(missing)} to be reached`;
     const { clock, options } = this.#parts;
-    const leftMs =
-      (this.#readySinceMs ?? clock.monotonicMs()) + options.finishUpgradeMs - clock.monotonicMs();
+    const elapsedMs = this.#ready.release === this.#known ? clock.monotonicMs() - this.#ready.sinceMs : 0;
+    const leftMs = options.finishUpgradeMs - elapsedMs;
     if (leftMs === Infinity) return 'kvraft upgrade --finish';
     return `kvraft upgrade --finish, or the end of the time to go back, in ${aboutText(leftMs)}`;
   }

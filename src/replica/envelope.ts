@@ -137,7 +137,8 @@ export function releaseNeededBy(entries: readonly Entry[]): ReleaseNeed | null {
   for (const { type, data } of entries) {
     if (type !== 'normal' || data[0] !== KIND_RECORD) continue;
     const content = decodeEntry(data);
-    if (content.kind === 'record' && content.record.record === 'release') need = content.record;
+    if (content.kind !== 'record' || content.record.record !== 'release') continue;
+    if (need === null || content.record.release > need.release) need = content.record;
   }
   return need;
 }

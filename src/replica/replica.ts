@@ -4,6 +4,7 @@ import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transpo
 import type { PrepareOk } from '../primary-backup/types.ts';
 import type { Ready } from '../raft/ready.ts';
 import { NO_MEMBER, serverOf, type AppendEntriesResponse, type Entry, type MemberId } from '../raft/types.ts';
+import { needFor } from '../base/releases.ts';
 import { ClusterRelease } from './cluster-release.ts';
 import { decodeEntry, releaseNeededBy } from './envelope.ts';
 import { LogCompaction } from './log-compaction.ts';
@@ -221,12 +222,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   identity(): PeerIdentity {
     const { clusterId, member, incarnation, release, needs } = this.#parts.identity;
+    const { draft } = needFor(release);
     const { place } = this.engine;
     return {
       clusterId: this.engine.clusterId || clusterId,
       member,
       incarnation,
       release,
+      ...(draft !== undefined && { draft }),
       needs,
       ...(place !== undefined && { place }),
     };

@@ -1,7 +1,14 @@
 import { crc32 } from 'node:zlib';
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { Prng } from '../../base/prng.ts';
-import { RELEASE, RELEASE_1, type ReleaseNeed } from '../../base/releases.ts';
+import {
+  describeRelease,
+  isOtherDraft,
+  needFor,
+  RELEASE,
+  RELEASE_1,
+  type ReleaseNeed,
+} from '../../base/releases.ts';
 import { memberId, type MemberId } from '../../raft/types.ts';
 import type { Vfs } from '../../wal/vfs.ts';
 
@@ -94,6 +101,14 @@ export class Identity {
         'UNSUPPORTED_VERSION',
         `${folder} belongs to a cluster of release ${needs.release}, and this kvraft knows release ${identity.release}: ` +
           `run version ${needs.version} or newer; nothing was changed`,
+      );
+    }
+    if (isOtherDraft(needs)) {
+      throw new KvraftError(
+        'UNSUPPORTED_VERSION',
+        `${folder} holds data of ${describeRelease(needs)}, but this build implements ` +
+          `${describeRelease(needFor(needs.release))}; nothing was changed: run the build that wrote the directory, ` +
+          'or use that build to export the keys and load them into a new cluster',
       );
     }
     return identity;
@@ -275,8 +290,8 @@ function parse(path: string, bytes: Uint8Array): IdentityFile {
 
 function isNeed(value: unknown): value is ReleaseNeed {
   if (typeof value !== 'object' || value === null) return false;
-  const { release, version } = value as Partial<ReleaseNeed>;
-  return Number.isSafeInteger(release) && typeof version === 'string';
+  const { release, version, draft = 0 } = value as Partial<ReleaseNeed>;
+  return Number.isSafeInteger(release) && Number.isSafeInteger(draft) && typeof version === 'string';
 }
 
 function isIdentity(value: unknown): value is SealedFile {

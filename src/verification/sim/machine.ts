@@ -97,8 +97,8 @@ export abstract class SimMachine<Open extends OpenParts> {
   readonly skew: ClockSkew;
   readonly #machine: MachineOptions<this>;
   #run: Run<Open> | null = null;
-  /** Whether every program that starts here is the newest from now on. */
-  #isUpgraded: boolean;
+  /** Each start picks a build between this release and the newest one. */
+  #oldestRelease: number;
   /** Called when the process is gone: connections of clients break. */
   readonly #onEnd = new Set<() => void>();
   /** Whether processes die in the middle of blocking changes. */
@@ -112,7 +112,7 @@ export abstract class SimMachine<Open extends OpenParts> {
     const { serverId, machine = serverId, prng, world } = options;
     this.id = machine;
     this.#machine = options;
-    this.#isUpgraded = world.mixesReleases !== true;
+    this.#oldestRelease = world.mixesReleases === true ? 1 : RELEASE;
     const drift = (prng.float() * 2 - 1) * world.clockDrift;
     this.skew = { rate: 1 + drift, wallOffsetMs: prng.below(1_000_000) };
     this.disk = new SimDisk({
@@ -170,7 +170,7 @@ export abstract class SimMachine<Open extends OpenParts> {
 
   /** The newest program runs here, now and after every start. */
   upgrade(): void {
-    this.#isUpgraded = true;
+    this.#oldestRelease = RELEASE;
     if (this.#run === null || this.#run.release === RELEASE) return;
     this.crash();
     this.start();
@@ -270,7 +270,7 @@ export abstract class SimMachine<Open extends OpenParts> {
     if (this.excuses(code, run.open !== null)) {
       this.refusal = error.message;
     } else if (code === 'UNSUPPORTED_VERSION' && run.release < RELEASE) {
-      this.#isUpgraded = true;
+      this.#oldestRelease = run.release + 1;
     } else if (!isByDiskFault(error)) {
       this.#machine.events.fail(`server ${this.id} died without a reason: ${error.message}`, error);
     }
@@ -306,7 +306,8 @@ export abstract class SimMachine<Open extends OpenParts> {
         if (process.alive) this.#fatal(error);
       },
     };
-    if (!this.#isUpgraded && prng.chance(0.5)) run.release = RELEASE - 1;
+    const olderReleases = RELEASE - this.#oldestRelease;
+    if (olderReleases > 0 && prng.chance(0.5)) run.release = this.#oldestRelease + prng.below(olderReleases);
     run.open = this.#openProgram(run, surroundings);
     events.started(this);
     this.begin(run.open);
@@ -317,9 +318,10 @@ export abstract class SimMachine<Open extends OpenParts> {
       return this.opened({ ...surroundings, release: run.release }, run.process);
     } catch (error) {
       if (!(error instanceof KvraftError) || error.code !== 'UNSUPPORTED_VERSION') throw error;
-      // Nothing was changed. Who started it reads that, and takes a newer one.
-      run.release = RELEASE;
-      return this.opened({ ...surroundings, release: RELEASE }, run.process);
+      if (run.release === RELEASE) throw error;
+      // The build refused the directory without changing it, so the operator tries the next version.
+      run.release++;
+      return this.#openProgram(run, surroundings);
     }
   }
 
