@@ -306,8 +306,9 @@ export abstract class SimMachine<Open extends OpenParts> {
         if (process.alive) this.#fatal(error);
       },
     };
-    const olderReleases = RELEASE - this.#oldestRelease;
-    if (olderReleases > 0 && prng.chance(0.5)) run.release = this.#oldestRelease + prng.below(olderReleases);
+    // The oldest release is the most likely one, so that clusters store data at that release before they upgrade.
+    run.release = this.#oldestRelease;
+    while (run.release < RELEASE && !prng.chance(0.5)) run.release++;
     run.open = this.#openProgram(run, surroundings);
     events.started(this);
     this.begin(run.open);

@@ -1,4 +1,4 @@
-import { RELEASE } from '../../../base/releases.ts';
+import { needFor, RELEASE } from '../../../base/releases.ts';
 import { Migration } from '../../../kv/legacy/migration.ts';
 import { ClusterRelease } from '../../../replica/cluster-release.ts';
 import { patch } from './patch.test-support.ts';
@@ -16,7 +16,7 @@ export const releaseSabotages: readonly Sabotage[] = [
     apply: () =>
       patch(ClusterRelease.prototype, 'admit', (admit) => {
         return function (this: ClusterRelease, peer) {
-          return admit.call(this, { ...peer, release: RELEASE });
+          return admit.call(this, { ...peer, ...needFor(RELEASE) });
         };
       }),
   },
