@@ -12,9 +12,9 @@ export interface NewToken {
   readonly hash: string;
 }
 
-/** `kind`: what the id begins with, small letters. */
-export function makeToken(kind = ''): NewToken {
-  const id = kind + randomBytes(ID_BYTES).toString('hex');
+/** The id is random between `prefix` and `suffix`, which consist of lowercase letters and digits. */
+export function makeToken(prefix = '', suffix = ''): NewToken {
+  const id = prefix + randomBytes(ID_BYTES).toString('hex') + suffix;
   const secret = randomBytes(SECRET_BYTES).toString('base64url');
   return { text: `kvraft_${id}_${secret}`, id, hash: digest(secret).toString('base64') };
 }

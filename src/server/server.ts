@@ -32,6 +32,7 @@ import type { ListenerConfig } from './config-listeners.ts';
 import { membersOf, type ServerDescription } from './description.ts';
 import { Directory, peersOf } from './directory.ts';
 import { Listeners } from './listeners.ts';
+import { PasswordThread } from './password-thread.ts';
 import { AuditLog } from './audit-log.ts';
 import { closeMember, handOver, listen } from './member.ts';
 import { metricsOf, type MeasuredParts } from './metrics.ts';
@@ -227,6 +228,7 @@ class Server implements OpenServer {
   readonly #admission: Admission;
   readonly #exceptions: ExceptionLog;
   readonly #audit: AuditLog | null;
+  readonly #passwords = new PasswordThread(nodeClock);
   readonly #rpc: RpcService;
   readonly #listeners: Listeners;
   readonly #insight: Insight;
@@ -262,6 +264,7 @@ class Server implements OpenServer {
     const gate = new Gate({
       machine,
       audit: this.#audit,
+      passwords: this.#passwords,
       clock: nodeClock,
       readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
     });
@@ -488,6 +491,7 @@ class Server implements OpenServer {
     for (const connection of this.#accepted) connection.stop();
     await this.#listeners.stop();
     await closeMember({ ...this.#open, transport: this.#transport, lock: this.#lock });
+    await this.#passwords.stop();
     await this.#audit?.close();
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../../base/node-clock.ts';
-import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
+import { GuardedStore, passwordHash } from '../../service/access/guarded-store.test-support.ts';
 import { start } from './http.test-support.ts';
 
 const json = { 'content-type': 'application/json' };
@@ -27,7 +27,7 @@ test('a login gives the browser a cookie that stands for the user until he logs 
   const answer = await login('app', 'pässword');
   assert.match(
     answer.headers.get('set-cookie') ?? '',
-    /^kvraft-a1b2c3d4e5f6=kvraft_web[0-9a-f]{10}_[\w-]{43}; Path=\/; Max-Age=43200; HttpOnly; SameSite=Strict$/,
+    /^kvraft-a1b2c3d4e5f6=kvraft_web[0-9a-f]{10}of[0-9a-f]{12}_[\w-]{43}; Path=\/; Max-Age=43200; HttpOnly; SameSite=Strict$/,
   );
   const app = {
     user: 'app',
@@ -128,4 +128,66 @@ test('no page of another site reads or changes anything where nobody is asked wh
   assert.deepEqual(await statuses({ origin: 'http://evil.example' }), [403, 403, 403, 403, 403]);
   assert.deepEqual(await statuses({ 'sec-fetch-site': 'cross-site' }), [403, 403, 403, 403, 403]);
   assert.deepEqual(await statuses({ 'sec-fetch-site': 'same-origin' }), [201, 200, 200, 200, 415]);
+});
+
+/** Each returns a credential of `app` and a function that revokes it. */
+const revocations: Record<
+  string,
+  (store: GuardedStore) => { readonly text: string; readonly end: () => void }
+> = {
+  'the password changes': (store) => ({
+    text: 'pässword',
+    end: () => store.change({ action: 'set-user', user: 'app', password: passwordHash('new') }),
+  }),
+  'the password is removed': (store) => ({
+    text: 'pässword',
+    end: () => store.change({ action: 'set-user', user: 'app', password: null }),
+  }),
+  'the user is replaced': (store) => ({
+    text: 'pässword',
+    end: () =>
+      store.change(
+        { action: 'remove-user', user: 'app' },
+        { action: 'set-user', user: 'app', roles: ['app'], password: passwordHash('new') },
+      ),
+  }),
+  'its token is removed': (store) => store.addToken('app'),
+  'its token expires': (store) => store.addToken('app', 60_000),
+};
+
+for (const [when, credentialOf] of Object.entries(revocations)) {
+  test(`a cookie, a login with that cookie and its stream stop working when ${when}`, async (t) => {
+    const { store, ask, login, cookieOf } = await open(t);
+    const credential = credentialOf(store);
+    const cookie = cookieOf(await login('app', credential.text));
+    const renewed = cookieOf(await login('app', cookie.slice(cookie.indexOf('=') + 1)));
+    const other = cookieOf(await login('ada', 'secret'));
+    const put = async (cookie: string, body = 'before'): Promise<number> =>
+      (await ask('PUT', '/v1/keys/app/1', { headers: { cookie }, body })).status;
+    assert.deepEqual([await put(cookie), await put(renewed)], [201, 204]);
+    const stream = await ask('GET', '/v1/changes?prefix=app/', { headers: { cookie } });
+    assert.equal(stream.status, 200);
+    credential.end();
+    assert.deepEqual([await put(cookie), await put(renewed), await put(other, 'after')], [401, 401, 204]);
+    assert.doesNotMatch(await stream.text(), /app%2F1/);
+  });
+
+  test(`a login in flight gives no working cookie when ${when}`, async (t) => {
+    const { store, ask, login, cookieOf } = await open(t);
+    const credential = credentialOf(store);
+    const release = store.hold();
+    const answer = login('app', credential.text);
+    while (!store.isAsked) await new Promise(setImmediate);
+    credential.end();
+    release();
+    const headers = { cookie: cookieOf(await answer) };
+    assert.equal((await ask('GET', '/v1/keys/app/1', { headers })).status, 401);
+  });
+}
+
+test('logging out keeps the token that was used to log in', async (t) => {
+  const { store, ask, login, cookieOf } = await open(t);
+  const { text } = store.addToken('app');
+  await ask('POST', '/v1/logout', { headers: { cookie: cookieOf(await login('app', text)) } });
+  assert.equal((await login('app', text)).status, 200);
 });

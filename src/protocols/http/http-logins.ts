@@ -1,11 +1,13 @@
+import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import { makeToken, parseToken } from '../../base/token.ts';
-import { type AccessChange } from '../../kv/access/access-change.ts';
+import { parseToken } from '../../base/token.ts';
+import type { AccessChange } from '../../kv/access/access-change.ts';
 import type { Right, Permissions } from '../../kv/access/permissions.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import { insider, unauthenticated } from '../../service/access/caller.ts';
 import type { Gate } from '../../service/access/gate.ts';
+import { makeLoginToken } from '../../service/access/login-tokens.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KvService } from '../../service/kv-service.ts';
@@ -39,14 +41,21 @@ export class HttpLogins {
     const principal = gate.principal(exchange.principal.peer, 'http');
     gate.enter(principal, { user, password }, this.#deadlineMs(), (refusal) => {
       if (refusal !== null) return exchange.fail(refusal);
-      const { id: token, hash, text } = makeToken(KIND);
-      const added = { action: 'add-token', user, token, hash, ttlMs: LOGIN_S * 1_000 } as const;
-      this.#change([...this.#excessOf(user), added], principal, (error) => {
-        if (error !== null) return exchange.fail(error);
-        const kept = { name: this.#options.cookie.name, token: text };
+      const answer = (token: string): void => {
+        const kept = { name: this.#options.cookie.name, token };
         const headers = { 'Set-Cookie': setCookie(kept, LOGIN_S, exchange.isEncrypted) };
         exchange.answerJson(this.#describe(principal), headers);
-      });
+      };
+      const by = principal.login?.by;
+      assert(typeof by === 'object', 'the gate admits only a valid password or token');
+      // A login token cannot be exchanged for a newer one.
+      if ('token' in by && gate.access.users.get(user)?.tokens[by.token]?.isLogin === true)
+        return answer(password);
+      const parentHash = 'token' in by ? by.hash : by.password.hash;
+      const { text, change } = makeLoginToken(user, parentHash, LOGIN_S * 1_000, KIND);
+      this.#change([...this.#excessOf(user), change], principal, (error) =>
+        error === null ? answer(text) : exchange.fail(error),
+      );
     });
   }
 

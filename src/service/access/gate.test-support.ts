@@ -1,16 +1,17 @@
 import type { Clock } from '../../base/clock.ts';
-import type { checkPassword } from '../../base/password-hash.ts';
+import type { PasswordHasher } from '../../base/password-hash.ts';
 import { KvStateMachine } from '../../kv/machine.ts';
 import { MemoryStorage } from '../../kv/memory-storage.ts';
+import { plainPasswords } from '../../verification/sim/access/plain-passwords.ts';
 import { Gate } from './gate.ts';
 
 /** A gate to a server that is never behind; without a machine, to one that has no users. */
-export function gateTo(clock: Clock, machine = emptyMachine(), check?: typeof checkPassword): Gate {
+export function gateTo(clock: Clock, machine = emptyMachine(), check?: PasswordHasher['check']): Gate {
   return new Gate({
     machine,
     clock,
     readBarrier: (_deadlineMs, done) => clock.defer(() => done({ ok: true, stampMs: machine.stampMs })),
-    checkPassword: check ?? ((password, { hash }, done) => clock.defer(() => done(password === hash))),
+    passwords: { ...plainPasswords(clock), ...(check && { check }) },
   });
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { KvraftError } from '../../base/errors.ts';
-import { checkPassword, hashPassword } from '../../base/password-hash.ts';
+import type { PasswordHasher } from '../../base/password-hash.ts';
 import { makeToken } from '../../base/token.ts';
 import { type AccessChange } from '../../kv/access/access-change.ts';
 import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
@@ -197,7 +197,7 @@ test('wrong passwords get slower answers, and hold up nobody else', () => {
 test('a wrong password is checked once, however many programs bring it', () => {
   const bench = new Bench();
   let checks = 0;
-  const slow: typeof checkPassword = (password, { hash }, done) => {
+  const slow: PasswordHasher['check'] = (password, { hash }, done) => {
     checks++;
     bench.clock.setTimer(300, () => done(password === hash));
   };
@@ -218,14 +218,67 @@ test('a wrong password is checked once, however many programs bring it', () => {
   }
 });
 
-test('a password is kept as what only it can be checked by', async () => {
-  const cost = [2 ** 4, 8, 1] as const;
-  const hash = await hashPassword('pässword', cost);
-  const matches = (password: string, of = hash): Promise<boolean> =>
-    new Promise((resolve) => checkPassword(password, of, resolve));
-  assert.equal(await matches('pässword'), true);
-  assert.equal(await matches('pa\u0308ssword'), true, 'the same letters, typed on another system');
-  assert.equal(await matches('password'), false);
-  assert.equal(await matches('pässword', { ...hash, cost: [2 ** 23, 8, 1] }), false, 'no memory for that');
-  assert.notEqual((await hashPassword('pässword', cost)).hash, hash.hash);
+test('a password that is replaced while it is checked does not log in', () => {
+  const bench = new Bench();
+  const answers: (string | null)[] = [];
+  const credentials = { user: 'app', password: 'word' };
+  bench.gate.enter(bench.gate.principal(), credentials, Infinity, (refusal) => answers.push(codeOf(refusal)));
+  bench.change({ action: 'set-user', user: 'app', password: known('new') });
+  while (answers.length === 0) bench.clock.advance(50);
+  assert.deepEqual(answers, ['UNAUTHENTICATED']);
+});
+
+test('a connection stays revoked when the id of its token is reused', () => {
+  const bench = new Bench();
+  const { text, id: token, hash } = makeToken();
+  const principal = bench.gate.principal();
+  bench.change({ action: 'add-token', user: 'app', token, hash, ttlMs: 0 });
+  assert.equal(bench.enter(principal, { token: text }).code, null);
+  bench.change(
+    { action: 'remove-token', token },
+    { action: 'add-token', user: 'app', token, hash: makeToken().hash, ttlMs: 0 },
+  );
+  assert.equal(codeOf(principal.refusalOfAny()), 'UNAUTHENTICATED');
+});
+
+test('the password queue is bounded by address, in total and by size, and a new address is still admitted', () => {
+  const accepted = (addresses: number, each: number, padding = ''): number => {
+    const bench = new Bench();
+    const gate = gateTo(bench.clock, bench.machine, () => undefined);
+    let refused = 0;
+    const done = (outcome: unknown): void => {
+      assert.equal((outcome as KvraftError).code, 'OVERLOADED');
+      refused++;
+    };
+    for (let address = 0; address < addresses; address++) {
+      const principal = gate.principal({ address: String(address), certificate: null });
+      for (let i = 0; i < each; i++) {
+        if (i % 2 === 0) gate.enter(principal, { user: 'app', password: `${i}${padding}` }, Infinity, done);
+        else gate.hashPassword(principal, `${i}${padding}`, done);
+      }
+    }
+    bench.clock.advance(1);
+    // One job is running, not queued.
+    return addresses * each - refused - 1;
+  };
+  assert.equal(accepted(1, 100), 64);
+  assert.equal(accepted(12, 100), 512 + 4);
+  assert.equal(accepted(1_100, 1), 1_024);
+  assert.equal(accepted(1, 20, 'x'.repeat(2 ** 20)), 8);
+});
+
+test('a failed password check is not cached as a wrong password', () => {
+  const bench = new Bench();
+  const results = [null, true];
+  const gate = gateTo(bench.clock, bench.machine, (_password, _hash, done) =>
+    bench.clock.defer(() => done(results.shift() ?? null)),
+  );
+  const answers: (string | null)[] = [];
+  for (const count of [1, 2]) {
+    gate.enter(gate.principal(), { user: 'app', password: 'word' }, Infinity, (refusal) =>
+      answers.push(codeOf(refusal)),
+    );
+    while (answers.length < count) bench.clock.advance(50);
+  }
+  assert.deepEqual(answers, ['OVERLOADED', null]);
 });

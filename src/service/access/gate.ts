@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import { checkPassword } from '../../base/password-hash.ts';
+import type { PasswordHash, PasswordHasher } from '../../base/password-hash.ts';
 import { isSecretOf, parseToken } from '../../base/token.ts';
 import type { AccessView } from '../../kv/access/access.ts';
 import type { Right } from '../../kv/access/permissions.ts';
@@ -11,6 +11,7 @@ import type { Peer } from './peer.ts';
 import type { Audit } from './audit.ts';
 import { unauthenticated } from './caller.ts';
 import { LeaseHolders } from './lease-holders.ts';
+import { isOrphan } from './login-tokens.ts';
 import { PasswordVerifier } from './password-verifier.ts';
 import type { Credentials } from '../../wire/credentials.ts';
 import { RequestRates } from './request-rates.ts';
@@ -23,8 +24,7 @@ export interface GateSetup {
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
   /** Absent: nobody writes down who does what. */
   readonly audit?: Audit | null;
-  /** Calls back in a later turn. */
-  readonly checkPassword?: typeof checkPassword;
+  readonly passwords: PasswordHasher;
 }
 
 /** Visitors without a name are remembered by address, so many of them. */
@@ -33,7 +33,7 @@ const UNKNOWN_MAX = 1_000;
 /** Where a server finds out who its clients are. One for all listeners. */
 export class Gate implements PrincipalHost {
   readonly #setup: GateSetup;
-  readonly #desk: PasswordVerifier;
+  readonly #verifier: PasswordVerifier;
   readonly #rates: RequestRates;
   readonly leaseHolders: LeaseHolders;
   /** Connections that came without a name while nobody was asked for it, by address. */
@@ -41,7 +41,7 @@ export class Gate implements PrincipalHost {
 
   constructor(setup: GateSetup) {
     this.#setup = setup;
-    this.#desk = new PasswordVerifier(setup.clock, setup.checkPassword ?? checkPassword);
+    this.#verifier = new PasswordVerifier(setup.clock, setup.passwords);
     this.#rates = new RequestRates(() => this.quotas, setup.clock);
     this.leaseHolders = new LeaseHolders(setup.clock, (lease) => setup.machine.lease(lease) !== undefined);
   }
@@ -118,15 +118,26 @@ export class Gate implements PrincipalHost {
     const before = basis();
     this.#check(principal, credentials, (login) => {
       if (login instanceof KvraftError) return done(login);
-      if (login !== null) return answer(login);
+      if (login !== null && this.isValid(login)) return answer(login);
       this.#setup.readBarrier(deadlineMs, (outcome) => {
         if (!outcome.ok) return done(outcome.error);
         if (basis() === before) return answer(null);
         this.#check(principal, credentials, (login) =>
-          login instanceof KvraftError ? done(login) : answer(login),
+          login instanceof KvraftError
+            ? done(login)
+            : answer(login !== null && this.isValid(login) ? login : null),
         );
       });
     });
+  }
+
+  /** Hashes a new password for a principal that the caller has authorized to set it. Calls back in a later turn. */
+  hashPassword(
+    { peer }: Principal,
+    password: string,
+    done: (hash: PasswordHash | KvraftError) => void,
+  ): void {
+    this.#verifier.hash(peer.address, password, done);
   }
 
   /**
@@ -158,7 +169,7 @@ export class Gate implements PrincipalHost {
     const user = this.access.users.get(name);
     if (user === undefined || user.id !== id) return false;
     if (by === 'certificate') return true;
-    if ('token' in by) return Object.hasOwn(user.tokens, by.token);
+    if ('token' in by) return user.tokens[by.token]?.hash === by.hash && !isOrphan(user, by.token);
     return user.password !== null && user.password.hash === by.password.hash;
   }
 
@@ -181,7 +192,7 @@ export class Gate implements PrincipalHost {
     }
     const user = this.access.users.get(name);
     const hash = user?.password ?? null;
-    this.#desk.check({ address: peer.address, user: name, password, hash }, (matches) => {
+    this.#verifier.check({ address: peer.address, user: name, password, hash }, (matches) => {
       if (matches instanceof KvraftError) done(matches);
       else if (!matches || user === undefined || hash === null) done(null);
       else done({ user: name, id: user.id, by: { password: hash } });
@@ -194,7 +205,8 @@ export class Gate implements PrincipalHost {
     const user = name === undefined ? undefined : this.access.users.get(name);
     if (token === null || name === undefined || user === undefined) return null;
     const hash = user.tokens[token.id]?.hash ?? '';
-    return isSecretOf(token.secret, hash) ? { user: name, id: user.id, by: { token: token.id } } : null;
+    if (!isSecretOf(token.secret, hash) || isOrphan(user, token.id)) return null;
+    return { user: name, id: user.id, by: { token: token.id, hash } };
   }
 
   #ownerOf(text: string): string | undefined {

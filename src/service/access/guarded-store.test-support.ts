@@ -29,6 +29,7 @@ export class GuardedStore implements Replicator<Reply> {
   readonly session: ServerSession;
   readonly gate: Gate;
   passwordChecks = 0;
+  passwordHashes = 0;
   /** What the audit log was told, without times: who, what, and whether he may. */
   readonly witnessed: string[] = [];
   readonly reads: KvReader;
@@ -53,9 +54,15 @@ export class GuardedStore implements Replicator<Reply> {
         concerns: () => true,
       },
       readBarrier: (deadlineMs, done) => this.readBarrier(deadlineMs, done),
-      checkPassword: (password, { hash }, done) => {
-        this.passwordChecks++;
-        clock.defer(() => done(hash === inBase64(password)));
+      passwords: {
+        check: (password, { hash }, done) => {
+          this.passwordChecks++;
+          clock.defer(() => done(hash === inBase64(password)));
+        },
+        hash: (password, done) => {
+          this.passwordHashes++;
+          clock.defer(() => done(passwordHash(password)));
+        },
       },
     });
     this.reads = new KvReader(this.machine, clock);

@@ -1,7 +1,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { checkPassword, PasswordHash } from '../../base/password-hash.ts';
+import type { PasswordHash, PasswordHasher } from '../../base/password-hash.ts';
 
 interface Attempt {
   readonly address: string;
@@ -13,7 +13,7 @@ interface Attempt {
 
 type Done = (matches: boolean | KvraftError) => void;
 
-interface Waiting {
+interface Check {
   readonly attempt: Attempt;
   readonly digest: string;
   /** When the first of them came. */
@@ -21,6 +21,14 @@ interface Waiting {
   /** Connections that a client opens at once all bring the same. */
   readonly done: Done[];
 }
+
+/** A new password to hash. */
+interface Hashing {
+  readonly attempt: Pick<Attempt, 'address' | 'password'>;
+  readonly hashed: (hash: PasswordHash | KvraftError) => void;
+}
+
+type Job = Check | Hashing;
 
 /** Of one address and name: how often in a row it was wrong, and until when the next one waits. */
 interface Failures {
@@ -44,8 +52,13 @@ const REMEMBERED_MAX = 10_000;
 const DELAY_MS = 100;
 const DELAY_MS_MAX = 10_000;
 const FAILURES_MAX = 10_000;
-/** Of one address. */
+/** Queued jobs of one address. */
 const WAITING_MAX = 64;
+/** Queued jobs of all addresses. Beyond half of this, only an address with an empty queue is admitted. */
+const WAITING_TOTAL_MAX = 1_024;
+/** The total length of the queued passwords. Passwords of a usual length are exempt. */
+const WAITING_CHARS_MAX = 8 * 1024 * 1024;
+const USUAL_CHARS_MAX = 1_024;
 
 /** In the place of a user who is not there: to find that out takes as long as for one who is. */
 const NOBODY: PasswordHash = {
@@ -55,42 +68,57 @@ const NOBODY: PasswordHash = {
 };
 
 /**
- * Checks passwords, one at a time: each takes as much of the processor as thousands of requests, and a thread that the disk needs,
- * too. Addresses take turns, so that nobody who tries passwords keeps others out. What was found is remembered for a while, as a
- * digest under a key that this process has made for itself: programs bring the same password again and again, also a wrong one.
+ * Checks and hashes passwords one at a time, because each costs as much CPU time as thousands of requests. The queue is bounded, and
+ * addresses are served round-robin, so that one client cannot lock out the others. Programs send the same password repeatedly, right or
+ * wrong, so results are cached under a digest with a per-process key.
  */
 export class PasswordVerifier {
   readonly #clock: Clock;
-  readonly #checkPassword: typeof checkPassword;
+  readonly #hasher: PasswordHasher;
   readonly #secret = randomBytes(32);
   /** When each was last shown, that of longest ago first. */
   readonly #remembered = new Map<string, Known>();
   readonly #failures = new Map<string, Failures>();
   /** By address, in the order of their turns. */
-  readonly #waiting = new Map<string, Waiting[]>();
-  /** What is being checked. */
-  #current: Waiting | null = null;
+  readonly #waiting = new Map<string, Job[]>();
+  #waitingCount = 0;
+  #waitingChars = 0;
+  #current: Job | null = null;
 
-  constructor(clock: Clock, check: typeof checkPassword) {
+  constructor(clock: Clock, hasher: PasswordHasher) {
     this.#clock = clock;
-    this.#checkPassword = check;
+    this.#hasher = hasher;
   }
 
-  /** Calls back in a later turn, with an error where too many wait. */
+  /** Calls back in a later turn, with an error if the queue is full. */
   check(attempt: Attempt, done: Done): void {
     const digest = this.#digest(attempt);
     if (this.#recall(digest) === true) return this.#clock.defer(() => done(true));
-    const queue = this.#waiting.get(attempt.address) ?? [];
-    const isSame = (other: Waiting | null): boolean =>
-      other?.digest === digest && other.attempt.address === attempt.address;
-    const same = isSame(this.#current) ? this.#current : queue.find(isSame);
-    if (same) return void same.done.push(done);
-    if (queue.length >= WAITING_MAX) {
-      const message = `${WAITING_MAX} passwords from ${attempt.address} wait to be checked: try again later, or use a token`;
-      return this.#clock.defer(() => done(new KvraftError('OVERLOADED', message, { retryable: true })));
-    }
-    queue.push({ attempt, digest, sinceMs: this.#clock.monotonicMs(), done: [done] });
-    this.#waiting.set(attempt.address, queue);
+    const isSame = (job: Job | null): job is Check =>
+      job !== null && 'digest' in job && job.digest === digest && job.attempt.address === attempt.address;
+    const same = isSame(this.#current) ? this.#current : this.#waiting.get(attempt.address)?.find(isSame);
+    if (same) same.done.push(done);
+    else this.#enqueue({ attempt, digest, sinceMs: this.#clock.monotonicMs(), done: [done] }, done);
+  }
+
+  /** Calls back in a later turn, with an error if the queue is full. */
+  hash(address: string, password: string, hashed: Hashing['hashed']): void {
+    this.#enqueue({ attempt: { address, password }, hashed }, hashed);
+  }
+
+  #enqueue(job: Job, refuse: (error: KvraftError) => void): void {
+    const { address, password } = job.attempt;
+    const queue = this.#waiting.get(address) ?? [];
+    const isFull =
+      queue.length >= WAITING_MAX ||
+      this.#waitingCount >= (queue.length === 0 ? WAITING_TOTAL_MAX : WAITING_TOTAL_MAX / 2) ||
+      (password.length > USUAL_CHARS_MAX && this.#waitingChars >= WAITING_CHARS_MAX);
+    if (isFull)
+      return this.#clock.defer(() => refuse(overloaded('too many passwords are waiting to be checked')));
+    queue.push(job);
+    this.#waiting.set(address, queue);
+    this.#waitingCount++;
+    this.#waitingChars += password.length;
     this.#next();
   }
 
@@ -98,25 +126,37 @@ export class PasswordVerifier {
     const [first] = this.#waiting;
     if (this.#current !== null || first === undefined) return;
     const [address, queue] = first;
-    const waiting = queue.shift();
+    const job = queue.shift();
     this.#waiting.delete(address);
     if (queue.length > 0) this.#waiting.set(address, queue);
-    if (waiting === undefined) return;
-    const known = this.#recall(waiting.digest);
+    if (job === undefined) return;
+    const { password } = job.attempt;
+    this.#waitingCount--;
+    this.#waitingChars -= password.length;
+    if ('hashed' in job) {
+      this.#current = job;
+      return this.#hasher.hash(password, (hash) => {
+        this.#current = null;
+        job.hashed(hash ?? overloaded('the server could not hash the password'));
+        this.#next();
+      });
+    }
+    const known = this.#recall(job.digest);
     if (known !== null) {
-      this.#clock.setTimer(known ? 0 : DELAY_MS, () => tell(waiting, known));
+      this.#clock.setTimer(known ? 0 : DELAY_MS, () => tell(job, known));
       return this.#next();
     }
-    this.#current = waiting;
-    const { password, hash } = waiting.attempt;
-    this.#checkPassword(password, hash ?? NOBODY, (matches) => {
+    this.#current = job;
+    const { hash } = job.attempt;
+    this.#hasher.check(password, hash ?? NOBODY, (matches) => {
       this.#current = null;
-      this.#answer(waiting, matches && hash !== null);
+      if (matches === null) tell(job, overloaded('the server could not check the password'));
+      else this.#answer(job, matches && hash !== null);
       this.#next();
     });
   }
 
-  #answer(waiting: Waiting, isRight: boolean): void {
+  #answer(waiting: Check, isRight: boolean): void {
     const { attempt, digest, sinceMs } = waiting;
     const key = JSON.stringify([attempt.address, attempt.user]);
     const failures = this.#failures.get(key) ?? { count: 0, untilMs: 0 };
@@ -156,9 +196,12 @@ export class PasswordVerifier {
   }
 }
 
-function tell({ done }: Waiting, isRight: boolean): void {
-  for (const each of done) each(isRight);
+function tell({ done }: Check, outcome: boolean | KvraftError): void {
+  for (const each of done) each(outcome);
 }
+
+const overloaded = (reason: string): KvraftError =>
+  new KvraftError('OVERLOADED', `${reason}: try again later, or use a token`, { retryable: true });
 
 /** Forgets what was put there first. */
 function makeRoom<T>(map: Map<string, T>, sizeMax: number): void {

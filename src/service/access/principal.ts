@@ -23,7 +23,8 @@ import type { Watched, Auditor } from './auditor.ts';
 export interface Login {
   readonly user: string;
   readonly id: number;
-  readonly by: { readonly password: PasswordHash } | { readonly token: string } | 'certificate';
+  readonly by:
+    { readonly password: PasswordHash } | { readonly token: string; readonly hash: string } | 'certificate';
 }
 
 /** What a visitor asks of the server. */
@@ -74,6 +75,11 @@ export class Principal implements Caller {
   /** Empty as long as nobody knows him. */
   get user(): string {
     return this.#current() === null ? '' : (this.#login?.user ?? '');
+  }
+
+  /** Null unless the principal is authenticated by a credential that is still valid. */
+  get login(): Login | null {
+    return this.#current() === null ? null : this.#login;
   }
 
   get userId(): number {

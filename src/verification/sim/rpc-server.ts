@@ -1,3 +1,4 @@
+import { plainPasswords } from './access/plain-passwords.ts';
 import { Gate } from '../../service/access/gate.ts';
 import { limits } from '../../base/limits.ts';
 import { Admission } from '../../listeners/admission.ts';
@@ -82,7 +83,7 @@ export class SimRpcServer implements PipeServer {
       machine,
       clock,
       readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
-      checkPassword: (password, { hash }, done) => clock.defer(() => done(password === hash)),
+      passwords: plainPasswords(clock),
     });
     const reads = new KvReader(machine, clock);
     const service = new RpcService({

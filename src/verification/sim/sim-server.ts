@@ -1,4 +1,5 @@
 import type { Replicator } from '../../replica/replicator.ts';
+import { plainPasswords } from './access/plain-passwords.ts';
 import { Gate } from '../../service/access/gate.ts';
 import type { Clock } from '../../base/clock.ts';
 import { limits } from '../../base/limits.ts';
@@ -221,7 +222,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
       replicator: replica,
       machine,
       reads: new KvReader(machine, clock),
-      gate: new Gate({ machine, clock, readBarrier }),
+      gate: new Gate({ machine, clock, readBarrier, passwords: plainPasswords(clock) }),
       clock,
       admission: new Admission({ clock }),
       serverId: this.serverId,

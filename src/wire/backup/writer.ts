@@ -8,13 +8,15 @@ const COMPRESSING_MAX = 4;
 
 /** Writes a backup: the head, all blocks of entries, the end. */
 export class BackupWriter {
+  readonly #compress: typeof compress;
   readonly #write: (bytes: Uint8Array) => Promise<void>;
   /** On their way to be written, in their order. */
   readonly #compressing: Promise<Buffer>[] = [];
   #number = 0;
   #totals = NOTHING;
 
-  constructor(write: (bytes: Uint8Array) => Promise<void>) {
+  constructor(write: (bytes: Uint8Array) => Promise<void>, compressBlock: typeof compress = compress) {
+    this.#compress = compressBlock;
     this.#write = write;
   }
 
@@ -34,7 +36,7 @@ export class BackupWriter {
     assert(entries !== null, 'a server sends whole entries');
     this.#totals = withEntries(this.#totals, entries);
     const number = this.#number++;
-    const encoded = compress(block).then((content) => encodeBlock(number, 'entries', content));
+    const encoded = this.#compress(block).then((content) => encodeBlock(number, 'entries', content));
     // Where it fails, that is told to who takes it.
     encoded.catch(() => undefined);
     this.#compressing.push(encoded);

@@ -177,3 +177,61 @@ test('a token stands for its user until the password changes; many who log in ge
   const again = await client.ask(AUTH, 'Authenticate', { name: 'app', password: 'new' });
   assert.notEqual(again.token, token);
 });
+
+async function openGuarded(t: TestContext) {
+  const store = new GuardedStore(nodeClock);
+  store.machine.upgrade(2, 1_000);
+  const client = await open(t, store);
+  const logIn = async (password: string): Promise<string> =>
+    (await client.ask(AUTH, 'Authenticate', { name: 'app', password })).token;
+  const use = (token: string) => client.ask(AUTH, 'UserGet', { name: 'app' }, { token });
+  return { store, client, logIn, use };
+}
+
+test('a login with a token ends when that token is removed or expires, and other logins do not', async (t) => {
+  const { store, logIn, use } = await openGuarded(t);
+  const byPassword = await logIn('pässword');
+  for (const ttlMs of [0, 60_000]) {
+    const parent = store.addToken('app', ttlMs);
+    const token = await logIn(parent.text);
+    await use(token);
+    parent.end();
+    await assert.rejects(use(token), /invalid auth token/);
+    await use(byPassword);
+  }
+});
+
+test('a login in flight gives no working token when the password changes', async (t) => {
+  const { store, logIn, use } = await openGuarded(t);
+  const release = store.hold();
+  const token = logIn('pässword');
+  while (!store.isAsked) await new Promise(setImmediate);
+  store.change({ action: 'set-user', user: 'app', password: passwordHash('new') });
+  release();
+  await assert.rejects(token.then(use), /invalid auth token/);
+  await use(await logIn('new'));
+});
+
+test('concurrent logins share one token', async (t) => {
+  const { logIn } = await openGuarded(t);
+  const tokens = await Promise.all(Array.from({ length: 150 }, () => logIn('pässword')));
+  assert.equal(new Set(tokens).size, 1);
+});
+
+test('a denied request is audited and hashes no password', async (t) => {
+  const { store, client, logIn } = await openGuarded(t);
+  const token = await logIn('pässword');
+  for (const fields of [{}, { token }] as Record<string, string>[]) {
+    const denied = /user name is empty|permission denied/;
+    await assert.rejects(client.ask(AUTH, 'UserAdd', { name: 'app', password: 'x' }, fields), denied);
+    await assert.rejects(
+      client.ask(AUTH, 'UserChangePassword', { name: 'ada', password: 'x' }, fields),
+      denied,
+    );
+  }
+  assert.equal(store.passwordHashes, 0);
+  assert.equal(store.witnessed.filter((line) => line.includes('may not set-user')).length, 4);
+  await client.ask(AUTH, 'UserChangePassword', { name: 'app', password: 'own' }, { token });
+  assert.equal(store.passwordHashes, 1);
+  await logIn('own');
+});

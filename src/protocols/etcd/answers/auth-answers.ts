@@ -1,4 +1,5 @@
-import { hashPassword } from '../../../base/password-hash.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { PasswordHash } from '../../../base/password-hash.ts';
 import { isAccessName, type Grants, type UserChange } from '../../../kv/access/access-change.ts';
 import { ADMIN, ADMIN_GRANTS, type User } from '../../../kv/access/access.ts';
 import type { OpStatus } from '../../../kv/replies.ts';
@@ -93,10 +94,31 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
         (password !== null || Object.keys(tokens).length > 0) && access.permissionsOf(name).mayAll('manage'),
     );
 
-  /** Calls back with the hash that is kept; null where the user is to have no password. */
-  function hashed(password: string, done: (password: UserPassword) => void): void {
-    if (password === '') done(null);
-    else void hashPassword(password).then(done);
+  /**
+   * Hashes the password that `wanted` is to set; an empty password gives null. Hashing is expensive, so the change is authorized first,
+   * and again when it is written.
+   */
+  function hashed(
+    wanted: UserChange,
+    password: string,
+    call: Asked,
+    done: (hash: PasswordHash | null) => void,
+  ): void {
+    if (password === '') return done(null);
+    const { principal } = call;
+    const ops = [{ op: 'access', change: wanted } as const];
+    const hash = (): void =>
+      gate.hashPassword(principal, password, (outcome) =>
+        outcome instanceof KvraftError ? call.fail(outcome) : done(outcome),
+      );
+    if (principal.refusalOf(ops) === null) return hash();
+    // This server may be behind.
+    const denial = (): KvraftError | null => {
+      const reason = principal.refusalOf(ops);
+      if (reason !== null) principal.auditor?.sawOps(ops, reason);
+      return reason;
+    };
+    read(backend, call, denial, hash);
   }
 
   return {
@@ -151,7 +173,11 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
         gate.enter(principal, { user: name, password }, call.deadlineMs, (reason) => {
           if (reason?.code === 'UNAUTHENTICATED') return call.fail(refusal('authFailed'));
           if (reason !== null) return call.fail(reason);
-          logins.tokenFor(name, call.deadlineMs, (token) => {
+          const by = principal.login?.by;
+          // A token in place of the password is returned as it is, so that revoking it revokes the login.
+          if (typeof by !== 'object' || 'token' in by)
+            return call.answer({ header: header(), token: password });
+          logins.tokenFor(name, by.password.hash, (token) => {
             if (typeof token === 'string') call.answer({ header: header(), token });
             else call.fail(token);
           });
@@ -165,8 +191,9 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     UserAdd({ name, password, options }, call) {
       if (name === '') return call.fail(refusal('userEmpty'));
       if (!isAccessName(name)) return call.fail(badName(name));
-      hashed(options?.no_password === true ? '' : password, (hash) =>
-        change(() => ({ action: 'set-user', user: name, when: 'absent', roles: [], password: hash }), call, {
+      const wanted = { action: 'set-user', user: name, when: 'absent', roles: [] } as const;
+      hashed(wanted, options?.no_password === true ? '' : password, call, (hash) =>
+        change(() => ({ ...wanted, password: hash }), call, {
           exists: 'userExists',
         }),
       );
@@ -196,10 +223,11 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     },
 
     UserChangePassword({ name, password }, call) {
-      hashed(password, (hash) =>
+      const wanted = { action: 'set-user', user: name, when: 'present' } as const;
+      hashed(wanted, password, call, (hash) =>
         change(() => {
           userOf(name);
-          return { action: 'set-user', user: name, when: 'present', password: hash };
+          return { ...wanted, password: hash };
         }, call),
       );
     },
@@ -290,8 +318,6 @@ const LOCKED_OUT = new EtcdError(
   'failedPrecondition',
   'kvraft: nobody could log in to manage users: set the password of root first (etcdctl user passwd root)',
 );
-
-type UserPassword = (Extract<UserChange, { readonly action: 'set-user' }>['password'] & {}) | null;
 
 const badName = (name: string): EtcdError =>
   new EtcdError(

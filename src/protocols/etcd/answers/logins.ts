@@ -1,49 +1,57 @@
 import { KvraftError } from '../../../base/errors.ts';
-import { makeToken } from '../../../base/token.ts';
 import { insider } from '../../../service/access/caller.ts';
+import { makeLoginToken } from '../../../service/access/login-tokens.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 
-/** A client whose token has ended logs in again by itself. */
+/** A client logs in again when its token has expired. */
 const TOKEN_MS = 60 * 60_000;
 
-interface Given {
+type Done = (token: string | KvraftError) => void;
+
+interface Issued {
   readonly id: string;
   readonly text: string;
+  readonly passwordHash: string;
   readonly untilMs: number;
+  /** The logins that wait for the token to be committed; null once it is. */
+  waiting: Done[] | null;
 }
 
-/**
- * Gives tokens for passwords. All who log in as the same user here get the same one for a while: a program opens hundreds of connections, and
- * each logs in.
- */
+/** Issues tokens for passwords. Logins of the same user share a token, because a program can open hundreds of connections. */
 export class Logins {
   readonly #backend: EtcdBackend;
   /** By user. */
-  readonly #given = new Map<string, Given>();
+  readonly #issued = new Map<string, Issued>();
 
   constructor(backend: EtcdBackend) {
     this.#backend = backend;
   }
 
-  /** Of somebody who has just shown his password. */
-  tokenFor(user: string, deadlineMs: number, done: (token: string | KvraftError) => void): void {
-    const { clock, machine, service } = this.#backend;
+  /** For a client that has just provided the password with this hash. */
+  tokenFor(user: string, passwordHash: string, done: Done): void {
+    const { clock, machine, service, requestTimeoutMs } = this.#backend;
     const nowMs = clock.monotonicMs();
-    const known = this.#given.get(user);
-    if (known !== undefined && known.untilMs > nowMs && machine.access.ownerOf(known.id) === user)
-      return done(known.text);
-    const { id, hash, text } = makeToken();
-    const change = { action: 'add-token', user, token: id, hash, ttlMs: TOKEN_MS, isLogin: true } as const;
-    const op = { op: 'access', change } as const;
+    const known = this.#issued.get(user);
+    if (known?.passwordHash === passwordHash && known.untilMs > nowMs) {
+      if (known.waiting !== null) return void known.waiting.push(done);
+      if (machine.access.ownerOf(known.id) === user) return done(known.text);
+    }
+    const { text, change } = makeLoginToken(user, passwordHash, TOKEN_MS);
+    const waiting = [done];
+    const issued: Issued = { id: change.token, text, passwordHash, untilMs: nowMs + TOKEN_MS / 2, waiting };
+    this.#issued.set(user, issued);
+    const finish: Done = (token) => {
+      issued.waiting = null;
+      for (const each of waiting) each(token);
+    };
     service.write(
-      [op],
-      deadlineMs,
+      [{ op: 'access', change }],
+      // The write is shared, so the deadline of the first caller must not decide it.
+      nowMs + requestTimeoutMs,
       (outcome) => {
-        if (!outcome.ok) return done(outcome.error);
-        if (outcome.results[0]?.status !== 'ok')
-          return done(new KvraftError('OVERLOADED', `user ${JSON.stringify(user)} has too many tokens`));
-        this.#given.set(user, { id, text, untilMs: nowMs + TOKEN_MS / 2 });
-        done(text);
+        if (!outcome.ok) return finish(outcome.error);
+        if (outcome.results[0]?.status === 'ok') return finish(text);
+        finish(new KvraftError('OVERLOADED', `user ${JSON.stringify(user)} has too many tokens`));
       },
       insider,
     );

@@ -1,8 +1,10 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
+import { oneAtATime } from '../../../base/one-at-a-time.ts';
 import { StateBackup } from '../../../kv/backup.ts';
 import type { HoldOutcome } from '../../../replica/replicator.ts';
+import { compress } from '../../../wire/backup/format.ts';
 import { sealOf } from '../../../wire/backup/seal.ts';
 import { BackupWriter } from '../../../wire/backup/writer.ts';
 import type { Receiver, Stream } from '../calls.ts';
@@ -10,6 +12,9 @@ import type { EtcdBackend } from '../etcd-backend.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { SnapshotResponse } from '../wire/messages/maintenance.ts';
 import { type Asked, ifManager } from './calling.ts';
+
+/** All snapshots together use one thread of the libuv pool, which also syncs the log. */
+const compressSerially = oneAtATime(compress);
 
 /** Sends a backup, as `kvraft backup` writes it, to a client that asks for a snapshot: as fast as it takes it. */
 export class SnapshotStream implements Receiver<unknown> {
@@ -58,7 +63,7 @@ export class SnapshotStream implements Receiver<unknown> {
     try {
       const backup = new StateBackup(outcome.state);
       const { version, logTimeMs } = backup.facts;
-      const writer = new BackupWriter((bytes) => this.#write(bytes));
+      const writer = new BackupWriter((bytes) => this.#write(bytes), compressSerially);
       await writer.begin({
         id: randomBytes(16).toString('hex'),
         clusterId: cluster.standing().clusterId,
@@ -67,6 +72,8 @@ export class SnapshotStream implements Receiver<unknown> {
         ...{ version, logTimeMs, program: cluster.program },
       });
       for (;;) {
+        const refusal = this.#stream.principal.refusal('manage', '');
+        if (refusal !== null) throw refusal;
         const block = this.#isOver ? null : backup.next(limits.snapshotChunkBytes);
         if (block === null) break;
         await writer.add(block);

@@ -1,0 +1,37 @@
+/**
+ * A login token is issued in exchange for another credential, its parent: a password or a token. The console keeps one in a cookie,
+ * and etcd clients get one from `Authenticate`.
+ *
+ * Its id ends with `of` and a fingerprint of the parent's stored hash, and it is valid only while the user still has that parent. So it
+ * is also invalid if the parent was revoked while the token was on its way into the log.
+ */
+import { createHash } from 'node:crypto';
+import { makeToken } from '../../base/token.ts';
+import type { UserChange } from '../../kv/access/access-change.ts';
+import type { User } from '../../kv/access/access.ts';
+
+const PARENT = /of([0-9a-f]{12})$/;
+
+const fingerprintOf = (hash: string): string => createHash('sha256').update(hash).digest('hex').slice(0, 12);
+
+export interface LoginToken {
+  readonly text: string;
+  /** Adds the token to the user. */
+  readonly change: Extract<UserChange, { action: 'add-token' }>;
+}
+
+/** `kind` is the prefix of the id. */
+export function makeLoginToken(user: string, parentHash: string, ttlMs: number, kind = ''): LoginToken {
+  const { id: token, hash, text } = makeToken(kind, `of${fingerprintOf(parentHash)}`);
+  return { text, change: { action: 'add-token', user, token, hash, ttlMs, isLogin: true } };
+}
+
+/** Whether this is a login token whose parent has been changed or removed, or has expired. */
+export function isOrphan({ password, tokens }: User, id: string): boolean {
+  const parent = tokens[id]?.isLogin === true ? PARENT.exec(id)?.[1] : undefined;
+  if (parent === undefined) return false;
+  if (password !== null && fingerprintOf(password.hash) === parent) return false;
+  return !Object.values(tokens).some(
+    ({ hash, isLogin }) => isLogin !== true && fingerprintOf(hash) === parent,
+  );
+}
