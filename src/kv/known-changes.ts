@@ -18,7 +18,7 @@ export class KnownChanges {
     const { from, limit, bytesMax, withPrevious } = query;
     const { history } = this.#parts;
     if (from > this.#version) return [];
-    if (history.isOn && from >= (withPrevious ? history.oldestVersion : history.firstChange))
+    if (history.isOn && (withPrevious ? history.hasPrevious(from) : from >= history.firstChange))
       return readChanges(this.#parts, query);
     const isLogged = !withPrevious && from <= this.#log.last;
     return isLogged ? this.#log.read(from, limit, bytesMax) : 'compacted';

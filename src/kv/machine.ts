@@ -323,6 +323,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#history.isOn ? changesOfKey(this.#past, key, before, limit) : [];
   }
 
+  /** The versions of the transaction that made a change, which must be between `oldestVersion` and `version`. */
+  transactionOf(version: number): ReturnType<History['transactionOf']> {
+    return this.#history.transactionOf(version);
+  }
+
   /** The keys of the changes from version `from` on, at most `limit`, empty for a flush; `compacted` if the first of them is no longer kept. */
   changedKeys(from: number, limit = Infinity): readonly string[] | 'compacted' {
     return this.#known.keys(from, limit);

@@ -6,6 +6,11 @@ import type { History } from './history.ts';
 import type { MutableMoment } from './moment.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
 
+/** Bytes of entries that one call of `changedKeys` reads. */
+const KEY_SCAN_BYTES_MAX = 8 * 1024 * 1024;
+/** Bytes of values in one call of `changesOfKey`: twice the page size of the protocols. */
+const KEY_CHANGES_BYTES_MAX = 2 * 1024 * 1024;
+
 export interface ChangesQuery {
   readonly from: number;
   readonly limit: number;
@@ -74,13 +79,18 @@ function findChanges(
   return found;
 }
 
-/** The keys of the changes from version `from` on, at most `limit`, in their order, empty for a flush. */
+/**
+ * The keys of the changes from version `from` on, in order. A flush has the empty key. With a finite `limit`, returns at most that
+ * many keys, and fewer if their entries are large, but at least one.
+ */
 export function changedKeys(history: History, from: number, limit: number): string[] {
   const keys: string[] = [];
-  for (const { type, key } of history.walk({ ...history.after(from - 1) })) {
+  const moment = { ...history.after(from - 1) };
+  const end = limit === Infinity ? Infinity : moment.position + KEY_SCAN_BYTES_MAX;
+  for (const { type, key } of history.walk(moment)) {
     if (!takesVersion(type)) continue;
     keys.push(key.slice(1));
-    if (keys.length >= limit) break;
+    if (keys.length >= limit || moment.position >= end) break;
   }
   return keys;
 }
@@ -92,16 +102,31 @@ export interface KeyChange extends ChangeEvent {
   readonly stampMs: number;
 }
 
-/** The last changes of a key before a version, the newest first. A flush is none: what it removed is gone without one. */
+/**
+ * The last changes of a key below version `before`, newest first, without flushes. Returns at most `limit`. It also stops once it has
+ * two or more changes with more bytes than a reply can hold, so that the caller can tell that its reply is incomplete.
+ */
 export function changesOfKey(parts: HistoryParts, key: string, before: number, limit: number): KeyChange[] {
+  const { history } = parts;
+  const { oldestVersion, present } = history;
+  if (before <= oldestVersion || limit <= 0) return [];
+  const end = before > present.version ? present : history.after(before - 1);
+  const storageKey = recordKey(key);
   const changes: KeyChange[] = [];
-  const { oldestVersion } = parts.history;
-  for (const { type, value, moment } of parts.history.entriesOf(recordKey(key))) {
+  let bytes = 0;
+  // What an entry left under the key is what the next entry replaced.
+  let left = new OldKeys(parts, end).stored(storageKey);
+  for (const { type, value, moment } of history.entriesOf(storageKey, end)) {
     const { version, stampMs } = moment;
-    if (!takesVersion(type) || version >= before) continue;
-    if (version < oldestVersion || changes.length >= limit) break;
-    const record = type === entryType.put ? viewOf(new OldKeys(parts, moment).stored(recordKey(key))) : null;
-    changes.push({ version, key, type: changeTypeOf(type), record, previous: viewOf(value), stampMs });
+    if (version < oldestVersion) break;
+    if (takesVersion(type)) {
+      const record = type === entryType.put ? viewOf(left) : null;
+      const previous = viewOf(value);
+      changes.push({ version, key, type: changeTypeOf(type), record, previous, stampMs });
+      bytes += (record?.value.length ?? 0) + (previous?.value.length ?? 0);
+      if (changes.length >= limit || (changes.length > 1 && bytes > KEY_CHANGES_BYTES_MAX)) break;
+    }
+    left = value;
   }
   return changes;
 }

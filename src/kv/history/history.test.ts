@@ -118,6 +118,20 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
     const before = moments[event.version - 1];
     if (before !== undefined) assert.deepEqual(previous && textual(previous), before.keys.get(key) ?? null);
   }
+  for (const key of keys) {
+    const listed: ChangeEvent[] = [];
+    for (let page = machine.changesOf(key, Infinity, 3); page.length > 0;) {
+      listed.push(...page);
+      page = machine.changesOf(key, listed.at(-1)?.version ?? 0, 3);
+    }
+    const shown = ({ version, type, record, previous }: ChangeEvent): unknown => [
+      version,
+      type,
+      record,
+      previous,
+    ];
+    assert.deepEqual(listed.toReversed().map(shown), events.filter((event) => event.key === key).map(shown));
+  }
   const told = ({ version, key, type, record }: ChangeEvent): unknown => [
     ...[version, key, type, record && textual(record)],
   ];

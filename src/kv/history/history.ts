@@ -5,7 +5,7 @@ import { CheckedFile } from './checked-file.ts';
 import { Buffers, entryType, type EntryType } from './entry-log.ts';
 import { encodeMark, type Moment, MOMENT_BYTES, Moments, type MutableMoment, pass } from './moment.ts';
 import { getSaved, nameOf, putSaved } from './saved-history.ts';
-import { bytesOf, type HistoryEntry, Segment, type SegmentParts } from './segment.ts';
+import { bytesOf, type HistoryEntry, type KeyEntry, Segment, type SegmentParts } from './segment.ts';
 
 /** How much a leader has all servers keep. */
 export interface HistoryLimits {
@@ -171,6 +171,28 @@ export class History {
     return moment;
   }
 
+  /** The first and last version of the transaction that made this change; `first` is null if it is no longer kept. */
+  transactionOf(version: number): { readonly first: number | null; readonly last: number } {
+    const last = this.after(version).transaction;
+    if (last < version) return { first: version, last: version };
+    if (this.#at(0).first.transaction === last) return { first: null, last };
+    let low = this.firstChange;
+    let high = version;
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2);
+      if (this.after(middle).transaction === last) high = middle;
+      else low = middle + 1;
+    }
+    return { first: high, last };
+  }
+
+  /** Whether this change can be read with the previous record. Compaction does not split a transaction. */
+  hasPrevious(version: number): boolean {
+    const { oldestVersion } = this;
+    if (version >= oldestVersion) return true;
+    return version >= this.firstChange && this.after(version).transaction >= oldestVersion;
+  }
+
   /** The log time at which the change of this version was made; null: that is not known. */
   madeAtMs(version: number): number | null {
     if (!this.isOn || version < this.oldestVersion || version > this.#now.version) return null;
@@ -197,9 +219,9 @@ export class History {
     return null;
   }
 
-  /** What happened to a key of the storage, the last thing first, with the moments right after. */
-  *entriesOf(key: StateKey): Generator<HistoryEntry & { readonly moment: Moment }, undefined> {
-    for (const segment of this.#segments.toReversed()) yield* segment.entriesOf(key);
+  /** The entries of a storage key up to a moment, newest first. */
+  *entriesOf(key: StateKey, { position }: Moment): Generator<KeyEntry, undefined> {
+    for (let i = this.#indexOf(position); i >= 0; i--) yield* this.#at(i).entriesOf(key, position);
     return undefined;
   }
 

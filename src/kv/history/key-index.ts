@@ -106,7 +106,7 @@ export class KeyIndex {
 
   /** Where entries are from `place` on that are of this key, or of another one with the same hash, in their order. */
   *find(key: string, place: number): Generator<number, undefined> {
-    const hash = (this.#secret === null ? hashKey(key) : halfSipHash(key, ...this.#secret)) >>> 0;
+    const hash = this.#hashOf(key);
     for (const [start, end] of this.#runs.of(this.#count)) {
       for (let i = this.#lowerBound(start, end, hash, place); i < end; i++) {
         if (this.#pairs[2 * i + 1] !== hash) break;
@@ -114,6 +114,20 @@ export class KeyIndex {
       }
     }
     return undefined;
+  }
+
+  /** The offset of the last entry below `place` whose key has the same hash as this key; null if there is none. */
+  findLast(key: string, place: number): number | null {
+    const hash = this.#hashOf(key);
+    for (const [start, end] of this.#runs.of(this.#count).toReversed()) {
+      const i = this.#lowerBound(start, end, hash, place) - 1;
+      if (i >= start && this.#pairs[2 * i + 1] === hash) return this.#pairs[2 * i] as number;
+    }
+    return null;
+  }
+
+  #hashOf(key: string): number {
+    return (this.#secret === null ? hashKey(key) : halfSipHash(key, ...this.#secret)) >>> 0;
   }
 
   #lowerBound(start: number, end: number, hash: number, place: number): number {

@@ -72,17 +72,18 @@ export class RemovedKeys {
     reverse: boolean,
     place: number,
   ): Generator<[string, Uint8Array], undefined> {
-    let before: string | null = null;
-    for (
-      let i = reverse ? this.#lowerBound(first, last, end) - 1 : this.#lowerBound(first, last, start);
-      i >= first && i < last;
-      i += reverse ? -1 : 1
-    ) {
+    let i = reverse ? this.#lowerBound(first, last, end) - 1 : this.#lowerBound(first, last, start);
+    while (i >= first && i < last) {
       const key = this.#keyOf(i);
-      if (reverse ? key < start : key >= end) return undefined;
-      if (key === before || readUint32(this.#bytes, this.#references[i] as number) < place) continue;
-      before = key;
-      yield [key, REMOVED];
+      if (reverse ? key < start : key >= end) break;
+      // The removals of one key are adjacent, oldest first. Binary search skips them, as a key can have thousands.
+      const neighbor = reverse ? i - 1 : i + 1;
+      let other = i;
+      if (neighbor >= first && neighbor < last && this.#keyOf(neighbor) === key)
+        other = reverse ? this.#lowerBound(first, i, key) : this.#lowerBound(i, last, `${key}\0`) - 1;
+      if (readUint32(this.#bytes, this.#references[Math.max(i, other)] as number) >= place)
+        yield [key, REMOVED];
+      i = reverse ? other - 1 : other + 1;
     }
     return undefined;
   }

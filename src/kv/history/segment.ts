@@ -20,6 +20,11 @@ export interface HistoryEntry {
   readonly value: Uint8Array;
 }
 
+/** An entry, and the moment right after it. */
+export interface KeyEntry extends HistoryEntry {
+  readonly moment: Moment;
+}
+
 /** What finds the entries of a segment. */
 interface Index {
   readonly keys: KeyIndex;
@@ -141,16 +146,23 @@ export class Segment {
     return null;
   }
 
-  /** The moments right after the entries of a key, the last one first. */
-  *entriesOf(key: string): Generator<HistoryEntry & { readonly moment: Moment }, undefined> {
-    for (const place of [...this.#found.keys.find(key, 0)].toReversed()) {
-      if (!isKey(this.#entryAt(place), key)) continue;
-      const position = this.first.position + place;
-      const moment = { ...this.momentBefore('position', position + 1) };
-      const entries = this.walk(moment);
-      while (moment.position < position) entries.next();
-      const { value: entry } = entries.next();
-      if (entry !== undefined) yield { ...entry, moment: { ...moment } };
+  /**
+   * The entries of a key below position `end`, newest first. Entries do not store their version, so it is counted from the preceding
+   * indexed moment. Each block between two indexed moments is read once, however many entries of the key it contains.
+   */
+  *entriesOf(key: string, end: number): Generator<KeyEntry, undefined> {
+    const { position: first } = this.first;
+    for (let below = end - first; below > 0;) {
+      const last = this.#found.keys.findLast(key, below);
+      if (last === null) break;
+      const moment = { ...this.momentBefore('position', first + last + 1) };
+      below = moment.position - first;
+      const block: KeyEntry[] = [];
+      for (const entry of this.walk(moment)) {
+        if (entry.key === key) block.push({ ...entry, moment: { ...moment } });
+        if (moment.position > first + last) break;
+      }
+      yield* block.toReversed();
     }
     return undefined;
   }
