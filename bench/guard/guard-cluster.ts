@@ -10,6 +10,7 @@ import { defaultInFlightBytesMax, defaultUnsentBytesMax } from '#dist/listeners/
 import { WatchHub } from '#dist/service/watch-hub.js';
 import { TextConnection, type TextConnectionSetup } from '#dist/protocols/text/text-connection.js';
 import { defaultReplicaOptions } from '#dist/replica/options.js';
+import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';
 import type { MachineWorld } from '#dist/verification/sim/machine.js';
 import { SimNetwork } from '#dist/verification/sim/network.js';
 import type { SimProcess } from '#dist/verification/sim/process.js';
@@ -135,6 +136,7 @@ export class GuardCluster {
     this.#clientSetup = {
       service: sabotage.service?.(session) ?? session,
       gate: new Gate({
+        passwords: plainPasswords(process.clock),
         machine: open.machine,
         clock: process.clock,
         readBarrier: (deadlineMs, done) => session.readBarrier(deadlineMs, done),
