@@ -64,7 +64,7 @@ export class KeySpace {
   readonly #changes: ChangeLog;
   readonly #history: History;
   readonly #leases: Leases;
-  readonly quotas: Quotas;
+  readonly #quotas: Quotas;
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
   /** When which keys expire. */
@@ -90,7 +90,7 @@ export class KeySpace {
     this.#changes = changes;
     this.#history = history;
     this.#leases = leases;
-    this.quotas = quotas;
+    this.#quotas = quotas;
     this.#onChange = onChange;
     this.#pinned = new PinnedKeys(storage, limits.pinnedBytesMax);
     this.expiry = new ExpiryIndex(storage);
@@ -230,7 +230,7 @@ export class KeySpace {
     const version = this.#change('put', key, record, old);
     assert(recordVersion(record) === version, 'versions are used in order');
     if (old === undefined) this.#count++;
-    if (!this.quotas.isEmpty) this.quotas.changed(key, old, record);
+    if (!this.#quotas.isEmpty) this.#quotas.changed(key, old, record);
     this.#replace(key, old, record, isLock);
   }
 
@@ -245,7 +245,7 @@ export class KeySpace {
   restore(key: string, record: Uint8Array): void {
     const old = this.stored(key);
     if (old === undefined) this.#count++;
-    if (!this.quotas.isEmpty) this.quotas.changed(key, old, record);
+    if (!this.#quotas.isEmpty) this.#quotas.changed(key, old, record);
     this.#replace(key, old, record);
   }
 
@@ -283,7 +283,7 @@ export class KeySpace {
     this.#flushedCount += this.#count;
     this.#count = 0;
     this.hasNewDeadlines = true;
-    this.quotas.flushed();
+    this.#quotas.flushed();
   }
 
   /** What is due at log time `stampMs` is gone from now on. Its records stay until they are removed. */
@@ -331,7 +331,7 @@ export class KeySpace {
   #remove(key: string, old: Uint8Array, type: 'delete' | 'expire'): void {
     this.#change(type, key, null, old);
     this.#count--;
-    if (!this.quotas.isEmpty) this.quotas.changed(key, old, undefined);
+    if (!this.#quotas.isEmpty) this.#quotas.changed(key, old, undefined);
     this.#replace(key, old, undefined);
   }
 

@@ -15,15 +15,14 @@ import { KeySpace } from './key-space.ts';
 import { KnownChanges } from './known-changes.ts';
 import { type Lease, Leases } from './leases.ts';
 import { type StateHeader, hashedCounters, loadChanges, loadHeader, saveHeader } from './state-header.ts';
-import { rewrites } from './operations.ts';
-import { type BatchCommand, isKeyOp } from './ops.ts';
+import type { BatchCommand } from './ops.ts';
 import { type KvOptions, defaultKvOptions } from './options.ts';
 import { Migration } from './legacy/migration.ts';
 import type { KeyPin } from './pinned-keys.ts';
 import { Quotas, type QuotaView } from './quotas.ts';
 import type { RangePage, RangeQuery, ReadOptions } from './range.ts';
 import type { RecordView } from './records.ts';
-import { decodeRecord, decodeWithHistory, lastingRecord, passingRecords } from './records.ts';
+import { decodeRecord, decodeWithHistory, passingRecords } from './records.ts';
 import { Removal } from './removal.ts';
 import { Restore } from './restore.ts';
 import type { OpResult, Reply } from './replies.ts';
@@ -32,6 +31,7 @@ import { RewriteBudget } from './rewrite-budget.ts';
 import { type SessionVerdict, Sessions } from './sessions.ts';
 import { StateHash } from './state-hash.ts';
 import { withOutcomes } from './transactions/transaction-codec.ts';
+import { Txn, type TxnState } from './txn.ts';
 import { Upkeep } from './upkeep.ts';
 
 /**
@@ -55,12 +55,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly #access: Access;
   readonly #quotas: Quotas;
   readonly #upkeep: Upkeep;
-  readonly #passingRecord = passingRecords();
-  /**
-   * Atomic batches have one of their own, as one that needs much would find no room beside others. It counts only what has them hold
-   * records; other operations on long values would make them fail.
-   */
-  readonly #rewrites: { readonly single: RewriteBudget; readonly atomic: RewriteBudget };
+  readonly #txnState: TxnState;
   /** Of the last entry since `load`. */
   #stampMs = 0;
   #release = 1;
@@ -86,10 +81,6 @@ export class KvStateMachine implements StateMachine<Reply> {
   constructor(storage: StateStorage, options: Partial<KvOptions> = {}, limits: HistoryLimits = ENDLESS) {
     this.#storage = storage;
     this.#options = { ...defaultKvOptions, ...options };
-    this.#rewrites = {
-      single: new RewriteBudget(this.#options, isKeyOp),
-      atomic: new RewriteBudget(this.#options, rewrites),
-    };
     this.#changes = new ChangeLog(storage, this.#options.changeLogBytesMax);
     this.#history = new History(storage, limits, this.#options.changeLogBytesMax);
     this.#leases = new Leases(storage, this.#hash, this.#history, this.#options);
@@ -112,6 +103,16 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.holdings = new Holdings(storage, this.#leases, this.#sessions);
     this.#access = new Access(storage, this.#hash);
     this.access = this.#access;
+    this.#txnState = {
+      options: this.#options,
+      keys: this.#keys,
+      quotas: this.#quotas,
+      leases: this.#leases,
+      removal: this.#removal,
+      access: this.#access,
+      budgets: { plain: new RewriteBudget(this.#options), atomic: new RewriteBudget(this.#options) },
+      passingRecord: passingRecords(),
+    };
     this.#upkeep = new Upkeep({
       ...{ storage, options: this.#options, keys: this.#keys, history: this.#history, known: this.#known },
       ...{ removal: this.#removal, migration: this.#migration, quotas: this.#quotas },
@@ -136,8 +137,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#stampMs = stampMs;
     this.#history.stampMs = stampMs;
     if (beginsEntry) {
-      this.#rewrites.single.renew();
-      this.#rewrites.atomic.renew();
+      this.#txnState.budgets.plain.renew();
+      this.#txnState.budgets.atomic.renew();
     }
     const { version } = this;
     if (this.#removal.flushAtMs <= stampMs) this.#removal.flush(stampMs);
@@ -440,23 +441,9 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (admission.verdict === 'repeated')
       return { status: 'ok', results: withOutcomes(batch.ops, admission.results) };
     if (admission.verdict !== 'execute') return { status: admission.verdict };
-    if ((access?.version ?? 0) !== this.#access.version) return { status: 'access-changed' };
-    const { valueBytesMax, sessionReplyBytesMax } = this.#options;
-    const results = runBatch(this.#keys, batch, {
-      stampMs,
-      valueBytesMax,
-      replyBytesMax: sessionReplyBytesMax,
-      leases: this.#leases,
-      removal: this.#removal,
-      access: this.#access,
-      rewrites: batch.atomic ? this.#rewrites.atomic : this.#rewrites.single,
-      making: {
-        hasHistory: this.#release >= 2,
-        isAtomic: batch.atomic,
-        // An atomic batch holds all its records until it is known to be possible.
-        allocate: batch.atomic ? lastingRecord : this.#passingRecord,
-      },
-    });
+    const txn = new Txn(this.#txnState, batch, stampMs, this.#release);
+    if (!txn.isAuthorized) return { status: 'access-changed' };
+    const results = runBatch(txn, batch);
     this.#sessions.record(session, number, results);
     return { status: 'ok', results };
   }

@@ -1,6 +1,6 @@
 /**
- * The table of operations: all that is known of an operation beside what it does to a key, which is `run-op.ts`. State
- * machine, protocols, client, simulator and fuzzers ask it, so a new operation begins with a row here.
+ * The table of operations: the encoding, traits and function of each. The state machine, protocols, client, simulator and fuzzers
+ * all read it, so a new operation starts with a row here.
  */
 import { KvraftError } from '../base/errors.ts';
 import { versionFor } from '../base/releases.ts';
@@ -28,7 +28,11 @@ import {
   type Optional,
 } from './fields.ts';
 import type { Op } from './ops.ts';
+import type { OpResult } from './replies.ts';
+import * as functions from './run-op.ts';
+import { runTransaction } from './transactions/run-transaction.ts';
 import { decodeTransaction, encodeTransaction } from './transactions/transaction-codec.ts';
+import type { Txn } from './txn.ts';
 
 export type OpName = Op['op'];
 
@@ -55,6 +59,7 @@ export interface Traits {
 }
 
 interface Row<O extends Op> extends Traits {
+  readonly run: (txn: Txn, op: O) => OpResult;
   readonly hasKey: O extends { readonly key: string } ? true : false;
   /** In their order in the log. New ones go to the end, and are optional. */
   readonly fields: {
@@ -68,6 +73,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   set: {
     code: 1,
     release: 1,
+    run: functions.runSet,
     fields: {
       value,
       flags,
@@ -85,6 +91,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   cas: {
     code: 2,
     release: 1,
+    run: functions.runCas,
     fields: {
       value,
       flags,
@@ -103,6 +110,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   delete: {
     code: 3,
     release: 1,
+    run: functions.runDelete,
     fields: { version: usually(version, 0) },
     hasKey: true,
     right: 'write',
@@ -114,6 +122,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   append: {
     code: 4,
     release: 1,
+    run: functions.runAppend,
     fields: {
       value,
       when: usually(oneOf('always', 'present'), 'always'),
@@ -129,6 +138,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   prepend: {
     code: 5,
     release: 1,
+    run: functions.runAppend,
     fields: {
       value,
       when: usually(oneOf('always', 'present'), 'always'),
@@ -144,6 +154,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   increment: {
     code: 6,
     release: 1,
+    run: functions.runIncrement,
     fields: {
       by: number,
       down: boolean,
@@ -163,6 +174,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   touch: {
     code: 7,
     release: 1,
+    run: functions.runTouch,
     fields: { ttlMs: ttl },
     hasKey: true,
     right: 'write',
@@ -174,6 +186,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'put-hash': {
     code: 8,
     release: 1,
+    run: functions.runPutHash,
     fields: { value },
     hasKey: true,
     right: 'write',
@@ -185,6 +198,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   check: {
     code: 9,
     release: 1,
+    run: functions.runCheck,
     fields: { version: orNull(version) },
     hasKey: true,
     right: 'read',
@@ -196,6 +210,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   flush: {
     code: 10,
     release: 1,
+    run: functions.runFlush,
     fields: { delayMs: optional(duration, 0) },
     hasKey: false,
     right: 'manage',
@@ -207,6 +222,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'lease-grant': {
     code: 11,
     release: 1,
+    run: functions.runLeaseGrant,
     fields: { ttlMs: duration, owner: optional(version, 0) },
     hasKey: false,
     right: 'write',
@@ -218,6 +234,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'lease-keep-alive': {
     code: 12,
     release: 1,
+    run: functions.runLeaseKeepAlive,
     fields: { lease },
     hasKey: false,
     right: 'write',
@@ -230,6 +247,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'lease-revoke': {
     code: 13,
     release: 1,
+    run: functions.runLeaseRevoke,
     fields: { lease },
     hasKey: false,
     right: 'write',
@@ -241,6 +259,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   getset: {
     code: 14,
     release: 2,
+    run: functions.runGetset,
     fields: { value },
     hasKey: true,
     right: 'write',
@@ -252,6 +271,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   access: {
     code: 15,
     release: 2,
+    run: functions.runAccess,
     fields: { change: embedded('change', encodeAccessChange, decodeAccessChange) },
     hasKey: false,
     right: 'manage',
@@ -263,6 +283,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   'lease-open': {
     code: 16,
     release: 2,
+    run: functions.runLeaseGrant,
     fields: { ttlMs: duration, name: number, owner: optional(version, 0) },
     hasKey: false,
     right: 'write',
@@ -274,6 +295,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   transaction: {
     code: 17,
     release: 2,
+    run: runTransaction,
     fields: { transaction: embedded('transaction', encodeTransaction, decodeTransaction) },
     hasKey: false,
     right: 'write',
@@ -285,6 +307,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   visit: {
     code: 20,
     release: 1,
+    run: functions.runVisit,
     fields: { ttlMs: orNull(ttl), vivifyTtlMs: orNull(ttl), recacheMs: orNull(span) },
     hasKey: true,
     right: 'write',
@@ -296,6 +319,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   invalidate: {
     code: 21,
     release: 1,
+    run: functions.runInvalidate,
     fields: { version, ttlMs: orNull(ttl) },
     hasKey: true,
     right: 'write',
@@ -311,12 +335,15 @@ export type NamedField = Field<unknown> & { readonly name: string };
 /** A row for whoever goes through its fields, whatever these are. */
 export interface AnyRow extends Traits {
   readonly name: OpName;
+  /** Takes only operations of this row. */
+  readonly run: (txn: Txn, op: Op) => OpResult;
   readonly fields: readonly NamedField[];
 }
 
 export const table: readonly AnyRow[] = Object.entries(rows).map(([name, row]) => ({
   ...row,
   name: name as OpName,
+  run: row.run as AnyRow['run'],
   fields: Object.entries<Field<unknown>>(row.fields).map(([name, field]) => ({ name, ...field })),
 }));
 
@@ -327,7 +354,6 @@ export const rowOf = ({ op }: Op): AnyRow => byName.get(op) as AnyRow;
 // What is asked most; `Traits` says what it means.
 
 export const readsBack = (op: Op): boolean => rowOf(op).readsBack !== 'nothing';
-export const rewrites = (op: Op): boolean => rowOf(op).rewrites;
 export const isUrgent = (op: Op): boolean => rowOf(op).isUrgent;
 
 /** Whether the key that is read back is due behind the operation: then nothing else may be executed in between. */

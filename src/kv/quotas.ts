@@ -36,6 +36,13 @@ export interface Quota {
   dueMs: number;
 }
 
+/** A key's record before and after a change; undefined where there is none. */
+export interface RecordChange {
+  readonly key: string;
+  readonly old: Uint8Array | undefined;
+  readonly record: Uint8Array | undefined;
+}
+
 export interface ShownQuota {
   readonly prefix: string;
   readonly limits: QuotaLimits;
@@ -129,10 +136,31 @@ export class Quotas {
     return 'ok';
   }
 
-  /** Whether the key's record, which was `old`, may become `next`. What takes no more than before always may. */
-  allow(key: string, old: Uint8Array | undefined, next: Uint8Array): boolean {
-    const growth = growthOf(key, old, next);
-    return this.matching(key).every((quota) => hasCapacity(quota, growth));
+  /**
+   * Checks changes that are made together, by their net effect. Returns null if they fit; otherwise the index of the last change
+   * that adds to an exceeded quota, and the lowest such index if several are exceeded.
+   */
+  firstExcess(changes: readonly RecordChange[]): number | null {
+    const [first] = changes;
+    if (first === undefined) return null;
+    if (changes.length === 1) {
+      // The common case needs no sums.
+      const growth = growthOf(first.key, first.old, first.record);
+      return this.matching(first.key).every((quota) => hasCapacity(quota, growth)) ? null : 0;
+    }
+    const sums = new Map<Quota, { keys: number; bytes: number; last: number }>();
+    for (const [index, { key, old, record }] of changes.entries()) {
+      const { keys, bytes } = growthOf(key, old, record);
+      for (const quota of this.matching(key)) {
+        const sum = sums.get(quota) ?? { keys: 0, bytes: 0, last: index };
+        sums.set(quota, sum);
+        sum.keys += keys;
+        sum.bytes += bytes;
+        if (keys > 0 || bytes > 0) sum.last = index;
+      }
+    }
+    const exceeding = [...sums].flatMap(([quota, sum]) => (hasCapacity(quota, sum) ? [] : [sum.last]));
+    return exceeding.length === 0 ? null : Math.min(...exceeding);
   }
 
   /** The key's record `old` became `next`; undefined where there is none. */
@@ -241,13 +269,13 @@ export function quotaOf(key: StateKey, bytes: Uint8Array): QuotaChange | null {
 }
 
 /** What takes no more than before always has. */
-export function hasCapacity({ limits, keys, bytes }: Quota, growth: Usage): boolean {
+function hasCapacity({ limits, keys, bytes }: Quota, growth: Usage): boolean {
   if (growth.keys > 0 && limits.keys !== undefined && keys + growth.keys > limits.keys) return false;
   return growth.bytes <= 0 || limits.bytes === undefined || bytes + growth.bytes <= limits.bytes;
 }
 
 /** What is more when the key's record `old` becomes `next`; undefined where there is none. */
-export const growthOf = (key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): Usage => ({
+const growthOf = (key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): Usage => ({
   keys: (next === undefined ? 0 : 1) - (old === undefined ? 0 : 1),
   bytes: sizeOf(key, next) - sizeOf(key, old),
 });

@@ -55,6 +55,8 @@ export interface OpResult {
   readonly outcome?: TransactionResult;
 }
 
+export const failed = (status: OpStatus, version = 0): OpResult => ({ status, version });
+
 /** What a command of a restore answers. */
 export type RestoreReply =
   /** The number of the block that comes next, or came last if all is there. */

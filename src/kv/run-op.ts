@@ -1,20 +1,11 @@
-/** What each operation on a key does. Nothing here changes anything by itself. */
+/**
+ * What each operation does: a function of a transaction and the operation, named in its row of `operations.ts`. A function that
+ * fails must return before it writes. The transaction enforces quotas, budgets and reply limits.
+ */
 import { fnv1a } from '../base/fnv1a.ts';
+import { isQuotaChange } from './access/access-change.ts';
 import { EXPIRED } from './fields.ts';
-import type { Leases } from './leases.ts';
-import type {
-  AppendOp,
-  CasOp,
-  CheckOp,
-  DeleteOp,
-  GetsetOp,
-  IncrementOp,
-  InvalidateOp,
-  KeyOp,
-  SetOp,
-  TouchOp,
-  VisitOp,
-} from './ops.ts';
+import type * as ops from './ops.ts';
 import {
   appendToRecord,
   changeRecord,
@@ -27,156 +18,79 @@ import {
   recordValue,
   recordVersion,
   valueBytes,
-  type RecordMaking,
   type RecordView,
 } from './records.ts';
-import type { OpResult, OpStatus } from './replies.ts';
-
-/** What all operations of a batch may go by, besides their keys' records. */
-export interface OpContext {
-  readonly stampMs: number;
-  readonly valueBytesMax: number;
-  readonly leases: Pick<Leases, 'isAlive'>;
-  /** For the record of a `put`. */
-  readonly making: RecordMaking;
-}
-
-/** What an operation that can be done does, and what it answers. */
-export type Effect =
-  /** The key gets this record, made for the next version. */
-  | { readonly kind: 'put'; readonly record: Uint8Array; readonly result: OpResult }
-  /** The key's record becomes this one, under the version that it has. */
-  | { readonly kind: 'touch'; readonly record: Uint8Array; readonly result: OpResult }
-  | { readonly kind: 'delete'; readonly result: OpResult }
-  /** Nothing is to be done. */
-  | { readonly kind: 'none'; readonly result: OpResult }
-  /** It cannot be done. */
-  | { readonly kind: 'failed'; readonly result: OpResult };
-
-/**
- * What the operation would do. `current` is the key's record, undefined if it is not there; `version` the one that
- * the key gets if the operation changes it.
- */
-export function runOp(
-  op: KeyOp,
-  current: Uint8Array | undefined,
-  version: number,
-  context: OpContext,
-): Effect {
-  switch (op.op) {
-    case 'set':
-      return runSet(op, current, version, context);
-    case 'cas':
-      return runCas(op, current, version, context);
-    case 'delete':
-      return runDelete(op, current, version);
-    case 'append':
-    case 'prepend':
-      return runAppend(op, current, version, context);
-    case 'increment':
-      return runIncrement(op, current, version, context);
-    case 'touch':
-      return runTouch(op, current, context);
-    case 'put-hash': {
-      const old = current === undefined ? NOTHING : recordValue(current);
-      const value = Buffer.from(fnv1a(old, op.value).toString(), 'latin1');
-      return put({ value, flags: 0, ttlMs: 0 }, current, version, context, { value: old, flags: 0 });
-    }
-    case 'getset':
-      return runGetset(op, current, version, context);
-    case 'check':
-      return runCheck(op, current);
-    case 'visit':
-      return runVisit(op, current, version, context);
-    case 'invalidate':
-      return runInvalidate(op, current, version, context);
-  }
-}
+import { failed, type OpResult } from './replies.ts';
+import type { Txn } from './txn.ts';
 
 const NOTHING = new Uint8Array(0);
 
-function runSet(op: SetOp, current: Uint8Array | undefined, version: number, context: OpContext): Effect {
-  if (op.when === 'absent' && current !== undefined) return failed('exists', recordVersion(current));
-  if (op.when === 'present' && current === undefined) return failed('not-found');
-  return put(op, current, version, context);
+export function runSet(txn: Txn, op: ops.SetOp): OpResult {
+  if (op.when === 'always') return put(txn, op.key, op);
+  const current = txn.get(op.key);
+  if (op.when === 'present') return current === undefined ? failed('not-found') : put(txn, op.key, op);
+  if (current !== undefined) return failed('exists', recordVersion(current));
+  // A lock is a key that had to be absent and is attached to its creator's lease: docs/adr/0005.
+  return put(txn, op.key, op, (op.lease ?? 0) !== 0);
 }
 
-function runCas(op: CasOp, current: Uint8Array | undefined, version: number, context: OpContext): Effect {
+export function runCas(txn: Txn, op: ops.CasOp): OpResult {
+  const current = txn.get(op.key);
   if (current === undefined) return failed('not-found');
   const currentVersion = recordVersion(current);
-  if (currentVersion === op.version) return put(op, current, version, context);
+  if (currentVersion === op.version) return put(txn, op.key, op);
   if (op.orOlder !== true || op.version > currentVersion) return failed('version-mismatch', currentVersion);
   const marks = recordMarks(current) | mark.stale;
-  return put({ ...op, expiresAtMs: recordExpiresAtMs(current), marks }, current, version, context);
+  return put(txn, op.key, { ...op, expiresAtMs: recordExpiresAtMs(current), marks });
 }
 
-function runDelete(op: DeleteOp, current: Uint8Array | undefined, version: number): Effect {
-  // What is to be gone, and is: no reason to fail an atomic batch.
-  if (current === undefined) {
-    return op.version === 0
-      ? { kind: 'none', result: { status: 'not-found', version: 0 } }
-      : failed('not-found');
-  }
-  const currentVersion = recordVersion(current);
-  if (op.version !== 0 && op.version !== currentVersion) return failed('version-mismatch', currentVersion);
-  return { kind: 'delete', result: { status: 'deleted', version } };
+export function runDelete(txn: Txn, op: ops.DeleteOp): OpResult {
+  const current = txn.get(op.key);
+  if (current === undefined) return failed('not-found');
+  if (!hasVersion(current, op.version)) return mismatch(current);
+  txn.delete(op.key);
+  return { status: 'deleted', version: txn.version };
 }
 
-function runAppend(
-  op: AppendOp,
-  current: Uint8Array | undefined,
-  version: number,
-  context: OpContext,
-): Effect {
-  const { value, when } = op;
-  if (current === undefined) {
-    return when === 'present'
-      ? failed('not-found')
-      : put({ value, flags: 0, ttlMs: 0 }, current, version, context);
-  }
-  const currentVersion = recordVersion(current);
-  if (!fits(op.version, currentVersion)) return failed('version-mismatch', currentVersion);
-  if (valueBytes(current) + value.length > context.valueBytesMax) return failed('too-large');
+export function runAppend(txn: Txn, op: ops.AppendOp): OpResult {
+  const { key, value } = op;
+  const current = txn.get(key);
+  if (current === undefined)
+    return op.when === 'present' ? failed('not-found') : put(txn, key, { value, flags: 0, ttlMs: 0 });
+  if (!hasVersion(current, op.version)) return mismatch(current);
+  if (valueBytes(current) + value.length > txn.options.valueBytesMax) return failed('too-large');
+  const version = txn.version + 1;
   const record =
     op.op === 'append'
-      ? appendToRecord(current, version, value, context.making)
-      : replaceValue(current, { version, value: Buffer.concat([value, recordValue(current)]) }, context);
-  return { kind: 'put', record, result: { status: 'ok', version } };
+      ? appendToRecord(current, version, value, txn.making)
+      : replaceValue(txn, current, { version, value: Buffer.concat([value, recordValue(current)]) });
+  txn.put(key, record);
+  return { status: 'ok', version };
 }
 
-/** Digits, zeros in front included, and behind them blanks: memcached itself leaves some when a number gets shorter. */
+/** Digits with optional leading zeros and trailing spaces: memcached leaves spaces when a number gets shorter. */
 const NUMBER = /^0*(0|[1-9][0-9]{0,19}) *$/;
-/** Longer values are no numbers: what a request costs must not depend on how long the value is that it meets. */
+/** Longer values are not numbers, so that the cost of an increment does not depend on the value. */
 const NUMBER_BYTES_MAX = 64;
 const UINT64_MAX = 2n ** 64n - 1n;
 
-function runIncrement(
-  op: IncrementOp,
-  current: Uint8Array | undefined,
-  version: number,
-  context: OpContext,
-): Effect {
+export function runIncrement(txn: Txn, op: ops.IncrementOp): OpResult {
+  const current = txn.get(op.key);
   if (current === undefined) {
     if (op.initial === null) return failed('not-found');
     const value = textOf(op.initial);
-    const expiresAtMs = expiryOf(op.ttlMs, context);
-    return put({ value, flags: 0, ttlMs: op.ttlMs }, current, version, context, {
-      value,
-      flags: 0,
-      expiresAtMs,
-    });
+    const result = put(txn, op.key, { value, flags: 0, ttlMs: op.ttlMs });
+    return carrying(result, { value, flags: 0, expiresAtMs: expiryOf(txn, op.ttlMs) });
   }
   if (valueBytes(current) === 0) return failed('not-a-number');
-  const currentVersion = recordVersion(current);
-  if (!fits(op.version, currentVersion)) return failed('version-mismatch', currentVersion);
+  if (!hasVersion(current, op.version)) return mismatch(current);
   const before = parseNumber(recordValue(current));
   if (before === null) return failed('not-a-number');
   const value = textOf(op.down ? stopAtZero(before - op.by) : BigInt.asUintN(64, before + op.by));
-  const ttlMs = op.newTtlMs ?? null;
-  const expiresAtMs = ttlMs === null ? recordExpiresAtMs(current) : expiryOf(ttlMs, context);
-  const record = replaceValue(current, { version, value, expiresAtMs }, context);
-  const flags = recordFlags(current);
-  return { kind: 'put', record, result: { status: 'ok', version, value, flags, expiresAtMs } };
+  const expiresAtMs = nextExpiry(txn, current, op.newTtlMs ?? null);
+  const version = txn.version + 1;
+  txn.put(op.key, replaceValue(txn, current, { version, value, expiresAtMs }));
+  return { status: 'ok', version, value, flags: recordFlags(current), expiresAtMs };
 }
 
 function parseNumber(value: Uint8Array): bigint | null {
@@ -186,121 +100,162 @@ function parseNumber(value: Uint8Array): bigint | null {
   return number === null || number > UINT64_MAX ? null : number;
 }
 
-const textOf = (number: bigint): Uint8Array => Buffer.from(number.toString(), 'latin1');
+const textOf = (number: bigint | number): Uint8Array => Buffer.from(number.toString(), 'latin1');
 
 const stopAtZero = (number: bigint): bigint => (number < 0n ? 0n : number);
 
-function runTouch(op: TouchOp, current: Uint8Array | undefined, context: OpContext): Effect {
+export function runTouch(txn: Txn, { key, ttlMs }: ops.TouchOp): OpResult {
+  const current = txn.get(key);
   if (current === undefined) return failed('not-found');
   const { version, value, flags } = decodeRecord(current);
-  const record = changeRecord(current, { expiresAtMs: expiryOf(op.ttlMs, context) }, context.making);
-  return { kind: 'touch', record, result: { status: 'ok', version, value, flags } };
+  txn.touch(key, changeRecord(current, { expiresAtMs: expiryOf(txn, ttlMs) }, txn.making));
+  return { status: 'ok', version, value, flags };
 }
 
-function runGetset(
-  { value }: GetsetOp,
-  current: Uint8Array | undefined,
-  version: number,
-  context: OpContext,
-): Effect {
-  const old = current === undefined ? {} : { value: recordValue(current), flags: recordFlags(current) };
-  return put({ value, flags: 0, ttlMs: 0 }, current, version, context, old);
+export function runPutHash(txn: Txn, { key, value }: ops.PutHashOp): OpResult {
+  const current = txn.get(key);
+  const old = current === undefined ? NOTHING : recordValue(current);
+  const result = put(txn, key, { value: textOf(fnv1a(old, value)), flags: 0, ttlMs: 0 });
+  return carrying(result, { value: old, flags: 0 });
 }
 
-function runCheck({ version }: CheckOp, current: Uint8Array | undefined): Effect {
-  if (current === undefined) {
-    return version === null ? { kind: 'none', result: { status: 'ok', version: 0 } } : failed('not-found');
-  }
-  const currentVersion = recordVersion(current);
-  if (version === null) return failed('exists', currentVersion);
-  if (version !== currentVersion) return failed('version-mismatch', currentVersion);
-  return { kind: 'none', result: { status: 'ok', version } };
+export function runGetset(txn: Txn, { key, value }: ops.GetsetOp): OpResult {
+  const current = txn.get(key);
+  const result = put(txn, key, { value, flags: 0, ttlMs: 0 });
+  if (current === undefined) return result;
+  return carrying(result, { value: recordValue(current), flags: recordFlags(current) });
 }
 
-function runVisit(op: VisitOp, current: Uint8Array | undefined, version: number, context: OpContext): Effect {
+export function runCheck(txn: Txn, { key, version }: ops.CheckOp): OpResult {
+  const current = txn.get(key);
+  if (current === undefined) return version === null ? { status: 'ok', version: 0 } : failed('not-found');
+  if (version === null) return failed('exists', recordVersion(current));
+  return version === recordVersion(current) ? { status: 'ok', version } : mismatch(current);
+}
+
+export function runVisit(txn: Txn, op: ops.VisitOp): OpResult {
+  const current = txn.get(op.key);
   if (current === undefined) {
     if (op.vivifyTtlMs === null) return failed('not-found');
-    const expiresAtMs = expiryOf(op.vivifyTtlMs, context);
-    const view = { version, flags: 0, expiresAtMs, lease: 0, marks: mark.won, value: NOTHING };
-    const record = encodeRecord(view, current, context.making);
-    return { kind: 'put', record, result: { status: 'won', version, expiresAtMs, marks: mark.won } };
+    const expiresAtMs = expiryOf(txn, op.vivifyTtlMs);
+    const { version } = put(txn, op.key, {
+      value: NOTHING,
+      flags: 0,
+      ttlMs: 0,
+      expiresAtMs,
+      marks: mark.won,
+    });
+    return { status: 'won', version, expiresAtMs, marks: mark.won };
   }
-  const currentVersion = recordVersion(current);
-  const wins = (recordMarks(current) & mark.won) === 0 && mayWin(op, current, context);
-  const expiresAtMs = op.ttlMs === null ? recordExpiresAtMs(current) : expiryOf(op.ttlMs, context);
+  const wins = (recordMarks(current) & mark.won) === 0 && mayWin(txn, op, current);
+  const expiresAtMs = nextExpiry(txn, current, op.ttlMs);
   const marks = recordMarks(current) | (wins ? mark.won : 0);
-  const seen = { status: wins ? 'won' : 'ok', version: currentVersion, expiresAtMs } as const;
-  const result = marks === 0 ? seen : { ...seen, marks };
-  if (!wins && op.ttlMs === null) return { kind: 'none', result };
-  return { kind: 'touch', record: changeRecord(current, { expiresAtMs, marks }, context.making), result };
+  if (wins || op.ttlMs !== null) txn.touch(op.key, changeRecord(current, { expiresAtMs, marks }, txn.making));
+  const result = { status: wins ? 'won' : 'ok', version: recordVersion(current), expiresAtMs } as const;
+  return marks === 0 ? result : { ...result, marks };
 }
 
-function mayWin({ recacheMs }: VisitOp, current: Uint8Array, { stampMs }: OpContext): boolean {
+function mayWin({ stampMs }: Txn, { recacheMs }: ops.VisitOp, current: Uint8Array): boolean {
   if (recacheMs === null) return false;
   if ((recordMarks(current) & mark.stale) !== 0) return true;
   const expiresAtMs = recordExpiresAtMs(current);
   return expiresAtMs !== 0 && expiresAtMs - stampMs < recacheMs;
 }
 
-function runInvalidate(
-  op: InvalidateOp,
-  current: Uint8Array | undefined,
-  version: number,
-  context: OpContext,
-): Effect {
+export function runInvalidate(txn: Txn, op: ops.InvalidateOp): OpResult {
+  const current = txn.get(op.key);
   if (current === undefined) return failed('not-found');
-  const currentVersion = recordVersion(current);
-  if (!fits(op.version, currentVersion)) return failed('version-mismatch', currentVersion);
-  const expiresAtMs = op.ttlMs === null ? recordExpiresAtMs(current) : expiryOf(op.ttlMs, context);
-  const record = changeRecord(current, { version, expiresAtMs, marks: mark.stale }, context.making);
-  return { kind: 'put', record, result: { status: 'ok', version } };
+  if (!hasVersion(current, op.version)) return mismatch(current);
+  const version = txn.version + 1;
+  const expiresAtMs = nextExpiry(txn, current, op.ttlMs);
+  txn.put(op.key, changeRecord(current, { version, expiresAtMs, marks: mark.stale }, txn.making));
+  return { status: 'ok', version };
 }
 
-/** Whether a version that an operation asks for, if it does, is the key's. */
-const fits = (wanted: number | undefined, version: number): boolean =>
-  wanted === undefined || wanted === 0 || wanted === version;
+export function runFlush(txn: Txn, { delayMs }: ops.FlushOp): OpResult {
+  const { removal } = txn.unbuffered();
+  if (delayMs === undefined) removal.flush(txn.stampMs);
+  else removal.flushAtMs = txn.stampMs + delayMs;
+  return { status: 'ok', version: txn.version };
+}
 
-/** The record with another value and what else is given; flags, lease and, if it is not given, the expiry stay. */
+export function runLeaseGrant(txn: Txn, op: ops.LeaseGrantOp | ops.LeaseOpenOp): OpResult {
+  const { leases } = txn.unbuffered();
+  const name = op.op === 'lease-open' ? op.name : undefined;
+  if (name !== undefined && leases.find(name, txn.stampMs) !== 0) return failed('exists');
+  const lease = leases.grant(op.ttlMs, op.owner ?? 0, txn.stampMs, name);
+  return lease === null ? failed('too-many-leases') : { status: 'ok', version: 0, lease };
+}
+
+export function runLeaseKeepAlive(txn: Txn, { lease }: ops.LeaseOp<'lease-keep-alive'>): OpResult {
+  return {
+    status: txn.unbuffered().leases.keepAlive(lease, txn.stampMs) ? 'ok' : 'lease-not-found',
+    version: 0,
+  };
+}
+
+export function runLeaseRevoke(txn: Txn, { lease }: ops.LeaseOp<'lease-revoke'>): OpResult {
+  return {
+    status: txn.unbuffered().leases.revoke(lease, txn.stampMs) ? 'ok' : 'lease-not-found',
+    version: 0,
+  };
+}
+
+export function runAccess(txn: Txn, { change }: ops.AccessOp): OpResult {
+  if (change === null) return failed('not-applied');
+  const { quotas, access } = txn.unbuffered();
+  const status = isQuotaChange(change)
+    ? quotas.change(change, txn.stampMs)
+    : access.change(change, txn.stampMs);
+  return { status, version: 0 };
+}
+
+/** Whether the record has the version that an operation requires; absent or 0: any version. */
+const hasVersion = (record: Uint8Array, required = 0): boolean =>
+  required === 0 || required === recordVersion(record);
+
+const mismatch = (record: Uint8Array): OpResult => failed('version-mismatch', recordVersion(record));
+
+/** Adds fields to a successful result. */
+const carrying = (result: OpResult, fields: Pick<OpResult, 'value' | 'flags' | 'expiresAtMs'>): OpResult =>
+  result.status === 'ok' ? { status: 'ok', version: result.version, ...fields } : result;
+
+/** The record with these changes and without marks. */
 const replaceValue = (
+  { making }: Txn,
   current: Uint8Array,
   changes: Pick<RecordView, 'version' | 'value'> & Partial<RecordView>,
-  { making }: OpContext,
 ): Uint8Array => encodeRecord({ ...decodeRecord(current), marks: 0, ...changes }, current, making);
 
 interface NewRecord {
   readonly value: Uint8Array;
   readonly flags: number;
   readonly ttlMs: number;
-  /** In place of `ttlMs`. */
+  /** Overrides `ttlMs`. */
   readonly expiresAtMs?: number;
   readonly lease?: number;
   readonly marks?: number;
 }
 
-function put(
-  { value, flags, ttlMs, expiresAtMs: endsAtMs, lease = 0, marks = 0 }: NewRecord,
-  current: Uint8Array | undefined,
-  version: number,
-  context: OpContext,
-  carried?: Pick<OpResult, 'value' | 'flags' | 'expiresAtMs'>,
-): Effect {
-  if (value.length > context.valueBytesMax) return failed('too-large');
-  if (lease !== 0 && !context.leases.isAlive(lease, context.stampMs)) return failed('lease-not-found');
-  const expiresAtMs = endsAtMs ?? expiryOf(ttlMs, context);
-  const record = encodeRecord({ version, flags, expiresAtMs, lease, marks, value }, current, context.making);
-  const result: OpResult =
-    carried === undefined ? { status: 'ok', version } : { status: 'ok', version, ...carried };
-  return { kind: 'put', record, result };
+/** Gives the key a new record, which keeps only the history of the old one. */
+export function put(txn: Txn, key: string, next: NewRecord, isLock = false): OpResult {
+  const { value, flags, lease = 0, marks = 0 } = next;
+  if (value.length > txn.options.valueBytesMax) return failed('too-large');
+  if (lease !== 0 && !txn.isLeaseAlive(lease)) return failed('lease-not-found');
+  const version = txn.version + 1;
+  const expiresAtMs = next.expiresAtMs ?? expiryOf(txn, next.ttlMs);
+  const record = encodeRecord({ version, flags, expiresAtMs, lease, marks, value }, txn.get(key), txn.making);
+  txn.put(key, record, isLock);
+  return { status: 'ok', version };
 }
 
-/** What is over already is due at the entry's own stamp: nobody sees it any more, and no time has to pass. */
-function expiryOf(ttlMs: number, { stampMs }: OpContext): number {
+/** A key with the time to live `EXPIRED` is due at the entry's own stamp, so no time has to pass. */
+function expiryOf({ stampMs }: Txn, ttlMs: number): number {
   if (ttlMs === 0) return 0;
   if (ttlMs === EXPIRED) return Math.max(stampMs, 1);
   return Math.min(stampMs + ttlMs, Number.MAX_SAFE_INTEGER);
 }
 
-export const failed = (status: OpStatus, version = 0): Effect => ({
-  kind: 'failed',
-  result: { status, version },
-});
+/** A time to live of null keeps the record's expiry. */
+const nextExpiry = (txn: Txn, current: Uint8Array, ttlMs: number | null): number =>
+  ttlMs === null ? recordExpiresAtMs(current) : expiryOf(txn, ttlMs);

@@ -1,9 +1,9 @@
-import type { RewriteBudget } from '../rewrite-budget.ts';
-import type { KeySpace } from '../key-space.ts';
-import { QuotaGrowth } from '../quota-growth.ts';
-import { encodeRecord, historyOf, lastingRecord, recordLease, recordValue } from '../records.ts';
-import type { OpResult, OpStatus } from '../replies.ts';
-import type { OpContext } from '../run-op.ts';
+/** The `transaction` operation: evaluates the conditions, then runs the chosen steps and commits all of them or none. */
+import type { TransactionOp } from '../ops.ts';
+import { historyOf, recordLease, recordValue, recordVersion } from '../records.ts';
+import { failed, type OpResult, type OpStatus } from '../replies.ts';
+import { put } from '../run-op.ts';
+import type { Txn } from '../txn.ts';
 import { selectKeys } from './select-keys.ts';
 import {
   onlyKeyOf,
@@ -18,73 +18,33 @@ import {
 } from './transaction.ts';
 import { encodeResult, OWN_VERSION } from './transaction-codec.ts';
 
-/** Keys that one transaction looks at, at most: more would hold up all others. */
-export const LOOKED_AT_MAX = 100_000;
+const NOTHING = new Uint8Array(0);
 
-/** What is left for a transaction in its batch and its log entry. */
-export interface TransactionRoom {
-  /** Bytes of one answer. */
-  readonly replyBytesMax: number;
-  /** Whether the answers of the batch have room for so many bytes. */
-  hasCapacityFor(replyBytes: number): boolean;
-  readonly rewrites: Pick<RewriteBudget, 'costOf' | 'take'>;
-}
-
-const refused = (status: OpStatus): OpResult => ({ status, version: 0 });
-
-/**
- * Executes a transaction: all of it or nothing. What is due at its log time is gone before. The result has the
- * version of the last change.
- */
-export function runTransaction(
-  keys: KeySpace,
-  transaction: Transaction,
-  context: OpContext,
-  room: TransactionRoom,
-): OpResult {
-  if (keys.goneThroughMs < context.stampMs) keys.expire(context.stampMs);
-  const way = new Way(keys);
-  const chosen = way.choose(transaction);
-  // What is still stored of a key that is gone goes first, and takes a version of its own.
-  for (const key of way.written) keys.current(key, context.stampMs, keys.stored(key));
-  const staged = new Staged(keys, context, room, way.written.length === 1 && !way.deletes);
+/** The result's version is the store's version after the transaction. */
+export function runTransaction(txn: Txn, { transaction }: TransactionOp): OpResult {
+  if (transaction === null) return failed('not-applied');
+  txn.hideExpired();
+  const branch = choose(txn, transaction);
+  const isTooLarge = txn.isScanExhausted;
+  const steps = stepsOf(branch);
+  const putKeys = steps.flatMap((step) => (step.step === 'put' ? [step.key] : []));
+  txn.begin('whole', putKeys, putKeys.length !== 1 || steps.some(({ step }) => step === 'delete'));
+  if (isTooLarge) return txn.abort(failed('too-large'));
   try {
-    way.checkSize();
-    const result = staged.run(chosen);
-    const value = encodeResult(result);
-    if (!room.hasCapacityFor(value.length)) return refused('reply-too-large');
-    staged.checkRoom();
-    staged.carryOut();
-    return { status: 'ok', version: keys.version, value, flags: 0, outcome: resolved(result, keys.version) };
+    const runner = new StepRunner(txn);
+    const outcome = runner.run(branch);
+    const value = encodeResult(outcome);
+    // Checked here because it takes precedence over an exceeded quota.
+    if (!txn.fitsReply(value.length)) return txn.abort(failed('reply-too-large'));
+    runner.resolveOwnVersions();
+    return txn.commit({ status: 'ok', version: txn.version, value, flags: 0, outcome });
   } catch (error) {
-    if (error instanceof Refusal) return refused(error.status);
+    if (error instanceof Abort) return txn.abort(failed(error.status));
     throw error;
   }
 }
 
-/** The result with the transaction's version in place of `OWN_VERSION`. */
-function resolved({ held, results }: TransactionResult, version: number): TransactionResult {
-  const resolve = (found: FoundKey): FoundKey =>
-    found.modified === OWN_VERSION
-      ? { ...found, modified: version, created: Math.min(found.created, version) }
-      : found;
-  const resolveStep = (result: StepResult): StepResult => {
-    switch (result.step) {
-      case 'get':
-        return { ...result, found: result.found.map(resolve) };
-      case 'put':
-        return { ...result, previous: result.previous && resolve(result.previous) };
-      case 'delete':
-        return { ...result, previous: result.previous.map(resolve) };
-      case 'transaction':
-        return { step: 'transaction', ...resolved(result, version) };
-    }
-  };
-  return { held, results: results.map(resolveStep) };
-}
-
-/** Nothing of the transaction is done. */
-class Refusal extends Error {
+class Abort extends Error {
   readonly status: OpStatus;
 
   constructor(status: OpStatus) {
@@ -93,49 +53,34 @@ class Refusal extends Error {
   }
 }
 
-/** Of a transaction: whether its conditions hold, and what is to be done then. */
-interface Chosen {
+type Step = Exclude<TransactionStep, { step: 'transaction' }>;
+
+/** The steps that a transaction's conditions select. */
+interface Branch {
   readonly held: boolean;
-  readonly steps: readonly (Exclude<TransactionStep, { step: 'transaction' }> | Chosen)[];
+  readonly steps: readonly (Step | Branch)[];
 }
 
-/** Finds out which way a transaction goes, before anything of it is done. */
-class Way {
-  readonly #keys: KeySpace;
-  #lookedAt = 0;
-  /** Keys that get a value. */
-  readonly written: string[] = [];
-  /** Whether keys are deleted. */
-  deletes = false;
+/** All conditions, including nested ones, see the keys as they are before the first step. */
+function choose(txn: Txn, { conditions, ifHeld, otherwise }: Transaction): Branch {
+  const held = conditions.every((condition) => holds(txn, condition));
+  const steps = held ? ifHeld : otherwise;
+  return {
+    held,
+    steps: steps.map((step) => (step.step === 'transaction' ? choose(txn, step.transaction) : step)),
+  };
+}
 
-  constructor(keys: KeySpace) {
-    this.#keys = keys;
-  }
+const stepsOf = ({ steps }: Branch): Step[] =>
+  steps.flatMap((step) => ('held' in step ? stepsOf(step) : step));
 
-  choose({ conditions, ifHeld, otherwise }: Transaction): Chosen {
-    const held = conditions.every((condition) => this.#holds(condition));
-    const steps = (held ? ifHeld : otherwise).map((step) => {
-      if (step.step === 'transaction') return this.choose(step.transaction);
-      if (step.step === 'put') this.written.push(step.key);
-      this.deletes ||= step.step === 'delete';
-      return step;
-    });
-    return { held, steps };
-  }
-
-  checkSize(): void {
-    if (this.#lookedAt > LOOKED_AT_MAX) throw new Refusal('too-large');
-  }
-
-  #holds({ range, by, relation, operand }: Comparison): boolean {
-    let isEmpty = true;
-    for (const [key, record] of this.#keys.visibleIn(range)) {
-      isEmpty = false;
-      if (++this.#lookedAt > LOOKED_AT_MAX) return false;
-      if (!isRelated(foundKey(key, record)[by], relation, operand)) return false;
-    }
-    return !isEmpty || (by !== 'value' && isRelated(0, relation, operand));
-  }
+function holds(txn: Txn, { range, by, relation, operand }: Comparison): boolean {
+  let count = 0;
+  const holdsForAll = txn.scan(range, (key, record) => {
+    count++;
+    return isRelated(foundKey(key, record)[by], relation, operand);
+  });
+  return holdsForAll && (count > 0 || (by !== 'value' && isRelated(0, relation, operand)));
 }
 
 function isRelated(
@@ -157,164 +102,108 @@ function isRelated(
   }
 }
 
-const NOTHING = new Uint8Array(0);
+const foundKey = (key: string, record: Uint8Array): FoundKey => ({
+  key,
+  value: recordValue(record),
+  ...historyOf(record),
+  lease: recordLease(record),
+});
 
-function foundKey(key: string, record: Uint8Array, withValue = true): FoundKey {
-  const value = withValue ? recordValue(record) : NOTHING;
-  return { key, value, ...historyOf(record), lease: recordLease(record) };
-}
+/** Runs steps and builds their results. Throws `Abort`. */
+class StepRunner {
+  readonly #txn: Txn;
+  /** Bytes of the keys and values in the results. */
+  #resultBytes = 0;
+  /** The keys in the results that this transaction wrote. */
+  readonly #own: { created: number; modified: number }[] = [];
 
-interface Change {
-  readonly key: string;
-  readonly old: Uint8Array | undefined;
-  /** Undefined: the key is deleted. */
-  readonly record: Uint8Array | undefined;
-}
-
-/** The keys as a transaction would leave them: nothing is changed before all of it is known to be possible. */
-class Staged {
-  readonly #keys: KeySpace;
-  readonly #context: OpContext;
-  readonly #room: TransactionRoom;
-  readonly #isAlone: boolean;
-  readonly #changes: Change[] = [];
-  /** What each key has that was changed, undefined if it is gone. */
-  readonly #records = new Map<string, Uint8Array | undefined>();
-  #lookedAt = 0;
-  #replyBytes = 0;
-  #rewrittenBytes = 0;
-
-  /** `isAlone`: there will be one change. */
-  constructor(keys: KeySpace, context: OpContext, room: TransactionRoom, isAlone: boolean) {
-    this.#keys = keys;
-    this.#context = context;
-    this.#room = room;
-    this.#isAlone = isAlone;
+  constructor(txn: Txn) {
+    this.#txn = txn;
   }
 
-  run({ held, steps }: Chosen): TransactionResult {
-    return {
-      held,
-      results: steps.map((step) =>
-        'held' in step ? { step: 'transaction', ...this.run(step) } : this.#do(step),
-      ),
-    };
+  run({ held, steps }: Branch): TransactionResult {
+    return { held, results: steps.map((step) => this.#runStep(step)) };
   }
 
-  /** Throws a `Refusal` if it is too much for the quotas, or for its log entry. */
-  checkRoom(): void {
-    const { quotas } = this.#keys;
-    if (!quotas.isEmpty) {
-      const growth = new QuotaGrowth(quotas);
-      for (const [at, { key, old, record }] of this.#changes.entries()) growth.add(at, key, old, record);
-      if (growth.excess !== null) throw new Refusal('quota-exceeded');
-    }
-    const status = this.#room.rewrites.take(this.#rewrittenBytes);
-    if (status !== 'ok') throw new Refusal(status);
-  }
-
-  carryOut(): void {
-    this.#keys.beginTransaction(this.#changes.length);
-    for (const { key, record } of this.#changes) {
-      const old = this.#keys.read(key);
-      if (record !== undefined) this.#keys.put(key, old, record);
-      else if (old !== undefined) this.#keys.delete(key, old);
+  /** Replaces `OWN_VERSION` in the results. The version is known only after the last step. */
+  resolveOwnVersions(): void {
+    const { version } = this.#txn;
+    for (const found of this.#own) {
+      found.modified = version;
+      if (found.created === OWN_VERSION) found.created = version;
     }
   }
 
-  #do(step: Exclude<TransactionStep, { step: 'transaction' }>): StepResult {
+  #runStep(step: Step | Branch): StepResult {
+    if ('held' in step) return { step: 'transaction', ...this.run(step) };
     switch (step.step) {
       case 'get':
         return this.#get(step.selection);
       case 'put':
         return this.#put(step);
       case 'delete': {
-        const records = this.#recordsIn(step.range);
-        const previous = step.withPrevious ? records.map(([key, record]) => this.#tell(key, record)) : [];
-        for (const [key, record] of records) this.#change(key, record, undefined);
-        return { step: 'delete', deleted: records.length, previous };
+        const found = this.#keysIn(step.range);
+        const previous = step.withPrevious ? found.map((each) => this.#report(each)) : [];
+        for (const { key } of found) this.#txn.delete(key);
+        return { step: 'delete', deleted: found.length, previous };
       }
     }
   }
 
   #get(selection: Selection): StepResult {
-    const records = this.#recordsIn(selection.range);
-    const count = records.length;
+    const all = this.#keysIn(selection.range);
+    const count = all.length;
     if (selection.what === 'count') return { step: 'get', found: [], isMore: false, count };
-    const all = records.map(([key, record]) => this.#found(key, record));
     const { found, isMore } = selectKeys(all, selection);
-    const told = selection.what === 'keys' ? found.map((each) => ({ ...each, value: NOTHING })) : found;
-    for (const each of told) this.#countReply(each);
-    return { step: 'get', found: told, isMore, count };
+    const shown = selection.what === 'keys' ? found.map((each) => ({ ...each, value: NOTHING })) : found;
+    return { step: 'get', found: shown.map((each) => this.#report(each)), isMore, count };
   }
 
-  #put({ key, value, lease, withPrevious }: Extract<TransactionStep, { step: 'put' }>): StepResult {
-    const old = this.#recordOf(key);
-    if (old === undefined && (value === null || lease === null)) throw new Refusal('not-found');
-    const { stampMs, valueBytesMax, leases, making } = this.#context;
-    const next = {
+  #put({ key, value, lease, withPrevious }: Extract<Step, { step: 'put' }>): StepResult {
+    const old = this.#txn.get(key);
+    if (old === undefined && (value === null || lease === null)) throw new Abort('not-found');
+    const { status } = put(this.#txn, key, {
       value: value ?? recordValue(old ?? NOTHING),
       lease: lease ?? recordLease(old ?? NOTHING),
-    };
-    if (next.value.length > valueBytesMax) throw new Refusal('too-large');
-    if (next.lease !== 0 && !leases.isAlive(next.lease, stampMs)) throw new Refusal('lease-not-found');
-    const version = this.#keys.version + this.#changes.length + 1;
-    const view = { version, flags: 0, expiresAtMs: 0, ...next };
-    const previous = withPrevious && old !== undefined ? this.#tell(key, old) : null;
-    const own = { ...making, isAtomic: !this.#isAlone, allocate: lastingRecord };
-    this.#change(key, old, encodeRecord(view, old, own));
+      flags: 0,
+      ttlMs: 0,
+    });
+    if (status !== 'ok') throw new Abort(status);
+    const previous = withPrevious && old !== undefined ? this.#report(this.#found(key, old)) : null;
     return { step: 'put', previous };
   }
 
-  #change(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): void {
-    this.#rewrittenBytes += this.#room.rewrites.costOf(old);
-    this.#changes.push({ key, old, record });
-    this.#records.set(key, record);
-  }
-
-  #recordOf(key: string): Uint8Array | undefined {
-    return this.#records.has(key) ? this.#records.get(key) : this.#keys.visible(key);
-  }
-
-  /** All keys that are there now, in their order. */
-  #recordsIn(range: KeyRange): [key: string, record: Uint8Array][] {
-    const key = onlyKeyOf(range);
-    if (key !== null) {
-      const record = this.#recordOf(key);
-      return record === undefined ? [] : [[key, record]];
+  #keysIn(range: KeyRange): FoundKey[] {
+    const onlyKey = onlyKeyOf(range);
+    if (onlyKey !== null) {
+      const record = this.#txn.get(onlyKey);
+      return record === undefined ? [] : [this.#found(onlyKey, record)];
     }
-    const records: [string, Uint8Array][] = [];
-    for (const [key, record] of this.#keys.visibleIn(range)) {
-      if (++this.#lookedAt > LOOKED_AT_MAX) throw new Refusal('too-large');
-      if (!this.#records.has(key)) records.push([key, record]);
-    }
-    if (this.#records.size === 0) return records;
-    for (const [key, record] of this.#records) {
-      const isWithin = key >= range.start && (range.end === null || key < range.end);
-      if (isWithin && record !== undefined) records.push([key, record]);
-    }
-    return records.sort(([a], [b]) => (a < b ? -1 : 1));
-  }
-
-  #tell(key: string, record: Uint8Array): FoundKey {
-    const found = this.#found(key, record);
-    this.#countReply(found);
+    const found: FoundKey[] = [];
+    const isComplete = this.#txn.scan(range, (key, record) => {
+      found.push(this.#found(key, record));
+      return true;
+    });
+    if (!isComplete) throw new Abort('too-large');
     return found;
   }
 
-  /** The version that the transaction itself will have is not known yet. */
   #found(key: string, record: Uint8Array): FoundKey {
     const found = foundKey(key, record);
-    if (!this.#records.has(key)) return found;
+    const { baseVersion } = this.#txn;
+    if (recordVersion(record) <= baseVersion) return found;
     return {
       ...found,
       modified: OWN_VERSION,
-      ...(found.created > this.#keys.version && { created: OWN_VERSION }),
+      created: found.created > baseVersion ? OWN_VERSION : found.created,
     };
   }
 
-  #countReply({ key, value }: FoundKey): void {
-    this.#replyBytes += key.length + value.length;
-    if (this.#replyBytes > this.#room.replyBytesMax) throw new Refusal('too-large');
+  /** Accounts for a key that goes into the results. */
+  #report(found: FoundKey): FoundKey {
+    this.#resultBytes += found.key.length + found.value.length;
+    if (this.#resultBytes > this.#txn.options.sessionReplyBytesMax) throw new Abort('too-large');
+    if (found.modified === OWN_VERSION) this.#own.push(found);
+    return found;
   }
 }

@@ -7,6 +7,9 @@ export type { KeyRange } from '../access/access-change.ts';
 /** The range of one key. */
 export const oneKey = (key: string): KeyRange => ({ start: key, end: `${key}\0` });
 
+export const isInRange = ({ start, end }: KeyRange, key: string): boolean =>
+  key >= start && (end === null || key < end);
+
 /** The only key that can be in the range; null: there may be more. */
 export const onlyKeyOf = ({ start, end }: KeyRange): string | null =>
   end !== null && end.length === start.length + 1 && end.endsWith('\0') && end.startsWith(start)

@@ -1,0 +1,311 @@
+/**
+ * The transaction through which every operation reads and changes the state. See docs/adr/0030-one-transaction-object.md.
+ *
+ * One object serves one batch. Its caller calls `begin` or `beginSingle`, runs operations, and ends with `commit` or `abort`; it
+ * may then begin again. Writes are buffered until `commit`, and reads see them. Results and limits here are replicated behaviour:
+ * a change needs a new release.
+ */
+import type { Access } from './access/access.ts';
+import type { KeySpace } from './key-space.ts';
+import type { Leases } from './leases.ts';
+import type { BatchCommand, KeyOp } from './ops.ts';
+import type { KvOptions } from './options.ts';
+import type { Quotas, RecordChange } from './quotas.ts';
+import { lastingRecord, type RecordAllocator, type RecordMaking } from './records.ts';
+import type { Removal } from './removal.ts';
+import { failed, type OpResult } from './replies.ts';
+import type { RewriteBudget } from './rewrite-budget.ts';
+import { isInRange, type KeyRange } from './transactions/transaction.ts';
+
+/** Stored keys that the scans of one transaction may visit. More would stall all other requests. */
+const SCANNED_KEYS_MAX = 100_000;
+
+/** The parts of the state machine that transactions work on. */
+export interface TxnState {
+  readonly options: KvOptions;
+  readonly keys: KeySpace;
+  readonly quotas: Quotas;
+  readonly leases: Leases;
+  readonly removal: Removal;
+  readonly access: Access;
+  /** Atomic batches have a budget of their own: a large one would never fit beside other writes. */
+  readonly budgets: { readonly plain: RewriteBudget; readonly atomic: RewriteBudget };
+  /** Reuses its memory for each record. */
+  readonly passingRecord: RecordAllocator;
+}
+
+/**
+ * Decides how long values are charged to the rewrite budget.
+ *
+ * - `single`: one operation on one key. It is admitted before it runs, and charged if it changes the key.
+ * - `steps`: operations that run through `step`. Each is admitted and charged as it runs.
+ * - `whole`: all writes are admitted and charged together, by `commit`.
+ */
+type Mode = 'single' | 'steps' | 'whole';
+
+interface Write extends RecordChange {
+  /** A `touch` replaces the record without taking a version; a `lock` is a put that acquires a lock. */
+  readonly kind: 'put' | 'lock' | 'touch' | 'delete';
+  /** The store's version after this write. */
+  readonly version: number;
+  /** The index of the `step` call that made it. */
+  readonly step: number;
+}
+
+export class Txn {
+  /** The log time of the entry. */
+  readonly stampMs: number;
+  readonly options: KvOptions;
+  /** How operations must encode the records that they write. */
+  making: RecordMaking;
+  readonly #state: TxnState;
+  readonly #keys: KeySpace;
+  readonly #batch: BatchCommand;
+  readonly #budget: RewriteBudget;
+  readonly #singleMaking: RecordMaking;
+  /** Bytes of the values in the batch's results so far. */
+  #replyBytes = 0;
+
+  #mode: Mode = 'single';
+  /** Whether earlier batches of the entry have used the budget, so that a later entry would have more. */
+  #mayDefer = false;
+  #steps = 0;
+  #scannedKeys = 0;
+  readonly #writes: Write[] = [];
+  /** The last write of each key among the first `#indexed` writes. Only a read after a write builds it. */
+  #index: Map<string, Write> | null = null;
+  #indexed = 0;
+  /** The last key read from the key space, and its record: a write reads its key again. */
+  #readKey: string | null = null;
+  #readRecord: Uint8Array | undefined = undefined;
+
+  constructor(state: TxnState, batch: BatchCommand, stampMs: number, release: number) {
+    this.stampMs = stampMs;
+    this.options = state.options;
+    this.#state = state;
+    this.#keys = state.keys;
+    this.#batch = batch;
+    this.#budget = batch.atomic ? state.budgets.atomic : state.budgets.plain;
+    this.#singleMaking = { hasHistory: release >= 2, isAtomic: false, allocate: state.passingRecord };
+    this.making = this.#singleMaking;
+  }
+
+  /** Whether the permission check that preceded the proposal still holds: users and roles have not changed since. */
+  get isAuthorized(): boolean {
+    return (this.#batch.access?.version ?? 0) === this.#state.access.version;
+  }
+
+  /** The store's version before the buffered writes. */
+  get baseVersion(): number {
+    return this.#keys.version;
+  }
+
+  /** The store's version after the buffered writes. The next put or delete takes the one above. */
+  get version(): number {
+    const writes = this.#writes;
+    return writes.length === 0 ? this.#keys.version : (writes[writes.length - 1] as Write).version;
+  }
+
+  /** Whether scans have visited more keys than they may since the transaction began or the last one ended. */
+  get isScanExhausted(): boolean {
+    return this.#scannedKeys > SCANNED_KEYS_MAX;
+  }
+
+  // Expiry takes effect at once, and `abort` does not undo it.
+
+  /** Hides all keys that have expired by `stampMs` from reads. */
+  hideExpired(): void {
+    this.#keys.hasNewDeadlines = true;
+    if (this.#keys.goneThroughMs < this.stampMs) this.#keys.expire(this.stampMs);
+  }
+
+  /** Removes the key's record if it has expired or was flushed; otherwise returns it. Expiry takes a version. */
+  removeIfExpired(key: string): Uint8Array | undefined {
+    return this.#keys.current(key, this.stampMs, this.#keys.stored(key));
+  }
+
+  /**
+   * Begins a transaction that puts no other keys than these. `isGrouped`: it may make several changes, so its records need
+   * space for the version of the last one.
+   */
+  begin(mode: Exclude<Mode, 'single'>, keys: readonly string[], isGrouped: boolean): void {
+    this.#reset();
+    for (const key of keys) this.removeIfExpired(key);
+    this.#mode = mode;
+    this.#mayDefer = !this.#budget.isUnused;
+    this.making = { hasHistory: this.#singleMaking.hasHistory, isAtomic: isGrouped, allocate: lastingRecord };
+  }
+
+  /**
+   * The fast path: begins a transaction that writes one key at most once, with one storage read and no lasting record. Returns
+   * false if the operation must be deferred. `isDiscarded`: no result refers to the old value, so the store may overwrite it.
+   */
+  beginSingle(key: string, isDiscarded: boolean): boolean {
+    const stored = this.#keys.stored(key, isDiscarded);
+    const cost = this.#budget.costOf(stored);
+    if (!this.#budget.allows(cost)) return false;
+    const record = this.#keys.current(key, this.stampMs, stored);
+    // Removing an expired or flushed record costs as much as a delete.
+    if (record !== stored) this.#budget.spend(cost);
+    this.#mode = 'single';
+    this.making = this.#singleMaking;
+    this.#readKey = key;
+    this.#readRecord = record;
+    return true;
+  }
+
+  /** The key's record; undefined if there is none. */
+  get(key: string): Uint8Array | undefined {
+    const write = this.#writes.length === 0 ? undefined : this.#lastWrites().get(key);
+    if (write !== undefined) return write.record;
+    if (key !== this.#readKey) {
+      this.#readKey = key;
+      this.#readRecord = this.#keys.visible(key);
+    }
+    return this.#readRecord;
+  }
+
+  /**
+   * Visits the keys of a range in order. Returns false if `visit` returned false or the scan budget ran out. `visit` must not
+   * write.
+   */
+  scan(range: KeyRange, visit: (key: string, record: Uint8Array) => boolean): boolean {
+    const written = this.#lastWrites();
+    const pending = [...written.values()].filter(({ key }) => isInRange(range, key));
+    pending.sort((a, b) => (a.key < b.key ? 1 : -1));
+    const visitPending = (through: string | null): boolean => {
+      for (let next = pending.at(-1); next !== undefined; next = pending.at(-1)) {
+        if (through !== null && next.key > through) break;
+        pending.pop();
+        if (next.record !== undefined && !visit(next.key, next.record)) return false;
+      }
+      return true;
+    };
+    for (const [key, record] of this.#keys.visibleIn(range)) {
+      if (++this.#scannedKeys > SCANNED_KEYS_MAX || !visitPending(key)) return false;
+      if (!written.has(key) && !visit(key, record)) return false;
+    }
+    return visitPending(null);
+  }
+
+  /** The record must have the next version. */
+  put(key: string, record: Uint8Array, isLock = false): void {
+    this.#write(isLock ? 'lock' : 'put', key, record, this.version + 1);
+  }
+
+  /** Replaces an existing record with one of the same version. Watches do not see this. */
+  touch(key: string, record: Uint8Array): void {
+    this.#write('touch', key, record, this.version);
+  }
+
+  /** The key must exist. */
+  delete(key: string): void {
+    this.#write('delete', key, undefined, this.version + 1);
+  }
+
+  isLeaseAlive(lease: number): boolean {
+    return this.#state.leases.isAlive(lease, this.stampMs);
+  }
+
+  /** The state beside the keys. Changes to it take effect at once, so they cannot be part of an atomic batch. */
+  unbuffered(): Pick<TxnState, 'leases' | 'removal' | 'access' | 'quotas'> {
+    this.#keys.hasNewDeadlines = true;
+    return this.#state;
+  }
+
+  /** Whether the batch's reply has space for a value of this size. The first value always fits. */
+  fitsReply(bytes: number): boolean {
+    const used = this.#replyBytes;
+    return used === 0 || bytes === 0 || used + bytes <= this.options.sessionReplyBytesMax;
+  }
+
+  /**
+   * Runs one of several operations. If it fails, it writes nothing, and the writes of the others stay buffered. Only an operation
+   * that `rewrites` the old value is charged: charging replacements would make some batches fail forever.
+   */
+  step<O extends KeyOp>(op: O, run: (txn: Txn, op: O) => OpResult, rewrites: boolean): OpResult {
+    this.#steps++;
+    const cost = rewrites ? this.#budget.costOf(this.get(op.key)) : 0;
+    if (!this.#budget.allows(cost)) return failed(this.#mayDefer ? 'deferred' : 'too-large');
+    const savepoint = this.#writes.length;
+    const result = run(this, op);
+    const replyBytes = result.value?.length ?? 0;
+    if (!this.fitsReply(replyBytes)) {
+      this.#rollBack(savepoint);
+      return failed('reply-too-large');
+    }
+    this.#replyBytes += replyBytes;
+    if (this.#writes.length > savepoint) this.#budget.spend(cost);
+    return result;
+  }
+
+  /** The index of the step to blame if the buffered writes together exceed a quota; otherwise null. */
+  stepOverQuota(): number | null {
+    const { quotas } = this.#state;
+    const index = quotas.isEmpty ? null : quotas.firstExcess(this.#writes);
+    return index === null ? null : (this.#writes[index] as Write).step;
+  }
+
+  /** Applies the buffered writes and returns the result, or aborts and returns the limit that they or the result exceed. */
+  commit(result: OpResult): OpResult {
+    if (this.stepOverQuota() !== null) return this.abort(failed('quota-exceeded'));
+    const replyBytes = result.value?.length ?? 0;
+    if (!this.fitsReply(replyBytes)) return this.abort(failed('reply-too-large'));
+    const charged = this.#charge();
+    if (charged !== 'ok') return this.abort(failed(charged));
+    this.#replyBytes += replyBytes;
+    const keys = this.#keys;
+    if (this.#mode !== 'single') keys.beginTransaction(this.version - keys.version);
+    for (const { kind, key, old, record } of this.#writes) {
+      if (record === undefined) keys.delete(key, old as Uint8Array);
+      else if (kind === 'touch') keys.touch(key, old as Uint8Array, record);
+      else keys.put(key, old, record, kind === 'lock');
+    }
+    this.#reset();
+    return result;
+  }
+
+  /** Discards the buffered writes and returns its argument. */
+  abort<Result>(result: Result): Result {
+    this.#reset();
+    return result;
+  }
+
+  #charge(): 'ok' | 'deferred' | 'too-large' {
+    if (this.#mode === 'steps') return 'ok';
+    let cost = 0;
+    for (const { old } of this.#writes) cost += this.#budget.costOf(old);
+    if (this.#mode === 'whole') return this.#budget.take(cost);
+    this.#budget.spend(cost);
+    return 'ok';
+  }
+
+  #write(kind: Write['kind'], key: string, record: Uint8Array | undefined, version: number): void {
+    this.#writes.push({ kind, key, old: this.get(key), record, version, step: this.#steps - 1 });
+  }
+
+  #lastWrites(): ReadonlyMap<string, Write> {
+    const index = (this.#index ??= new Map<string, Write>());
+    for (; this.#indexed < this.#writes.length; this.#indexed++) {
+      const write = this.#writes[this.#indexed] as Write;
+      index.set(write.key, write);
+    }
+    return index;
+  }
+
+  /** Discards all writes but the first `count`. */
+  #rollBack(count: number): void {
+    // Unlike setting the length, this keeps the array's memory.
+    while (this.#writes.length > count) this.#writes.pop();
+    if (this.#indexed <= count) return;
+    this.#index = null;
+    this.#indexed = 0;
+  }
+
+  #reset(): void {
+    this.#rollBack(0);
+    this.#steps = 0;
+    this.#scannedKeys = 0;
+    this.#readKey = null;
+  }
+}
