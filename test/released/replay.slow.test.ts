@@ -1,0 +1,126 @@
+/** Logs of releases 1 and 2 must replay to the same replies, records and state hashes as in the build of release 2. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { createPrng } from '#dist/base/prng.js';
+import { encodeCommand } from '#dist/kv/commands.js';
+import { set } from '#dist/kv/kv.test-support.js';
+import { table } from '#dist/kv/operations.js';
+import type { Op } from '#dist/kv/ops.js';
+import { oneKey, type Comparison, type TransactionStep } from '#dist/kv/transactions/transaction.js';
+import { allOf, everything } from '#dist/kv/transactions/transactions.test-support.js';
+import { RELEASE_2, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { drawOptions, RandomLog } from './replay/random-log.ts';
+import { loadReleased, Twins, type Released } from './replay/twins.ts';
+
+const skip = whyNotBuildable(RELEASE_2);
+const SEEDS = 100;
+const ENTRIES = 150;
+
+const load = async (): Promise<Released> => loadReleased(await releasedBuild(RELEASE_2));
+
+/** Of four logs, one stays at release 1, one upgrades halfway, and two start at release 2. */
+function replay(released: Released, seed: number): Twins {
+  const twins = new Twins(released, drawOptions(createPrng(-seed)));
+  const log = new RandomLog(seed, twins);
+  const upgradeAt = [Infinity, ENTRIES / 2, 0, 0][seed % 4];
+  for (let entry = 0; entry < ENTRIES; entry++) {
+    try {
+      if (entry === upgradeAt) log.upgrade(2);
+      log.advance();
+    } catch (cause) {
+      throw new Error(`seed ${seed} differs at entry ${entry}`, { cause });
+    }
+  }
+  twins.save();
+  return twins;
+}
+
+test('random logs of releases 1 and 2 replay as in the released build', { skip }, async () => {
+  const released = await load();
+  const seen = new Set<string>();
+  for (let seed = 1; seed <= SEEDS; seed++) for (const kind of replay(released, seed).seen) seen.add(kind);
+
+  const limits = ['deferred', 'too-large', 'quota-exceeded', 'reply-too-large', 'lease-not-found'];
+  const required = [
+    ...table
+      .filter(({ release }) => release <= 2)
+      .flatMap(({ name, hasKey }) =>
+        (hasKey ? ['plain', 'atomic'] : ['plain']).map(
+          (kind) => `${kind} ${name} ${name === 'delete' ? 'deleted' : 'ok'}`,
+        ),
+      ),
+    ...[...limits, 'not-found', 'not-applied'].map((status) => `plain transaction ${status}`),
+    ...['plain', 'atomic'].flatMap((kind) =>
+      [
+        'append deferred',
+        'append too-large',
+        'set quota-exceeded',
+        'getset reply-too-large',
+        'set fenced',
+      ].map((result) => `${kind} ${result}`),
+    ),
+    ...['plain access not-applied', 'malformed', 'access-changed', 'expired', 'compacted'],
+  ];
+  assert.deepEqual(
+    required.filter((kind) => !seen.has(kind)),
+    [],
+    'the logs reach every operation and limit',
+  );
+});
+
+test('the comparison detects a machine whose rewrite budget differs', { skip }, async () => {
+  const released = await load();
+  const planted: Released = {
+    ...released,
+    open: (options, storage) =>
+      released.open({ ...options, rewrittenBytesMax: (options.rewrittenBytesMax ?? 0) + 1 }, storage),
+  };
+  assert.throws(() => {
+    for (let seed = 1; seed <= SEEDS; seed++) replay(planted, seed);
+  }, /differs at entry/);
+});
+
+test('transactions reach the scan limit at the same key as in the released build', { skip }, async () => {
+  const twins = new Twins(await load(), {});
+  twins.upgrade(2, 0);
+  twins.apply(encodeCommand({ command: 'register' }), 0);
+  let number = 0;
+  const statusOf = (...ops: Op[]): string | undefined => {
+    const batch = {
+      command: 'batch',
+      session: 1,
+      number: ++number,
+      lowest: number,
+      atomic: false,
+      ops,
+    } as const;
+    const reply = twins.apply(encodeCommand(batch), number * 10);
+    return reply.status === 'ok' ? reply.results[0]?.status : reply.status;
+  };
+  statusOf(...Array.from({ length: 500 }, (_, i) => set(`key ${i}`, 'v')));
+
+  // 200 scans of 500 keys are exactly the limit, which conditions and steps have separately.
+  const exists: Comparison = { range: everything, by: 'changes', relation: 'greater', operand: 0 };
+  const conditions = Array.from({ length: 200 }, () => exists);
+  const count = (range = everything): TransactionStep => ({
+    step: 'get',
+    selection: allOf(range, { what: 'count' }),
+  });
+  const steps = Array.from({ length: 200 }, () => count());
+  const transact = (conditions: Comparison[], ifHeld: TransactionStep[], otherwise: TransactionStep[] = []) =>
+    statusOf({ op: 'transaction', transaction: { conditions, ifHeld, otherwise } });
+  assert.equal(transact(conditions, [...steps, count(oneKey('key 1'))]), 'ok');
+  assert.equal(transact([], [...steps, count({ start: 'key 99', end: null })]), 'too-large');
+
+  // A condition past the limit does not hold, and the expired keys of the other branch are still removed.
+  statusOf(set('expired', 'v', { ttlMs: 1 }));
+  const put: TransactionStep = {
+    step: 'put',
+    key: 'expired',
+    value: Buffer.from('v'),
+    lease: 0,
+    withPrevious: false,
+  };
+  assert.equal(transact([...conditions, { ...exists, range: oneKey('key 1') }], [], [put]), 'too-large');
+  assert.equal(twins.machine.stored('expired'), undefined);
+});

@@ -1,0 +1,201 @@
+/** Seeded logs of commands, drawn so that they often reach every limit of the state machine. */
+import { createPrng, type Prng } from '#dist/base/prng.js';
+import type { AccessChange } from '#dist/kv/access/access-change.js';
+import { encodeCommand, SERVER } from '#dist/kv/commands.js';
+import { EXPIRED } from '#dist/kv/fields.js';
+import { drawOp, type Draws } from '#dist/kv/op-draws.js';
+import { table } from '#dist/kv/operations.js';
+import type { BatchCommand, Op } from '#dist/kv/ops.js';
+import type { KvOptions } from '#dist/kv/options.js';
+import { comparedBy, oneKey, relations } from '#dist/kv/transactions/transaction.js';
+import type {
+  Comparison,
+  KeyRange,
+  Transaction,
+  TransactionStep,
+} from '#dist/kv/transactions/transaction.js';
+import type { Twins } from './twins.ts';
+
+const KEYS = ['a', 'a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'c'];
+const PREFIXES = ['', 'a', 'a/', 'b/'];
+
+/** Limits that a few small values reach. */
+export function drawOptions(prng: Prng): Partial<KvOptions> {
+  return {
+    valueBytesMax: 100,
+    longValueBytes: 70,
+    rewrittenBytesMax: prng.chance(0.7) ? 80 + prng.below(300) : 1e6,
+    sessionReplyBytesMax: prng.chance(0.7) ? 20 + prng.below(200) : 1e6,
+    sessionTtlMs: 1e9,
+    leasesMax: 4,
+    expiredKeysMax: 1 + prng.below(3),
+    purgedRecordsMax: 1 + prng.below(3),
+  };
+}
+
+export class RandomLog {
+  readonly #prng: Prng;
+  readonly #twins: Twins;
+  readonly #draws: Draws;
+  #stampMs = 0;
+  #session = 0;
+  #number = 0;
+  #lastLease = 0;
+  #lastBatch: Uint8Array | null = null;
+
+  constructor(seed: number, twins: Twins) {
+    const prng = createPrng(seed);
+    this.#prng = prng;
+    this.#twins = twins;
+    this.#draws = {
+      key: () => this.#pick(KEYS),
+      value: () => this.#value(),
+      change: () => this.#change(),
+      transaction: () => (prng.chance(0.02) ? null : this.#transaction(2)),
+      flags: () => prng.below(3),
+      ttl: () => this.#pick([0, 0, 0, EXPIRED, 1 + prng.below(60)]),
+      duration: () => 1 + prng.below(200),
+      version: () => this.#version(),
+      lease: () => this.#lease(),
+      number: () => BigInt(1 + prng.below(4)),
+    };
+    const reply = twins.apply(encodeCommand({ command: 'register' }), 0);
+    if (reply.status === 'registered') this.#session = reply.session;
+  }
+
+  upgrade(release: number): void {
+    this.#twins.upgrade(release, this.#stampMs);
+  }
+
+  /** Applies one entry. */
+  advance(): void {
+    const prng = this.#prng;
+    const twins = this.#twins;
+    this.#stampMs += this.#pick([0, 0, 1, 5, 20]);
+    if (prng.chance(0.03)) twins.save();
+    if (prng.chance(0.02)) twins.restart();
+    const count = 1 + prng.below(3);
+    for (let i = 0; i < count; i++) {
+      const reply = twins.apply(this.#command(), this.#stampMs, i === 0);
+      if (reply.status === 'ok')
+        for (const { lease } of reply.results) this.#lastLease = lease ?? this.#lastLease;
+    }
+  }
+
+  #command(): Uint8Array {
+    const prng = this.#prng;
+    if (prng.chance(0.07)) return this.#twins.machine.deadlineCommand(this.#stampMs);
+    if (prng.chance(0.01)) return encodeCommand({ command: 'compact', version: this.#version() });
+    if (prng.chance(0.05) && this.#lastBatch !== null) return this.#lastBatch;
+    const bytes = Buffer.from(encodeCommand(this.#batch()));
+    // One changed byte, mostly among the operations: malformed commands, transactions and access changes.
+    if (prng.chance(0.05) && bytes.length > 16) bytes[16 + prng.below(bytes.length - 16)] = prng.below(256);
+    this.#lastBatch = bytes;
+    return bytes;
+  }
+
+  #batch(): BatchCommand {
+    const prng = this.#prng;
+    const { machine } = this.#twins;
+    const atomic = prng.chance(0.35);
+    const ops = this.#repeat(6, () => this.#op(atomic));
+    const lock = this.#pick(KEYS);
+    const version = machine.access.version - (prng.chance(0.02) ? 1 : 0);
+    const number = ++this.#number;
+    return {
+      ...{ command: 'batch', session: this.#session, number, lowest: number, atomic, ops },
+      ...(prng.chance(0.05) && { fence: { lock, token: machine.stored(lock)?.version ?? 1 } }),
+      ...(version > 0 && { access: { user: SERVER, version } }),
+    };
+  }
+
+  #op(isAtomic: boolean): Op {
+    const prng = this.#prng;
+    // Most drawn operations fail. These keep the store filled, and let atomic batches succeed.
+    if (prng.chance(0.35)) {
+      const [key, value] = [this.#pick(KEYS), this.#value()];
+      if (prng.chance(0.4)) return { op: 'append', key, value: value.subarray(0, 5), when: 'always' };
+      return { op: 'set', key, value, flags: 0, ttlMs: this.#pick([0, 0, 30]), when: 'always' };
+    }
+    // A few operations are newer than the cluster. None is newer than the released build.
+    const release = prng.chance(0.01) ? 2 : this.#twins.machine.release;
+    const rows = table.filter((row) => row.release <= release && (row.hasKey || !isAtomic));
+    const transactions = rows.filter(({ name }) => name === 'transaction');
+    const row = this.#pick(transactions.length > 0 && prng.chance(0.3) ? transactions : rows);
+    return row.name === 'flush' && prng.chance(0.8) ? this.#op(isAtomic) : drawOp(prng, row, this.#draws);
+  }
+
+  #change(): AccessChange | null {
+    const prng = this.#prng;
+    const prefix = this.#pick(PREFIXES);
+    return this.#pick<AccessChange | null>([
+      { action: 'set-quota', prefix, keys: 1 + prng.below(5) },
+      { action: 'set-quota', prefix, bytes: prng.below(300) },
+      { action: 'remove-quota', prefix },
+      { action: 'remove-quota', prefix },
+      { action: 'set-user', user: 'ann', roles: [] },
+      null,
+    ]);
+  }
+
+  #transaction(depth: number): Transaction {
+    const steps = (): TransactionStep[] => this.#repeat(4, () => this.#step(depth));
+    return { conditions: this.#repeat(2, () => this.#comparison()), ifHeld: steps(), otherwise: steps() };
+  }
+
+  #comparison(): Comparison {
+    const by = this.#pick(comparedBy);
+    const operand = by === 'value' ? this.#value() : this.#pick([0, 1, this.#version(), this.#lease()]);
+    return { range: this.#range(), by, relation: this.#pick(relations), operand };
+  }
+
+  #step(depth: number): TransactionStep {
+    const prng = this.#prng;
+    const withPrevious = prng.chance(0.5);
+    if (depth > 0 && prng.chance(0.15))
+      return { step: 'transaction', transaction: this.#transaction(depth - 1) };
+    if (prng.chance(0.15)) return { step: 'delete', range: this.#range(), withPrevious };
+    if (prng.chance(0.55)) {
+      const value = prng.chance(0.1) ? null : this.#value();
+      const lease = this.#pick([0, 0, 0, 0, 0, 0, null, this.#lease()]);
+      return { step: 'put', key: this.#pick(KEYS), value, lease, withPrevious };
+    }
+    const bound = (): number => (prng.chance(0.1) ? this.#version() : 0);
+    return {
+      step: 'get',
+      selection: {
+        ...{ range: this.#range(), limit: prng.below(3), isDescending: prng.chance(0.3) },
+        ...{ modifiedMin: bound(), modifiedMax: bound(), createdMin: bound(), createdMax: bound() },
+        sortedBy: this.#pick(['key', 'key', ...comparedBy]),
+        what: this.#pick(['all', 'keys', 'count']),
+      },
+    };
+  }
+
+  #range(): KeyRange {
+    if (this.#prng.chance(0.5)) return oneKey(this.#pick(KEYS));
+    return { start: this.#pick(PREFIXES), end: this.#pick([null, ...KEYS]) };
+  }
+
+  #value(): Buffer {
+    const prng = this.#prng;
+    if (prng.chance(0.35)) return Buffer.from(String(prng.below(100)));
+    return Buffer.alloc(prng.below(103), 0x61 + prng.below(26));
+  }
+
+  #version(): number {
+    return this.#twins.machine.stored(this.#pick(KEYS))?.version ?? 0;
+  }
+
+  #lease(): number {
+    return Math.max(0, this.#lastLease - this.#prng.below(2));
+  }
+
+  #pick<const T>(choices: readonly T[]): T {
+    return choices[this.#prng.below(choices.length)] as T;
+  }
+
+  #repeat<T>(countMax: number, draw: () => T): T[] {
+    return Array.from({ length: this.#prng.below(countMax + 1) }, draw);
+  }
+}

@@ -1,0 +1,116 @@
+/** Today's state machine beside that of a released build: both get the same commands, and must agree after each. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { decodeCommand } from '#dist/kv/commands.js';
+import { open, type Opened } from '#dist/kv/kv.test-support.js';
+import type { KvStateMachine } from '#dist/kv/machine.js';
+import type { MemoryStorage } from '#dist/kv/memory-storage.js';
+import { namespaces, prefixRange } from '#dist/kv/namespaces.js';
+import type { Op } from '#dist/kv/ops.js';
+import type { KvOptions } from '#dist/kv/options.js';
+import { encodeResults, type Reply } from '#dist/kv/replies.js';
+import { decodeResult } from '#dist/kv/transactions/transaction-codec.js';
+
+/** The parts of a released build that are compared. Their signatures have not changed. */
+export interface Released {
+  readonly open: (options: Partial<KvOptions>, storage?: MemoryStorage) => Opened;
+  readonly encodeResults: typeof encodeResults;
+}
+
+export async function loadReleased(build: string): Promise<Released> {
+  const load = async <Module>(name: string): Promise<Module> =>
+    (await import(pathToFileURL(join(build, 'dist', 'kv', name)).href)) as Module;
+  const machines = await load<{ KvStateMachine: typeof KvStateMachine }>('machine.js');
+  const storages = await load<{ MemoryStorage: typeof MemoryStorage }>('memory-storage.js');
+  const replies = await load<Pick<Released, 'encodeResults'>>('replies.js');
+  return {
+    encodeResults: replies.encodeResults,
+    open(options, storage = new storages.MemoryStorage()) {
+      const machine = new machines.KvStateMachine(storage, options);
+      machine.load();
+      return { machine, storage };
+    },
+  };
+}
+
+const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+
+const entriesOf = ({ storage }: Opened, range: { start: string; end: string }): string[] =>
+  [...storage.range(range)].map(([key, value]) => `${JSON.stringify(key)} ${hex(value)}`);
+
+export class Twins {
+  /** The kinds of results seen, as `<batch kind> <operation> <status>`, and the statuses of other replies. */
+  readonly seen = new Set<string>();
+  readonly #released: Released;
+  readonly #options: Partial<KvOptions>;
+  #old: Opened;
+  #today: Opened;
+
+  constructor(released: Released, options: Partial<KvOptions>) {
+    this.#released = released;
+    this.#options = options;
+    this.#old = released.open(options);
+    this.#today = open(options);
+  }
+
+  get machine(): KvStateMachine {
+    return this.#today.machine;
+  }
+
+  apply(command: Uint8Array, stampMs: number, beginsEntry = true): Reply {
+    const expected = this.#old.machine.apply(command, stampMs, beginsEntry);
+    const reply = this.machine.apply(command, stampMs, beginsEntry);
+    if (reply.status === 'ok' && expected.status === 'ok') {
+      assert.equal(hex(encodeResults(reply.results)), hex(this.#released.encodeResults(expected.results)));
+      this.#inspect(command, reply);
+    } else {
+      assert.deepEqual(reply, expected);
+      this.seen.add(reply.status);
+    }
+    this.#compare(prefixRange(namespaces.record));
+    assert.equal(hex(this.machine.deadlineCommand(stampMs)), hex(this.#old.machine.deadlineCommand(stampMs)));
+    return reply;
+  }
+
+  upgrade(release: number, stampMs: number): void {
+    for (const { machine } of [this.#old, this.#today]) machine.upgrade(release, stampMs);
+  }
+
+  /** Compares everything that is stored, including sessions and the history. */
+  save(): void {
+    for (const { machine } of [this.#old, this.#today]) machine.save();
+    this.#compare({ start: '\0', end: '\xff' });
+  }
+
+  restart(): void {
+    this.save();
+    this.#old = this.#released.open(this.#options, this.#old.storage);
+    this.#today = open(this.#options, this.#today.storage);
+  }
+
+  #compare(range: { start: string; end: string }): void {
+    assert.deepEqual(entriesOf(this.#today, range), entriesOf(this.#old, range));
+    assert.equal(this.machine.stateHash(), this.#old.machine.stateHash());
+    assert.equal(this.machine.nextDeadlineMs(), this.#old.machine.nextDeadlineMs());
+  }
+
+  /** Notes the statuses, and checks that the result object of each transaction says what its encoding says. */
+  #inspect(command: Uint8Array, { results }: Extract<Reply, { status: 'ok' }>): void {
+    const batch = decodeCommand(command);
+    assert(batch?.command === 'batch');
+    for (const [i, { status, version, value, outcome }] of results.entries()) {
+      const op: Op | undefined = batch.ops[i];
+      this.seen.add(`${batch.atomic ? 'atomic' : 'plain'} ${op?.op} ${status}`);
+      if (op?.op !== 'transaction' || op.transaction === null || value === undefined || outcome === undefined)
+        continue;
+      assert.deepEqual(comparable(outcome), comparable(decodeResult(op.transaction, version, value)));
+    }
+  }
+}
+
+function comparable(value: unknown): unknown {
+  if (value instanceof Uint8Array) return hex(value);
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, comparable(field)]));
+}
