@@ -5,7 +5,7 @@ import { root } from './root.ts';
 /** Loads a module of the pages for browsers that needs no browser. */
 export async function loadPageModule<Module>(file: string): Promise<Module> {
   const { outputFiles } = await build({
-    entryPoints: [join(root, 'src', 'web', file)],
+    entryPoints: [join(root, 'src', file)],
     bundle: true,
     format: 'esm',
     write: false,
