@@ -1,7 +1,41 @@
-const CHARS_MAX = 40;
+import { limits } from './limits.ts';
 
-/** A value that somebody wrote as JSON, for the message that says what is wrong with it. */
+/**
+ * The beginning of a value as JSON, for an error message. It stops after `describedCharsMax` characters, and each level of nesting takes
+ * one, so that limit also bounds the recursion.
+ */
 export function describe(value: unknown): string {
-  const text = JSON.stringify(value) ?? 'nothing';
-  return text.length > CHARS_MAX ? `${text.slice(0, CHARS_MAX)}…` : text;
+  if (value === undefined) return 'nothing';
+  const { describedCharsMax } = limits;
+  let text = '';
+  for (const token of tokensOf(value)) {
+    text += token;
+    if (text.length > describedCharsMax) return `${text.slice(0, describedCharsMax)}…`;
+  }
+  return text;
+}
+
+function* tokensOf(value: unknown): Generator<string, undefined> {
+  if (typeof value === 'string') {
+    yield JSON.stringify(value.slice(0, limits.describedCharsMax));
+  } else if (typeof value !== 'object' || value === null) {
+    yield String(value);
+  } else if (Array.isArray(value) || value instanceof Uint8Array) {
+    yield '[';
+    for (let i = 0; i < value.length; i++) {
+      if (i > 0) yield ',';
+      yield* tokensOf(value[i]);
+    }
+    yield ']';
+  } else {
+    yield '{';
+    for (const [i, name] of Object.keys(value).entries()) {
+      if (i > 0) yield ',';
+      yield* tokensOf(name);
+      yield ':';
+      yield* tokensOf((value as Readonly<Record<string, unknown>>)[name]);
+    }
+    yield '}';
+  }
+  return undefined;
 }

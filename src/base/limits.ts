@@ -55,6 +55,20 @@ export const limits = {
   pinsMax: 64,
   pinMsMax: 60_000,
   pinnedBytesMax: 64 * MIB,
+  /** Levels of nesting in a request. A level of an etcd transaction takes three in JSON and two in Protocol Buffers. */
+  jsonDepthMax: 256,
+  protobufDepthMax: 128,
+  msgpackDepthMax: 32,
+  /** Levels of an etcd transaction, including the outermost. The log format of release 2 allows no more. */
+  transactionDepthMax: 50,
+  /**
+   * Values in one JSON or MessagePack message, and nested messages and list items in one Protocol Buffers request. Millions of tiny values
+   * fit into a request, and decoding them would stall the server for seconds.
+   */
+  decodedValuesMax: 262_144,
+  protobufItemsMax: 65_536,
+  /** Characters of a value that an error message quotes. */
+  describedCharsMax: 80,
   /** One frame between servers. */
   frameBytesMax: 64 * MIB,
   /** One piece of a snapshot. */
@@ -72,4 +86,9 @@ assert(
 assert(
   limits.connectionInFlightBytesMax <= limits.serverInFlightBytesMax,
   'one connection within the server',
+);
+assert(3 * (limits.transactionDepthMax + 1) < limits.jsonDepthMax, 'JSON holds the deepest transaction');
+assert(
+  2 * (limits.transactionDepthMax + 1) < limits.protobufDepthMax,
+  'protobuf holds the deepest transaction',
 );

@@ -1,18 +1,7 @@
 import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack';
 import { messageOf } from './errors.ts';
+import { limits } from './limits.ts';
 import { protocolError } from './protocol-error.ts';
-
-/**
- * Nesting that is read. Values of our own are five deep; a hostile one of 100,000 arrays must not get to the
- * decoder, which recurses.
- */
-const DEPTH_MAX = 32;
-
-/**
- * Values in one message. The longest lists of ours have some 40,000; a frame full of one-byte values would have
- * millions, and building those stalls a server for seconds.
- */
-const VALUES_MAX = 2 ** 18;
 
 const packr = new Packr({
   useRecords: false,
@@ -56,7 +45,7 @@ function head(token: number, length: number, size: 2 | 4): Buffer {
  * else. Bytes in the result alias `bytes`.
  */
 export function unpack(bytes: Buffer): unknown {
-  checkPlain(bytes);
+  checkPlain(bytes, limits.msgpackDepthMax);
   try {
     return packr.unpack(bytes) as unknown;
   } catch (cause) {
@@ -69,7 +58,8 @@ export function unpack(bytes: Buffer): unknown {
  * types (which make dates, patterns, errors and code of their own), no deep nesting, no millions of values, nothing
  * cut or left over.
  */
-function checkPlain(bytes: Buffer): void {
+export function checkPlain(bytes: Buffer, depthMax: number): void {
+  const { decodedValuesMax } = limits;
   /** Values that are still to come, per level of nesting. */
   const pending = [1];
   let values = 1;
@@ -87,8 +77,10 @@ function checkPlain(bytes: Buffer): void {
     if (at > bytes.length) throw protocolError('msgpack that ends too early');
     if (items === 0) continue;
     values += items;
-    if (values > VALUES_MAX) throw protocolError('msgpack of too many values');
-    if (pending.length > DEPTH_MAX) throw protocolError('msgpack that is nested too deeply');
+    if (values > decodedValuesMax)
+      throw protocolError(`msgpack has too many values: the limit is ${decodedValuesMax}`);
+    if (pending.length > depthMax)
+      throw protocolError(`msgpack is nested too deeply: the limit is ${depthMax} levels`);
     pending.push(items);
   }
   if (at !== bytes.length) throw protocolError('msgpack with bytes left over');

@@ -103,3 +103,15 @@ test('clients send what is for them alone, with numbers as all others are', () =
   assert.deepEqual(decodeSentOp(plain), increment);
   assert.equal(decodeOp(plain), null);
 });
+
+test('a transaction from a client is decoded only if it is plain MessagePack of a limited size', () => {
+  const decode = (hex: string): unknown => {
+    const op = decodeSentOp([17, null, Buffer.from(hex, 'hex')]);
+    return op?.op === 'transaction' && op.transaction !== null;
+  };
+  const nested = (depth: number): string =>
+    `939091${'94049091'.repeat(depth - 1)}9403c40161c0c2${'90'.repeat(depth)}`;
+  assert.equal(decode(nested(50)), true);
+  assert.equal(decode(nested(51)), false);
+  assert.equal(decode(`9390dd00010000${'9403c40161c0c2'.repeat(65_536)}90`), false);
+});

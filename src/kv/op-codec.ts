@@ -2,7 +2,11 @@
  * How operations stand in the log, and in what clients send: [code, key, ...fields], with null for the key of one that has
  * none. Fields that have their usual value and stand last are left out.
  */
-import { decodeKey, encodeKey, isUint } from './fields.ts';
+import { bufferOf } from '../base/buffer-of.ts';
+import { limits } from '../base/limits.ts';
+import { checkPlain } from '../base/msgpack.ts';
+import { decoded } from '../base/protocol-error.ts';
+import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
 import { rowOf, table, type AnyRow, type NamedField } from './operations.ts';
 import { isKeyOp, type Op } from './ops.ts';
 
@@ -41,13 +45,22 @@ const logged: Rows = new Map(table.map((row) => [row.code, row]));
 const sent: Rows = new Map(
   table
     .filter(({ isPublic }) => isPublic)
-    .map((row) => [row.code, { ...row, fields: row.fields.map(withAnyNumber) }]),
+    .map((row) => [row.code, { ...row, fields: row.fields.map(asSent) }]),
 );
 
-function withAnyNumber(field: NamedField): NamedField {
+function asSent(field: NamedField): NamedField {
+  if (field.kind === 'transaction')
+    return {
+      ...field,
+      decode: (encoded) => (isBytes(encoded) && !isPlainTransaction(encoded) ? null : field.decode(encoded)),
+    };
   if (field.kind !== 'number') return field;
   return { ...field, decode: (encoded) => field.decode(isUint(encoded) ? BigInt(encoded) : encoded) };
 }
+
+/** The decoder of the log trusts its input, so a client's bytes are checked first. A level of a transaction takes two of MessagePack. */
+const isPlainTransaction = (bytes: Uint8Array): boolean =>
+  decoded(() => checkPlain(bufferOf(bytes), 2 * limits.transactionDepthMax + 1)) === undefined;
 
 /** Null if the log cannot have this as an operation. */
 export const decodeOp = (encoded: unknown): Op | null => decode(encoded, logged);

@@ -29,8 +29,6 @@ const CODE = { get: 1, put: 2, delete: 3, transaction: 4 } as const;
 const sortedBy = ['key', ...comparedBy] as const;
 const wanted = ['all', 'keys', 'count'] as const;
 
-/** Transactions within transactions. */
-const DEPTH_MAX = 50;
 /** The bound of a range may be one byte longer than any key. */
 const BOUND_BYTES_MAX = limits.keyBytesCeiling + 1;
 
@@ -79,7 +77,7 @@ export function decodeTransaction(bytes: Uint8Array): Transaction | null {
   } catch {
     return null;
   }
-  return Array.isArray(fields) ? parse(fields, DEPTH_MAX) : null;
+  return Array.isArray(fields) ? parse(fields, limits.transactionDepthMax) : null;
 }
 
 function parse(

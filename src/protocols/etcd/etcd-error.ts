@@ -79,8 +79,13 @@ export function refusal(name: keyof typeof texts): EtcdError {
   return new EtcdError(code, `etcdserver: ${text}`);
 }
 
-/** What etcd says where kvraft says this; whatever is not here is the server's fault. */
-const names: Partial<Record<ErrorCode, keyof typeof texts>> = {
+/**
+ * etcd's equivalent of each error. If it has none, the error keeps its message and gets the gRPC status named here. There is no default,
+ * so a new error code does not compile without a row.
+ */
+const equivalents: Readonly<
+  Record<ErrorCode, keyof typeof texts | { readonly status: keyof typeof grpcCode }>
+> = {
   TIMEOUT: 'timeout',
   NOT_LEADER: 'noLeader',
   UNREACHABLE: 'noLeader',
@@ -96,12 +101,33 @@ const names: Partial<Record<ErrorCode, keyof typeof texts>> = {
   TOO_LARGE: 'requestTooLarge',
   COMPACTED: 'compacted',
   STORE_DAMAGED: 'corrupt',
+  LOG_DAMAGED: 'corrupt',
+  LEASE_LOST: 'leaseNotFound',
+  INVALID_ARGUMENT: { status: 'invalidArgument' },
+  NOT_FOUND: { status: 'notFound' },
+  VERSION_MISMATCH: { status: 'failedPrecondition' },
+  EXISTS: { status: 'failedPrecondition' },
+  NOT_A_NUMBER: { status: 'failedPrecondition' },
+  FENCED: { status: 'failedPrecondition' },
+  LOCK_LOST: { status: 'failedPrecondition' },
+  SNAPSHOT_EXPIRED: { status: 'unavailable' },
+  CLOSED: { status: 'unavailable' },
+  ABORTED: { status: 'cancelled' },
+  INVALID_CONFIG: { status: 'internal' },
+  WRONG_CLUSTER: { status: 'internal' },
+  WRONG_INCARNATION: { status: 'internal' },
+  DATA_LOCKED: { status: 'internal' },
+  PROTOCOL: { status: 'internal' },
+  INTERNAL: { status: 'internal' },
 };
 
 /** `isSilent`: whoever asks has shown nothing that could say who he is. */
 export function etcdErrorOf(error: EtcdError | KvraftError, isSilent = false): EtcdError {
   if (error instanceof EtcdError) return error;
   if (error.code === 'UNAUTHENTICATED' && isSilent) return refusal('userEmpty');
-  const name = names[error.code];
-  return name === undefined ? new EtcdError('internal', error.message) : refusal(name);
+  if (error.code === 'QUOTA_EXCEEDED' && error.retryable) return refusal('tooManyRequests');
+  const equivalent = equivalents[error.code];
+  return typeof equivalent === 'string'
+    ? refusal(equivalent)
+    : new EtcdError(equivalent.status, error.message);
 }

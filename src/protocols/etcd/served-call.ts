@@ -1,7 +1,8 @@
 import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { Call, Receiver, Stream } from './calls.ts';
-import { EtcdError, etcdErrorOf, grpcCode } from './etcd-error.ts';
+import { EtcdError, etcdErrorOf, grpcCode, refusal } from './etcd-error.ts';
 import type { GrpcMethod } from './grpc/grpc-method.ts';
 import type { StreamReceiver } from './http2/http2-stream.ts';
 import type { Draft } from './wire/message.ts';
@@ -10,6 +11,10 @@ import type { Draft } from './wire/message.ts';
 export const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024;
 /** What a request takes of the heap, about, besides its message. */
 const OVERHEAD_BYTES = 512;
+/** Flow control normally pauses a client far below this. It cannot while the server waits for a window update from that client. */
+const STREAM_BYTES_MAX = 8 * limits.connectionInFlightBytesMax;
+
+const notOneRequest = (): EtcdError => new EtcdError('internal', 'grpc: the client has to send one request');
 
 /** What a call asks of its connection. */
 export interface CallHost {
@@ -45,6 +50,8 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   #waiting: unknown[] = [];
   #hasEnded = false;
   #receiver: Receiver<unknown> | null = null;
+  /** Requests of a stream that its receiver still owes a response for. */
+  #unanswered = 0;
   #heldBytes = 0;
   #awaitedBytes = 0;
 
@@ -122,9 +129,18 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   /** The next request is whole, and takes so many bytes. */
   protected take(request: unknown, bytes: number): void {
     if (this.isOver) return;
-    this.#hold(bytes);
+    if (!this.isStream && this.#waiting.length > 0) return this.fail(notOneRequest());
+    if (this.#heldBytes > STREAM_BYTES_MAX) return this.breakOff(refusal('tooManyRequests'));
+    this.#hold(this.isStream ? bytes + OVERHEAD_BYTES : bytes);
     this.#waiting.push(request);
     this.#goOn();
+  }
+
+  /** A response of a stream was sent. */
+  protected responded(): void {
+    if (this.#unanswered === 0 || this.isOver) return;
+    this.#unanswered--;
+    this.#hold(-OVERHEAD_BYTES);
   }
 
   /** So much is kept of a request that is not whole. */
@@ -141,12 +157,13 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
       if (!this.#hasEnded) return;
       const [request] = this.#waiting;
       if (this.#waiting.length === 1) answer?.(request, this);
-      else this.fail(new EtcdError('internal', 'grpc: the client has to send one request'));
+      else this.fail(notOneRequest());
       return;
     }
+    if (this.method.answersEach) this.#unanswered += this.#waiting.length;
     for (const request of this.#waiting.splice(0)) this.#receiver?.received(request);
     if (this.#hasEnded) this.#receiver?.ended();
-    if (!this.isOver) this.#hold(OVERHEAD_BYTES - this.#heldBytes);
+    if (!this.isOver) this.#hold((1 + this.#unanswered) * OVERHEAD_BYTES - this.#heldBytes);
   }
 
   // Of who answers.

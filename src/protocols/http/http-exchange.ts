@@ -1,9 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { KvraftError, messageOf, type ErrorCode } from '../../base/errors.ts';
+import { parseJson } from '../../base/json.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
+import { BodyBuffer } from '../../wire/body-buffer.ts';
 import { etagOf } from './http-conditions.ts';
 import { challengesFor, type HttpSender } from './http-credentials.ts';
 import type { HttpConnection } from './http-connection.ts';
@@ -171,7 +173,7 @@ export class HttpExchange implements HttpSender {
       const message = 'the body is JSON, with Content-Type: application/json and without Content-Encoding';
       return this.fail(new KvraftError('INVALID_ARGUMENT', message), 415);
     }
-    this.receive(bytesMax, (body) => done(parseJson(body)), `the body has at most ${bytesMax} bytes here`);
+    this.receive(bytesMax, (body) => done(jsonOf(body)), `the body has at most ${bytesMax} bytes here`);
   }
 
   /** Receives the body. One of more than `bytesMax` bytes is refused, and `done` is not called then. */
@@ -185,18 +187,16 @@ export class HttpExchange implements HttpSender {
     const announced = Number(this.headers['content-length'] ?? bytesMax);
     if (announced > bytesMax) return refuse();
     this.#connection.receives(announced);
-    const chunks: Buffer[] = [];
-    let bytes = 0;
+    const body = new BodyBuffer();
     request.receive({
       received: (chunk) => {
-        bytes += chunk.length;
         this.#connection.arrived(chunk.length);
-        if (bytes <= bytesMax) chunks.push(chunk);
+        if (body.length + chunk.length <= bytesMax) body.append(chunk);
         else refuse();
       },
       ended: () => {
-        this.#connection.received(bytes);
-        this.orFail(() => done(Buffer.concat(chunks, bytes)));
+        this.#connection.received(body.length);
+        this.orFail(() => done(body.take()));
       },
     });
   }
@@ -249,10 +249,10 @@ export class HttpExchange implements HttpSender {
   }
 }
 
-function parseJson(body: Buffer): unknown {
+function jsonOf(body: Buffer): unknown {
   if (!isUtf8(body)) throw new KvraftError('INVALID_ARGUMENT', 'the body is no JSON: it is not in UTF-8');
   try {
-    return JSON.parse(body.toString('utf8'));
+    return parseJson(body.toString('utf8'));
   } catch (cause) {
     throw new KvraftError('INVALID_ARGUMENT', `the body is no JSON: ${messageOf(cause)}`, { cause });
   }

@@ -1,4 +1,5 @@
 /** What JSON in requests and answers may look like: one definition both reads a value and describes it. */
+import { describe } from '../../base/describe.ts';
 import { invalid } from './http-key-requests.ts';
 
 /** As JSON Schema has it, 2020-12. */
@@ -23,11 +24,7 @@ const shape = <T>(schema: Schema, is: string, parse: (value: unknown) => T | und
   },
 });
 
-/** Long values tell no more than short ones. */
-const shown = (value: unknown): string => {
-  const text = value === undefined ? 'left out' : JSON.stringify(value);
-  return text.length > 80 ? `${text.slice(0, 80)}…` : text;
-};
+const shown = (value: unknown): string => (value === undefined ? 'left out' : describe(value));
 
 export const text: Shape<string> = shape({ type: 'string' }, 'a text', (value) =>
   typeof value === 'string' ? value : undefined,

@@ -24,6 +24,13 @@ export function beginningOf(value: Uint8Array, bytesMax: number, style: ValueSty
 
 const BASE64: Schema = { contentEncoding: 'base64' };
 
+/** Not by `/=+$/`, which takes quadratic time on a long run of `=` that does not end the text. */
+function withoutPadding(base64: string): string {
+  let end = base64.length;
+  while (base64[end - 1] === '=') end--;
+  return base64.slice(0, end);
+}
+
 /** The fields that a value may stand in. */
 export const valueFields = {
   value: optional(text),
@@ -32,7 +39,7 @@ export const valueFields = {
       text,
       (written) => {
         const bytes = Buffer.from(written, 'base64');
-        if (bytes.toString('base64').replace(/=+$/, '') === written.replace(/=+$/, '')) return bytes;
+        if (withoutPadding(bytes.toString('base64')) === withoutPadding(written)) return bytes;
         throw invalid('base64 is the base64 of a value, as RFC 4648 has it');
       },
       BASE64,

@@ -52,9 +52,10 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     call: Asked,
     done: (result: TransactionResult, version: number) => void,
   ): void => {
-    carryOut({ op: 'transaction', transaction }, call, ({ version, outcome }) => {
+    carryOut({ op: 'transaction', transaction }, call, ({ status, version, outcome }) => {
       if (outcome !== undefined) done(outcome, version);
-      else call.fail(refusal('keyNotFound'));
+      else if (status === 'not-found') call.fail(refusal('keyNotFound'));
+      else call.fail(new EtcdError('invalidArgument', `the cluster rejected the transaction: ${status}`));
     });
   };
 

@@ -240,7 +240,7 @@ test('objects are cut apart wherever their text is cut', () => {
   const text = objects.map((object) => JSON.stringify(object)).join('\n ');
   for (let at = 0; at <= text.length; at++) {
     const values = new JsonValues();
-    const found = [...values.read(text.slice(0, at)), ...values.read(text.slice(at))];
+    const found = [text.slice(0, at), text.slice(at)].flatMap((part) => values.read(Buffer.from(part)));
     assert.deepEqual(
       found.map((each) => JSON.parse(each) as unknown),
       objects,

@@ -43,6 +43,7 @@ export class Http1Exchange implements HttpReply, CallHost {
   write(text: string): void {
     this.#begin();
     this.#request.write(Buffer.from(text));
+    this.#regulate();
   }
 
   end(): void {
@@ -85,12 +86,18 @@ export class Http1Exchange implements HttpReply, CallHost {
 
   holds(bytes: number): void {
     this.#heldBytes += bytes;
-    if (this.#heldBytes > limits.connectionInFlightBytesMax) this.#request.pause();
-    else this.#request.resume();
+    this.#regulate();
   }
 
   awaits(): void {
     // A body has a limited length.
+  }
+
+  /** A client that does not read its responses is not read either. */
+  #regulate(): void {
+    if (this.#heldBytes + this.#request.unsentBytes > limits.connectionInFlightBytesMax)
+      this.#request.pause();
+    else this.#request.resume();
   }
 
   #begin(): void {
@@ -99,6 +106,7 @@ export class Http1Exchange implements HttpReply, CallHost {
   }
 
   #sent(call: ServedCall): void {
+    this.#regulate();
     if (!this.#lackedRoom || !this.hasCapacity) return;
     this.#lackedRoom = false;
     for (const callback of this.#waitForCapacity.splice(0)) callback();

@@ -1,5 +1,6 @@
-import { StringDecoder } from 'node:string_decoder';
 import type { KvraftError } from '../../../base/errors.ts';
+import { parseJson } from '../../../base/json.ts';
+import { BodyBuffer } from '../../../wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
 import { REQUEST_BYTES_MAX, ServedCall, type CallHost } from '../served-call.ts';
@@ -10,7 +11,7 @@ import { answerJson, type HttpReply } from './http-reply.ts';
 import { JsonValues } from './json-values.ts';
 
 /** The longest request that etcd takes, in base64, and some room for what is around it. */
-const BODY_CHARS_MAX = 2.5 * 1024 * 1024;
+const BODY_BYTES_MAX = 2.5 * 1024 * 1024;
 
 /** What gRPC's codes are in HTTP; all others: 500. */
 const httpStatuses: Readonly<Record<number, number>> = {
@@ -30,32 +31,30 @@ const httpStatuses: Readonly<Record<number, number>> = {
 /** One request in JSON: the same to those who answer as one by gRPC. */
 export class JsonCall extends ServedCall {
   readonly #reply: HttpReply;
-  readonly #characters = new StringDecoder('utf8');
-  /** Of one request with one answer. */
-  #body = '';
-  /** Of all others. */
-  readonly #values = new JsonValues();
+  /** Null for a unary call. */
+  readonly #values: JsonValues | null;
+  /** Of the request that is incomplete. */
+  readonly #body: BodyBuffer;
 
   constructor(method: GrpcMethod, reply: HttpReply, host: CallHost, deadlineMs: number) {
     super(method, host, deadlineMs);
     this.#reply = reply;
+    this.#values = method.streams ? new JsonValues() : null;
+    this.#body = this.#values?.rest ?? new BodyBuffer();
   }
 
   received(bytes: Buffer): void {
     if (this.isOver) return;
-    const text = this.#characters.write(bytes);
-    if (this.isStream) this.#takeAll(this.#values.read(text));
-    else this.#body += text;
-    const begun = this.isStream ? this.#values.rest.trim() : this.#body;
-    if (begun.length > BODY_CHARS_MAX) this.breakOff(refusal('requestTooLarge'));
-    else if (!this.isOver) this.await(begun.length);
+    if (this.#values === null) this.#body.append(bytes);
+    else this.#takeAll(this.#values.read(bytes));
+    if (this.#body.length > BODY_BYTES_MAX) this.breakOff(refusal('requestTooLarge'));
+    else if (!this.isOver) this.await(this.#body.length);
   }
 
   override ended(): void {
     if (this.isOver) return;
     this.await(0);
-    const rest = this.isStream ? this.#values.rest.trim() : this.#body || '{}';
-    this.#body = '';
+    const rest = this.#body.take().toString() || (this.isStream ? '' : '{}');
     if (rest !== '') this.#takeAll([rest]);
     if (!this.isOver) super.ended();
   }
@@ -71,6 +70,7 @@ export class JsonCall extends ServedCall {
   send(response: Draft<unknown>): void {
     if (this.isOver) return;
     this.#reply.write(`${JSON.stringify({ result: toJson(this.method.response, response as object) })}\n`);
+    this.responded();
   }
 
   end(): void {
@@ -92,6 +92,7 @@ export class JsonCall extends ServedCall {
   /** Takes the requests that these texts are. Where one is none, the call fails. */
   #takeAll(texts: readonly string[]): void {
     for (const text of texts) {
+      if (this.isOver) return;
       const request = this.#read(text);
       if (request instanceof EtcdError) return this.breakOff(request);
       this.take(request, text.length);
@@ -101,7 +102,7 @@ export class JsonCall extends ServedCall {
   #read(text: string): unknown {
     const { request: message } = this.method;
     try {
-      const request = fromJson(message, JSON.parse(text));
+      const request = fromJson(message, parseJson(text));
       // What is longer as a message is so in JSON, too.
       const isLong = text.length > REQUEST_BYTES_MAX;
       if (isLong && encodeMessage(message, request as object).length > REQUEST_BYTES_MAX)

@@ -1,33 +1,36 @@
-/** Cuts the objects apart that stand one behind the other in a text, as it comes. */
+import { BodyBuffer } from '../../../wire/body-buffer.ts';
+
+const SPACE = 0x20;
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+
+/** Splits a stream of JSON objects as it arrives. Looks at each byte once, and drops the white space between objects. */
 export class JsonValues {
-  #text = '';
-  /** How far the text was looked at, and how many braces are open there. */
-  #at = 0;
+  /** What has arrived after the last complete object. */
+  readonly rest = new BodyBuffer();
   #depth = 0;
   #isInString = false;
+  #isEscaped = false;
 
-  /** The texts of the objects that are whole now. */
-  read(more: string): string[] {
-    this.#text += more;
-    const whole: string[] = [];
-    for (; this.#at < this.#text.length; this.#at++) {
-      const character = this.#text[this.#at];
-      if (this.#isInString) {
-        if (character === '\\') this.#at++;
-        else if (character === '"') this.#isInString = false;
-      } else if (character === '"') this.#isInString = true;
-      else if (character === '{') this.#depth++;
-      else if (character === '}' && --this.#depth === 0) {
-        whole.push(this.#text.slice(0, this.#at + 1));
-        this.#text = this.#text.slice(this.#at + 1);
-        this.#at = -1;
-      }
+  /** Returns the texts of the objects that this chunk completes. */
+  read(chunk: Buffer): string[] {
+    const complete: string[] = [];
+    let start = 0;
+    for (let at = 0; at < chunk.length; at++) {
+      const byte = chunk[at] as number;
+      if (this.#isEscaped) this.#isEscaped = false;
+      else if (byte === QUOTE) this.#isInString = !this.#isInString;
+      else if (this.#isInString) this.#isEscaped = byte === BACKSLASH;
+      else if (byte === OPEN_OBJECT) this.#depth++;
+      else if (byte === CLOSE_OBJECT && --this.#depth === 0) {
+        this.rest.append(chunk.subarray(start, at + 1));
+        complete.push(this.rest.take().toString());
+        start = at + 1;
+      } else if (byte <= SPACE && at === start && this.rest.length === 0) start++;
     }
-    return whole;
-  }
-
-  /** What has come behind the last whole one. */
-  get rest(): string {
-    return this.#text;
+    if (start < chunk.length) this.rest.append(chunk.subarray(start));
+    return complete;
   }
 }

@@ -1,15 +1,19 @@
 import type { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { Http2Stream } from '../http2/http2-stream.ts';
 import { REQUEST_BYTES_MAX, ServedCall, type CallHost } from '../served-call.ts';
 import { encodeStatusText, GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../wire/grpc-messages.ts';
 import { encodeFields } from '../wire/hpack.ts';
 import type { Draft } from '../wire/message.ts';
-import { decodeMessage, encodeMessage } from '../wire/protobuf.ts';
+import { encodeMessage, MessageReader } from '../wire/protobuf.ts';
 import type { GrpcMethod } from './grpc-method.ts';
 
 /** What is read of a request that is too long, to say so. */
 const READ_BYTES_MAX = REQUEST_BYTES_MAX + 512 * 1024;
+
+/** Approximate heap size of a decoded message or list item. */
+const ITEM_BYTES = 128;
 
 const HEAD_FIELDS = { ':status': '200', 'content-type': 'application/grpc' } as const;
 const HEAD = encodeFields(HEAD_FIELDS);
@@ -27,14 +31,18 @@ export class GrpcCall extends ServedCall {
   }
 
   received(bytes: Buffer): void {
+    if (this.isOver) return;
     const messages = this.#reader.read(bytes);
     this.await(this.#reader.announcedBytes);
     for (const message of messages) {
       if (message.length > REQUEST_BYTES_MAX) return this.breakOff(refusal('requestTooLarge'));
-      const request = decodeMessage(this.method.request, message);
+      const reader = new MessageReader(message, limits.protobufItemsMax);
+      const request = reader.read(this.method.request);
+      if (reader.excess !== null) return this.breakOff(new EtcdError('invalidArgument', reader.excess));
       if (request === null)
         return this.breakOff(new EtcdError('internal', 'grpc: the request cannot be read'));
-      this.take(request, message.length);
+      this.take(request, message.length + reader.items * ITEM_BYTES);
+      if (this.isOver) return;
     }
     if (this.#reader.fault === 'compressed')
       this.breakOff(new EtcdError('unimplemented', 'grpc: this server takes no compressed requests'));
@@ -56,6 +64,7 @@ export class GrpcCall extends ServedCall {
     if (this.isOver) return;
     this.#sendHead();
     this.#http.data(this.#encode(response));
+    this.responded();
   }
 
   end(): void {

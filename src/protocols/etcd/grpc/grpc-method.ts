@@ -9,6 +9,7 @@ interface Known {
   readonly counts: MethodCounts;
   /** As in a `Method`. */
   readonly waits: boolean;
+  readonly answersEach: boolean;
 }
 
 /** What is behind a path; an answer that is null has to be written yet. */
@@ -27,8 +28,18 @@ export function grpcMethods(answers: AllAnswers, counts = new GrpcCounts()): Rea
   const methods = new Map<string, GrpcMethod>();
   for (const [service, all] of Object.entries(services)) {
     const given = answers[service as keyof AllAnswers] as Readonly<Record<string, unknown>> | undefined;
-    for (const [name, { request, response, streams, waits = false }] of Object.entries<Method>(all)) {
-      const method = { request, response, streams, waits, counts: counts.add(service, name, streams) };
+    for (const [
+      name,
+      { request, response, streams, waits = false, answersEach = false },
+    ] of Object.entries<Method>(all)) {
+      const method = {
+        request,
+        response,
+        streams,
+        waits,
+        answersEach,
+        counts: counts.add(service, name, streams),
+      };
       // The types of both tables say that they fit.
       methods.set(`/${service}/${name}`, { ...method, answer: given?.[name] ?? null } as GrpcMethod);
     }

@@ -20,12 +20,15 @@ import {
 import { Http2Session } from './http2-session.ts';
 import { nobody, type Http2Stream } from './http2-stream.ts';
 
-const FIELDS = encodeFields({
-  ...{ ':method': 'POST', ':scheme': 'http', ':path': '/etcdserverpb.KV/Range' },
-  'content-type': 'application/grpc',
-});
+const fieldsOf = (path: string): Buffer =>
+  encodeFields({ ':method': 'POST', ':scheme': 'http', ':path': path, 'content-type': 'application/grpc' });
+const FIELDS = fieldsOf('/etcdserverpb.KV/Range');
+const EMPTY_MESSAGE = Buffer.alloc(5);
 const { headers, continuation, resetStream, settings, ping, data, goAway, windowUpdate } = frameType;
 const { endHeaders, endStream } = frameFlag;
+
+const nothing = (): void => undefined;
+const ignoring = { received: nothing, ended: nothing, abandoned: nothing, onCapacity: nothing };
 
 /** A client that says what it likes, to a server whose keys are never read to the end. */
 class Bench {
@@ -37,7 +40,12 @@ class Bench {
   begun = 0;
 
   constructor() {
-    const methods = grpcMethods({ 'etcdserverpb.KV': { Range: () => void this.begun++ } });
+    const methods = grpcMethods({
+      'etcdserverpb.KV': { Range: () => void this.begun++ },
+      // Responds to each request at once.
+      'etcdserverpb.Watch': { Watch: (stream) => ({ ...ignoring, received: () => stream.send({}) }) },
+      'etcdserverpb.Lease': { LeaseKeepAlive: () => ignoring },
+    });
     const { clock } = this;
     const setup = {
       methods,
@@ -185,5 +193,100 @@ test('what breaks the rules ends the connection, and tells by which', () => {
     const bench = new Bench();
     act(bench);
     assert.equal(bench.end, code);
+  }
+});
+
+test('the second message of a unary call is an error, even if it is empty', () => {
+  const bench = new Bench();
+  bench.send(headers, endHeaders, 1, FIELDS);
+  bench.send(data, 0, 1, EMPTY_MESSAGE);
+  assert.ok(bench.frames().every(({ stream }) => stream === 0));
+  bench.send(data, 0, 1, EMPTY_MESSAGE);
+  const status = bench.frames().find(({ type }) => type === headers);
+  assert.match(String(status?.payload), /the client has to send one request/);
+  assert.equal(bench.begun, 0);
+});
+
+test('empty messages of a stream count as in flight until they are answered', () => {
+  const bench = new Bench();
+  bench.send(headers, endHeaders, 1, fieldsOf('/etcdserverpb.Lease/LeaseKeepAlive'));
+  for (let i = 0; i < 10; i++) bench.send(data, 0, 1, Buffer.alloc(1_000 * EMPTY_MESSAGE.length));
+  assert.ok(bench.stream.paused);
+});
+
+test('a client that keeps asking and opens no window for the responses is disconnected', () => {
+  const bench = new Bench();
+  bench.send(headers, endHeaders, 1, fieldsOf('/etcdserverpb.Watch/Watch'));
+  for (let i = 0; i < 50 && !bench.stream.ended; i++)
+    bench.send(data, 0, 1, Buffer.alloc(3_000 * EMPTY_MESSAGE.length));
+  assert.equal(bench.end, errorCode.calmDown);
+});
+
+test('trailers after the end of a request do not execute it again', () => {
+  const bench = new Bench();
+  bench.send(headers, endHeaders, 1, FIELDS);
+  bench.send(data, endStream, 1, EMPTY_MESSAGE);
+  bench.send(headers, endHeaders | endStream, 1);
+  assert.deepEqual([bench.begun, bench.end], [1, errorCode.streamClosed]);
+});
+
+test('a SETTINGS frame has at most 32 whole entries', () => {
+  for (const [bytes, end] of [
+    [32 * 6, null],
+    [33 * 6, errorCode.calmDown],
+    [7, errorCode.frameSize],
+  ] as const) {
+    const bench = new Bench();
+    bench.send(settings, 0, 0, Buffer.alloc(bytes));
+    assert.equal(bench.end, end);
+  }
+});
+
+test('a new initial window applies to the streams that are open', () => {
+  const bench = new Bench();
+  const initialWindow = (bytes: number): void => bench.send(settings, 0, 0, Buffer.of(0, 4), uint32(bytes));
+  const sent = (): number[] =>
+    bench.frames().flatMap(({ type, payload }) => (type === data ? [payload.length] : []));
+  initialWindow(0);
+  bench.send(headers, endHeaders, 1, fieldsOf('/etcdserverpb.Watch/Watch'));
+  bench.send(data, 0, 1, EMPTY_MESSAGE);
+  assert.deepEqual(sent(), []);
+  initialWindow(3);
+  assert.deepEqual(sent(), [3]);
+  initialWindow(1);
+  bench.send(windowUpdate, 0, 1, uint32(3));
+  assert.deepEqual(sent(), [1]);
+});
+
+test('resets that the client provokes count like those that it sends', () => {
+  const bench = new Bench();
+  for (let id = 1; id < 4_000 && !bench.stream.ended; id += 2) {
+    bench.send(headers, endHeaders, id, FIELDS);
+    bench.send(data, endStream, id, EMPTY_MESSAGE);
+    bench.send(windowUpdate, 0, id, uint32(2 ** 31 - 1));
+  }
+  assert.deepEqual([bench.begun, bench.end], [1_001, errorCode.calmDown]);
+});
+
+test('frames on a closed stream are limited', () => {
+  for (const [type, flags, ...parts] of [
+    [data, 0, Buffer.alloc(1)],
+    [headers, endHeaders],
+    [windowUpdate, 0, uint32(1)],
+  ] as const) {
+    const bench = new Bench();
+    bench.send(headers, endHeaders, 1, FIELDS);
+    bench.send(resetStream, 0, 1, uint32(errorCode.cancel));
+    for (let i = 0; i < 11_000 && !bench.stream.ended; i++) bench.send(type, flags, 1, ...parts);
+    assert.equal(bench.end, errorCode.calmDown, `type ${type}`);
+  }
+});
+
+test('the body of a request that has already failed does not count against the client', () => {
+  const bench = new Bench();
+  for (let id = 1; id < 24_000; id += 2) {
+    bench.send(headers, endHeaders, id, fieldsOf('/unknown'));
+    bench.send(data, endStream, id, EMPTY_MESSAGE);
+    assert.equal(bench.end, null);
   }
 });

@@ -24,10 +24,15 @@ const STREAM_WINDOW = 4 * 1024 * 1024;
 const CONNECTION_WINDOW = 16 * 1024 * 1024;
 const HEADER_BYTES_MAX = 32 * 1024;
 const STREAMS_MAX = 10_000;
-/** Requests that a client takes back before they are answered, at once and a second: each has cost something. */
+/** Streams that a client resets, or makes the server reset, before they are answered: the burst, and the rate per second. */
 const RESETS = [1_000, 100] as const;
-/** Frames that bring nothing, likewise. */
+/** Likewise for frames that advance no request: pings, settings, empty data, refused streams, and frames on closed streams. */
 const IDLE_FRAMES = [10_000, 1_000] as const;
+/** Entries of one SETTINGS frame; the default of nghttp2. */
+const SETTINGS_MAX = 32;
+const SETTING_BYTES = 6;
+/** Responses that wait for a window update. The client is read meanwhile, so it could ask for more without end. */
+const BLOCKED_MESSAGES_MAX = 100_000;
 
 export interface Http2Host {
   /** A client has begun a request with these header fields. */
@@ -56,6 +61,11 @@ export class Http2Session implements StreamHost {
   #owesTableSize = false;
   #receivedBytes = 0;
   #blockedBytes = 0;
+  #blockedMessages = 0;
+  /** Frames that may arrive on closed streams for free: a window update for each DATA frame sent, and the rest of a request that failed early. */
+  #lateFramesAllowed = 0;
+  /** A window of all streams has grown. They are visited once per chunk of input, not once per frame. */
+  #hasMoreWindow = false;
   /** Header fields of which more is to come. */
   #begun: {
     readonly stream: number;
@@ -100,6 +110,9 @@ export class Http2Session implements StreamHost {
     this.#reader.push(chunk);
     try {
       for (let frame = this.#reader.next(); frame !== null; frame = this.#reader.next()) this.#onFrame(frame);
+      if (this.#hasMoreWindow) this.#goOn();
+      if (this.#blockedMessages > BLOCKED_MESSAGES_MAX)
+        throw new Http2Error(errorCode.calmDown, 'too many responses are unread');
     } catch (error) {
       if (!(error instanceof Http2Error) && !(error instanceof HpackError)) throw error;
       this.#fail(error instanceof Http2Error ? error.code : errorCode.compression, messageOf(error));
@@ -136,10 +149,16 @@ export class Http2Session implements StreamHost {
   sendData(stream: Http2Stream, data: Buffer, trailers: Buffer | null): number {
     let sent = 0;
     while (sent < data.length) {
-      const bytes = Math.min(data.length - sent, stream.window, this.#window, FRAME_BYTES_MAX);
+      const bytes = Math.min(
+        data.length - sent,
+        this.#streamWindow + stream.credit,
+        this.#window,
+        FRAME_BYTES_MAX,
+      );
       if (bytes <= 0) break;
       this.output.frame(frameType.data, 0, stream.id, data.subarray(sent, sent + bytes));
-      stream.window -= bytes;
+      this.#lateFramesAllowed++;
+      stream.credit -= bytes;
       this.#window -= bytes;
       sent += bytes;
     }
@@ -159,11 +178,13 @@ export class Http2Session implements StreamHost {
     this.#streams.delete(id);
     // Whatever else the client sends for it is of no use.
     if (!hasEnded && !this.#hasFailed) {
+      this.#lateFramesAllowed += 2;
       this.output.frame(frameType.resetStream, 0, id, uint32(errorCode.none));
     }
   }
 
-  blocked(bytes: number): void {
+  blocked(bytes: number, messages: number): void {
+    this.#blockedMessages += messages;
     this.#blockedBytes += bytes;
   }
 
@@ -204,9 +225,13 @@ export class Http2Session implements StreamHost {
     if (!this.#idleFrames.take()) throw new Http2Error(errorCode.calmDown, 'too many frames bring nothing');
   }
 
+  #countReset(): void {
+    if (!this.#resets.take()) throw new Http2Error(errorCode.calmDown, 'too many streams were reset');
+  }
+
   #onReset(stream: Http2Stream | null): void {
     if (stream === null) return this.#bringsNothing();
-    if (!this.#resets.take()) throw new Http2Error(errorCode.calmDown, 'too many requests are taken back');
+    this.#countReset();
     stream.hasEnded = true;
     stream.abandon();
   }
@@ -227,7 +252,8 @@ export class Http2Session implements StreamHost {
       this.output.frame(frameType.windowUpdate, 0, 0, uint32(this.#receivedBytes));
       this.#receivedBytes = 0;
     }
-    if (stream === null) return;
+    // Large frames cost little per byte, and megabytes of them may be in flight when a request fails.
+    if (stream === null) return length < FRAME_BYTES_MAX / 2 ? this.#onLateFrame() : undefined;
     if (stream.hasEnded) throw new Http2Error(errorCode.streamClosed, 'there is data behind the end');
     const isEnd = (frame.flags & frameFlag.endStream) !== 0;
     stream.receivedBytes += length;
@@ -238,6 +264,12 @@ export class Http2Session implements StreamHost {
     if (content.length > 0) stream.receiver?.received(content);
     else if (!isEnd) this.#bringsNothing();
     if (isEnd) this.#end(stream);
+  }
+
+  /** A frame on a closed stream. */
+  #onLateFrame(): void {
+    if (this.#lateFramesAllowed > 0) this.#lateFramesAllowed--;
+    else this.#bringsNothing();
   }
 
   #end(stream: Http2Stream): void {
@@ -270,13 +302,15 @@ export class Http2Session implements StreamHost {
     if (id <= this.#lastStream) {
       // Behind the data; none of them mean anything here.
       const stream = this.#known(id);
-      if (stream !== null && isEnd) this.#end(stream);
-      return;
+      if (stream?.hasEnded === true)
+        throw new Http2Error(errorCode.streamClosed, 'headers after the end of a stream');
+      return stream !== null && isEnd ? this.#end(stream) : this.#bringsNothing();
     }
     if (id % 2 === 0) throw new Http2Error(errorCode.protocol, 'clients begin streams with odd numbers');
     this.#lastStream = id;
-    const stream = new Http2Stream(id, this.#streamWindow, this);
+    const stream = new Http2Stream(id, this);
     if (this.#isClosing || this.#streams.size >= STREAMS_MAX) {
+      this.#bringsNothing();
       this.reset(stream, errorCode.refusedStream);
       return;
     }
@@ -290,37 +324,47 @@ export class Http2Session implements StreamHost {
   #onSettings({ flags, payload }: Frame): void {
     this.#bringsNothing();
     if ((flags & frameFlag.ack) !== 0) return;
-    for (let at = 0; at + 6 <= payload.length; at += 6) {
+    if (payload.length % SETTING_BYTES !== 0)
+      throw new Http2Error(errorCode.frameSize, `a setting has ${SETTING_BYTES} bytes`);
+    if (payload.length > SETTINGS_MAX * SETTING_BYTES)
+      throw new Http2Error(
+        errorCode.calmDown,
+        `too many settings in one frame: the limit is ${SETTINGS_MAX}`,
+      );
+    for (let at = 0; at < payload.length; at += SETTING_BYTES) {
       const name = payload.readUInt16BE(at);
       if (name === setting.tableBytesMax) this.#owesTableSize = true;
       if (name === setting.initialWindow) this.#changeWindow(payload.readUInt32BE(at + 2));
     }
     this.output.frame(frameType.settings, frameFlag.ack, 0);
-    this.#goOn();
   }
 
   #changeWindow(window: number): void {
     if (window > WINDOW_MAX) throw new Http2Error(errorCode.flowControl, 'the window is too large');
-    for (const stream of this.#streams.values()) stream.window += window - this.#streamWindow;
+    this.#hasMoreWindow ||= window > this.#streamWindow;
     this.#streamWindow = window;
   }
 
   #onWindow({ stream: id, payload }: Frame): void {
     if (payload.length !== 4) throw new Http2Error(errorCode.frameSize, 'a window has four bytes');
     const more = payload.readUInt32BE(0) & WINDOW_MAX;
+    if (more === 0) return this.#bringsNothing();
     if (id === 0) {
       this.#window += more;
       if (this.#window > WINDOW_MAX) throw new Http2Error(errorCode.flowControl, 'the window is too large');
-      return this.#goOn();
+      this.#hasMoreWindow = true;
+      return;
     }
     const stream = this.#known(id);
-    if (stream === null) return;
-    stream.window += more;
-    if (stream.window > WINDOW_MAX) return stream.reset(errorCode.flowControl);
-    stream.goOn();
+    if (stream === null) return this.#onLateFrame();
+    stream.credit += more;
+    if (this.#streamWindow + stream.credit <= WINDOW_MAX) return stream.goOn();
+    this.#countReset();
+    stream.reset(errorCode.flowControl);
   }
 
   #goOn(): void {
+    this.#hasMoreWindow = false;
     if (this.#blockedBytes === 0) return;
     for (const stream of this.#streams.values()) {
       if (this.#window <= 0) return;

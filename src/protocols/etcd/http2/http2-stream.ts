@@ -1,3 +1,5 @@
+import { RingQueue } from '../../../base/ring-queue.ts';
+
 /** What is told of a request to who answers it. */
 export interface StreamReceiver {
   /** The next piece of the body; it aliases what was received. */
@@ -29,8 +31,8 @@ export interface StreamHost {
   reset(stream: Http2Stream, code: number): void;
   /** It has sent all. */
   finished(stream: Http2Stream): void;
-  /** So many bytes more are held back, or less. */
-  blocked(bytes: number): void;
+  /** The bytes and the messages that wait for a window update have changed by these amounts. */
+  blocked(bytes: number, messages: number): void;
 }
 
 /** One request and its answer. */
@@ -38,22 +40,21 @@ export class Http2Stream {
   readonly id: number;
   readonly #host: StreamHost;
   receiver: StreamReceiver | null = null;
-  /** What the client takes of this stream. */
-  window: number;
+  /** The send window of this stream minus the initial window, which the client can change for all streams at once. */
+  credit = 0;
   /** What the client has sent since it was last told that it may send more. */
   receivedBytes = 0;
   /** The client sends no more. */
   hasEnded = false;
   /** Held back, as the client takes no more now. */
-  #blocked: Buffer[] = [];
+  #blocked: RingQueue<Buffer> | null = null;
   #blockedBytes = 0;
   /** Behind all data; null: not known yet. */
   #trailers: Buffer | null = null;
   #isOver = false;
 
-  constructor(id: number, window: number, host: StreamHost) {
+  constructor(id: number, host: StreamHost) {
     this.id = id;
-    this.window = window;
     this.#host = host;
   }
 
@@ -81,10 +82,11 @@ export class Http2Stream {
   data(data: Buffer, trailers: Buffer | null = null): void {
     if (this.#isOver) return;
     this.#trailers = trailers;
-    const sent = this.#blocked.length === 0 ? this.#host.sendData(this, data, trailers) : 0;
+    const sent = this.#blockedBytes === 0 ? this.#host.sendData(this, data, trailers) : 0;
     if (sent < data.length) {
+      this.#blocked ??= new RingQueue();
       this.#blocked.push(data.subarray(sent));
-      this.#block(data.length - sent);
+      this.#block(data.length - sent, 1);
     } else if (trailers !== null) this.#finish();
   }
 
@@ -92,7 +94,7 @@ export class Http2Stream {
   end(trailers: Buffer): void {
     if (this.#isOver) return;
     this.#trailers = trailers;
-    if (this.#blocked.length > 0) return;
+    if (this.#blockedBytes > 0) return;
     this.#host.sendHeaders(this, trailers, true);
     this.#finish();
   }
@@ -100,15 +102,16 @@ export class Http2Stream {
   /** The client may take more. */
   goOn(): void {
     const before = this.#blockedBytes;
-    for (let next = this.#blocked[0]; next !== undefined; next = this.#blocked[0]) {
-      const isLast = this.#blocked.length === 1;
+    const blocked = this.#blocked;
+    if (blocked === null) return;
+    for (let next = blocked.shift(); next !== undefined; next = blocked.shift()) {
+      const isLast = blocked.length === 0;
       const sent = this.#host.sendData(this, next, isLast ? this.#trailers : null);
-      this.#block(-sent);
+      this.#block(-sent, sent < next.length ? 0 : -1);
       if (sent < next.length) {
-        this.#blocked[0] = next.subarray(sent);
+        blocked.unshift(next.subarray(sent));
         break;
       }
-      this.#blocked.shift();
       if (isLast && this.#trailers !== null) return this.#finish();
     }
     if (this.#blockedBytes < before) this.receiver?.drained();
@@ -131,14 +134,14 @@ export class Http2Stream {
     if (this.#isOver) return;
     this.#isOver = true;
     this.receiver = null;
-    this.#blocked = [];
-    this.#block(-this.#blockedBytes);
+    this.#block(-this.#blockedBytes, -(this.#blocked?.length ?? 0));
+    this.#blocked = null;
     this.#host.finished(this);
   }
 
-  #block(bytes: number): void {
+  #block(bytes: number, messages: number): void {
     if (bytes === 0) return;
     this.#blockedBytes += bytes;
-    this.#host.blocked(bytes);
+    this.#host.blocked(bytes, messages);
   }
 }

@@ -1,16 +1,23 @@
+import { limits } from '../../../base/limits.ts';
 import type { KeyRange, Transaction } from '../../../kv/transactions/transaction.ts';
-import { refusal } from '../etcd-error.ts';
+import { EtcdError, refusal } from '../etcd-error.ts';
 import type { TxnRequest } from '../wire/messages/kv.ts';
 
 /** Conditions and requests of one transaction, as etcd has it; inner ones share what is left. */
 const OPS_MAX = 128;
 
-/** Throws if a transaction holds more than it may. */
-export function checkSize({ compare, success, failure }: TxnRequest, opsMax = OPS_MAX): void {
+/** Throws if a transaction has too many operations or levels. */
+export function checkSize({ compare, success, failure }: TxnRequest, opsMax = OPS_MAX, depth = 1): void {
+  const { transactionDepthMax } = limits;
+  if (depth > transactionDepthMax)
+    throw new EtcdError(
+      'invalidArgument',
+      `the transaction is nested too deeply: the limit is ${transactionDepthMax} levels`,
+    );
   const ops = Math.max(compare.length, success.length, failure.length);
   if (ops > opsMax) throw refusal('tooManyOps');
   for (const { request_txn: inner } of [...success, ...failure]) {
-    if (inner !== undefined) checkSize(inner, opsMax - ops);
+    if (inner !== undefined) checkSize(inner, opsMax - ops, depth + 1);
   }
 }
 
@@ -19,7 +26,28 @@ interface Written {
   readonly deletes: readonly KeyRange[];
 }
 
-const holds = ({ start, end }: KeyRange, key: string): boolean => key >= start && (end === null || key < end);
+/** The same keys as sorted ranges that do not overlap, so that `contains` can bisect them. */
+function merged(ranges: readonly KeyRange[]): KeyRange[] {
+  const result: KeyRange[] = [];
+  for (const range of ranges.toSorted((a, b) => (a.start < b.start ? -1 : a.start > b.start ? 1 : 0))) {
+    const last = result.at(-1);
+    if (last === undefined || (last.end !== null && last.end <= range.start)) result.push(range);
+    else if (last.end !== null && (range.end === null || range.end > last.end))
+      result[result.length - 1] = { start: last.start, end: range.end };
+  }
+  return result;
+}
+
+function contains(ranges: readonly KeyRange[], key: string): boolean {
+  let low = 0;
+  for (let high = ranges.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if ((ranges[middle] as KeyRange).start <= key) low = middle + 1;
+    else high = middle;
+  }
+  const range = ranges[low - 1];
+  return range !== undefined && (range.end === null || key < range.end);
+}
 
 /** Throws if a key could get two values, or one and none, by the same transaction. */
 export function checkKeys({ ifHeld, otherwise }: Transaction): void {
@@ -28,11 +56,10 @@ export function checkKeys({ ifHeld, otherwise }: Transaction): void {
 }
 
 function writtenBy(steps: Transaction['ifHeld']): Written {
-  const deletes = steps.flatMap((step) => (step.step === 'delete' ? [step.range] : []));
+  let deletes = merged(steps.flatMap((step) => (step.step === 'delete' ? [step.range] : [])));
   const puts = new Set<string>();
   const add = (key: string, isElsewhere: boolean): void => {
-    if ((puts.has(key) && !isElsewhere) || deletes.some((range) => holds(range, key)))
-      throw refusal('duplicateKey');
+    if ((puts.has(key) && !isElsewhere) || contains(deletes, key)) throw refusal('duplicateKey');
     puts.add(key);
   };
   for (const step of steps) {
@@ -42,7 +69,8 @@ function writtenBy(steps: Transaction['ifHeld']): Written {
     for (const key of ifHeld.puts) add(key, false);
     // Only one of the two ways is gone.
     for (const key of otherwise.puts) add(key, ifHeld.puts.has(key));
-    deletes.push(...ifHeld.deletes, ...otherwise.deletes);
+    if (ifHeld.deletes.length + otherwise.deletes.length > 0)
+      deletes = merged([...deletes, ...ifHeld.deletes, ...otherwise.deletes]);
   }
   for (const step of steps) if (step.step === 'put') add(step.key, false);
   return { puts, deletes };

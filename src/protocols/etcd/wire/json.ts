@@ -2,6 +2,7 @@
  * The JSON of messages, as etcd's gateway has it: fields by their names in the message, 64-bit numbers as strings, bytes in base64, and
  * nothing of what has its usual value.
  */
+import { describe } from '../../../base/describe.ts';
 import { isEnum, messageIn, type Draft, type Message, type MessageField } from './message.ts';
 
 /** A request that is no message; its text is for whoever sent it. */
@@ -43,7 +44,7 @@ function written(field: MessageField, value: unknown): unknown {
   }
 }
 
-/** Throws a `JsonFault`. What is no field of the message is passed over, as etcd does. */
+/** Throws a `JsonFault`. Ignores unknown fields, as etcd does. Recurses as deep as the value, which `parseJson` limits. */
 export function fromJson<T>(message: Message<T>, json: unknown): T {
   if (typeof json !== 'object' || json === null || Array.isArray(json))
     throw new JsonFault(`${message.name} is written as an object`);
@@ -71,7 +72,7 @@ function readAs(field: MessageField, json: unknown): unknown {
     typeof kind === 'string' ? scalarOf(kind, json) : isEnum(kind) ? choiceOf(kind.names, json) : undefined;
   if (value !== undefined) return value;
   const what = typeof kind === 'string' ? kind : 'enum';
-  throw new JsonFault(`invalid value for ${what} field ${field.name}: ${JSON.stringify(json)}`);
+  throw new JsonFault(`invalid value for ${what} field ${field.name}: ${describe(json)}`);
 }
 
 const choiceOf = (names: readonly string[], json: unknown): string | undefined =>

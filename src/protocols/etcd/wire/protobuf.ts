@@ -3,13 +3,12 @@
  * library, as leases take integers of 64 bits, revisions must not cost what these do, and every write is read and answered with it.
  */
 import { bufferOf } from '../../../base/buffer-of.ts';
+import { limits } from '../../../base/limits.ts';
 import { isEnum, messageIn, type Draft, type Message, type MessageField, type Scalar } from './message.ts';
 
 /** How the next field is written: its number, times eight, plus one of these. */
 const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
 
-/** Messages within messages: transactions can be nested. */
-const DEPTH_MAX = 100;
 const FIRST_BYTES = 256;
 const UINT64 = 2 ** 64;
 
@@ -24,9 +23,7 @@ export function encodeMessage<T>(message: Message<T>, value: Draft<T>, bytesInFr
 
 /** Null if the bytes are no such message. Bytes in it alias them. */
 export function decodeMessage<T>(message: Message<T>, bytes: Uint8Array): T | null {
-  const reader = new Reader(bufferOf(bytes));
-  const value = reader.message(message, bytes.length, DEPTH_MAX);
-  return reader.hasFailed ? null : (value as T);
+  return new MessageReader(bufferOf(bytes), Infinity).read(message);
 }
 
 /** Writes from the end to the front: so the length of a message is known when it is to be written in front of it. */
@@ -143,27 +140,52 @@ function fieldsOf(message: Message): ReadonlyMap<number, MessageField> {
   return fields;
 }
 
-/** Reads fields one after the other. Where one is not what it must be, the reader has failed, and says so when asked. */
-class Reader {
+/** The empty list of a message is shared, so the first item replaces it. */
+function append(values: Record<string, unknown>, name: string, item: unknown): void {
+  const items = values[name] as unknown[];
+  if (items.length === 0) values[name] = [item];
+  else items.push(item);
+}
+
+/** Decodes one message. */
+export class MessageReader {
   readonly #bytes: Buffer;
   #at = 0;
-  hasFailed = false;
+  readonly #itemsMax: number;
+  #hasFailed = false;
+  /** Nested messages and list items decoded so far. */
+  items = 0;
+  /** Describes the limit that the message exceeds, if that is why it was not decoded. */
+  excess: string | null = null;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, itemsMax: number) {
     this.#bytes = bytes;
+    this.#itemsMax = itemsMax;
   }
 
-  message(message: Message, end: number, depth: number): Values {
+  /** Null if the bytes are not such a message, or exceed a limit. Bytes in the result alias the input. */
+  read<T>(message: Message<T>): T | null {
+    const value = this.#message(message, this.#bytes.length, limits.protobufDepthMax);
+    return this.#hasFailed ? null : (value as T);
+  }
+
+  #exceeds(excess: string): void {
+    this.excess ??= excess;
+    this.#hasFailed = true;
+  }
+
+  #message(message: Message, end: number, depth: number): Values {
     const values: Record<string, unknown> = { ...message.empty };
     const fields = fieldsOf(message);
-    if (depth === 0) this.hasFailed = true;
-    while (this.#at < end && !this.hasFailed) {
+    if (depth === 0)
+      this.#exceeds(`the request is nested too deeply: the limit is ${limits.protobufDepthMax} levels`);
+    while (this.#at < end && !this.#hasFailed) {
       const tag = this.#uint();
       const field = fields.get(Math.floor(tag / 8));
       if (field === undefined) this.#skip(tag % 8);
       else this.#field(field, tag % 8, values, depth);
     }
-    if (this.#at !== end) this.hasFailed = true;
+    if (this.#at !== end) this.#hasFailed = true;
     return values;
   }
 
@@ -173,24 +195,23 @@ class Reader {
     if (isRepeated && !isBytes && wire === WIRE.bytes) {
       // Many numbers may stand together.
       const end = this.#end();
-      const items: unknown[] = [];
-      while (this.#at < end && !this.hasFailed) items.push(this.#value(field, end, depth));
-      values[name] = [...(values[name] as readonly unknown[]), ...items];
+      while (this.#at < end && !this.#hasFailed) append(values, name, this.#value(field, end, depth));
       return;
     }
     if (wire !== (isBytes ? WIRE.bytes : WIRE.varint)) {
-      this.hasFailed = true;
+      this.#hasFailed = true;
       return;
     }
     const value = this.#value(field, isBytes ? this.#end() : 0, depth);
-    if (!isRepeated) values[name] = value;
-    else if ((values[name] as readonly unknown[]).length === 0) values[name] = [value];
-    else (values[name] as unknown[]).push(value);
+    if (isRepeated) append(values, name, value);
+    else values[name] = value;
   }
 
   /** `end`: of one that has a length. */
   #value(field: MessageField, end: number, depth: number): unknown {
     const { kind } = field;
+    if ((field.isRepeated || messageIn(field) !== null) && ++this.items > this.#itemsMax)
+      this.#exceeds(`the request has too many messages and list items: the limit is ${this.#itemsMax}`);
     switch (kind) {
       case 'bytes':
       case 'string': {
@@ -209,9 +230,9 @@ class Reader {
         return this.#uint();
       default:
     }
-    if (!isEnum(kind)) return this.message(messageIn(field) as Message, end, depth - 1);
+    if (!isEnum(kind)) return this.#message(messageIn(field) as Message, end, depth - 1);
     const name = kind.names[this.#uint()];
-    if (name === undefined) this.hasFailed = true;
+    if (name === undefined) this.#hasFailed = true;
     return name;
   }
 
@@ -219,7 +240,7 @@ class Reader {
   #end(): number {
     const length = this.#uint();
     if (length <= this.#bytes.length - this.#at) return this.#at + length;
-    this.hasFailed = true;
+    this.#hasFailed = true;
     return this.#at;
   }
 
@@ -232,7 +253,7 @@ class Reader {
       if (byte < 0x80) return value;
       unit *= 0x80;
     }
-    this.hasFailed = true;
+    this.#hasFailed = true;
     return 0;
   }
 
@@ -260,6 +281,6 @@ class Reader {
     else if (wire === WIRE.bytes) this.#at = this.#end();
     else if (wire === WIRE.fixed32) this.#at += 4;
     else if (wire === WIRE.fixed64) this.#at += 8;
-    else this.hasFailed = true;
+    else this.#hasFailed = true;
   }
 }

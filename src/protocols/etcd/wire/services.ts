@@ -17,6 +17,8 @@ export interface Unary<Request = unknown, Response = unknown> {
   readonly paths: readonly string[];
   /** It is answered when somebody else lets go, whenever that is. */
   readonly waits?: boolean;
+  /** Of a stream: each request gets exactly one response, and counts as in flight until then. */
+  readonly answersEach?: boolean;
 }
 
 /** One that answers any number of times, and may be asked any number of times, too. */
@@ -60,11 +62,10 @@ export const services = {
       '/v3/lease/revoke',
       '/v3/kv/lease/revoke',
     ),
-    LeaseKeepAlive: streaming(
-      lease.LeaseKeepAliveRequest,
-      lease.LeaseKeepAliveResponse,
-      '/v3/lease/keepalive',
-    ),
+    LeaseKeepAlive: {
+      ...streaming(lease.LeaseKeepAliveRequest, lease.LeaseKeepAliveResponse, '/v3/lease/keepalive'),
+      answersEach: true,
+    },
     LeaseTimeToLive: unary(
       lease.LeaseTimeToLiveRequest,
       lease.LeaseTimeToLiveResponse,

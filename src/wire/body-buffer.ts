@@ -1,0 +1,30 @@
+/** This many chunks are merged into one: a client may send a body byte by byte, and each chunk costs far more than a byte. */
+const MERGED_CHUNKS = 64;
+
+/** Collects a body of unknown length. Each byte is copied at most twice. */
+export class BodyBuffer {
+  #chunks: Buffer[] = [];
+  #unmerged = 0;
+  #length = 0;
+
+  get length(): number {
+    return this.#length;
+  }
+
+  append(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#length += chunk.length;
+    if (++this.#unmerged < MERGED_CHUNKS) return;
+    this.#chunks.push(Buffer.concat(this.#chunks.splice(-MERGED_CHUNKS)));
+    this.#unmerged = 0;
+  }
+
+  /** Returns a copy of the body, and empties the buffer. */
+  take(): Buffer {
+    const body = Buffer.concat(this.#chunks, this.#length);
+    this.#chunks = [];
+    this.#unmerged = 0;
+    this.#length = 0;
+    return body;
+  }
+}
