@@ -7,10 +7,11 @@ import type { Fields } from '../../base/fields.ts';
 import { parseReply } from '../../protocols/rpc/wire/rpc-replies.ts';
 import type { RpcRequest } from '../../protocols/rpc/wire/rpc-requests.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
-import type { ClientSession } from '../client/session.ts';
+import type { ClientAction, ClientSession } from '../client/session.ts';
 import { withSourceFile } from '../client/source-file.ts';
 import { counted } from '../counted.ts';
 import { promised } from './promised.ts';
+import { protectionWarnings } from './protection.ts';
 import { restoreAll } from './restore-all.ts';
 import { compare, existingChoices, restorePrefix, type Comparison, type Existing } from './restore-prefix.ts';
 import { ageText, openBackup, verifyBackup, type VerifiedBackup } from './verify.ts';
@@ -57,7 +58,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
     )
     .action((file: string | undefined, options: RestoreOptions, command: Command) => {
       checkOptions(file, options);
-      return session.run(command, async (client, signal) => {
+      const action: ClientAction = async (client, signal) => {
         if (file === undefined) return discard(client, signal);
         const progress = options.quiet ? noProgress : createProgress('restoring', 'keys');
         try {
@@ -74,7 +75,9 @@ export function registerRestore(program: Command, session: ClientSession): void 
         } finally {
           progress.end();
         }
-      });
+      };
+      // The credentials may be those of the old cluster, whose users are not restored yet.
+      return session.run(command, action, { isLoginOptional: true });
     });
 }
 
@@ -90,11 +93,20 @@ function checkOptions(file: string | undefined, { prefix, existing, discard }: R
   if (fault !== null) throw new KvraftError('INVALID_ARGUMENT', fault);
 }
 
-async function restoreWhole({ client, signal, path, backup, progress }: Restoring): Promise<string> {
+/** Prints in spite of `--quiet`. */
+async function warnOfLostProtection({ client, signal, backup, progress }: Restoring, isWhole: boolean): Promise<void> {
+  const warnings = await protectionWarnings(client, backup, isWhole, signal);
+  if (isWhole) progress.end();
+  for (const warning of warnings) console.error(`kvraft: warning: ${warning}`);
+}
+
+async function restoreWhole(restoring: Restoring): Promise<string> {
+  const { client, signal, path, backup, progress } = restoring;
   const { keys: total } = backup.totals;
   const onProgress = (keys: number): void => progress.update(keys, total);
   try {
     const { version, firstBlock } = await restoreAll(client, await openBackup(path), { signal, onProgress });
+    await warnOfLostProtection(restoring, true);
     const went = firstBlock === 0 ? '' : ', going on where it was interrupted';
     return `restored ${counted(total, 'key')} as they were ${ageOf(backup)} ago${went}; new versions are above ${version}`;
   } catch (error) {
@@ -119,10 +131,11 @@ function explained(error: unknown): unknown {
 }
 
 async function restoreSome(
-  { client, signal, path, backup, progress }: Restoring,
+  restoring: Restoring,
   prefix: string,
   existing: Existing | undefined,
 ): Promise<string> {
+  const { client, signal, path, backup, progress } = restoring;
   const found = await compare(client, await openBackup(path), prefix, signal);
   if (found.missing + found.same + found.changed === 0)
     throw new KvraftError(
@@ -131,6 +144,7 @@ async function restoreSome(
     );
   if (found.changed > 0 && existing === undefined) throw undecided(found);
   const total = found.missing + (existing === 'replace' ? found.changed : 0);
+  await warnOfLostProtection(restoring, false);
   const raised = total === 0 ? null : await raiseVersions(client, signal, backup);
   let written = 0;
   const onProgress = (keys: number): void => {

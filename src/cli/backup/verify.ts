@@ -1,4 +1,7 @@
 import { createReadStream } from 'node:fs';
+import { SETTINGS_KEY, type AccessSettings } from '../../kv/access/access.ts';
+import { isSavedAccess } from '../../kv/access/saved-access.ts';
+import { namespaces } from '../../kv/namespaces.ts';
 import { counted } from '../counted.ts';
 import type { BackupHead } from '../../wire/backup/format.ts';
 import type { BackupTotals } from '../../wire/backup/totals.ts';
@@ -12,6 +15,9 @@ export interface VerifiedBackup {
   readonly head: BackupHead;
   readonly totals: BackupTotals;
   readonly fileBytes: number;
+  /** Whether authentication was enabled in its cluster. */
+  readonly requiresLogin: boolean;
+  readonly userNames: readonly string[];
 }
 
 /** Opens a file, or standard input where it is called `-`. */
@@ -25,10 +31,18 @@ export function openBackup(file: string): Promise<BackupFile> {
 export async function verifyBackup(file: string): Promise<VerifiedBackup> {
   const backup = await openBackup(file);
   const blocks = backup.blocks();
+  let requiresLogin = false;
+  const userNames: string[] = [];
   let step = await blocks.next();
-  while (step.done !== true) step = await blocks.next();
+  for (; step.done !== true; step = await blocks.next()) {
+    for (const [key, value] of step.value.entries) {
+      if (key.startsWith(namespaces.user)) userNames.push(Buffer.from(key.slice(1), 'latin1').toString());
+      else if (key === SETTINGS_KEY && isSavedAccess(key, value))
+        requiresLogin = (JSON.parse(Buffer.from(value).toString()) as AccessSettings).on;
+    }
+  }
   const name = file === '-' ? 'standard input' : file;
-  return { name, head: backup.head, totals: step.value, fileBytes: backup.offset };
+  return { name, head: backup.head, totals: step.value, fileBytes: backup.offset, requiresLogin, userNames };
 }
 
 export function describeBackup({ name, head, totals, fileBytes }: VerifiedBackup): string {

@@ -8,7 +8,7 @@ import { addClusterOptions, durationOption } from '../options.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
 import { findCredentials } from './credentials.ts';
 import { findCluster, type ServerOptions } from './servers.ts';
-import type { ClientAction, ClientSession } from './session.ts';
+import type { ClientAction, ClientSession, RunOptions } from './session.ts';
 
 interface ConnectionOptions extends ServerOptions {
   readonly timeout: number;
@@ -45,13 +45,14 @@ export async function connectBy(
   command: Command,
   signal?: AbortSignal,
   only?: readonly ServerAddress[],
+  isAnonymous = false,
 ): Promise<Client> {
   const options = command.opts<ConnectionOptions>();
   const { timeout } = options;
   const place = findCluster(options, process.env);
   const given = {
     ...place,
-    ...(await findCredentials(place.servers, process.env)),
+    ...(isAnonymous ? null : await findCredentials(place.servers, process.env)),
     ...(only !== undefined && { servers: only, learnServers: false }),
     timeout,
     ...(signal === undefined ? {} : { signal }),
@@ -70,21 +71,32 @@ export async function connectBy(
 }
 
 /** Runs the action with a client of its own, which is closed then. */
-async function withClient(command: Command, interrupted: AbortSignal, action: ClientAction): Promise<number> {
+async function withClient(command: Command, interrupted: AbortSignal, action: ClientAction, { isLoginOptional = false }: RunOptions): Promise<number> {
   // An abort of what `connect` is given would close the client later, too, under what is to be ended first.
   const connecting = new AbortController();
   const giveUp = (): void => connecting.abort();
   interrupted.addEventListener('abort', giveUp, { once: true });
-  const client = await connectBy(command, connecting.signal);
+  let rejection: unknown = null;
+  const client = await connectBy(command, connecting.signal).catch((error: unknown) => {
+    if (!isLoginOptional || !isUnauthenticated(error)) throw error;
+    rejection = error;
+    return connectBy(command, connecting.signal, undefined, true);
+  });
   interrupted.removeEventListener('abort', giveUp);
   const timer = setTimeout(() => void tellLeaderless(command, client), SILENT_MS_MAX);
   try {
     return (await action(client, interrupted)) ?? exitCodes.done;
+  } catch (error) {
+    // The cluster does require a login, so the rejected credentials are the cause.
+    throw isUnauthenticated(error) ? (rejection ?? error) : error;
   } finally {
     clearTimeout(timer);
     await client.close();
   }
 }
+
+const isUnauthenticated = (error: unknown): boolean =>
+  error instanceof KvraftError && error.code === 'UNAUTHENTICATED';
 
 /** Says so where a command waits because no server leads. */
 async function tellLeaderless(command: Command, client: Client): Promise<void> {
@@ -99,7 +111,7 @@ export const oneShotSession: ClientSession = {
   // So that what comes next on a terminal begins on a line of its own; nothing is added for programs.
   endsLines: process.stdout.isTTY,
 
-  async run(command: Command, action: ClientAction) {
+  async run(command: Command, action: ClientAction, options: RunOptions = {}) {
     const interrupted = new AbortController();
     const stopListening = onSignals(STOP_SIGNALS, (signal) => {
       // The next one ends the process as it is.
@@ -111,7 +123,7 @@ export const oneShotSession: ClientSession = {
       if (code === 'EPIPE') process.exit(exitCodes.failed);
     });
     try {
-      process.exitCode = await withClient(command, interrupted.signal, action);
+      process.exitCode = await withClient(command, interrupted.signal, action, options);
     } catch (error) {
       if (!(error instanceof KvraftError && error.code === 'ABORTED' && error.outcome === 'not-applied'))
         throw error;

@@ -1,0 +1,42 @@
+import { KvraftError } from '../../base/errors.ts';
+import type { Client } from '../../client/index.ts';
+import { counted } from '../counted.ts';
+import type { VerifiedBackup } from './verify.ts';
+
+const NAMES_SHOWN_MAX = 5;
+
+/**
+ * Warnings about the protection that keys of the backup lose in this cluster, judged by the cluster's current state. `isWhole`: the whole
+ * backup has been restored, so its users should be there.
+ */
+export async function protectionWarnings(
+  client: Client,
+  { requiresLogin, userNames }: VerifiedBackup,
+  isWhole: boolean,
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (!requiresLogin && (!isWhole || userNames.length === 0)) return [];
+  try {
+    const { isOn, users } = await client.access.list({ signal });
+    const present = new Set(users.map(({ name }) => name));
+    const missing = isWhole ? userNames.filter((name) => !present.has(name)) : [];
+    return [...(missing.length > 0 ? [notRestored(missing)] : []), ...(requiresLogin && !isOn ? [OPEN] : [])];
+  } catch (error) {
+    if (!(error instanceof KvraftError)) throw error;
+    // The restore has enabled authentication, and this client has not logged in.
+    if (error.code === 'UNAUTHENTICATED') return [];
+    return [`could not check whether this cluster requires authentication (${error.message}); run kvraft auth status`];
+  }
+}
+
+const OPEN =
+  'the backup is of a cluster that requires authentication, but this cluster does not: every client can read and change the restored ' +
+  'keys. Create the users, then run kvraft auth on';
+
+function notRestored(names: readonly string[]): string {
+  const shown = `${names.slice(0, NAMES_SHOWN_MAX).join(', ')}${names.length > NAMES_SHOWN_MAX ? ', …' : ''}`;
+  return (
+    `the users and roles of the backup were not restored, because this cluster has its own; it lacks ${counted(names.length, 'user')}: ` +
+    `${shown}. To keep them, restore into a cluster without users and roles`
+  );
+}
