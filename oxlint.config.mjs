@@ -6,7 +6,7 @@
  */
 const uses = {
   'web/ui': [],
-  'web/console': ['web/ui'],
+  'web/console': ['web/ui', 'base'],
   base: [],
   tls: ['base'],
   raft: ['base'],

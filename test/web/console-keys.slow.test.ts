@@ -143,7 +143,7 @@ test('keys are made, exported, imported and deleted', options, async () => {
   await button('Import');
   await dialog.getByLabel('File').setInputFiles(file);
   await dialog.getByRole('button', { name: 'Import' }).click();
-  await dialog.getByText('Line 2: "kee" is not a known name').waitFor();
+  await dialog.getByText('exported.jsonl:2: "kee" is not a known name').waitFor();
 });
 
 const many = full ? 1_000_000 : 5_000;
@@ -205,4 +205,22 @@ test(`${many} keys open at once, and only what is seen is there`, options, async
   await page.goto(`${world.address(0)}#/keys?in=m%2F`);
   await page.getByRole('button', { name: 'Delete all' }).click();
   await page.getByText(`${many.toLocaleString('en')} keys will be gone.`).waitFor();
+});
+
+test('the import checks the whole file first, and reads UTF-16', options, async () => {
+  await using world = await ConsoleWorld.open(1);
+  const page = await world.page(0, '#/keys');
+  await page.getByRole('button', { name: 'Import' }).click();
+  const dialog = page.getByRole('dialog');
+  const load = async (buffer: Buffer): Promise<void> => {
+    await dialog.getByLabel('File').setInputFiles({ name: 'f.jsonl', mimeType: 'text/plain', buffer });
+    await dialog.getByRole('button', { name: 'Import' }).click();
+  };
+  const line = '{"key":"Müller","value":"Köln"}\r\n';
+  await load(Buffer.from('{"key":"early","value":"v"}\n'.repeat(600) + line, 'latin1'));
+  await seen(page, /f\.jsonl:601: invalid UTF-8.*Nothing was loaded/);
+  assert.equal(await world.client.get('early'), null);
+  await load(Buffer.from(`\ufeff${line}`, 'utf16le'));
+  await seen(page, '1 line of f.jsonl loaded');
+  assert.equal((await world.client.get('Müller'))?.string(), 'Köln');
 });

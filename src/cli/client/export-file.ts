@@ -2,8 +2,7 @@ import { existsSync, statSync } from 'node:fs';
 import { open, rename, rm, truncate, type FileHandle } from 'node:fs/promises';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import type { BatchOperation } from '../../client/index.ts';
-import { parseOperation } from './json-lines.ts';
-import { readLines } from './line-reader.ts';
+import { operationOf, readLines } from './line-reader.ts';
 
 const BUFFER_BYTES = 256 * 1024;
 
@@ -54,11 +53,9 @@ export class ExportFile implements ExportTarget {
     }
     let offset = 0;
     let last: BatchOperation | null = null;
-    for await (const { text, endOffset, isEnded } of readLines({ path: partial, name: partial }, 0, 1)) {
-      // The write of this line was cut short.
-      if (!isEnded) break;
-      last = parseOperation(text);
-      offset = endOffset;
+    for await (const line of readLines({ path: partial, name: partial }, 0, 1, { skipsPartialLine: true })) {
+      last = operationOf(line, partial) ?? last;
+      offset = line.endOffset;
     }
     await truncate(partial, offset);
     const lastKey = last === null ? null : Buffer.from(last.key);

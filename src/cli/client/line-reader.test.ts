@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { limits } from '../../base/limits.ts';
 import { createPrng } from '../../base/prng.ts';
-import { readLines, type Line } from './line-reader.ts';
+import type { Line } from '../../base/text-lines.ts';
+import { readLines } from './line-reader.ts';
 import type { SourceFile } from './source-file.ts';
 
 let folder: string;
@@ -27,9 +28,9 @@ async function all(text: string, offset = 0, number = 1): Promise<Line[]> {
 test('a file is cut at line feeds, and every line knows where the next begins', async () => {
   assert.deepEqual(await all(''), []);
   assert.deepEqual(await all('ä\n\nb'), [
-    { text: 'ä', number: 1, endOffset: 3, isEnded: true },
-    { text: '', number: 2, endOffset: 4, isEnded: true },
-    { text: 'b', number: 3, endOffset: 5, isEnded: false },
+    { text: 'ä', number: 1, endOffset: 3 },
+    { text: '', number: 2, endOffset: 4 },
+    { text: 'b', number: 3, endOffset: 5 },
   ]);
 });
 
@@ -55,4 +56,12 @@ test('a line may be as long as the longest value with all bytes escaped, and not
     code: 'INVALID_ARGUMENT',
     message: 'long:1: the line is longer than any entry',
   });
+});
+
+test('a last line that was cut inside a character can be skipped', async () => {
+  const file = sourceFile('cut');
+  writeFileSync(file.path, Buffer.from('a\nä').subarray(0, -1));
+  const lines: string[] = [];
+  for await (const { text } of readLines(file, 0, 1, { skipsPartialLine: true })) lines.push(text);
+  assert.deepEqual(lines, ['a']);
 });

@@ -76,11 +76,36 @@ test('a value that is longer than the servers take is named by its line, behind 
   const long = 'x'.repeat(limits.valueBytesCeiling + 1);
   await assert.rejects(load({ key: 'short', value: 'x' }, { key: 'long', value: long }), {
     code: 'TOO_LARGE',
-    message: /lines\.jsonl:2: a value of 16777217 bytes, where 16777216 are allowed; /,
+    message: /lines\.jsonl:2: a value of 16777217 bytes, where 16777216 are allowed; .*loaded up to line 1$/,
   });
   assert.equal((await client.get('short'))?.string(), 'x');
 });
 
 test('an interruption while the file is checked is told as one', async () => {
   await assert.rejects(loadUnder(AbortSignal.abort(), { key: 'k', value: 'v' }), { code: 'ABORTED' });
+});
+
+function loadBytes(bytes: Buffer): Promise<LoadResult> {
+  const path = join(folder, 'bytes.jsonl');
+  writeFileSync(path, bytes);
+  const { signal } = new AbortController();
+  return loadFile(client, { path, name: 'bytes.jsonl' }, { again: false, signal, onProgress: () => undefined });
+}
+
+test('nothing is loaded from a file with an invalid encoding in a later batch', async () => {
+  const good = '{"key":"early","value":"v"}\n'.repeat(600);
+  for (const bad of ['"key":"M\xfcller"', '"key":"\\udc00"', '"keyBase64":"QUJDR"']) {
+    await assert.rejects(loadBytes(Buffer.from(`${good}{${bad},"value":"v"}`, 'latin1')), {
+      code: 'INVALID_ARGUMENT',
+      message: /^bytes\.jsonl:601: .*; nothing of it was loaded$/,
+    });
+  }
+  assert.equal(await client.get('early'), null);
+});
+
+test('files with a byte order mark and CRLF are loaded', async () => {
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    await loadBytes(Buffer.from(`\ufeff{"key":"Müller","value":"${encoding}"}\r\n`, encoding));
+    assert.equal((await client.get('Müller'))?.string(), encoding);
+  }
 });

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { Line } from '../../base/text-lines.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { parseOperation } from './json-lines.ts';
-import { readLines, type Line } from './line-reader.ts';
+import { operationOf, readLines } from './line-reader.ts';
 import { LOAD_PREFIX } from './own-keys.ts';
 import type { SourceFile } from './source-file.ts';
 
@@ -87,7 +87,13 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
     options.onProgress(mark.offset, bytes);
   };
   options.onProgress(from.offset, bytes);
-  for await (const steps of batches(file, from)) await execute(steps);
+  try {
+    for await (const steps of batches(file, from)) await execute(steps);
+  } catch (error) {
+    if (!(error instanceof KvraftError) || last.lines === 0) throw error;
+    const { code, outcome, message } = error;
+    throw new KvraftError(code, `${message}; the file is loaded up to line ${last.lines}`, { outcome, cause: error });
+  }
   return {
     lines: last.lines - from.lines,
     firstLine: from.lines + 1,
@@ -114,9 +120,14 @@ async function checkFile(file: SourceFile, signal: AbortSignal): Promise<Checked
     hash.update(chunk);
     bytes += chunk.length;
   };
-  for await (const line of readLines(file, 0, 1, onChunk)) {
-    if (signal.aborted) throw new KvraftError('ABORTED', `interrupted while ${file.name} was checked`);
-    operationOf(line, file.name);
+  try {
+    for await (const line of readLines(file, 0, 1, { onChunk })) {
+      if (signal.aborted) throw new KvraftError('ABORTED', `interrupted while ${file.name} was checked`);
+      operationOf(line, file.name);
+    }
+  } catch (error) {
+    if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
+    throw new KvraftError(error.code, `${error.message}; nothing of it was loaded`, { cause: error });
   }
   return { markKey: `${LOAD_PREFIX}${hash.digest('hex').slice(0, 32)}`, bytes };
 }
@@ -136,22 +147,6 @@ async function* batches(file: SourceFile, from: Mark): AsyncGenerator<Step[], un
   }
   if (steps.length > 0) yield steps;
   return undefined;
-}
-
-/** Null for an empty line. */
-function operationOf({ text, number }: Line, file: string): BatchOperation | null {
-  if (text.trim() === '') return null;
-  try {
-    return parseOperation(text);
-  } catch (error) {
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      `${file}:${number}: ${messageOf(error)}; nothing of it was loaded`,
-      {
-        cause: error,
-      },
-    );
-  }
 }
 
 interface MarkedBatch {

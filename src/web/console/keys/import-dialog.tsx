@@ -3,37 +3,24 @@ import { Button, Dialog, Notice, toast } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
 import { askJson, Refusal, textOfError } from '../api/ask.ts';
 import { ownChanges } from './own-changes.ts';
-import { operationOf, type Operation } from './json-lines.ts';
+import { operationsOf, type Operation } from './json-lines.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
 
 /** How much goes to the server at once: all of it, or nothing. */
 const BATCH = { operations: 500, bytes: 256 * 1_024 };
 
-/** The lines of a file, which may be larger than the memory. */
-async function* linesOf(file: Blob): AsyncGenerator<string> {
-  const reader = file.stream().pipeThrough(new TextDecoderStream()).getReader();
-  let rest = '';
-  for (;;) {
-    const { done, value = '' } = await reader.read();
-    const lines = (rest + value).split('\n');
-    rest = done ? '' : (lines.pop() ?? '');
-    yield* lines;
-    if (done) return;
-  }
-}
-
-/** Resolves with how many lines were executed. Rejects with what is wrong, and in which line. */
-async function load(file: Blob, signal: AbortSignal, onProgress: (lines: number) => void): Promise<number> {
+/** Resolves with how many lines were executed. Reads the file twice, so that nothing is loaded if any line is invalid. */
+async function load(file: File, signal: AbortSignal, onProgress: (lines: number) => void): Promise<number> {
+  for await (const _ of operationsOf(file)) signal.throwIfAborted();
   let batch: Operation[] = [];
   let lines: number[] = [];
   let bytes = 0;
-  let number = 0;
   let done = 0;
   const send = async (): Promise<void> => {
     if (batch.length === 0) return;
     await askJson('POST', 'v1/batch', { json: { operations: batch }, signal }).catch((error: unknown) => {
       const line = error instanceof Refusal && error.index !== undefined ? lines[error.index] : undefined;
-      throw line === undefined ? error : new Error(`Line ${line}: ${textOfError(error)}`, { cause: error });
+      throw line === undefined ? error : new Error(`${file.name}:${line}: ${textOfError(error)}`, { cause: error });
     });
     done += batch.length;
     onProgress(done);
@@ -41,16 +28,10 @@ async function load(file: Blob, signal: AbortSignal, onProgress: (lines: number)
     lines = [];
     bytes = 0;
   };
-  for await (const line of linesOf(file)) {
-    number++;
-    if (line.trim() === '') continue;
-    try {
-      batch.push(operationOf(line));
-    } catch (error) {
-      throw new Error(`Line ${number}: ${(error as Error).message}.`, { cause: error });
-    }
-    lines.push(number);
-    bytes += line.length;
+  for await (const { line, operation } of operationsOf(file)) {
+    batch.push(operation);
+    lines.push(line.number);
+    bytes += line.text.length;
     if (batch.length === BATCH.operations || bytes >= BATCH.bytes) await send();
   }
   await send();
@@ -60,18 +41,31 @@ async function load(file: Blob, signal: AbortSignal, onProgress: (lines: number)
 export function ImportDialog({ onClose }: KeysDialogProps) {
   const [file, setFile] = useState<File | null>(null);
   const [count, setCount] = useState<number | null>(null);
-  const [fault, setFault] = useState<unknown>(null);
+  const [fault, setFault] = useState<string | null>(null);
   const end = useRef(new AbortController());
   useEffect(() => () => end.current.abort(), []);
   const start = async (): Promise<void> => {
     if (file === null) return;
     setFault(null);
     setCount(0);
+    let loaded = 0;
+    const onProgress = (lines: number): void => {
+      loaded = lines;
+      setCount(lines);
+    };
     try {
-      toast(`${counted(await load(file, end.current.signal, setCount), 'line')} of ${file.name} loaded.`);
+      toast(`${counted(await load(file, end.current.signal, onProgress), 'line')} of ${file.name} loaded.`);
       onClose();
     } catch (error) {
-      if (!end.current.signal.aborted) setFault(error);
+      const isCancelled = end.current.signal.aborted;
+      const isInDoubt = isCancelled || (error instanceof Refusal && error.outcome === 'unknown');
+      const state = isInDoubt
+        ? `${counted(loaded, 'line')} loaded, and possibly up to ${BATCH.operations} more.`
+        : loaded === 0
+          ? 'Nothing was loaded.'
+          : `Only the first ${counted(loaded, 'line')} loaded.`;
+      if (isCancelled) toast(`Import cancelled. ${state}`);
+      else setFault(`${textOfError(error).replace(/\.?$/, '.')} ${state}`);
       setCount(null);
     }
     ownChanges.value++;
@@ -103,7 +97,7 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
       <p class="quiet">Keys that are there already are written over.</p>
       {fault !== null && (
         <Notice tone="bad">
-          {textOfError(fault)} {count === null ? 'What stands before it is loaded.' : ''}
+          {fault}
         </Notice>
       )}
     </Dialog>

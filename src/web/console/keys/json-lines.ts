@@ -1,4 +1,6 @@
 /** The lines of the files that `kvraft export` writes and `kvraft load` reads: docs/command-line.md. */
+import { parseLine } from '../../../base/load-line.ts';
+import { decodeLines, HEAD_BYTES, lineError, type Line } from '../../../base/text-lines.ts';
 import { bytesOfKey, escapedOfBytes, toBase64 } from './key-text.ts';
 
 /** Bytes as the server's JSON has them: as text, or in base64. */
@@ -44,54 +46,33 @@ export const lineOf = ({ key, version, ttl, value, base64 }: Exported): string =
     ...(ttl !== null && { ttl: ttl * 1_000 }),
   })}\n`;
 
-type Fields = Readonly<Record<string, unknown>>;
-
-const known = new Set(['op', 'key', 'keyBase64', 'value', 'valueBase64', 'ttl', 'flags', 'version']);
-
-/** Throws an `Error` that says what is wrong with the line. */
-export function operationOf(line: string): Operation {
-  const fields = parse(line);
-  const unknown = Object.keys(fields).find((name) => !known.has(name));
-  if (unknown !== undefined) throw new Error(`"${unknown}" is not a known name`);
-  const { op = 'put', ttl, flags = 0 } = fields;
-  if (op !== 'put' && op !== 'append' && op !== 'delete')
-    throw new Error('"op" is none of put, append, delete');
-  if (flags !== 0)
-    throw new Error('"flags" are those of memcached clients: kvraft load keeps them, this page cannot');
-  if (ttl !== undefined && !(op === 'put' && Number.isSafeInteger(ttl) && (ttl as number) > 0))
-    throw new Error('"ttl" is for puts, and a whole number of milliseconds');
-  const [key, keyBase64] = bytesIn(fields, 'key');
-  return {
-    op,
-    key: escapedOfBytes(key === undefined ? fromBase64(keyBase64) : new TextEncoder().encode(key)),
-    ...(op !== 'delete' && valueIn(fields)),
-    ...(ttl !== undefined && { ttl: Math.ceil((ttl as number) / 1_000) }),
-  };
-}
-
-function valueIn(fields: Fields): ValueFields {
-  const [value, base64] = bytesIn(fields, 'value');
-  return value === undefined ? { base64 } : { value };
-}
-
-function parse(line: string): Fields {
-  let value: unknown;
-  try {
-    value = JSON.parse(line);
-  } catch {
-    throw new Error('it is not JSON');
+/** The operations of a file, which may be larger than memory. Throws for an invalid line. */
+export async function* operationsOf(file: File): AsyncGenerator<{ readonly line: Line; readonly operation: Operation }> {
+  const head = new Uint8Array(await file.slice(0, HEAD_BYTES).arrayBuffer());
+  for await (const line of decodeLines({ name: file.name, head, chunks: chunksOf(file), offset: 0, number: 1 })) {
+    const operation = operationOf(line, file.name);
+    if (operation !== null) yield { line, operation };
   }
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new Error('it is not an object { … }');
-  return value as Fields;
 }
 
-/** A text, or else base64. */
-function bytesIn(fields: Fields, name: string): [string] | [undefined, string] {
-  const text = fields[name];
-  const base64 = fields[`${name}Base64`];
-  if (typeof text === 'string' && base64 === undefined) return [text];
-  if (typeof base64 === 'string' && text === undefined && /^[A-Za-z0-9+/]*={0,2}$/.test(base64))
-    return [undefined, base64];
-  throw new Error(`it needs either "${name}", a text, or "${name}Base64"`);
+async function* chunksOf(file: Blob): AsyncGenerator<Uint8Array> {
+  const reader = file.stream().getReader();
+  for (let step = await reader.read(); !step.done; step = await reader.read()) yield step.value;
 }
+
+function operationOf(line: Line, file: string): Operation | null {
+  const parsed = parseLine(line, file);
+  if (parsed === null) return null;
+  const { op } = parsed;
+  const key = escapedOfBytes(
+    typeof parsed.key === 'string' ? new TextEncoder().encode(parsed.key) : fromBase64(parsed.key.base64),
+  );
+  if (op === 'delete') return { op, key };
+  const value = typeof parsed.value === 'string' ? { value: parsed.value } : { base64: padded(parsed.value.base64) };
+  if (op === 'append') return { op, key, ...value };
+  const { ttl, flags = 0 } = parsed;
+  if (flags !== 0) throw lineError(file, line.number, 'the console cannot import "flags"; use kvraft load');
+  return { op, key, ...value, ...(ttl !== undefined && { ttl: Math.ceil(ttl / 1_000) }) };
+}
+
+const padded = (base64: string): string => base64.padEnd(Math.ceil(base64.length / 4) * 4, '=');

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Entry } from '../../client/index.ts';
-import { parseOperation } from './json-lines.ts';
+import { operationOf } from './line-reader.ts';
 import { entryJson } from './output.ts';
+
+const parseOperation = (text: string) => operationOf({ text, number: 7 }, 'f');
 
 test('each form of a line is the operation that it says', () => {
   assert.deepEqual(parseOperation('{"key": "k", "value": "v", "version": 9}'), {
@@ -42,6 +44,9 @@ test('a line that cannot be understood is refused with the reason', () => {
   const cases: [string, RegExp][] = [
     ['{"key": "k"', /not JSON/],
     ['[]', /not an object/],
+    ['[', /^f:7: a JSON array/],
+    ['{"key": "\\ud800", "value": "v"}', /^f:7: "key" contains the unpaired surrogate \\ud800/],
+    ['{"key": "k", "value": "\\ude00\\ud83d"}', /"value" contains the unpaired surrogate \\ude00/],
     ['null', /not an object/],
     ['{"value": "v"}', /needs either "key" or "keyBase64"/],
     ['{"key": "k", "keyBase64": "aw==", "value": "v"}', /needs either "key"/],
@@ -59,5 +64,20 @@ test('a line that cannot be understood is refused with the reason', () => {
   ];
   for (const [line, message] of cases) {
     assert.throws(() => parseOperation(line), { code: 'INVALID_ARGUMENT', message }, line);
+  }
+});
+
+test('base64 is accepted only if decoding loses nothing', () => {
+  let texts = [''];
+  for (let length = 1; length <= 6; length++) {
+    texts = texts.flatMap((text) => ['A', 'E', '/', '='].map((next) => text + next));
+    for (const valueBase64 of texts) {
+      const value = Buffer.from(valueBase64, 'base64');
+      const canonical = value.toString('base64');
+      const parse = () => parseOperation(JSON.stringify({ key: 'k', valueBase64 }));
+      if ([canonical, canonical.replaceAll('=', '')].includes(valueBase64))
+        assert.deepEqual(parse(), { op: 'put', key: 'k', value });
+      else assert.throws(parse, /not base64/, valueBase64);
+    }
   }
 });

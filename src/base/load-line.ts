@@ -1,0 +1,108 @@
+/**
+ * Parses a line of a load file, for `kvraft load` and for the console's import: `{"key": "k", "value": "v"}`, as `kvraft export` writes
+ * it. `op` is `put` (the default), `append` or `delete`, `ttl` is in milliseconds, and `flags` are those of memcached clients. Binary
+ * data is in `keyBase64` and `valueBase64`. `version` is ignored. This module also runs in the browser.
+ */
+import { describe } from './describe.ts';
+import { messageOf } from './errors.ts';
+import { lineError, type Line } from './text-lines.ts';
+
+/** Well-formed text or valid base64. */
+export type LineBytes = string | { readonly base64: string };
+
+export type LineOperation =
+  | { readonly op: 'put'; readonly key: LineBytes; readonly value: LineBytes; readonly ttl?: number; readonly flags?: number }
+  | { readonly op: 'append'; readonly key: LineBytes; readonly value: LineBytes }
+  | { readonly op: 'delete'; readonly key: LineBytes };
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const OPS = ['put', 'append', 'delete'] as const;
+/** What only a new value can have. */
+const PUT_FIELDS = ['ttl', 'flags'] as const;
+
+const KNOWN = new Set(['op', 'key', 'keyBase64', 'value', 'valueBase64', 'ttl', 'flags', 'version']);
+
+/** Returns null for a blank line. Throws `INVALID_ARGUMENT` with the file name and the line number. */
+export function parseLine({ text, number }: Pick<Line, 'text' | 'number'>, file: string): LineOperation | null {
+  if (text.trim() === '') return null;
+  try {
+    return parseOperation(text);
+  } catch (error) {
+    throw lineError(file, number, messageOf(error));
+  }
+}
+
+function parseOperation(line: string): LineOperation {
+  const fields = parseObject(line);
+  for (const name of Object.keys(fields)) {
+    if (!KNOWN.has(name)) throw new Error(`"${name}" is not a known name`);
+  }
+  const { op = 'put', ttl, flags } = fields;
+  if (!isOp(op)) throw new Error(`"op" is ${describe(op)}, and none of ${OPS.join(', ')}`);
+  for (const name of PUT_FIELDS) {
+    if (op !== 'put' && fields[name] !== undefined)
+      throw new Error(`"${name}" is for puts, and "op" is "${op}"`);
+  }
+  const key = bytes(fields, 'key');
+  if (ttl !== undefined && (!Number.isSafeInteger(ttl) || (ttl as number) < 1))
+    throw new Error(`"ttl" is ${describe(ttl)}, and not a whole number of milliseconds from 1 on`);
+  if (flags !== undefined && (typeof flags !== 'number' || flags >>> 0 !== flags))
+    throw new Error(`"flags" is ${describe(flags)}, and not a whole number of 32 bits`);
+  switch (op) {
+    case 'put':
+      return {
+        op,
+        key,
+        value: bytes(fields, 'value'),
+        ...(ttl === undefined ? {} : { ttl: ttl as number }),
+        ...(flags === undefined ? {} : { flags }),
+      };
+    case 'append':
+      return { op, key, value: bytes(fields, 'value') };
+    case 'delete':
+      return { op, key };
+  }
+}
+
+function parseObject(line: string): Fields {
+  if (line.trimStart().startsWith('['))
+    throw new Error('a JSON array, not an object: each line must be one object; jq -c ".[]" converts an array');
+  let value: unknown;
+  try {
+    value = JSON.parse(line);
+  } catch (cause) {
+    throw new Error(`not JSON: ${messageOf(cause)}`, { cause });
+  }
+  if (typeof value !== 'object' || value === null)
+    throw new Error('not an object { … }');
+  return value as Fields;
+}
+
+function bytes(fields: Fields, name: string): LineBytes {
+  const text = fields[name];
+  const base64 = fields[`${name}Base64`];
+  if ((text === undefined) === (base64 === undefined)) {
+    throw new Error(`needs either "${name}" or "${name}Base64"`);
+  }
+  if (typeof text === 'string') {
+    const unit = /\p{Surrogate}/u.exec(text)?.[0].charCodeAt(0).toString(16);
+    if (unit === undefined) return text;
+    throw new Error(`"${name}" contains the unpaired surrogate \\u${unit}; use "${name}Base64" for binary data`);
+  }
+  if (typeof base64 === 'string' && isBase64(base64)) return { base64 };
+  throw new Error(
+    text === undefined
+      ? `"${name}Base64" is ${describe(base64)}, and not base64`
+      : `"${name}" is ${describe(text)}, and not a text in quotes`,
+  );
+}
+
+/** Padding is optional. Decoders silently drop an incomplete last byte, so the last group must not have one. */
+function isBase64(text: string): boolean {
+  if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) return false;
+  const lastGroup = text.slice(-(text.length % 4 || 4));
+  return /^(?:[^=]{4}|[^=][AQgw](?:==)?|[^=]{2}[AEIMQUYcgkosw048]=?)?$/.test(lastGroup);
+}
+
+const isOp = (op: unknown): op is (typeof OPS)[number] => (OPS as readonly unknown[]).includes(op);
