@@ -11,7 +11,13 @@ import { lineError, type Line } from './text-lines.ts';
 export type LineBytes = string | { readonly base64: string };
 
 export type LineOperation =
-  | { readonly op: 'put'; readonly key: LineBytes; readonly value: LineBytes; readonly ttl?: number; readonly flags?: number }
+  | {
+      readonly op: 'put';
+      readonly key: LineBytes;
+      readonly value: LineBytes;
+      readonly ttl?: number;
+      readonly flags?: number;
+    }
   | { readonly op: 'append'; readonly key: LineBytes; readonly value: LineBytes }
   | { readonly op: 'delete'; readonly key: LineBytes };
 
@@ -24,7 +30,10 @@ const PUT_FIELDS = ['ttl', 'flags'] as const;
 const KNOWN = new Set(['op', 'key', 'keyBase64', 'value', 'valueBase64', 'ttl', 'flags', 'version']);
 
 /** Returns null for a blank line. Throws `INVALID_ARGUMENT` with the file name and the line number. */
-export function parseLine({ text, number }: Pick<Line, 'text' | 'number'>, file: string): LineOperation | null {
+export function parseLine(
+  { text, number }: Pick<Line, 'text' | 'number'>,
+  file: string,
+): LineOperation | null {
   if (text.trim() === '') return null;
   try {
     return parseOperation(text);
@@ -67,15 +76,16 @@ function parseOperation(line: string): LineOperation {
 
 function parseObject(line: string): Fields {
   if (line.trimStart().startsWith('['))
-    throw new Error('a JSON array, not an object: each line must be one object; jq -c ".[]" converts an array');
+    throw new Error(
+      'a JSON array, not an object: each line must be one object; jq -c ".[]" converts an array',
+    );
   let value: unknown;
   try {
     value = JSON.parse(line);
   } catch (cause) {
     throw new Error(`not JSON: ${messageOf(cause)}`, { cause });
   }
-  if (typeof value !== 'object' || value === null)
-    throw new Error('not an object { … }');
+  if (typeof value !== 'object' || value === null) throw new Error('not an object { … }');
   return value as Fields;
 }
 
@@ -88,7 +98,9 @@ function bytes(fields: Fields, name: string): LineBytes {
   if (typeof text === 'string') {
     const unit = /\p{Surrogate}/u.exec(text)?.[0].charCodeAt(0).toString(16);
     if (unit === undefined) return text;
-    throw new Error(`"${name}" contains the unpaired surrogate \\u${unit}; use "${name}Base64" for binary data`);
+    throw new Error(
+      `"${name}" contains the unpaired surrogate \\u${unit}; use "${name}Base64" for binary data`,
+    );
   }
   if (typeof base64 === 'string' && isBase64(base64)) return { base64 };
   throw new Error(

@@ -25,9 +25,13 @@ test('every encoding, line ending and chunk size gives the same lines, also afte
     for (const file of [Buffer.from(text), Buffer.from(marked), utf16le(marked), utf16be(marked)]) {
       for (const chunkBytes of [1, 2, 3, 7, 1_000]) {
         const lines = await decode(file, chunkBytes);
-        assert.deepEqual(lines.map((line) => line.text), texts);
+        assert.deepEqual(
+          lines.map((line) => line.text),
+          texts,
+        );
         assert.equal(lines.at(-1)?.endOffset, file.length);
-        for (const line of lines) assert.deepEqual(await decode(file, chunkBytes, line), lines.slice(line.number));
+        for (const line of lines)
+          assert.deepEqual(await decode(file, chunkBytes, line), lines.slice(line.number));
       }
     }
   }

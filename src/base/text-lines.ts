@@ -86,7 +86,8 @@ export async function* decodeLines(source: TextSource): AsyncGenerator<Line, und
       yield take(unitBytes);
     }
     add(chunk.subarray(from));
-    if (partBytes > LINE_UNITS_MAX * unitBytes) throw lineError(name, number, 'the line is longer than any entry');
+    if (partBytes > LINE_UNITS_MAX * unitBytes)
+      throw lineError(name, number, 'the line is longer than any entry');
   }
   add(rest);
   if (partBytes > 0 && source.skipsPartialLine !== true) yield take(0);

@@ -22,7 +22,12 @@ const clientOf = (cluster: ProcessCluster, credentials: object = {}) =>
   connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}`, ...credentials });
 
 const run = (cluster: ProcessCluster, args: readonly string[], password = ada.password) =>
-  kvraftIn({ env: { KVRAFT_USER: ada.user, KVRAFT_PASSWORD: password } }, ...args, '--config', cluster.configFile);
+  kvraftIn(
+    { env: { KVRAFT_USER: ada.user, KVRAFT_PASSWORD: password } },
+    ...args,
+    '--config',
+    cluster.configFile,
+  );
 
 before(async () => {
   folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

@@ -7,7 +7,7 @@ import { programFile, programNames, whyWithout } from '../support/programs.ts';
 
 for (const name of programNames) {
   test(`${name} is there for the tests that run it`, { skip: whyWithout(name) }, () => {
-    execFileSync(programFile(name), ['--help'], { stdio: 'ignore' });
+    execFileSync(programFile(name), [name === 'nginx' ? '-h' : '--help'], { stdio: 'ignore' });
   });
 }
 

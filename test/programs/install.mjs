@@ -30,6 +30,7 @@ const packages = [
   { name: 'kubernetes-server=1.34', get: fromConda, programs: ['kube-apiserver', 'kube-controller-manager'] },
   { name: 'kubernetes-client=1.34', get: fromConda, programs: ['kubectl'] },
   { name: 'chromium', get: aptInstall, programs: ['chromium'] },
+  { name: 'nginx', get: aptInstall, programs: ['nginx'] },
   { name: 'patroni', get: aptInstall, programs: ['patroni', 'patronictl'] },
   { name: 'postgresql', get: aptInstall, programs: ['postgres', 'initdb', 'pg_ctl', 'psql'] },
 ];
@@ -85,7 +86,7 @@ function aptInstall(names) {
 function systemFolders() {
   const versions = '/usr/lib/postgresql';
   const newest = existsSync(versions) ? readdirSync(versions).sort((a, b) => Number(b) - Number(a)) : [];
-  return [...newest.map((version) => join(versions, version, 'bin')), '/usr/bin'];
+  return [...newest.map((version) => join(versions, version, 'bin')), '/usr/bin', '/usr/sbin'];
 }
 
 function run(command, args, cwd) {

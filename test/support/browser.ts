@@ -21,8 +21,15 @@ const args = [
   ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),
 ];
 
-export const openBrowser = (): Promise<Browser> =>
-  chromium.launch({ executablePath: programFile('chromium'), args });
+/** The browser resolves `localNames` to 127.0.0.1, and then no other names. */
+export const openBrowser = (...localNames: readonly string[]): Promise<Browser> =>
+  chromium.launch({ executablePath: programFile('chromium'), args: [...args, ...resolving(localNames)] });
+
+function resolving(names: readonly string[]): string[] {
+  if (names.length === 0) return [];
+  const rules = [...names.map((name) => `MAP ${name} 127.0.0.1`), 'MAP * ~NOTFOUND'];
+  return ['--no-proxy-server', `--host-resolver-rules=${rules.join(', ')}`];
+}
 
 /** Servers with their consoles, a client that fills them, and a browser. */
 export class ConsoleWorld implements AsyncDisposable {

@@ -61,7 +61,7 @@ test('a press counts while the page reads what somebody else has changed', optio
   const button = page.getByRole('button', { name: 'Bring back' });
   await button.waitFor();
   let isReading = false;
-  await page.route(/\/v1\/keys\/motd/, (route) => {
+  await page.route(/\/v1\/keys\/\?key=motd/, (route) => {
     if (route.request().method() !== 'GET') return route.continue();
     isReading = true;
     return undefined;

@@ -25,7 +25,9 @@ export async function protectionWarnings(
     if (!(error instanceof KvraftError)) throw error;
     // The restore has enabled authentication, and this client has not logged in.
     if (error.code === 'UNAUTHENTICATED') return [];
-    return [`could not check whether this cluster requires authentication (${error.message}); run kvraft auth status`];
+    return [
+      `could not check whether this cluster requires authentication (${error.message}); run kvraft auth status`,
+    ];
   }
 }
 

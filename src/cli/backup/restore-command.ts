@@ -94,7 +94,10 @@ function checkOptions(file: string | undefined, { prefix, existing, discard }: R
 }
 
 /** Prints in spite of `--quiet`. */
-async function warnOfLostProtection({ client, signal, backup, progress }: Restoring, isWhole: boolean): Promise<void> {
+async function warnOfLostProtection(
+  { client, signal, backup, progress }: Restoring,
+  isWhole: boolean,
+): Promise<void> {
   const warnings = await protectionWarnings(client, backup, isWhole, signal);
   if (isWhole) progress.end();
   for (const warning of warnings) console.error(`kvraft: warning: ${warning}`);

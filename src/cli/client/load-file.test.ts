@@ -89,7 +89,11 @@ function loadBytes(bytes: Buffer): Promise<LoadResult> {
   const path = join(folder, 'bytes.jsonl');
   writeFileSync(path, bytes);
   const { signal } = new AbortController();
-  return loadFile(client, { path, name: 'bytes.jsonl' }, { again: false, signal, onProgress: () => undefined });
+  return loadFile(
+    client,
+    { path, name: 'bytes.jsonl' },
+    { again: false, signal, onProgress: () => undefined },
+  );
 }
 
 test('nothing is loaded from a file with an invalid encoding in a later batch', async () => {

@@ -92,7 +92,10 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
   } catch (error) {
     if (!(error instanceof KvraftError) || last.lines === 0) throw error;
     const { code, outcome, message } = error;
-    throw new KvraftError(code, `${message}; the file is loaded up to line ${last.lines}`, { outcome, cause: error });
+    throw new KvraftError(code, `${message}; the file is loaded up to line ${last.lines}`, {
+      outcome,
+      cause: error,
+    });
   }
   return {
     lines: last.lines - from.lines,

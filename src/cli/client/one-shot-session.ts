@@ -71,7 +71,12 @@ export async function connectBy(
 }
 
 /** Runs the action with a client of its own, which is closed then. */
-async function withClient(command: Command, interrupted: AbortSignal, action: ClientAction, { isLoginOptional = false }: RunOptions): Promise<number> {
+async function withClient(
+  command: Command,
+  interrupted: AbortSignal,
+  action: ClientAction,
+  { isLoginOptional = false }: RunOptions,
+): Promise<number> {
   // An abort of what `connect` is given would close the client later, too, under what is to be ended first.
   const connecting = new AbortController();
   const giveUp = (): void => connecting.abort();

@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Credentials } from '../../wire/credentials.ts';
+import type { HttpHosts } from './http-hosts.ts';
 import type { LoginCookie } from './http-login-cookie.ts';
 
 /** How somebody may show who he is: a browser asks for a name and a password by the first, and leaves the second to programs. */
@@ -52,17 +53,25 @@ export interface HttpSender {
   readonly headers: IncomingHttpHeaders;
   /** The name by which the client calls the server, with the port. */
   readonly host: string;
+  /** The names of the server. Without them, a page's origin must equal `host`. */
+  readonly hosts?: HttpHosts | null;
 }
 
 /**
  * Whether the page of another site has its reader's browser send this. The browser adds the password that it remembers, or a certificate,
  * by itself. Nobody is kept from following a link to here: what it shows is not seen by the other site.
  */
-export function isFromOtherSite({ method, headers, host }: HttpSender): boolean {
+export function isFromOtherSite({ method, headers, host, hosts }: HttpSender): boolean {
   const { 'sec-fetch-site': site, 'sec-fetch-mode': mode, origin } = headers;
   if (site === undefined) {
     // Without TLS, browsers say no more than this, but they do so for all that could change something.
-    return origin !== undefined && origin.toLowerCase().replace(/^https?:\/\//, '') !== host.toLowerCase();
+    if (origin === undefined) return false;
+    const originHost = /^https?:\/\/(.+)$/.exec(origin.toLowerCase())?.[1];
+    if (originHost === undefined) return true;
+    if (originHost === host.toLowerCase()) return false;
+    // A proxy may have replaced the Host header. A page of another origin can add X-Requested-With only after a CORS preflight, which
+    // the server never grants. A page that uses DNS rebinding needs no preflight, but its origin is not a name of this server.
+    return !(headers['x-requested-with'] === 'fetch' && hosts?.has(originHost) === true);
   }
   const isLink = mode === 'navigate' && (method === 'GET' || method === 'HEAD');
   return site !== 'same-origin' && site !== 'none' && !isLink;

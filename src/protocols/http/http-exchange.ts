@@ -53,7 +53,7 @@ export class HttpExchange implements HttpSender {
   #isUnchecked = false;
   readonly #request: Http1Request;
   readonly #connection: HttpConnection;
-  readonly #hosts: HttpHosts | null;
+  readonly hosts: HttpHosts | null;
 
   /** `hosts`: null where TLS has shown already that the client means this server. */
   constructor(request: Http1Request, connection: HttpConnection, hosts: HttpHosts | null) {
@@ -66,7 +66,7 @@ export class HttpExchange implements HttpSender {
     this.#principal = connection.principals.silent;
     this.#request = request;
     this.#connection = connection;
-    this.#hosts = hosts;
+    this.hosts = hosts;
     this.host = host;
   }
 
@@ -102,7 +102,7 @@ export class HttpExchange implements HttpSender {
 
   /** Whether the client calls the server by a name of its own; if not, the request was refused. */
   isForThisServer(): boolean {
-    if (this.#hosts === null || this.#hosts.has(this.host)) return true;
+    if (this.hosts === null || this.hosts.has(this.host)) return true;
     const message = `${this.host} is no name of this server; if it is, httpHosts in the configuration has to say so`;
     this.fail(new KvraftError('INVALID_ARGUMENT', message), 421);
     return false;

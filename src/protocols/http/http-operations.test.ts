@@ -67,7 +67,7 @@ test('what has no meaning is refused, says why, and does nothing', async (t) => 
     ['PATCH', 'op=increment', { headers: { 'If-Match': '"1"' } }, 400, /conditions are for PUT and DELETE/],
     ['PATCH', 'op=touch', {}, 400, /touch takes a ttl/],
     ['PATCH', 'op=touch&ttl=soon', {}, 400, /ttl is soon/],
-    ['PATCH', 'op=getset&ttl=5', { body: 'v' }, 400, /can stand op, each once, not ttl=5/],
+    ['PATCH', 'op=getset&ttl=5', { body: 'v' }, 400, /can stand op, key, each once, not ttl=5/],
     ['PATCH', 'op=getset', { body: 'v', headers: { 'Content-Encoding': 'gzip' } }, 415, /without gzip/],
   ];
   for (const [method, query, init, status, text] of refused) {

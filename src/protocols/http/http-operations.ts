@@ -47,13 +47,13 @@ export function receiveOperation(
   done: (op: WriteOp) => void,
 ): void {
   const { headers, query } = exchange;
-  const { op: name = '' } = queryFields(query, 'op', ...fieldNames);
+  const { op: name = '' } = queryFields(query, 'op', 'key', ...fieldNames);
   const operation = Object.hasOwn(operations, name) ? operations[name] : undefined;
   if (operation === undefined)
     throw invalid(`op is one of ${Object.keys(operations).join(', ')}, not ${name}`);
   if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined)
     throw invalid('conditions are for PUT and DELETE');
-  const made = operation.make(key, queryFields(query, 'op', ...operation.fields));
+  const made = operation.make(key, queryFields(query, 'op', 'key', ...operation.fields));
   if (typeof made === 'function') {
     if (exchange.bringsWholeValue()) exchange.receive(valueBytesMax, (value) => done(made(value)));
   } else if (exchange.hasBody) {

@@ -95,5 +95,5 @@ export class HttpPrincipals {
 const fromOtherSite = (): KvraftError =>
   new KvraftError(
     'PERMISSION_DENIED',
-    'the page of another web site had your browser send this: that is only served with a token',
+    'a request from a page of another site needs a token; if this server is behind a proxy, add the name of the proxy to httpHosts',
   );

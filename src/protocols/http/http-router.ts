@@ -12,6 +12,8 @@ interface Prepared {
   readonly route: HttpRoute;
   readonly names: readonly string[] | null;
   readonly repeated: readonly string[];
+  /** The path parameter is a key. */
+  readonly takesKey: boolean;
 }
 
 /** One path, and who answers its methods. */
@@ -64,9 +66,8 @@ export class HttpRouter {
   }
 
   #ask(prepared: Prepared, escaped: string, exchange: HttpExchange): void {
-    const parameter = escaped === '' ? '' : unescapeBytes(escaped);
     const { route } = prepared;
-    const query = readQuery(prepared, exchange.query);
+    const { parameter, query } = readTarget(prepared, escaped, exchange.query);
     const { body } = route;
     if (body === undefined || !('shape' in body))
       return route.answer(exchange, { parameter, query, body: undefined });
@@ -96,23 +97,31 @@ const isOperation = ({ query }: HttpExchange): boolean => /(^|&)op=/.test(query)
 function prepare(route: HttpRoute): Prepared {
   const { query } = route;
   const names = query === undefined ? null : Object.keys(query);
-  return { route, names, repeated: names?.filter((name) => query?.[name]?.isRepeated) ?? [] };
+  const repeated = names?.filter((name) => query?.[name]?.isRepeated) ?? [];
+  return { route, names, repeated, takesKey: route.path.endsWith('{key}') };
 }
 
 const none: QueryFields = {};
 
-function readQuery(
-  { route: { query: fields = none }, names, repeated }: Prepared,
+/**
+ * If the path ends before its key, the query can provide it: `/v1/keys/?key=a%2F%2Fb`. Browsers and proxies normalize paths, but
+ * leave the query unchanged.
+ */
+function readTarget(
+  { route: { query: fields = none }, names, repeated, takesKey }: Prepared,
+  escaped: string,
   query: string,
-): Readonly<Record<string, unknown>> {
-  if (names === null) return none;
-  const texts = queryTexts(query, names, repeated);
+): { readonly parameter: string; readonly query: Readonly<Record<string, unknown>> } {
+  const inPath = escaped === '' ? '' : unescapeBytes(escaped);
+  if (names === null) return { parameter: inPath, query: none };
+  const isInQuery = escaped === '' && takesKey;
+  const texts = queryTexts(query, isInQuery ? [...names, 'key'] : names, repeated);
   const values: Record<string, unknown> = {};
   for (const name of names) {
     const all = texts.get(name) ?? nothing;
     values[name] = fields[name]?.read(all[0], name, all);
   }
-  return values;
+  return { parameter: isInQuery ? (texts.get('key')?.[0] ?? '') : inPath, query: values };
 }
 
 const nothing: readonly string[] = [];

@@ -54,7 +54,7 @@ export async function ask(method: string, path: string, request: Request = {}): 
     response = await fetch(new URL(path, document.baseURI), {
       method,
       body,
-      // The server then asks for no password by a box of the browser's own.
+      // The server then asks for no password by a box of the browser's own, and accepts the request from behind a proxy.
       headers: { 'X-Requested-With': 'fetch', ...headers },
       signal,
       cache: 'no-store',
@@ -82,9 +82,9 @@ async function refusalOf(response: Response): Promise<Refusal> {
   return new Refusal(response.status, told, versionOf(response));
 }
 
-/** The version of a key as the server shows it. */
+/** The version of a key from its ETag. A proxy that compresses the response marks the ETag as weak. */
 export function versionOf(response: Response): number | null {
-  const [, version] = /^"(\d+)"$/.exec(response.headers.get('etag') ?? '') ?? [];
+  const [, version] = /^(?:W\/)?"(\d+)"$/.exec(response.headers.get('etag') ?? '') ?? [];
   return version === undefined ? null : Number(version);
 }
 

@@ -49,7 +49,7 @@ const CHANGES = 20;
 /** What a key was before a version, or lately. */
 export async function readStages(key: string, before: number | null, signal: AbortSignal): Promise<Stages> {
   const from = before === null ? '' : `&before=${before}`;
-  const path = `v1/history/${key}?values=text&limit=${CHANGES}${from}`;
+  const path = `v1/history/?key=${key}&values=text&limit=${CHANGES}${from}`;
   const { changes, next = null } = await askJson<Answer>('GET', path, { signal });
   const now = Date.now();
   const stages = changes.map((change): Stage => {

@@ -50,25 +50,19 @@ export async function read(
   }
 }
 
-/** A path cannot have these as its last part: browsers take them for the folder, and the one above. */
-const unreachable = new Set(['.', '..']);
-
-function pathOf(key: string): string {
-  if (!unreachable.has(key)) return `v1/keys/${key}`;
-  const message = `no browser can ask for a key that is called ${key}: use kvraft get and kvraft put`;
-  throw new Refusal(400, { code: 'INVALID_ARGUMENT', message, outcome: 'not-applied' });
-}
+/** The key is in the query, because browsers and proxies normalize paths: `a//b` and `a/./b` would become `a/b`. */
+export const urlOfKey = (key: string): string => `v1/keys/?key=${key}`;
 
 /** Null: there is no such key. Of a long value, about so many bytes. */
 export async function readEntry(key: string, mostBytes: number, signal: AbortSignal): Promise<Entry | null> {
   try {
-    const { response, isStale } = await read(pathOf(key), [], signal);
+    const { response, isStale } = await read('v1/keys/', [`key=${key}`], signal);
     const ttl = response.headers.get('kvraft-ttl');
-    const bytes = await beginningOf(response, mostBytes);
+    const { bytes, size } = await beginningOf(response, mostBytes);
     return {
       key,
       bytes,
-      size: Number(response.headers.get('content-length') ?? bytes.length),
+      size,
       version: versionOf(response) ?? 0,
       expiresAt: ttl === null ? null : Date.now() + Number(ttl) * 1_000,
       isStale,
@@ -79,14 +73,16 @@ export async function readEntry(key: string, mostBytes: number, signal: AbortSig
   }
 }
 
-async function beginningOf(response: Response, mostBytes: number): Promise<Uint8Array<ArrayBuffer>> {
+async function beginningOf(response: Response, mostBytes: number): Promise<Pick<Entry, 'bytes' | 'size'>> {
+  // If a proxy compresses the value or drops its length, only reading all of it gives its size.
+  const length = response.headers.has('content-encoding') ? null : response.headers.get('content-length');
   const reader = response.body?.getReader();
   const parts: Uint8Array[] = [];
   let size = 0;
-  while (reader !== undefined && size < mostBytes) {
+  while (reader !== undefined && (size < mostBytes || length === null)) {
     const { done, value } = await reader.read();
     if (done) break;
-    parts.push(value);
+    if (size < mostBytes) parts.push(value);
     size += value.length;
   }
   await reader?.cancel();
@@ -97,7 +93,7 @@ async function beginningOf(response: Response, mostBytes: number): Promise<Uint8
     bytes.set(part.subarray(0, bytes.length - at), at);
     at += part.length;
   }
-  return bytes;
+  return { bytes, size: length === null ? size : Number(length) };
 }
 
 /** What the store remembers of a key beside its value. */
@@ -136,8 +132,8 @@ export async function writeValue(
     await askJson('POST', 'v1/batch', { json: { operations } });
     return;
   }
-  const query = ttl === null ? '' : `?ttl=${encodeURIComponent(ttl)}`;
-  await ask('PUT', `${pathOf(key)}${query}`, {
+  const query = ttl === null ? '' : `&ttl=${encodeURIComponent(ttl)}`;
+  await ask('PUT', `${urlOfKey(key)}${query}`, {
     body: value,
     headers: version === null ? { 'If-None-Match': '*' } : { 'If-Match': `"${version}"` },
   });
@@ -146,5 +142,5 @@ export async function writeValue(
 const bytesOf = async (file: Blob): Promise<Uint8Array> => new Uint8Array(await file.arrayBuffer());
 
 export async function deleteKey(key: string, version: number): Promise<void> {
-  await ask('DELETE', pathOf(key), { headers: { 'If-Match': `"${version}"` } });
+  await ask('DELETE', urlOfKey(key), { headers: { 'If-Match': `"${version}"` } });
 }

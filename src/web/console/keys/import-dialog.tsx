@@ -20,7 +20,9 @@ async function load(file: File, signal: AbortSignal, onProgress: (lines: number)
     if (batch.length === 0) return;
     await askJson('POST', 'v1/batch', { json: { operations: batch }, signal }).catch((error: unknown) => {
       const line = error instanceof Refusal && error.index !== undefined ? lines[error.index] : undefined;
-      throw line === undefined ? error : new Error(`${file.name}:${line}: ${textOfError(error)}`, { cause: error });
+      throw line === undefined
+        ? error
+        : new Error(`${file.name}:${line}: ${textOfError(error)}`, { cause: error });
     });
     done += batch.length;
     onProgress(done);
@@ -95,11 +97,7 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
         onChange={({ currentTarget: { files } }) => setFile(files?.[0] ?? null)}
       />
       <p class="quiet">Keys that are there already are written over.</p>
-      {fault !== null && (
-        <Notice tone="bad">
-          {fault}
-        </Notice>
-      )}
+      {fault !== null && <Notice tone="bad">{fault}</Notice>}
     </Dialog>
   );
 }

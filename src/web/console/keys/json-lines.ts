@@ -47,9 +47,17 @@ export const lineOf = ({ key, version, ttl, value, base64 }: Exported): string =
   })}\n`;
 
 /** The operations of a file, which may be larger than memory. Throws for an invalid line. */
-export async function* operationsOf(file: File): AsyncGenerator<{ readonly line: Line; readonly operation: Operation }> {
+export async function* operationsOf(
+  file: File,
+): AsyncGenerator<{ readonly line: Line; readonly operation: Operation }> {
   const head = new Uint8Array(await file.slice(0, HEAD_BYTES).arrayBuffer());
-  for await (const line of decodeLines({ name: file.name, head, chunks: chunksOf(file), offset: 0, number: 1 })) {
+  for await (const line of decodeLines({
+    name: file.name,
+    head,
+    chunks: chunksOf(file),
+    offset: 0,
+    number: 1,
+  })) {
     const operation = operationOf(line, file.name);
     if (operation !== null) yield { line, operation };
   }
@@ -68,7 +76,8 @@ function operationOf(line: Line, file: string): Operation | null {
     typeof parsed.key === 'string' ? new TextEncoder().encode(parsed.key) : fromBase64(parsed.key.base64),
   );
   if (op === 'delete') return { op, key };
-  const value = typeof parsed.value === 'string' ? { value: parsed.value } : { base64: padded(parsed.value.base64) };
+  const value =
+    typeof parsed.value === 'string' ? { value: parsed.value } : { base64: padded(parsed.value.base64) };
   if (op === 'append') return { op, key, ...value };
   const { ttl, flags = 0 } = parsed;
   if (flags !== 0) throw lineError(file, line.number, 'the console cannot import "flags"; use kvraft load');

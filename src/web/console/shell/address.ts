@@ -12,13 +12,16 @@ export interface Place {
   readonly fields: Fields;
 }
 
+/** A link that was typed by hand can contain characters that mean something else in the query of a request. */
+const escaped = (value: string): string => value.replaceAll(/[+#]/g, encodeURIComponent);
+
 /** The address stands behind the `#`: browsers tell it to no server, and to no log of one. */
 function read(): Place {
   const [name = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?', 2);
   const pairs = query.split('&').map((pair) => pair.split('=', 2) as [string, string?]);
   return {
     view: views.find((view) => view === name) ?? 'cluster',
-    fields: Object.fromEntries(pairs.map(([field, value = '']) => [field, value])),
+    fields: Object.fromEntries(pairs.map(([field, value = '']) => [field, escaped(value)])),
   };
 }
 

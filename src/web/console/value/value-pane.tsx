@@ -7,6 +7,7 @@ import type { Entry, Facts } from '../api/keys.ts';
 import { may } from '../api/rights.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
 import { ownChanges } from '../keys/own-changes.ts';
+import { urlOfKey } from '../api/keys.ts';
 import { textOfKey } from '../keys/key-text.ts';
 import { linkTo } from '../shell/address.ts';
 import { now } from '../shell/visible.ts';
@@ -166,11 +167,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
           }}
         />
       </label>
-      <a
-        class="button"
-        href={`v1/keys/${open.key}`}
-        download={textOfKey(open.key).replaceAll(/[^\w.-]+/g, '-')}
-      >
+      <a class="button" href={urlOfKey(open.key)} download={textOfKey(open.key).replaceAll(/[^\w.-]+/g, '-')}>
         Download
       </a>
       <Button disabled={isOff} onClick={() => setDeleting(true)}>

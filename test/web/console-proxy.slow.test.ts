@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import type { Page } from 'playwright-core';
+import { ConsoleWorld, openBrowser, seen } from '../support/browser.ts';
+import { freePorts } from '../support/ports.ts';
+import { until } from '../support/processes.ts';
+import { programFile, whyWithout } from '../support/programs.ts';
+
+/** nginx with its defaults and gzip, serving the console under `/kvraft/`. */
+async function startProxy(world: ConsoleWorld): Promise<AsyncDisposable & { readonly port: number }> {
+  const [port = 0] = await freePorts(1);
+  const { folder } = world.cluster;
+  const file = join(folder, 'nginx.conf');
+  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+    (kind) => `${kind}_temp_path ${folder}/${kind};`,
+  );
+  writeFileSync(
+    file,
+    `daemon off; master_process off; pid ${folder}/nginx.pid; events {}
+    http { access_log off; gzip on; gzip_types *; ${paths.join(' ')}
+      server { listen 127.0.0.1:${port}; location /kvraft/ { proxy_pass ${world.address(0)}; } } }`,
+  );
+  const nginx = spawn(programFile('nginx'), ['-e', join(folder, 'nginx.log'), '-c', file], {
+    stdio: 'ignore',
+  });
+  const exited = once(nginx, 'exit');
+  await until('nginx answers', () =>
+    fetch(`http://127.0.0.1:${port}/kvraft/livez`).then(
+      ({ ok }) => ok,
+      () => false,
+    ),
+  );
+  return {
+    port,
+    async [Symbol.asyncDispose]() {
+      nginx.kill();
+      await exited;
+    },
+  };
+}
+
+const press = (page: Page, name: string): Promise<void> =>
+  page.getByRole('button', { name, exact: true }).click();
+
+test('the console behind nginx edits the right key', { skip: whyWithout('chromium', 'nginx') }, async () => {
+  await using world = await ConsoleWorld.open(1);
+  await using proxy = await startProxy(world);
+  // For a loopback address, the browser would send Sec-Fetch-Site, which hides the replaced Host header.
+  await using browser = await openBrowser('ops.internal', 'rebound.example');
+  const page = await browser.newPage();
+  const open = (key: string) =>
+    page.goto(`http://ops.internal:${proxy.port}/kvraft/#/keys?key=${encodeURIComponent(key)}`);
+  const { client } = world;
+  const old = 'a value that is long enough to be compressed';
+  const keys = ['a//b', 'a/../b', 'a/./b', 'a%2Fb', 'a+b?c&op=d#e', '..'];
+  const bystanders = ['a/b', 'b'];
+  for (const key of [...keys, ...bystanders]) await client.put(key, `${old}: ${key}`);
+  for (const key of keys) {
+    await open(key);
+    await seen(page, `${old}: ${key}`);
+    await press(page, 'Edit');
+    await page.getByRole('textbox', { name: 'Value' }).fill(`new ${key}`);
+    await press(page, 'Save');
+    await until(`${key} is saved`, async () => (await client.get(key))?.string() === `new ${key}`);
+    await page.getByRole('button', { name: 'Edit', exact: true }).waitFor();
+  }
+  for (const key of bystanders) assert.equal((await client.get(key))?.string(), `${old}: ${key}`);
+
+  // Without a Content-Length, the start of a large value must not pass for all of it.
+  await client.put('large', 'a line\n'.repeat(100_000));
+  await open('large');
+  await seen(page, /These are the first 256 KiB of 68\d/);
+
+  await page.goto(`http://rebound.example:${proxy.port}/kvraft/livez`);
+  const write = `fetch('v1/keys/b', { method: 'DELETE', headers: { 'X-Requested-With': 'fetch' } })`;
+  assert.equal(
+    await page.evaluate(`${write}.then(({ status }) => status)`),
+    403,
+    'an unknown name cannot write',
+  );
+});
