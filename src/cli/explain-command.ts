@@ -1,15 +1,9 @@
 import type { Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
-import { askAdmin } from '../net/admin-client.ts';
 import type { Address } from '../net/tcp-sockets.ts';
 import { durationText } from '../replica/traces/cause.ts';
-import {
-  isSlowAnswer,
-  joinRequests,
-  type ExplainedRequest,
-  type SlowAnswer,
-} from '../server/cluster/slow-requests.ts';
-import { askAll, type Told } from '../server/cluster/told.ts';
+import { joinRequests, type ExplainedRequest, type SlowAnswer } from '../server/cluster/slow-requests.ts';
+import { askAll, askAt, type ServerResponse } from '../server/admin/client.ts';
 import { jsonBytes, lineText } from './client/output.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
@@ -17,7 +11,6 @@ import { findMembers } from './members.ts';
 import { addClusterOptions, parseCount } from './options.ts';
 import { waterfall } from './waterfall.ts';
 
-const TIMEOUT_MS = 2_000;
 const SHOWN = 5;
 
 interface ExplainOptions extends ServerOptions {
@@ -41,18 +34,15 @@ async function explain({ limit, json, ...options }: ExplainOptions): Promise<voi
 }
 
 /** Every server has its own. Those that do not answer are named, and the others are enough. */
-async function ask(options: ServerOptions): Promise<readonly Told<SlowAnswer>[]> {
+async function ask(options: ServerOptions): Promise<readonly ServerResponse<SlowAnswer>[]> {
   const members = await findMembers(options);
   const { rows } = await members.ask();
   const places = new Map(members.locate(rows).map(({ id, ...address }) => [id, address]));
-  const askOne = (server: number): Promise<unknown> => {
-    const address = places.get(server) as Address;
-    return askAdmin({ ...address, timeoutMs: TIMEOUT_MS }, { ask: 'slow' });
-  };
-  const { told, silent } = await askAll([...places.keys()], askOne, isSlowAnswer);
-  if (told.length === 0) throw new KvraftError('UNREACHABLE', 'none of the servers answers');
+  const askOne = (server: number): Promise<unknown> => askAt(places.get(server) as Address)({ ask: 'slow' });
+  const { responses, silent } = await askAll<SlowAnswer>([...places.keys()], askOne, 'requests');
+  if (responses.length === 0) throw new KvraftError('UNREACHABLE', 'none of the servers answers');
   for (const { server, why } of silent) console.error(`server ${server} ${why}: what it knows is missing`);
-  return told;
+  return responses;
 }
 
 /** Bytes, one per character. */

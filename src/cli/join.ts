@@ -11,7 +11,7 @@ import type { ServerInput } from '../server/config-input.ts';
 import type { Environment } from '../server/config-variables.ts';
 import { dataFolder, parseConfig, type ClusterConfig } from '../server/config.ts';
 import { openClusterKeys } from '../server/cluster-keys.ts';
-import { entryAt, type JoinAnswer, type JoinRequest } from '../server/members/join-answer.ts';
+import { entryAt, type JoinAnswer } from '../server/members/join.ts';
 import { lastPlace } from '../server/members/known-addresses.ts';
 import type { ToldConfig } from '../server/members/shared-settings.ts';
 import type { NewIncarnation } from '../server/server.ts';
@@ -117,7 +117,7 @@ async function askToJoin(target: ServerAddress, keys: ClusterKeys, server: numbe
   }
 }
 
-async function ask(target: ServerAddress, keys: ClusterKeys, request: JoinRequest): Promise<JoinAnswer> {
+async function ask(target: ServerAddress, keys: ClusterKeys, request: object): Promise<JoinAnswer> {
   try {
     return await askServer({ ...target, ...keys }, request);
   } catch (error) {
@@ -133,7 +133,7 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: JoinReques
   }
 }
 
-async function askServer(address: Address, request: JoinRequest): Promise<JoinAnswer> {
+async function askServer(address: Address, request: object): Promise<JoinAnswer> {
   const answer = (await askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, request)) as
     JoinAnswer | object | null;
   if (answer === null) return { state: 'not-yet', reason: 'the server is just starting' };

@@ -1,55 +1,19 @@
-import { messageOf } from '../base/errors.ts';
-import { askAdmin } from '../net/admin-client.ts';
-import { isRefusedByMachine, type Address, type ClusterKeys } from '../net/tcp-sockets.ts';
+import type { ClusterKeys } from '../net/tcp-sockets.ts';
 import { monitorAddress, serverAddress } from '../server/addresses.ts';
+import { askAt, statusRow } from '../server/admin/client.ts';
 import type { Members } from '../server/description.ts';
-import type { KnownAddress, MonitorStatus, ServerStatus } from '../server/status.ts';
+import type { KnownAddress, MonitorStatus, StatusRow } from '../server/status.ts';
 
-const TIMEOUT_MS = 2_000;
+export type { StatusRow };
+export type MonitorRow = StatusRow<MonitorStatus>;
 
-/** One that does not answer. */
-interface DownRow {
-  readonly id: number;
-  readonly up: false;
-  /** Why, where somebody listens all the same. */
-  readonly reason?: string;
-}
+export const askStatus = (servers: Members['servers'], keys: ClusterKeys): Promise<StatusRow[]> =>
+  Promise.all(servers.map((server) => statusRow(server.id, askAt(serverAddress(server, keys)))));
 
-/** A server as `kvraft status --json` prints it. */
-export type StatusRow = DownRow | ({ readonly up: true } & ServerStatus);
-
-/** The same of a monitor of the view service. */
-export type MonitorRow = DownRow | ({ readonly up: true } & MonitorStatus);
-
-/** Asks every server of a configuration how it is. */
-export function askStatus(servers: Members['servers'], keys: ClusterKeys): Promise<StatusRow[]> {
-  return Promise.all(servers.map((server) => ask<ServerStatus>(server.id, serverAddress(server, keys))));
-}
-
-export function askMonitors(monitors: Members['monitors'], keys: ClusterKeys): Promise<MonitorRow[]> {
-  return Promise.all(
-    monitors.map((monitor) => ask<MonitorStatus>(monitor.id, monitorAddress(monitor, keys))),
+export const askMonitors = (monitors: Members['monitors'], keys: ClusterKeys): Promise<MonitorRow[]> =>
+  Promise.all(
+    monitors.map((monitor) => statusRow<MonitorStatus>(monitor.id, askAt(monitorAddress(monitor, keys)))),
   );
-}
-
-async function ask<Status extends object>(
-  id: number,
-  address: Address,
-): Promise<DownRow | ({ readonly up: true } & Status)> {
-  try {
-    const status = (await askAdmin(
-      { ...address, timeoutMs: TIMEOUT_MS },
-      { ask: 'status' },
-    )) as Status | null;
-    if (status !== null) return { ...status, up: true };
-  } catch (error) {
-    const { cause } = error as Error;
-    // A process that is gone is no riddle; one that cannot be talked with is.
-    if (!(cause instanceof Error && isRefusedByMachine(cause)))
-      return { id, up: false, reason: messageOf(error) };
-  }
-  return { id, up: false };
-}
 
 /** Where the servers are, as the one knows that has committed the most; nothing where none says it. */
 export function placesOf(rows: readonly StatusRow[]): readonly KnownAddress[] {

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { RELEASE, versionFor } from '../base/releases.ts';
 import { KvraftError } from '../base/errors.ts';
 import { monitorAddress } from '../server/addresses.ts';
-import { askToFinish } from '../server/finish-upgrade.ts';
+import { askToFinish } from '../server/admin/client.ts';
 import { programVersion } from '../server/program-version.ts';
 import type { Address } from '../net/tcp-sockets.ts';
 import type { ServerOptions } from './client/servers.ts';

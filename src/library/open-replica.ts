@@ -4,7 +4,7 @@ import { nodeClock } from '../base/node-clock.ts';
 import { TcpTransport } from '../net/tcp-transport.ts';
 import type { OpenPart } from '../replica/open-folder.ts';
 import { openClusterKeys } from '../server/cluster-keys.ts';
-import { listen } from '../server/member.ts';
+import { listen } from '../server/lifecycle.ts';
 import { randomPrng } from '../server/random-prng.ts';
 import { serverPortWarnings } from '../server/reach.ts';
 import { prepareRebuild } from '../server/members/rebuild.ts';

@@ -4,16 +4,15 @@ import { limits } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { valueBytes } from '../client/input.ts';
-import type { Address } from '../net/tcp-sockets.ts';
 import type { TcpTransport } from '../net/tcp-transport.ts';
 import type { OpenPart } from '../replica/open-folder.ts';
 import { openReplica, type OpenReplica } from '../replica/open-replica.ts';
-import { closeMember, handOver, type MemberParts } from '../server/member.ts';
+import { closeMember, handOver, type MemberParts } from '../server/lifecycle.ts';
 import { randomPrng } from '../server/random-prng.ts';
-import { askForRemoval } from '../server/members/ask-leader.ts';
-import { answerAtLeader, isLeaderRequest } from '../server/members/at-leader.ts';
-import { answerServing, isServingRequest } from '../server/serving.ts';
-import { REMOVED, watchStanding, type WatchedMember } from '../server/members/standing.ts';
+import { askServers } from '../server/admin/client.ts';
+import { answerPeer, type Member } from '../server/admin/dispatch.ts';
+import { adminRequests } from '../server/admin/requests.ts';
+import { REMOVED, watchMembership, type WatchedMember } from '../server/members/membership-check.ts';
 import { openLmdbStore } from '../store/lmdb-backend.ts';
 import type { FolderLock } from '../wal/folder-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
@@ -39,6 +38,7 @@ export interface ReplicaParts<Result> {
 export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implements Replica<Result> {
   readonly closed: Promise<void>;
   readonly #config: ReplicaConfig;
+  readonly #logger: Logger;
   readonly #guard = new Guard(nodeClock, (error) => this.#fail(error));
   readonly #open: OpenReplica<ReplicatedMachine<Result>>;
   readonly #proposer: Proposer<Result>;
@@ -55,6 +55,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     super();
     const { config, lock, transport } = parts;
     this.#config = config;
+    this.#logger = parts.logger;
     this.closed = new Promise((resolve, reject) => {
       this.#onClosed = (error) => (error === null ? resolve() : reject(error));
     });
@@ -78,7 +79,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
       },
     };
     const others = config.servers.filter((server) => server.id !== config.id);
-    this.#endWatch = watchStanding(
+    this.#endWatch = watchMembership(
       watched,
       () => others,
       ({ kind }) => {
@@ -125,7 +126,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
   }
 
   async remove(id: number): Promise<void> {
-    await askForRemoval(id, this.#config.servers);
+    await askServers({ kind: 'remove', server: id }, this.#config.servers);
   }
 
   status(): ReplicaStatus {
@@ -135,13 +136,16 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
 
   /** Answers the other replicas: how this one is doing, where they ask for nothing else. */
   answer(request: unknown, respond: (value: unknown) => void): void {
-    const { replica } = this.#open;
-    const { servers } = this.#config;
-    if (isServingRequest(request)) return answerServing(replica, respond);
-    // Where replicas are is their program's business.
-    if (!isLeaderRequest(request) || request.ask !== 'remove') return respond(this.#ownStatus());
-    const addressOf = (id: number): Address | undefined => servers.find((server) => server.id === id);
-    void answerAtLeader(request, replica, { addressOf, clock: nodeClock }).then(respond);
+    const member: Member = {
+      replica: this.#open.replica,
+      clock: nodeClock,
+      logger: this.#logger,
+      status: () => this.#ownStatus(),
+      addressOf: (id) => this.#config.servers.find((server) => server.id === id),
+    };
+    // The application decides where replicas are, so they cannot be added or moved from outside.
+    const { serving, remove } = adminRequests;
+    void answerPeer({ serving, remove }, member, request).then(respond);
   }
 
   async close(): Promise<void> {

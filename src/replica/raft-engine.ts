@@ -11,8 +11,7 @@ import { LostEntries } from './lost-entries.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from './members/membership.ts';
 import { Moving } from './members/moving.ts';
 import type { AddressBook } from './members/address-book.ts';
-import { beginRemoval, type Removal } from './members/removal.ts';
-import { Settling } from './members/settling.ts';
+import { AddressRecorder } from './members/address-recorder.ts';
 import type { Replica } from './replica.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 
@@ -35,7 +34,7 @@ export class RaftEngine implements ReplicaEngine {
   readonly #founding: Founding;
   readonly #joining: Joining;
   readonly #moving: Moving;
-  readonly #settling: Settling;
+  readonly #recorder: AddressRecorder;
   readonly #lostEntries: LostEntries;
   readonly #spaceHandOver: SpaceHandOver;
   /** Another life of this server has taken over from this one. */
@@ -51,7 +50,7 @@ export class RaftEngine implements ReplicaEngine {
     this.#founding = new Founding(parts);
     const logTimeMs = (): number => loop.logTime.nowMs();
     this.#moving = new Moving({ ...parts, logTimeMs });
-    this.#settling = new Settling({ ...parts, logTimeMs });
+    this.#recorder = new AddressRecorder({ ...parts, logTimeMs });
     this.#joining = new Joining({
       ...parts,
       logTimeMs,
@@ -102,7 +101,7 @@ export class RaftEngine implements ReplicaEngine {
     this.#spaceHandOver.tick(nowMs, space.refusal === '');
     this.#moving.tick();
     this.#joining.tick();
-    this.#settling.tick();
+    this.#recorder.tick();
     this.#lostEntries.tick();
     if (this.#wasReplaced || !this.isReplaced) return;
     this.#wasReplaced = true;
@@ -154,29 +153,14 @@ export class RaftEngine implements ReplicaEngine {
     );
   }
 
-  /**
-   * As the leader: has a server be no member any more; asked again, it tells whether that is so. `deadlineMs` is on the
-   * monotonic clock.
-   */
-  takeRemoval(server: number, deadlineMs: number, done: (removal: Removal) => void): void {
-    const { requests, logTime, schedule } = this.#loop;
+  /** As the leader: starts a change, or reports how far it has come. `deadlineMs` is on the monotonic clock. */
+  changeMembers(change: MemberChange, deadlineMs: number, done: (answer: ChangeAnswer) => void): void {
+    const { requests, release, logTime, schedule } = this.#loop;
     const { node, places, membership } = this.#parts;
     requests.readBarrier(deadlineMs, ({ ok }) => {
       if (!ok) return done({ state: 'not-yet', reason: 'no majority of the servers answers' });
-      const { known } = membership;
-      const settling = this.#settling;
-      done(beginRemoval(server, { node, known, places, settling, logTimeMs: logTime.nowMs() }));
-      schedule();
-    });
-  }
-
-  /** As the leader: changes where servers are and who leads, as `takeRemoval`. */
-  takeChange(change: MemberChange, deadlineMs: number, done: (answer: ChangeAnswer) => void): void {
-    const { requests, release, schedule } = this.#loop;
-    requests.readBarrier(deadlineMs, ({ ok }) => {
-      if (!ok) return done({ state: 'not-yet', reason: 'no majority of the servers answers' });
-      const parts = { ...this.#parts, settling: this.#settling, release: release.current };
-      done(beginChange(change, parts));
+      const state = { known: membership.known, release: release.current, logTimeMs: logTime.nowMs() };
+      done(beginChange(change, { node, places, recorder: this.#recorder, ...state }));
       schedule();
     });
   }
@@ -195,7 +179,7 @@ export class RaftEngine implements ReplicaEngine {
     this.#identities.set(peer.member, peer.incarnation);
     if (peer.place !== undefined && this.#parts.places.believes(serverOf(peer.member), peer.place)) {
       this.#parts.places.hear(peer.member, peer.place);
-      this.#settling.hear(peer.member, peer.place);
+      this.#recorder.hear(peer.member, peer.place);
     }
     return null;
   }

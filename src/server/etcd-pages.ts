@@ -56,8 +56,8 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
       '/metrics',
       {
         needsName: !config.publicMetrics,
-        answer: (reply) => {
-          const all = etcdMetricsOf(measured()) + grpcMetricsOf(counts) + metrics();
+        answer: (reply, _query, principal) => {
+          const all = etcdMetricsOf(measured()) + grpcMetricsOf(counts) + metrics(principal);
           answerText(reply, 200, all, PrometheusText.type);
         },
       },

@@ -4,6 +4,7 @@ import type { HttpExchange } from '../protocols/http/http-exchange.ts';
 import { route, type HttpRoute } from '../protocols/http/http-route.ts';
 import { flag, record } from '../protocols/http/http-shapes.ts';
 import type { Replicator } from '../replica/replicator.ts';
+import type { Principal } from '../service/access/principal.ts';
 import { PrometheusText } from './prometheus-text.ts';
 import type { ClusterConfig } from './config.ts';
 import type { ServerStatus } from './status.ts';
@@ -11,7 +12,7 @@ import type { ServerStatus } from './status.ts';
 export interface HttpPagesContext {
   readonly replicator: Pick<Replicator<unknown>, 'readBarrier'>;
   readonly clock: Clock;
-  readonly metrics: () => string;
+  readonly metrics: (principal: Principal) => string;
   readonly status: () => ServerStatus;
   readonly config: Pick<ClusterConfig, 'publicMetrics'>;
 }
@@ -58,20 +59,15 @@ export function httpPages({
       method: 'GET',
       path: '/metrics',
       about: 'Metrics for Prometheus',
-      needs: config.publicMetrics ? 'nothing' : 'name',
+      needs: config.publicMetrics ? 'anybody' : 'name',
       isForAnyHost: true,
       answers: { 200: { about: 'in its text format', type: 'text/plain' } },
       answer: (exchange) =>
-        exchange.answer(200, { 'Content-Type': PrometheusText.type }, Buffer.from(metrics())),
-    }),
-    route({
-      name: 'readStatus',
-      method: 'GET',
-      path: '/status',
-      about: 'The state of this server, as in kvraft status --json',
-      needs: 'name',
-      answers: { 200: { about: 'a row of it', json: { type: 'object' } } },
-      answer: (exchange) => exchange.answerJson({ ...status(), up: true }),
+        exchange.answer(
+          200,
+          { 'Content-Type': PrometheusText.type },
+          Buffer.from(metrics(exchange.principal)),
+        ),
     }),
   ];
 }

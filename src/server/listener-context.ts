@@ -2,12 +2,13 @@ import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 import type { Gate } from '../service/access/gate.ts';
+import type { Principal } from '../service/access/principal.ts';
 import type { Admission } from '../listeners/admission.ts';
 import type { KvReads } from '../service/kv-reader.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { RpcService, RpcServiceOptions } from '../protocols/rpc/rpc-service.ts';
 import type { Tls } from '../tls/tls.ts';
-import type { Insight } from './cluster/insight.ts';
+import type { Admin } from './admin/admin.ts';
 import type { ClusterConfig, ServerConfig } from './config.ts';
 import type { Directory } from './directory.ts';
 import type { MeasuredParts } from './metrics.ts';
@@ -34,11 +35,11 @@ export interface ListenerContext {
   };
   readonly machine: KvStateMachine;
   /** In Prometheus' text format. */
-  readonly metrics: () => string;
+  readonly metrics: (principal: Principal | null) => string;
   /** What these are read from. */
   readonly measured: () => MeasuredParts;
   readonly status: () => ServerStatus;
-  readonly insight: Insight;
+  readonly admin: Admin;
   /** Null: clients do not speak TLS. */
   readonly tls: Tls | null;
 }

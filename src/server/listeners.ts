@@ -19,7 +19,7 @@ import { listenerName, type ListenerConfig, type Protocol } from './config-liste
 import type { ClusterConfig } from './config.ts';
 import { consolePage } from './console-page.ts';
 import type { Directory } from './directory.ts';
-import { clusterRoutes } from './cluster/cluster-routes.ts';
+import { adminRoutes } from './admin/http-routes.ts';
 import { httpPages } from './http-pages.ts';
 import { labPage } from './lab-page.ts';
 import { etcdBackend } from './etcd-backend.ts';
@@ -106,7 +106,7 @@ const makers: { readonly [P in Protocol]: Maker<P> } = {
       tls,
       threads,
       hosts: tls === null ? new HttpHosts(() => namesOf(config, directory)) : null,
-      routes: [...httpPages(context), ...clusterRoutes(context.insight, own.id), ...consolePage(), labPage()],
+      routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],
       ...context.rpc.waiting,
       keyBytesMax,
       valueBytesMax,

@@ -6,6 +6,7 @@ import type { Reply } from '../kv/replies.ts';
 import type { Admission } from '../listeners/admission.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
+import type { Principal } from '../service/access/principal.ts';
 import type { Store } from '../store/store.ts';
 import type { Tls } from '../tls/tls.ts';
 import type { Wal } from '../wal/wal-types.ts';
@@ -27,14 +28,14 @@ export interface MeasuredParts {
 const MS_PER_S = 1_000;
 const US_PER_S = 1_000_000;
 
-/** What Prometheus gets to know of a server. All of it is looked up, or was counted anyway, when somebody asks. */
-export function metricsOf(parts: MeasuredParts): string {
+/** The Prometheus metrics of a server, read on demand. `principal` is null for a client with invalid credentials. */
+export function metricsOf(parts: MeasuredParts, principal: Principal | null): string {
   const to = new PrometheusText();
   addConsensus(to, parts);
   addRequests(to, parts);
   addState(to, parts);
   addBackup(to, parts);
-  addQuotas(to, parts);
+  addQuotas(to, parts, principal);
   addCertificate(to, parts);
   addAudit(to, parts);
   addProcess(to);
@@ -109,8 +110,11 @@ function addBackup(to: PrometheusText, { machine }: MeasuredParts): void {
   to.gauge('kvraft_backup_timestamp_seconds', 'When the last backup was taken; 0: none was.', takenAtS);
 }
 
-function addQuotas(to: PrometheusText, { machine }: MeasuredParts): void {
-  const quotas = [...machine.quotas].map((quota) => ({ ...quota, of: nameOf(quota.prefix) }));
+/** Only the quotas that `kvraft quota list` shows to the same user. */
+function addQuotas(to: PrometheusText, { machine }: MeasuredParts, principal: Principal | null): void {
+  const quotas = [...machine.quotas]
+    .filter(({ prefix }) => principal !== null && (principal.rights?.mayReadSome(prefix) ?? true))
+    .map((quota) => ({ ...quota, of: nameOf(quota.prefix) }));
   const limits = (what: 'keys' | 'bytes'): [string, number][] =>
     quotas.flatMap(({ of, limits }) => (limits[what] === undefined ? [] : [[of, limits[what]]]));
   const used = (what: 'keys' | 'bytes'): [string, number][] => quotas.map(({ of, used }) => [of, used[what]]);

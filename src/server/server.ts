@@ -34,24 +34,19 @@ import { Directory, peersOf } from './directory.ts';
 import { Listeners } from './listeners.ts';
 import { PasswordThread } from './password-thread.ts';
 import { AuditLog } from './audit-log.ts';
-import { closeMember, handOver, listen } from './member.ts';
+import { closeMember, handOver, listen } from './lifecycle.ts';
 import { metricsOf, type MeasuredParts } from './metrics.ts';
-import { Insight } from './cluster/insight.ts';
+import { Admin } from './admin/admin.ts';
 import { checkOpenFiles, clientCapacity } from './open-files.ts';
-import { auditOperator } from './operator-audit.ts';
 import { randomPrng } from './random-prng.ts';
-import { answerJoin, isJoinRequest } from './members/join-answer.ts';
 import { KnownAddresses } from './members/known-addresses.ts';
 import { tellReach } from './reach.ts';
-import { isProcessRequest, NewName } from './members/new-name.ts';
+import { AddressProbe } from './members/address-probe.ts';
 import { prepareRebuild, startOver } from './members/rebuild.ts';
-import { answerAtLeader, isLeaderRequest } from './members/at-leader.ts';
 import { ownAt, ownConfig } from './own-config.ts';
 import { placeOf } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
-import { answerServing, isServingRequest } from './serving.ts';
-import { finishUpgrade, isFinishRequest } from './finish-upgrade.ts';
-import type { ServerStatus } from './status.ts';
+import { visibleStatus, type ServerStatus } from './status.ts';
 
 /** Of a server that a cluster has not had yet, or not with this folder. */
 export interface NewIncarnation {
@@ -173,7 +168,7 @@ function transportOptions(
     onAdmin: (request, respond, from) => {
       const server = running();
       if (server === null) respond(null);
-      else server.answer(request, respond, from);
+      else void server.admin.answer(request, from).then(respond);
     },
   };
 }
@@ -219,6 +214,7 @@ function openEngine(
 }
 
 class Server implements OpenServer {
+  readonly admin: Admin;
   readonly #setup: OpenSetup;
   readonly #own: ServerConfig;
   readonly #lock: FolderLock;
@@ -231,16 +227,13 @@ class Server implements OpenServer {
   readonly #passwords = new PasswordThread(nodeClock);
   readonly #rpc: RpcService;
   readonly #listeners: Listeners;
-  readonly #insight: Insight;
   readonly #startedMs = nodeClock.monotonicMs();
   /** Connections that no listener knows. */
   readonly #accepted = new Set<ClientConnection>();
   #isStopping = false;
   /** Null under the engine primary-backup. */
-  #newName: NewName | null = null;
+  #addressProbe: AddressProbe | null = null;
   #waiting = '';
-  /** Who has asked at the LogPort before clients can connect, and would take an answer for a sign that they can; null from then on. */
-  #askedEarly: (() => void)[] | null = [];
 
   constructor(setup: OpenSetup, ground: ServerGround, lock: FolderLock, transport: TcpTransport) {
     const { own } = ground;
@@ -280,20 +273,25 @@ class Server implements OpenServer {
       keyBytesMax: config.keyBytesMax,
       valueBytesMax: config.valueBytesMax,
       requestTimeoutMs: config.requestTimeoutMs,
-      describe: (): ServerDescription => ({
-        status: this.status(),
+      describe: (principal): ServerDescription => ({
+        status: visibleStatus(this.status(), principal),
         members: membersOf(config, directory.servers),
       }),
     });
-    this.#insight = new Insight({
+    this.admin = new Admin({
       ...this.#open,
       clock: nodeClock,
       engine: config.engine,
       serverId,
       folder: ground.folder,
       directory,
+      config,
+      logger,
+      places,
+      transport,
+      audit: this.#audit,
       admission: this.#admission,
-      gate,
+      leaseHolders: gate.leaseHolders,
       rpc: this.#rpc,
       status: () => this.status(),
     });
@@ -310,10 +308,10 @@ class Server implements OpenServer {
       rpc: this.#rpc,
       replicator: replica,
       machine,
-      metrics: () => metricsOf(this.#measured),
+      metrics: (principal) => metricsOf(this.#measured, principal),
       measured: () => this.#measured,
       status: () => this.status(),
-      insight: this.#insight,
+      admin: this.admin,
       tls,
     });
     this.#followPlaces(ground.known);
@@ -343,10 +341,16 @@ class Server implements OpenServer {
     const onFound = (): void => {
       for (const server of this.#directory.peers.keys()) this.#transport.dismiss(server);
     };
-    this.#newName = new NewName({ serverId, places, keys: this.#setup, onFound });
+    this.#addressProbe = new AddressProbe({
+      serverId,
+      processId: this.admin.processId,
+      places,
+      keys: this.#setup,
+      onFound,
+    });
     this.#directory.watch(() => {
       follow();
-      this.#newName?.look();
+      this.#addressProbe?.look();
       this.#rpc.serversChanged();
     });
   }
@@ -358,9 +362,7 @@ class Server implements OpenServer {
     const { tls, secret } = config;
     tellReach({ ...this.#own, tls, secret, hasUsers: this.#open.machine.access.isOn }, logger);
     await this.#listeners.start();
-    const asked = this.#askedEarly ?? [];
-    this.#askedEarly = null;
-    for (const answer of asked) answer();
+    this.admin.open();
     logger.info(this.status(), 'listening');
     if (!isRaft(replica)) return;
     replica.engine.onReplaced = () => this.#letClientsGo();
@@ -398,7 +400,7 @@ class Server implements OpenServer {
       sessions: machine.sessionCount,
       listeners: this.#listeners.status(),
       rssBytes: memoryUsage().rss,
-      diskFreeBytes: this.#insight.diskFreeBytes,
+      diskFreeBytes: this.admin.diagnostics.diskFreeBytes,
       uptimeMs: Math.round(nodeClock.monotonicMs() - this.#startedMs),
       refusal: status.refusal,
       waiting: this.waiting || status.waiting || (machine.isHalfRestored ? halfRestored().message : ''),
@@ -445,32 +447,6 @@ class Server implements OpenServer {
     return [...this.#directory.peers].flatMap(([id, addresses]) => (id === serverId ? [] : addresses));
   }
 
-  /** Answers the command line and other servers. */
-  answer(request: unknown, send: (value: unknown) => void, from: string): void {
-    if (this.#askedEarly !== null) return void this.#askedEarly.push(() => this.answer(request, send, from));
-    const { replica } = this.#open;
-    const respond = (answer: unknown): void => {
-      if (this.#audit !== null) auditOperator(this.#audit, nodeClock, { request, answer, from });
-      send(answer);
-    };
-    if (isServingRequest(request)) return answerServing(replica, respond);
-    const told = this.#insight.answer(request);
-    if (told !== undefined) return respond(told);
-    if (isFinishRequest(request)) return respond(finishUpgrade(replica));
-    if (isProcessRequest(request)) return respond(this.#newName?.process ?? null);
-    const places = placesOf(this.#open);
-    if (!isRaft(replica) || places === null) return respond(this.status());
-    if (isJoinRequest(request))
-      return answerJoin(
-        request,
-        { config: this.#setup.config, places, replica, transport: this.#transport },
-        respond,
-      );
-    if (!isLeaderRequest(request)) return respond(this.status());
-    const addressOf = (server: number): Address | undefined => this.#directory.addressOf(server);
-    void answerAtLeader(request, replica, { addressOf, clock: nodeClock }).then(respond);
-  }
-
   accept(stream: ConnectionStream): AcceptedConnection | null {
     const accepted = this.#isStopping ? null : this.#rpc.accept(stream);
     if (accepted === null) return null;
@@ -484,8 +460,8 @@ class Server implements OpenServer {
   }
 
   async stop(): Promise<void> {
-    this.#newName?.stop();
-    this.#insight.stop();
+    this.#addressProbe?.stop();
+    this.admin.diagnostics.stop();
     await handOver(this.#open.replica);
     this.#isStopping = true;
     for (const connection of this.#accepted) connection.stop();

@@ -11,7 +11,7 @@ import {
   type ServerSetup,
 } from './server.ts';
 import type { ServerStatus } from './status.ts';
-import { REMOVED, type Standing, watchStanding } from './members/standing.ts';
+import { REMOVED, type MembershipState, watchMembership } from './members/membership-check.ts';
 
 /** Starts one server of a cluster in this thread. Resolves once it listens; it may not know a leader yet. */
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
@@ -34,7 +34,7 @@ class MemberServer implements RunningServer {
   constructor(setup: OpenSetup, server: OpenServer) {
     this.#setup = setup;
     this.#server = server;
-    this.#endWatch = watchStanding(
+    this.#endWatch = watchMembership(
       this,
       () => this.#server.others,
       (standing) => this.#stand(standing),
@@ -67,7 +67,7 @@ class MemberServer implements RunningServer {
     await this.#server.stop();
   }
 
-  async #stand(standing: Standing): Promise<void> {
+  async #stand(standing: MembershipState): Promise<void> {
     this.#tellRemoved(standing.kind === 'removed');
     if (standing.kind !== 'new') return;
     this.#opened = this.#join(standing.clusterId);

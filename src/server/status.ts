@@ -1,4 +1,5 @@
 import type { ServerEntry } from '../replica/envelope.ts';
+import type { Principal } from '../service/access/principal.ts';
 
 /** One port for clients. */
 export interface ListenerStatus {
@@ -63,6 +64,14 @@ export interface ServerStatus {
   /** Where the configuration that it has read has servers at other places than the cluster. */
   readonly differences?: readonly string[];
 }
+
+/** A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down. */
+export type StatusRow<Status = ServerStatus> =
+  { readonly id: number; readonly up: false; readonly reason?: string } | ({ readonly up: true } & Status);
+
+/** Only administrators see the state hash: comparing it before and after a write lets a user test guesses of any key and value. */
+export const visibleStatus = <S extends ServerStatus>(status: S, { rights }: Pick<Principal, 'rights'>): S =>
+  rights === null || rights.mayAll('manage') ? status : { ...status, stateHash: '' };
 
 /** What a monitor tells of itself when asked. Ids are those of the configuration. */
 export interface MonitorStatus {

@@ -13,15 +13,15 @@ import { nodeVfs } from '../wal/node-vfs.ts';
 import { monitorFolder, type ClusterConfig } from './config.ts';
 import { monitorNode, type MonitorConfig } from './config-monitors.ts';
 import { monitorAddress } from './addresses.ts';
+import { answerPeer } from './admin/dispatch.ts';
+import { adminRequests } from './admin/requests.ts';
 import { openClusterKeys } from './cluster-keys.ts';
 import { peersOf } from './directory.ts';
-import { closeMember, listen } from './member.ts';
+import { closeMember, listen } from './lifecycle.ts';
 import { randomPrng } from './random-prng.ts';
 import { serverPortWarnings } from './reach.ts';
 import { prepareRebuild } from './members/rebuild.ts';
-import { finishUpgrade, isFinishRequest } from './finish-upgrade.ts';
 import { programVersion } from './program-version.ts';
-import { answerServing, isServingRequest } from './serving.ts';
 import type { MonitorStatus } from './status.ts';
 
 export interface ViewServerSetup {
@@ -36,7 +36,7 @@ export interface ViewServerSetup {
 }
 
 export interface RunningViewServer {
-  status(): MonitorStatus;
+  readonly status: () => MonitorStatus;
   stop(): Promise<void>;
 }
 
@@ -60,9 +60,11 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
     logger,
     onException: new ExceptionLog(nodeClock, logger).report,
     onAdmin: (request, respond) => {
-      if (open !== null && isServingRequest(request)) answerServing(open.replica, respond);
-      else if (open !== null && isFinishRequest(request)) respond(finishUpgrade(open.replica));
-      else respond(viewServer?.status() ?? null);
+      if (open === null || viewServer === null) return respond(null);
+      const { serving, 'finish-upgrade': finish } = adminRequests;
+      const { status } = viewServer;
+      const member = { replica: open.replica, clock: nodeClock, logger, status, addressOf: () => undefined };
+      void answerPeer({ serving, 'finish-upgrade': finish }, member, request).then(respond);
     },
   });
   try {

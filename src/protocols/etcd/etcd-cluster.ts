@@ -1,45 +1,31 @@
-import type { KvraftError } from '../../base/errors.ts';
 import type { StateHolder } from '../../replica/replicator.ts';
+import type { AdminCaller, MemberChange, ServerEntry } from '../../service/admin.ts';
 
-/** A server as etcd's clients are told of it. */
-export interface EtcdMember {
-  /** As the configuration has it. */
+/** The part of a server's status that etcd clients see. */
+export interface EtcdStatus {
   readonly id: number;
-  /** Where the other servers reach it. */
-  readonly peerUrl: string;
-  /** Where clients of etcd do; null: nowhere. */
-  readonly clientUrl: string | null;
-  /** It has no vote. */
-  readonly isLearner: boolean;
-}
-
-/** How the server stands. */
-export interface EtcdStanding {
-  readonly clusterId: string;
   readonly leaderId: number | null;
   readonly term: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
   readonly bytesOnDisk: number;
-  /** Why its disk takes no changes; empty when it does. */
+  /** Why the disk accepts no writes; empty if it does. */
   readonly refusal: string;
+  readonly learners: readonly number[];
+  /** The addresses of all servers, including those that were added and have not joined yet. */
+  readonly places: readonly (ServerEntry & { readonly id: number })[];
 }
 
-/** A change of the members; `host` and `logPort` say where one is to be. */
-export type EtcdMemberChange =
-  | { readonly kind: 'add'; readonly host: string; readonly logPort: number; readonly copy: boolean }
-  | { readonly kind: 'move'; readonly server: number; readonly host: string; readonly logPort: number }
-  | { readonly kind: 'remove'; readonly server: number }
-  | { readonly kind: 'transfer'; readonly server: number };
-
-/** The members, as far as etcd's clients ask for them and change them. */
+/** The administrative requests of the etcd API. Each checks the caller's permission, and rejects only with a `KvraftError`. */
 export interface EtcdCluster extends StateHolder {
-  /** Of this server. */
-  readonly serverId: number;
+  /** Of member URLs. */
+  readonly scheme: 'http' | 'https';
+  /** Requires a login. */
+  status(caller: AdminCaller): Promise<EtcdStatus>;
+  /** Requires an administrator, and records `action` in the audit log. */
+  authorize(action: string, caller: AdminCaller): Promise<void>;
+  change(change: MemberChange, caller: AdminCaller): Promise<unknown>;
   /** The version of kvraft. */
   readonly program: string;
-  members(): readonly EtcdMember[];
-  standing(): EtcdStanding;
-  /** Calls back with the server that was changed, or why none was. */
-  change(change: EtcdMemberChange, done: (outcome: number | KvraftError) => void): void;
+  clusterId(): string;
 }

@@ -11,9 +11,10 @@ import { Admission } from '../../listeners/admission.ts';
 import { SocketListener } from '../../listeners/socket-listener.ts';
 import { threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
 import type { HoldOutcome } from '../../replica/replicator.ts';
+import type { MemberChange } from '../../service/admin.ts';
 import type { AllAnswers } from './calls.ts';
 import { revisionOf, type EtcdBackend } from './etcd-backend.ts';
-import type { EtcdCluster, EtcdMember, EtcdMemberChange, EtcdStanding } from './etcd-cluster.ts';
+import type { EtcdCluster, EtcdStatus } from './etcd-cluster.ts';
 import { gatewayTo } from './gateway/gateway.test-support.ts';
 import { GrpcConnection } from './grpc/grpc-connection.ts';
 import { GrpcCounts } from './grpc/grpc-counts.ts';
@@ -59,26 +60,30 @@ export function backendOf(store: GuardedStore): EtcdBackend {
 
 /** The only server of its cluster. */
 export class LoneMember implements EtcdCluster {
-  readonly serverId = 0;
+  readonly scheme = 'http';
   readonly program = '0.0.0';
-  /** What was asked for. */
-  readonly changes: EtcdMemberChange[] = [];
+  /** The changes that were requested. */
+  readonly changes: MemberChange[] = [];
+  readonly places: EtcdStatus['places'][number][] = [
+    { id: 0, at: { host: '127.0.0.1', logPort: 2_380, clients: ['kvraft:8000', 'etcd:2379'] } },
+  ];
   refusal = '';
 
-  members(): readonly EtcdMember[] {
-    const [peerUrl, clientUrl] = ['http://127.0.0.1:2380', 'http://127.0.0.1:2379'];
-    return [{ id: 0, peerUrl, clientUrl, isLearner: false }];
-  }
-
-  standing(): EtcdStanding {
-    const { refusal } = this;
+  async status(): Promise<EtcdStatus> {
+    const { refusal, places } = this;
     const indexes = { term: 2, commitIndex: 7, lastApplied: 7, bytesOnDisk: 4_096 };
-    return { clusterId: 'b', leaderId: 0, ...indexes, refusal };
+    return { id: 0, leaderId: 0, ...indexes, refusal, places, learners: [] };
   }
 
-  change(change: EtcdMemberChange, done: (outcome: number | KvraftError) => void): void {
+  /** The permissions are tested against a real server, in test/access/admin-requests.test.ts. */
+  async authorize(): Promise<void> {}
+
+  async change(change: MemberChange): Promise<void> {
     this.changes.push(change);
-    nodeClock.defer(() => done('server' in change ? change.server : 1));
+  }
+
+  clusterId(): string {
+    return 'b';
   }
 
   holdState(_stale: boolean, _deadlineMs: number, done: (outcome: HoldOutcome) => void): void {

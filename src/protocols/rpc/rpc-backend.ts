@@ -2,6 +2,7 @@ import type { OpResult, Reply } from '../../kv/replies.ts';
 import type { ProposeOutcome, StateHolder } from '../../replica/replicator.ts';
 import type { RpcServerAddress } from './wire/rpc-handshake.ts';
 import type { RpcStatus } from './wire/rpc-replies.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import type { KvReads } from '../../service/kv-reader.ts';
 import type { ClusterFacts } from '../../service/proposal-check.ts';
@@ -34,5 +35,5 @@ export interface RpcBackend extends ClusterFacts, StateHolder {
   logTimeMs(): number;
   status(): Omit<RpcStatus, 'servers'>;
   /** What this server tells the command line, in JSON. */
-  describe(): string;
+  describe(principal: Principal): string;
 }

@@ -163,7 +163,7 @@ export class RpcExecution {
       case 'ping':
         return call.answer(encodeReply.ping(id, this.#setup.backend.leaderId()));
       case 'describe':
-        return call.answer(encodeReply.describe(id, this.#setup.backend.describe()));
+        return call.answer(encodeReply.describe(id, this.#setup.backend.describe(this.principal)));
       case 'backup':
         return this.#ifManager(call, request, () => this.#backups.start(call, request.stale));
       case 'backup-next':

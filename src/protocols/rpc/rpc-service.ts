@@ -5,6 +5,7 @@ import type { Replicator, StateHolder } from '../../replica/replicator.ts';
 import type { RpcServerAddress } from './wire/rpc-handshake.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import type { KvReads } from '../../service/kv-reader.ts';
 import { unlessHalfRestored } from '../../service/proposal-check.ts';
@@ -39,7 +40,7 @@ export interface RpcServiceOptions {
   readonly valueBytesMax: number;
   readonly requestTimeoutMs: number;
   /** What the server tells the command line. */
-  readonly describe?: () => object;
+  readonly describe?: (principal: Principal) => object;
 }
 
 /** A connection that counts until it is released. */
@@ -129,7 +130,7 @@ function backendOf({
     recordedResults: (session, number) => machine.recordedResults(session, number),
     readBarrier: (deadlineMs, done) => replicator.readBarrier(deadlineMs, done),
     holdState: (stale, deadlineMs, done) => replica.holdState(stale, deadlineMs, done),
-    describe: () => JSON.stringify(describe()),
+    describe: (principal) => JSON.stringify(describe(principal)),
     status() {
       const { clusterId, leaderId, term, commitIndex, lastApplied, stateHash } = replica.status();
       return {

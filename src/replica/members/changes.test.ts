@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { MemoryStorage } from '../../kv/memory-storage.ts';
 import type { ServerEndpoints } from '../../net/server-address.ts';
 import { memberId, type ConfState } from '../../raft/types.ts';
-import { beginChange, isMemberChange, type ChangeAnswer, type MemberChange } from './changes.ts';
+import { beginChange, type ChangeAnswer, type MemberChange } from './changes.ts';
 import type { ServersRecord } from '../envelope.ts';
 import { AddressBook } from './address-book.ts';
 
@@ -17,18 +17,22 @@ function leaderOf(voters: readonly number[], release = 2, hosts: readonly string
   const transfers: number[] = [];
   const node = {
     id: 0,
+    role: 'leader' as const,
     appliedIndex: 9,
+    lastIndex: 9,
+    proposeConfChange: () => assert.fail('only a removal changes the configuration'),
     confState: () => conf,
     confStateAt: () => conf,
     progress: () => voters.map((member) => ({ member, recentActive: member !== 2 }) as never),
     transferLeadership: (to: number) => transfers.push(to) > 0,
   };
-  const settling = {
+  const recorder = {
     isInFlight: false,
     write: (entries: ServersRecord['entries']) => places.apply({ record: 'servers', entries }),
   };
-  const change = (wish: MemberChange): ChangeAnswer => beginChange(wish, { node, places, settling, release });
-  return { change, places, settling, transfers };
+  const change = (wish: MemberChange): ChangeAnswer =>
+    beginChange(wish, { node, places, recorder, release, known: [], logTimeMs: 0 });
+  return { change, places, recorder, transfers };
 }
 
 const reasonOf = (answer: ChangeAnswer): string => ('reason' in answer ? answer.reason : answer.state);
@@ -53,13 +57,13 @@ test('a move can be taken back before it happens', () => {
 });
 
 test('what cannot be is refused, with the reason', () => {
-  const { change, settling } = leaderOf([0, 1, 2]);
+  const { change, recorder } = leaderOf([0, 1, 2]);
   const add = { kind: 'add', server: 3, copy: false } as const;
   assert.match(reasonOf(change({ ...add, server: 1, place: at('x') })), /server 1 is a member.*member move/);
   assert.match(reasonOf(change({ ...add, place: at('kv-1', 7_000) })), /server 1 has port 8000 of kv-1/);
   assert.match(reasonOf(change({ kind: 'move', server: 7, place: at('x') })), /no server 7.*member add/);
   assert.match(reasonOf(change({ kind: 'forget', server: 1 })), /remove it/);
-  settling.isInFlight = true;
+  recorder.isInFlight = true;
   assert.equal(change({ ...add, place: at('x') }).state, 'not-yet');
   const alone = leaderOf([0]);
   assert.match(reasonOf(alone.change({ kind: 'move', server: 0, place: at('x') })), /no other server votes/);
@@ -102,28 +106,4 @@ test('the leadership goes to a server that votes and answers', () => {
   assert.match(to(2), /does not answer/);
   assert.match(to(9), /has no vote/);
   assert.deepEqual(transfers, [1]);
-});
-
-test('only a change that can be written down is taken for one', () => {
-  const change = { kind: 'add', server: 3, copy: false, place: at('kv-3') };
-  assert.ok(isMemberChange(change));
-  const places = [
-    { ...at('') },
-    { ...at('a b') },
-    at('a', 0),
-    { ...at('a'), clients: [] },
-    { ...at('a'), clients: ['8000'] },
-    { ...at('a'), clients: ['kvraft:99999'] },
-    null,
-  ];
-  for (const place of places)
-    assert.equal(isMemberChange({ ...change, place }), false, JSON.stringify(place));
-  for (const other of [
-    null,
-    'add',
-    { ...change, server: -1 },
-    { ...change, server: 65_536 },
-    { kind: 'x', server: 1 },
-  ])
-    assert.equal(isMemberChange(other), false, JSON.stringify(other));
 });

@@ -1,44 +1,31 @@
-import {
-  isLoopback,
-  isPlace,
-  isSameEndpoints,
-  portOf,
-  type ServerEndpoints,
-} from '../../net/server-address.ts';
+import { isLoopback, isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
-import { serverOf, type ConfState } from '../../raft/types.ts';
+import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
+import { keepsUp } from './joining.ts';
 import { membersOf } from './membership.ts';
 import type { ServerEntry } from '../envelope.ts';
 import type { AddressBook } from './address-book.ts';
-import type { Settling } from './settling.ts';
+import type { AddressRecorder } from './address-recorder.ts';
 
-/** What somebody wants of the members. To remove one is a request of its own. */
+/** A change of the membership or of the leader. The command line, HTTP and the etcd API all use this type. */
 export type MemberChange =
   | { readonly kind: 'add'; readonly server: number; readonly place: ServerEndpoints; readonly copy: boolean }
   | { readonly kind: 'move'; readonly server: number; readonly place: ServerEndpoints }
-  /** It was to be added, and has not come. */
-  | { readonly kind: 'forget'; readonly server: number }
-  | { readonly kind: 'transfer'; readonly server: number };
+  /** `forget` cancels the addition of a server that has not joined yet. */
+  | { readonly kind: 'remove' | 'forget' | 'transfer'; readonly server: number };
 
-export function isMemberChange(value: unknown): value is MemberChange {
-  if (typeof value !== 'object' || value === null) return false;
-  const { kind, server, place, copy } = value as Record<string, unknown>;
-  const isId = Number.isInteger(server) && (server as number) >= 0 && serverOf(server as number) === server;
-  if (!isId) return false;
-  if (kind === 'add') return isPlace(place) && typeof copy === 'boolean';
-  return kind === 'move' ? isPlace(place) : kind === 'forget' || kind === 'transfer';
-}
-
-/** What became of it. Who has the wish asks until it is granted or refused. */
+/** The result of one attempt. The caller repeats the change until it is `done`, `removed` or `refused`. */
 export type ChangeAnswer =
   | { readonly state: 'done' }
-  /** It is under way, and may be lost with the leader. */
+  /** The removal is committed. `voters` are the ids of the remaining voters. */
+  | { readonly state: 'removed'; readonly voters: readonly number[] }
+  /** In flight, and may be lost with the leader. */
   | { readonly state: 'begun' }
-  /** Nothing was done: who was asked knows no leader that answers. */
+  /** Nothing was done: the server cannot reach a leader. */
   | { readonly state: 'no-leader' }
-  /** Nothing was done; what is in the way may pass. */
+  /** Nothing was done, but a later attempt may succeed. */
   | { readonly state: 'not-yet'; readonly reason: string }
-  /** Nothing was done, nor will it be. */
+  /** Nothing was done, and a later attempt will fail too. */
   | { readonly state: 'refused'; readonly reason: string };
 
 /** A server is to be at a place. */
@@ -47,10 +34,21 @@ type Placing = Extract<MemberChange, { readonly place: ServerEndpoints }>;
 export interface ChangeOptions {
   readonly node: Pick<
     RawNode,
-    'id' | 'appliedIndex' | 'confState' | 'confStateAt' | 'progress' | 'transferLeadership'
+    | 'id'
+    | 'role'
+    | 'appliedIndex'
+    | 'lastIndex'
+    | 'confState'
+    | 'confStateAt'
+    | 'progress'
+    | 'proposeConfChange'
+    | 'transferLeadership'
   >;
+  /** All incarnations that the log knows, including removed ones. */
+  readonly known: readonly MemberId[];
+  readonly logTimeMs: number;
   readonly places: AddressBook;
-  readonly settling: Pick<Settling, 'isInFlight' | 'write'>;
+  readonly recorder: Pick<AddressRecorder, 'isInFlight' | 'write'>;
   /** Of the cluster. */
   readonly release: number;
 }
@@ -58,27 +56,30 @@ export interface ChangeOptions {
 const DONE: ChangeAnswer = { state: 'done' };
 const BEGUN: ChangeAnswer = { state: 'begun' };
 const refused = (reason: string): ChangeAnswer => ({ state: 'refused', reason });
+const notYet = (reason: string): ChangeAnswer => ({ state: 'not-yet', reason });
+const IN_PROGRESS = notYet('another change of the members or of the leader is under way');
 
 /** For a leader that was just confirmed, and has applied what was committed until then. */
 export function beginChange(change: MemberChange, options: ChangeOptions): ChangeAnswer {
   if (change.kind === 'transfer') return transfer(change.server, options);
-  const { node, places, settling, release } = options;
+  if (change.kind === 'remove') return remove(change.server, options);
+  const { node, places, recorder, release } = options;
   if (release < 2) {
     return refused(
       'the cluster stands at release 1, in which every server goes by its own configuration: ' +
         'see kvraft upgrade, or change the configuration',
     );
   }
-  if (settling.isInFlight) return { state: 'not-yet', reason: 'another change is under way' };
+  if (recorder.isInFlight) return IN_PROGRESS;
   const conf = node.confStateAt(node.appliedIndex);
-  if (change.kind === 'forget') return forget(change.server, conf, options);
+  if (!('place' in change)) return forget(change.server, conf, options);
   const entry = entryFor(change, conf, options);
   if ('state' in entry) return entry;
   const taken = takenBy(change.server, change.place, places.addresses);
   if (taken !== null) return refused(taken);
   const unreachable = foreignLoopback(change, places);
   if (unreachable !== null) return refused(unreachable);
-  settling.write({ ...(places.isReplicated ? {} : adopted(conf, places)), [change.server]: entry });
+  recorder.write({ ...(places.isReplicated ? {} : adopted(conf, places)), [change.server]: entry });
   return BEGUN;
 }
 
@@ -159,12 +160,50 @@ function foreignLoopback(change: Placing, places: AddressBook): string | null {
 
 const portsOf = ({ logPort, clients }: ServerEndpoints): number[] => [logPort, ...clients.map(portOf)];
 
+/** Removes all incarnations of a server in one configuration change. */
+function remove(server: number, { node, known, places, recorder, logTimeMs }: ChangeOptions): ChangeAnswer {
+  const isOther = (member: MemberId): boolean => serverOf(member) !== server;
+  const conf = node.confStateAt(node.appliedIndex);
+  const members = membersOf(conf);
+  if (members.every(isOther)) {
+    if (!known.every(isOther)) return { state: 'removed', voters: serversOf(conf.voters) };
+    return refused(`the cluster has no server ${server}, only ${serversOf(members).join(', ')}`);
+  }
+  const active = node.confState();
+  if (membersOf(active).every(isOther)) return BEGUN;
+  if (node.role !== 'leader' || active !== conf || recorder.isInFlight) return IN_PROGRESS;
+  const staying = conf.voters.filter(isOther);
+  const [last, ...others] = serversOf(staying);
+  if (last === undefined) return refused(`no other server votes than ${server}: add one before`);
+  if (others.length === 0 && places.entryOf(last)?.to !== undefined) {
+    return notYet(
+      `server ${last} is to move, and cannot do so as the only one that votes: wait until it has moved, ` +
+        'or take that back with kvraft member move',
+    );
+  }
+  // Otherwise the remaining voters could commit neither this change nor one that reverts it.
+  const ready = node.progress().filter((peer) => keepsUp(peer, node.lastIndex));
+  const missing = staying.filter((voter) => !ready.some(({ member }) => member === voter));
+  if (missing.length * 2 >= staying.length) {
+    const ids = serversOf(missing).join(', ');
+    return notYet(`of the servers that stay, a majority must run and have caught up; these do not: ${ids}`);
+  }
+  const steps = members
+    .filter((member) => !isOther(member))
+    .map((member) => ({ type: 'remove', member }) as const);
+  const result = node.proposeConfChange({ steps, context: new Uint8Array(0) }, logTimeMs);
+  return typeof result === 'number' ? BEGUN : IN_PROGRESS;
+}
+
+const serversOf = (members: readonly MemberId[]): number[] =>
+  [...new Set(members.map(serverOf))].sort((a, b) => a - b);
+
 /** Is granted, too, where nobody expects the server. */
-function forget(server: number, conf: ConfState, { places, settling }: ChangeOptions): ChangeAnswer {
+function forget(server: number, conf: ConfState, { places, recorder }: ChangeOptions): ChangeAnswer {
   if (membersOf(conf).some((member) => serverOf(member) === server))
     return refused(`server ${server} has come, and is a member: remove it`);
   if (places.entryOf(server) === undefined) return DONE;
-  settling.write({ [server]: null });
+  recorder.write({ [server]: null });
   return BEGUN;
 }
 
@@ -173,6 +212,6 @@ function transfer(server: number, { node }: ChangeOptions): ChangeAnswer {
   const heir = node.confState().voters.findLast((voter) => serverOf(voter) === server);
   if (heir === undefined) return refused(`server ${server} has no vote, and cannot lead`);
   const isThere = node.progress().some(({ member, recentActive }) => member === heir && recentActive);
-  if (!isThere) return { state: 'not-yet', reason: `server ${server} does not answer the leader` };
-  return node.transferLeadership(heir) ? BEGUN : { state: 'not-yet', reason: 'the leader changes' };
+  if (!isThere) return notYet(`server ${server} does not answer the leader`);
+  return node.transferLeadership(heir) ? BEGUN : notYet('the leader changes');
 }

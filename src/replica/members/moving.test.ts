@@ -9,7 +9,7 @@ import { Joining } from './joining.ts';
 import { Moving } from './moving.ts';
 import type { ServerEntry } from '../envelope.ts';
 import { AddressBook } from './address-book.ts';
-import { Settling } from './settling.ts';
+import { AddressRecorder } from './address-recorder.ts';
 
 const at = (host: string): ServerEndpoints => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });
 const NEXT = memberId(1, 1);
@@ -71,7 +71,7 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   const transport = { send: () => true, dismiss: () => undefined };
   const shared = { node, places, transport, clock: { monotonicMs: () => nowMs }, logTimeMs: () => 0 };
   const moving = new Moving(shared);
-  const settling = new Settling(shared);
+  const recorder = new AddressRecorder(shared);
   const joining = new Joining({
     ...shared,
     logger: silentLogger,
@@ -80,16 +80,16 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   });
   const tick = (ms = 25): ConfState => {
     nowMs += ms;
-    for (const part of [moving, joining, settling]) part.tick();
+    for (const part of [moving, joining, recorder]) part.tick();
     return conf;
   };
-  return { tick, silent, places, settling, transfers };
+  return { tick, silent, places, recorder, transfers };
 }
 
 test('the next life takes the vote, and the one before goes a moment later', () => {
-  const { tick, places, settling } = leader({ at: at('b'), to: at('c') });
-  settling.hear(1, at('b'));
-  settling.hear(NEXT, at('c'));
+  const { tick, places, recorder } = leader({ at: at('b'), to: at('c') });
+  recorder.hear(1, at('b'));
+  recorder.hear(NEXT, at('c'));
   const taken = tick();
   assert.deepEqual([taken.voters, taken.learners], [[0, 2, NEXT], [1]]);
   assert.deepEqual(places.entryOf(1), { at: at('c') });
@@ -107,8 +107,8 @@ test('a life that does not run is removed at once', () => {
 
 test('a copy never votes, and its next life takes its place as a copy', () => {
   const copying = leader({ at: at('b'), to: at('c'), copy: true }, { voters: [0, 2], learners: [1, NEXT] });
-  copying.settling.hear(1, at('b'));
-  copying.settling.hear(NEXT, at('c'));
+  copying.recorder.hear(1, at('b'));
+  copying.recorder.hear(NEXT, at('c'));
   for (let round = 0; round < 3; round++) copying.tick();
   const { voters, learners } = copying.tick();
   assert.deepEqual([voters, learners], [[0, 2], [NEXT]]);
@@ -148,17 +148,17 @@ test('a server introduces itself anew when it learns that others go by what it s
     const places = new AddressBook(new MemoryStorage(), { own: at(host), servers, changed: new Set() });
     const conf: ConfState = { voters: [0, 1, 2], votersOutgoing: [], learners: [NEXT], learnersNext: [] };
     const node = { id, term: 1, role: 'follower' as const, appliedIndex: 9 };
-    const settling = new Settling({
+    const recorder = new AddressRecorder({
       node: { ...node, confStateAt: () => conf, propose: () => 'not-leader' as const },
       places,
       transport: { dismiss: (server) => dismissed.push(server) },
       logTimeMs: () => 0,
     });
-    settling.tick();
+    recorder.tick();
     assert.deepEqual(dismissed, []);
     places.apply({ record: 'servers', entries: { 1: { at: at('kv-1'), to: at('new') } } });
-    settling.tick();
-    settling.tick();
+    recorder.tick();
+    recorder.tick();
     return dismissed;
   };
   assert.deepEqual(dismissedBy(NEXT, 'new'), [0, 2], 'one that joins');

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { PeerProgress } from '../../raft/raw-node.ts';
 import { memberId, type ConfChange, type ConfState, type MemberId } from '../../raft/types.ts';
 import type { ServerEntry } from '../envelope.ts';
-import { beginRemoval, type Removal } from './removal.ts';
+import { beginChange, type ChangeAnswer, type ChangeOptions } from './changes.ts';
 
 const PLACE = { host: 'old', logPort: 9_000, clients: ['kvraft:8000'] };
 
@@ -40,8 +40,10 @@ function leaderOf(
   const { moving = -1, isInFlight = false } = more;
   const entryOf = (server: number): ServerEntry | undefined =>
     server === moving ? { at: PLACE, to: { ...PLACE, host: 'new' } } : undefined;
-  const remove = (server: number, known: readonly MemberId[] = []): Removal =>
-    beginRemoval(server, { node, known, places: { entryOf }, settling: { isInFlight }, logTimeMs: 0 });
+  // A removal must work at release 1, too.
+  const options = { node, places: { entryOf }, recorder: { isInFlight }, release: 1, logTimeMs: 0 };
+  const remove = (server: number, known: readonly MemberId[] = []): ChangeAnswer =>
+    beginChange({ kind: 'remove', server }, { ...options, known } as unknown as ChangeOptions);
   return { remove, steps: () => changes.flatMap(({ steps }) => steps) };
 }
 

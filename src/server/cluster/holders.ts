@@ -1,25 +1,25 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { SERVER } from '../../kv/commands.ts';
+import type { LeasedKey } from '../../kv/holdings.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { escapeBytes, unescapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { GivenOut } from './given-out.ts';
-import { findLocks } from './locks.ts';
+import type { CounterTimes } from './counter-times.ts';
+import { askAll, type Silent } from '../admin/client.ts';
+import { findLocks, scan } from './locks.ts';
 import {
-  isClients,
-  isPresence,
   NOBODY,
   type Client,
+  type ConnectedClients,
   type Presence,
   type PresenceQuestion,
 } from './presence.ts';
-import { askAll, type Silent } from './told.ts';
 
 export const kindsOfHolding = ['locks', 'leases', 'sessions', 'clients'] as const;
 export type KindOfHolding = (typeof kindsOfHolding)[number];
 
-/** Rows of a page, before those are left out that the reader may not see. */
+/** Rows of a page. */
 const ROWS_MAX = 100;
 /** Names of keys with one lease. */
 const KEYS_MAX = 100;
@@ -63,9 +63,9 @@ export interface HoldersParts {
   readonly machine: KvStateMachine;
   readonly logTimeMs: () => number;
   readonly servers: () => readonly number[];
-  readonly given: { readonly [What in 'versions' | 'leases' | 'sessions']: GivenOut };
+  readonly times: { readonly [What in 'versions' | 'leases' | 'sessions']: CounterTimes };
   /** Asks another server, or this one. */
-  readonly ask: (server: number, question: PresenceQuestion) => Promise<unknown>;
+  readonly ask: (server: number, message: object) => Promise<unknown>;
 }
 
 /**
@@ -94,11 +94,10 @@ export class Holders {
   }
 
   async #locks(after: string, reader: Principal): Promise<HoldingPage> {
-    const { machine, given, clock } = this.#parts;
+    const { machine, times, clock } = this.#parts;
     const [, lease = '0', name = ''] = /^(\d{1,15})\.(.*)$/s.exec(after) ?? [];
     const place = { lease: Number(lease), key: unescapeBytes(name) };
-    const { locks, next } = await findLocks(machine, clock, place, ROWS_MAX);
-    const seen = locks.filter(({ key }) => reader.refusal('read', key) === null);
+    const seen = await findLocks(machine, clock, place, ROWS_MAX, reader.rights);
     const { presence, silent } = await this.#presence({
       keys: seen.map(({ key }) => key),
       leases: seen.flatMap(({ lease, queue }) => [lease, ...queue]),
@@ -108,45 +107,60 @@ export class Holders {
       return {
         name: escapeBytes(key),
         ...this.#holderOf(lease, presence, reader),
-        since: this.#since(given.versions, record.version),
+        since: this.#since(times.versions, record.version),
         ttl: this.#left(machine.endsAtMs(record)),
         token: record.version,
         lease,
         waiting: [
           ...waiting.map((one) => this.#shown(one, reader)),
           ...queue.map((lease) => {
-            return { ...this.#holderOf(lease, presence, reader), since: this.#since(given.leases, lease) };
+            return { ...this.#holderOf(lease, presence, reader), since: this.#since(times.leases, lease) };
           }),
         ],
       };
     });
-    return { rows, next: next === null ? null : `${next.lease}.${escapeBytes(next.key)}`, silent };
+    return { rows, next: nextOf(rows, ({ lease, name }) => `${lease}.${name}`), silent };
   }
 
   async #leases(after: number, reader: Principal): Promise<HoldingPage> {
-    const { machine, given } = this.#parts;
-    const found = machine.holdings.leases(after, ROWS_MAX);
-    const seen = found.filter(({ id, owner }) => machine.lease(id) !== undefined && isHis(owner, reader));
+    const { machine, times, clock } = this.#parts;
+    const seen = await scan(
+      clock,
+      ROWS_MAX,
+      (last: { id: number; owner: number; expiresAtMs: number } | undefined, count) =>
+        machine.holdings.leases(last?.id ?? after, count),
+      (lease) => (isOwn(lease.owner, reader) && machine.lease(lease.id) !== undefined ? lease : null),
+    );
     const { presence, silent } = await this.#presence({ leases: seen.map(({ id }) => id) });
-    const rows = seen.map(({ id, expiresAtMs }): HoldingRow => {
-      const keys = machine.holdings
-        .leasedKeys({ lease: id, key: '' }, KEYS_MAX)
-        .filter((one) => one.lease === id);
-      return {
+    const rows: HoldingRow[] = [];
+    for (const { id, expiresAtMs } of seen) {
+      const keys = await scan(
+        clock,
+        KEYS_MAX,
+        (last: LeasedKey = { lease: id, key: '' }, count) =>
+          machine.holdings.leasedKeys(last, count).filter(({ lease }) => lease === id),
+        ({ key }) => (reader.rights?.may('read', key) === false ? null : escapeBytes(key)),
+      );
+      rows.push({
         id,
         ...this.#holderOf(id, presence, reader),
-        since: this.#since(given.leases, id),
+        since: this.#since(times.leases, id),
         ttl: this.#left(expiresAtMs),
-        keys: keys.flatMap(({ key }) => (reader.refusal('read', key) === null ? [escapeBytes(key)] : [])),
-      };
-    });
-    return { rows, next: nextOf(found), silent };
+        keys,
+      });
+    }
+    return { rows, next: nextOf(rows), silent };
   }
 
   async #sessions(after: number, reader: Principal): Promise<HoldingPage> {
-    const { machine, given } = this.#parts;
-    const found = machine.holdings.sessions(after, ROWS_MAX);
-    const seen = found.filter(({ owner }) => isHis(owner, reader));
+    const { machine, times, clock } = this.#parts;
+    const seen = await scan(
+      clock,
+      ROWS_MAX,
+      (last: { id: number; owner: number; lastActivityMs: number } | undefined, count) =>
+        machine.holdings.sessions(last?.id ?? after, count),
+      (session) => (isOwn(session.owner, reader) ? session : null),
+    );
     const { presence, silent } = await this.#presence({ sessions: seen.map(({ id }) => id) });
     const rows = seen.map(({ id, owner, lastActivityMs }): HoldingRow => {
       const client = presence.sessions.find(({ session }) => session === id);
@@ -154,11 +168,11 @@ export class Holders {
         id,
         holder: this.#nameOf(owner),
         address: client === undefined ? null : addressFor(reader, client),
-        since: this.#since(given.sessions, id),
+        since: this.#since(times.sessions, id),
         ttl: this.#left(lastActivityMs + machine.sessionTtlMs),
       };
     });
-    return { rows, next: nextOf(found), silent };
+    return { rows, next: nextOf(rows), silent };
   }
 
   /** Server by server, each connection by its number there. */
@@ -176,8 +190,8 @@ export class Holders {
       limit: ROWS_MAX,
     } as const;
     const ask = (): Promise<unknown> => this.#parts.ask(server, question);
-    const { told, silent } = await askAll([server], ask, isClients);
-    const clients = told[0]?.answer.clients ?? [];
+    const { responses, silent } = await askAll<ConnectedClients>([server], ask, 'clients');
+    const clients = responses[0]?.answer.clients ?? [];
     const rows = clients
       .filter(({ user }) => manages(reader) || (user !== '' && user === reader.user))
       .map((client): HoldingRow => {
@@ -192,14 +206,18 @@ export class Holders {
 
   /** What all servers know of their clients. */
   async #presence(
-    of: Partial<Omit<Extract<PresenceQuestion, { ask: 'presence' }>, 'ask'>>,
+    of: Partial<PresenceQuestion>,
   ): Promise<{ readonly presence: Presence; readonly silent: readonly Silent[] }> {
     const { servers, ask } = this.#parts;
     const question = { ask: 'presence', keys: [], leases: [], sessions: [], ...of } as const;
     const isEmpty = question.keys.length + question.leases.length + question.sessions.length === 0;
     if (isEmpty) return { presence: NOBODY, silent: [] };
-    const { told, silent } = await askAll(servers(), (server) => ask(server, question), isPresence);
-    const all = told.map(({ answer }) => answer);
+    const { responses, silent } = await askAll<Presence>(
+      servers(),
+      (server) => ask(server, question),
+      'leases',
+    );
+    const all = responses.map(({ answer }) => answer);
     const presence = {
       waiting: all.flatMap(({ waiting }) => waiting).toSorted((a, b) => b.agoMs - a.agoMs),
       leases: all.flatMap(({ leases }) => leases).toSorted((a, b) => a.agoMs - b.agoMs),
@@ -233,8 +251,8 @@ export class Holders {
     return '';
   }
 
-  #since(given: GivenOut, number: number): number | null {
-    return given.when(number, this.#parts.clock.wallMs());
+  #since(times: CounterTimes, number: number): number | null {
+    return times.when(number, this.#parts.clock.wallMs());
   }
 
   /** Milliseconds until this log time. */
@@ -245,7 +263,7 @@ export class Holders {
 
 const manages = ({ rights }: Principal): boolean => rights === null || rights.mayAll('manage');
 
-const isHis = (owner: number, reader: Principal): boolean =>
+const isOwn = (owner: number, reader: Principal): boolean =>
   manages(reader) || (owner !== 0 && owner === reader.userId);
 
 /** Where people work from is for those to know who manage the cluster, and for themselves. */
@@ -258,5 +276,8 @@ function numberOf(after: string): number {
   throw new KvraftError('INVALID_ARGUMENT', `after is what stood in next of the page before, not ${after}`);
 }
 
-const nextOf = (found: readonly { readonly id: number }[]): string | null =>
-  found.length < ROWS_MAX ? null : String(found.at(-1)?.id);
+/** The cursor is made of the last row, so it contains nothing that the reader may not see. */
+function nextOf(rows: readonly HoldingRow[], cursorOf = ({ id }: HoldingRow) => String(id)): string | null {
+  const last = rows[ROWS_MAX - 1];
+  return last === undefined ? null : cursorOf(last);
+}

@@ -21,7 +21,7 @@ function open() {
     return lease;
   };
   const found = async (): Promise<string[]> =>
-    (await findLocks(service.machine, nodeClock, START, 100)).locks.map(({ key }) => key);
+    (await findLocks(service.machine, nodeClock, START, 100, null)).map(({ key }) => key);
   return { service, write, put, found };
 }
 
@@ -53,7 +53,7 @@ test('of the clients of etcd who want a lock, the first has it and the others wa
     const lease = write({ op: 'lease-open', ttlMs: 60_000, name })[0]?.lease;
     return put(`jobs/${name.toString(16)}`, lease);
   });
-  const { locks } = await findLocks(service.machine, nodeClock, START, 100);
+  const locks = await findLocks(service.machine, nodeClock, START, 100, null);
   assert.deepEqual(
     locks.map(({ key, queue }) => [key, queue]),
     [['jobs/abcde', leases.slice(1)]],
@@ -69,11 +69,14 @@ test('few locks are found among many keys with leases, page by page', async () =
   });
   write(...Array.from({ length: 5_000 }, (_, i) => set(i)));
   for (const key of ['a', 'b', 'c']) put(key, undefined, 'absent');
-  const first = await findLocks(service.machine, nodeClock, START, 2);
+  const first = await findLocks(service.machine, nodeClock, START, 2, null);
   assert.deepEqual(
-    first.locks.map(({ key }) => key),
+    first.map(({ key }) => key),
     ['a', 'b'],
   );
-  const rest = await findLocks(service.machine, nodeClock, first.next ?? START, 2);
-  assert.deepEqual([rest.locks.map(({ key }) => key), rest.next], [['c'], null]);
+  const rest = await findLocks(service.machine, nodeClock, first.at(-1) ?? START, 2, null);
+  assert.deepEqual(
+    rest.map(({ key }) => key),
+    ['c'],
+  );
 });

@@ -1,11 +1,12 @@
 import type { Clock } from '../../base/clock.ts';
+import type { Permissions } from '../../kv/access/permissions.ts';
 import type { LeasedKey } from '../../kv/holdings.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import type { RecordView } from '../../kv/records.ts';
 
-/** Keys with leases that one turn of the event loop looks at, and one page. */
-const LOOKED_AT = { perTurn: 2_000, perPage: 100_000 };
+/** Entries that a scan reads in one turn of the event loop. */
+const SCAN_CHUNK = 2_000;
 /** Of those who wait for one lock of etcd's. */
 const WAITING_MAX = 20;
 
@@ -15,44 +16,53 @@ export interface FoundLock extends LeasedKey {
   readonly queue: readonly number[];
 }
 
-export interface FoundLocks {
-  readonly locks: readonly FoundLock[];
-  /** Behind which key more may follow; null: there are no more. */
-  readonly next: LeasedKey | null;
+/**
+ * Returns the first `limit` results that `select` does not map to null. `read` returns the entries after a given one, at most `count`.
+ * Only results count against the limit, so the length of a page and its cursor reveal nothing about the skipped entries.
+ */
+export async function scan<Entry, Result>(
+  clock: Pick<Clock, 'nextTurn'>,
+  limit: number,
+  read: (after: Entry | undefined, count: number) => readonly Entry[],
+  select: (entry: Entry) => Result | null,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  let last: Entry | undefined;
+  for (let count = limit; ; count = SCAN_CHUNK) {
+    const entries = read(last, count);
+    for (last of entries) {
+      const result = select(last);
+      if (result !== null && results.push(result) === limit) return results;
+    }
+    if (entries.length < count) return results;
+    await new Promise<void>((resolve) => clock.nextTurn(resolve));
+  }
 }
 
-/**
- * Finds the locks behind a key, in the order of their leases. Most keys with leases are none: they say what somebody announces, or go with
- * others after a while.
- */
-export async function findLocks(
+/** Finds the readable locks after a key, ordered by lease. `rights` is null without authentication. */
+export const findLocks = (
   machine: KvStateMachine,
   clock: Pick<Clock, 'nextTurn'>,
   after: LeasedKey,
   limit: number,
-): Promise<FoundLocks> {
-  const locks: FoundLock[] = [];
-  let last = after;
-  for (let lookedAt = 0; lookedAt < LOOKED_AT.perPage; lookedAt += LOOKED_AT.perTurn) {
-    if (lookedAt > 0) await new Promise<void>((resolve) => clock.nextTurn(resolve));
-    const keys = machine.holdings.leasedKeys(last, LOOKED_AT.perTurn);
-    for (const key of keys) {
-      last = key;
-      const lock = lockOf(machine, key);
-      if (lock !== null && locks.push(lock) === limit) return { locks, next: last };
-    }
-    if (keys.length < LOOKED_AT.perTurn) return { locks, next: null };
-  }
-  return { locks, next: last };
-}
+  rights: Permissions | null,
+): Promise<FoundLock[]> =>
+  scan(
+    clock,
+    limit,
+    (last: LeasedKey = after, count) => machine.holdings.leasedKeys(last, count),
+    (key) => (rights?.may('read', key.key) === false ? null : lockOf(machine, key, rights)),
+  );
 
-function lockOf(machine: KvStateMachine, leased: LeasedKey): FoundLock | null {
+function lockOf(machine: KvStateMachine, leased: LeasedKey, rights: Permissions | null): FoundLock | null {
   const { key, lease, isLock = true } = leased;
   const name = etcdName(machine, leased);
   if (!isLock && name === null) return null;
   const record = machine.get(key, { withHistory: true });
   if (record?.lease !== lease) return null;
   if (name !== null) {
+    // The holder of an etcd lock depends on all keys under its name.
+    if (rights?.mayRange('read', name, prefixEnd(name)) === false) return null;
     const queue = queueBelow(machine, name);
     return queue[0]?.key === key
       ? { key, lease, record, queue: queue.slice(1).map(({ lease }) => lease) }

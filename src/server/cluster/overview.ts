@@ -1,10 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
-import { isRefusedByMachine } from '../../net/tcp-sockets.ts';
+import { statusRow } from '../admin/client.ts';
 import type { Directory } from '../directory.ts';
 import { whatRemains } from '../members/plan.ts';
-import type { ServerStatus } from '../status.ts';
-import { bearableNow, byKnowledge, isEmptied, majorityOf, votersNow, type Found } from './resilience.ts';
+import type { ServerStatus, StatusRow } from '../status.ts';
+import { bearableNow, byKnowledge, isEmptied, majorityOf, votersNow } from './resilience.ts';
 
 /** Entries that a server may lack in a cluster under load. */
 const LAG_USUAL = 10_000;
@@ -16,12 +15,12 @@ export interface OverviewParts {
     readonly servers: readonly { readonly id: number }[];
   };
   readonly status: () => ServerStatus;
-  /** Asks another server. */
-  readonly ask: (server: number, question: { readonly ask: 'status' }) => Promise<unknown>;
+  /** Sends a LogPort request to a server. */
+  readonly ask: (server: number, message: object) => Promise<unknown>;
 }
 
 /** A server as the page of the cluster shows it. */
-export type ShownServer = Found & {
+export type ShownServer = StatusRow & {
   /** Log entries that it has not executed, and another one knows to be committed; null: nobody knows. */
   readonly lag: number | null;
   /** What it waits for, or what is wrong with it, in words; empty where nothing is. */
@@ -42,7 +41,7 @@ export interface Overview {
   readonly expected: readonly ExpectedServer[];
 }
 
-interface ExpectedServer {
+export interface ExpectedServer {
   readonly id: number;
   /** It is a member already, at another place. */
   readonly isMove: boolean;
@@ -60,7 +59,7 @@ export async function readOverview({
 }: OverviewParts): Promise<Overview> {
   const own = status();
   const others = directory.servers.filter(({ id }) => id !== own.id);
-  const found = await Promise.all(others.map(({ id }) => findServer(id, ask)));
+  const found = await Promise.all(others.map(({ id }) => statusRow(id, (message) => ask(id, message))));
   const servers = [{ ...own, up: true as const }, ...found].toSorted((a, b) => a.id - b.id);
   const leaderId = byKnowledge(servers).find((server) => server.id === server.leaderId)?.id ?? null;
   return {
@@ -69,15 +68,11 @@ export async function readOverview({
     leaderId,
     bears: bearableNow(servers, engine),
     servers: servers.map((server) => shown(server, servers, leaderId)),
-    expected: expectedOf(servers, hasSecret(directory, own.id)),
+    expected: expectedOf(servers, directory.addressOf(own.id)?.secret != null),
   };
 }
 
-/** Whether servers of this cluster have to prove that they belong to it. */
-export const hasSecret = (directory: Pick<Directory, 'addressOf'>, server: number): boolean =>
-  directory.addressOf(server)?.secret != null;
-
-function expectedOf(servers: readonly Found[], hasSecret: boolean): ExpectedServer[] {
+function expectedOf(servers: readonly StatusRow[], hasSecret: boolean): ExpectedServer[] {
   const places = byKnowledge(servers)[0]?.places ?? [];
   const running = servers.flatMap(({ id, up }) => (up ? [id] : []));
   return places.flatMap(({ id, at, to }) =>
@@ -87,19 +82,7 @@ function expectedOf(servers: readonly Found[], hasSecret: boolean): ExpectedServ
   );
 }
 
-async function findServer(id: number, ask: OverviewParts['ask']): Promise<Found> {
-  try {
-    const answer = await ask(id, { ask: 'status' });
-    return answer === null ? { id, up: false } : { ...(answer as ServerStatus), up: true };
-  } catch (error) {
-    const { cause } = error as Error;
-    // A process that is gone is no riddle; one that cannot be talked with is.
-    const isGone = cause instanceof Error && isRefusedByMachine(cause);
-    return { id, up: false, ...(!isGone && { reason: messageOf(error) }) };
-  }
-}
-
-function shown(server: Found, all: readonly Found[], leaderId: number | null): ShownServer {
+function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | null): ShownServer {
   if (!server.up)
     return { ...server, lag: null, waiting: server.reason ?? 'its process does not run', isEmptied: false };
   const committed = Math.max(...byKnowledge(all).map(({ commitIndex }) => commitIndex));
@@ -121,7 +104,7 @@ function waitingOf({ waiting, refusal, migrating }: ServerStatus, lag: number, e
 }
 
 /** What has to happen before somebody leads. */
-function electionOf(servers: readonly Found[]): string {
+function electionOf(servers: readonly StatusRow[]): string {
   const { voters = [] } = byKnowledge(servers)[0] ?? {};
   const running = votersNow(servers).length;
   const needed = majorityOf(voters.length);

@@ -3,31 +3,11 @@ import type { LeaseHolders } from '../../service/access/lease-holders.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { RpcService } from '../../protocols/rpc/rpc-service.ts';
 
-/** What only the server knows that a client is connected to. */
-export type PresenceQuestion =
-  | {
-      readonly ask: 'presence';
-      /** Who waits for these keys, and who holds these leases. */
-      readonly keys: readonly string[];
-      readonly leases: readonly number[];
-      readonly sessions: readonly number[];
-    }
-  /** The connections with higher numbers, in their order. */
-  | { readonly ask: 'clients'; readonly after: number; readonly limit: number };
-
-const isListOf = (type: 'string' | 'number', value: unknown): boolean =>
-  Array.isArray(value) && value.every((each) => typeof each === type);
-
-/** Whether it is one: whoever reaches a LogPort may send anything. */
-export function isPresenceQuestion(request: object): request is PresenceQuestion {
-  const { ask, keys, leases, sessions, after, limit } = request as Readonly<Record<string, unknown>>;
-  if (ask === 'clients') return typeof after === 'number' && typeof limit === 'number';
-  return (
-    ask === 'presence' &&
-    isListOf('string', keys) &&
-    isListOf('number', leases) &&
-    isListOf('number', sessions)
-  );
+/** Asks a server which of its clients wait for these keys, and which hold these leases and sessions. */
+export interface PresenceQuestion {
+  readonly keys: readonly string[];
+  readonly leases: readonly number[];
+  readonly sessions: readonly number[];
 }
 
 /** Somebody at the other end of a connection. Times are how long ago it was, as clocks of machines differ. */
@@ -48,39 +28,43 @@ export interface ConnectedClients {
   readonly clients: readonly (Client & { readonly number: number; readonly protocol: string })[];
 }
 
-const has = (field: string, answer: unknown): boolean =>
-  typeof answer === 'object' && answer !== null && Array.isArray(Object(answer)[field]);
-
-export const isPresence = (answer: unknown): answer is Presence =>
-  has('waiting', answer) && has('leases', answer);
-export const isClients = (answer: unknown): answer is ConnectedClients => has('clients', answer);
-
 export const NOBODY: Presence = { waiting: [], leases: [], sessions: [] };
 
-interface PresenceParts {
+export interface PresenceParts {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly admission: Pick<Admission, 'clients'>;
   readonly leaseHolders: Pick<LeaseHolders, 'get'>;
   readonly rpc: Pick<RpcService, 'waitersFor'>;
 }
 
-/** Answers for the clients of this server. */
-export function answerPresence(
-  question: PresenceQuestion,
+/** The connections of this server with a number above `after`, in order. */
+export function clientsOf(
+  { clock, admission }: PresenceParts,
+  { after, limit }: { readonly after: number; readonly limit: number },
+): ConnectedClients {
+  const nowMs = clock.monotonicMs();
+  const clients: ConnectedClients['clients'][number][] = [];
+  for (const { number, sinceMs, client } of admission.clients()) {
+    if (number <= after) continue;
+    if (clients.length >= limit) break;
+    const { user = '', protocol = '', peer } = client ?? {};
+    clients.push({
+      number,
+      protocol,
+      user,
+      address: peer?.address ?? '',
+      agoMs: Math.round(nowMs - sinceMs),
+    });
+  }
+  return { clients };
+}
+
+export function presenceOf(
   { clock, admission, leaseHolders, rpc }: PresenceParts,
-): Presence | ConnectedClients {
+  question: PresenceQuestion,
+): Presence {
   const nowMs = clock.monotonicMs();
   const agoMs = (ms: number): number => Math.round(nowMs - ms);
-  if (question.ask === 'clients') {
-    const clients: ConnectedClients['clients'][number][] = [];
-    for (const { number, sinceMs, client } of admission.clients()) {
-      if (number <= question.after) continue;
-      if (clients.length >= question.limit) break;
-      const { user = '', protocol = '', peer } = client ?? {};
-      clients.push({ number, protocol, user, address: peer?.address ?? '', agoMs: agoMs(sinceMs) });
-    }
-    return { clients };
-  }
   const sessions = new Set(question.sessions);
   return {
     waiting: question.keys.flatMap((key) =>

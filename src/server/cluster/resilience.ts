@@ -1,11 +1,6 @@
-import type { ServerStatus } from '../status.ts';
+import type { StatusRow } from '../status.ts';
 
-/** A server as somebody found it who asked all. */
-export type Found =
-  | { readonly id: number; readonly up: false; readonly reason?: string }
-  | ({ readonly up: true } & ServerStatus);
-
-type Up = Extract<Found, { readonly up: true }>;
+type Up = Extract<StatusRow, { readonly up: true }>;
 
 /** How many servers must agree to something. */
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1;
@@ -20,21 +15,21 @@ const mayFail = (count: number): string =>
   count === 0 ? 'none may fail' : count === 1 ? 'one may fail' : `${count} may fail`;
 
 /** The servers that answer, those first that know most. */
-export const byKnowledge = (servers: readonly Found[]): readonly Up[] =>
+export const byKnowledge = (servers: readonly StatusRow[]): readonly Up[] =>
   servers.filter((server) => server.up).toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex);
 
 /**
  * Whether a server runs without the data that its cluster knows it by: its folder is lost, or another one. The others refuse it, and it has
  * no vote until it is rebuilt.
  */
-export function isEmptied(server: Found, servers: readonly Found[]): boolean {
+export function isEmptied(server: StatusRow, servers: readonly StatusRow[]): boolean {
   const [newest] = byKnowledge(servers);
   const isOfNone = server.up && server.clusterId === '' && server.voters.includes(server.id);
   return isOfNone && newest !== undefined && newest.clusterId !== '';
 }
 
 /** Of the servers that have a vote, those that can use it now. */
-export function votersNow(servers: readonly Found[]): readonly number[] {
+export function votersNow(servers: readonly StatusRow[]): readonly number[] {
   const [newest] = byKnowledge(servers);
   const able = servers.filter((server) => server.up && !isEmptied(server, servers)).map(({ id }) => id);
   return newest?.voters.filter((id) => able.includes(id)) ?? [];
@@ -50,7 +45,7 @@ export function bearableWith(running: number, voters: number): string {
 }
 
 /** What a cluster bears as it is now. */
-export function bearableNow(servers: readonly Found[], engine: 'raft' | 'primary-backup'): string {
+export function bearableNow(servers: readonly StatusRow[], engine: 'raft' | 'primary-backup'): string {
   const [newest] = byKnowledge(servers);
   if (newest === undefined) return 'no server answers';
   const running = votersNow(servers).length;

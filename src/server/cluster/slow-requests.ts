@@ -1,6 +1,10 @@
+import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import { causeOf } from '../../replica/traces/cause.ts';
 import type { SlowRequest, Step } from '../../replica/traces/slow-request.ts';
-import type { Silent, Told } from './told.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { ServerResponse, Silent } from '../admin/client.ts';
+
+const REQUESTS_MAX = 200;
 
 /** What all servers know together. */
 export interface SlowRequests {
@@ -14,9 +18,6 @@ export interface SlowAnswer {
   readonly requests: readonly SlowRequest[];
 }
 
-export const isSlowAnswer = (answer: unknown): answer is SlowAnswer =>
-  typeof answer === 'object' && answer !== null && 'requests' in answer;
-
 export interface ExplainedRequest extends SlowRequest {
   /** What it waited for most of its time, in words. */
   readonly cause: string;
@@ -26,14 +27,14 @@ export interface ExplainedRequest extends SlowRequest {
  * The requests of all servers, the slowest first. What a follower passed on is told twice, by it and by the leader: that becomes
  * one request again.
  */
-export function joinRequests(told: readonly Told<SlowAnswer>[]): ExplainedRequest[] {
+export function joinRequests(responses: readonly ServerResponse<SlowAnswer>[]): ExplainedRequest[] {
   const nameOf = ({ server, index }: SlowRequest): string => `${server} ${index ?? ''}`;
   const led = new Map(
-    told.flatMap(({ server, answer: { requests } }) =>
+    responses.flatMap(({ server, answer: { requests } }) =>
       requests.filter((request) => request.server !== server).map((request) => [nameOf(request), request]),
     ),
   );
-  const whole = told.flatMap(({ server, answer: { requests } }) =>
+  const whole = responses.flatMap(({ server, answer: { requests } }) =>
     requests
       .filter((request) => request.server === server)
       .map((request) => {
@@ -45,6 +46,25 @@ export function joinRequests(told: readonly Told<SlowAnswer>[]): ExplainedReques
   return [...whole, ...led.values()]
     .map((request) => ({ ...request, cause: causeOf(request) }))
     .sort((a, b) => b.totalMs - a.totalMs);
+}
+
+/**
+ * The first requests that a user may see, with escaped keys. A user who cannot read all keys sees only requests for a readable key, and
+ * not how many operations shared their batch.
+ */
+export function visibleRequests(
+  requests: readonly ExplainedRequest[],
+  { rights }: Pick<Principal, 'rights'>,
+): ExplainedRequest[] {
+  const visible =
+    rights === null || rights.mayAll('read')
+      ? requests
+      : requests
+          .filter(({ key }) => key !== undefined && rights.may('read', key))
+          .map(({ operations: _batch, ...request }) => request);
+  return visible
+    .slice(0, REQUESTS_MAX)
+    .map(({ key, ...request }) => (key === undefined ? request : { ...request, key: escapeBytes(key) }));
 }
 
 /** Clocks of two machines cannot be compared: the ways there and back count as equally long. */

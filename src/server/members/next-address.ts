@@ -19,18 +19,29 @@ export interface NamedPorts {
 export function newPlace(host: string, ports: NamedPorts, places: readonly KnownAddress[]): ServerEndpoints {
   const dialect = places.find(({ at }) => at !== null)?.at?.clients[0]?.replace(/:\d+$/, '') ?? 'kvraft';
   const { clientPort = FIRST_PORTS.ClientPort, logPort = FIRST_PORTS.LogPort } = ports;
-  return checked({ host, logPort, clients: [`${dialect}:${clientPort}`, ...furtherPorts(ports)] });
+  return { host, logPort, clients: [`${dialect}:${clientPort}`, ...furtherPorts(ports)] };
 }
 
 /** The next place of a server: ports that are not named stay as they are. */
-export function nextPlace(host: string, ports: NamedPorts, at: ServerEndpoints): ServerEndpoints {
+export function nextPlace(
+  server: number,
+  host: string,
+  ports: NamedPorts,
+  places: readonly KnownAddress[],
+): ServerEndpoints {
+  const known = places.find(({ id }) => id === server);
+  const at = known?.at ?? known?.to;
+  if (at === undefined) {
+    const ids = places.map(({ id }) => id).join(', ');
+    throw new KvraftError('INVALID_ARGUMENT', `the cluster has no server ${server}, only ${ids}`);
+  }
   const [first = '', ...others] = at.clients;
   const nameOf = (client: string): string => client.replace(/:\d+$/, '');
   const further = furtherPorts(ports);
   const staying = others.filter((client) => !further.some((each) => nameOf(each) === nameOf(client)));
   const { clientPort, logPort = at.logPort } = ports;
   const client = clientPort === undefined ? first : `${nameOf(first)}:${clientPort}`;
-  return checked({ host, logPort, clients: [client, ...staying, ...further] });
+  return { host, logPort, clients: [client, ...staying, ...further] };
 }
 
 const furtherPorts = ({
@@ -45,11 +56,3 @@ const furtherPorts = ({
   ),
   ...listen.map((listener) => `${listenerName(listener)}:${listener.port}`),
 ];
-
-function checked(place: ServerEndpoints): ServerEndpoints {
-  const ports = [String(place.logPort), ...place.clients.map((client) => client.replace(/^.*:/, ''))];
-  const twice = ports.find((port, at) => ports.indexOf(port) < at);
-  if (twice !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is named for two purposes`);
-  return place;
-}

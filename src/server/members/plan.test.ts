@@ -7,7 +7,7 @@ const places = [0, 1, 2].map((id) => ({ id, at: placeAt(id) }));
 
 const told = (host: string, running: readonly number[]): readonly string[] => {
   const members = { places, voters: [0, 1, 2], running, hasSecret: false };
-  const plan = planChange({ change: 'move', id: 0, host, ports: {} }, members);
+  const plan = planChange({ kind: 'move', server: 0, place: placeAt(0, host) }, members);
   return [...plan.costs, ...plan.done([0, 1, 2]).split('\n')];
 };
 

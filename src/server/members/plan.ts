@@ -1,24 +1,9 @@
 import { KvraftError } from '../../base/errors.ts';
 import { bearable, bearableWith } from '../cluster/resilience.ts';
-import { isSameEndpoints, type ServerEndpoints } from '../../net/server-address.ts';
+import { isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
 import { addressText } from '../../net/tcp-sockets.ts';
-import { takenBy } from '../../replica/members/changes.ts';
+import { takenBy, type MemberChange } from '../../replica/members/changes.ts';
 import type { KnownAddress } from '../status.ts';
-import type { LeaderRequest } from './at-leader.ts';
-import { newPlace, nextPlace, type NamedPorts } from './next-address.ts';
-
-/** What somebody wants of the members. */
-export type WantedChange =
-  | {
-      readonly change: 'add';
-      readonly id: number;
-      readonly host: string;
-      readonly ports: NamedPorts;
-      /** It copies the data, and never votes. */
-      readonly copy: boolean;
-    }
-  | { readonly change: 'move'; readonly id: number; readonly host: string; readonly ports: NamedPorts }
-  | { readonly change: 'remove' | 'transfer'; readonly id: number };
 
 /** The members as they are. */
 export interface PresentMembers {
@@ -34,19 +19,19 @@ export interface PresentMembers {
 export interface ChangePlan {
   /** What it costs, in words, before anything is done. */
   readonly costs: readonly string[];
-  readonly request: LeaderRequest;
+  /** What to send to the leader. */
+  readonly change: MemberChange;
   /** What is left to do once it is made, in words; `voters` vote after a removal. */
   readonly done: (voters: readonly number[]) => string;
 }
 
 /** Says what a change of the members costs, and how it is asked for. Throws `INVALID_ARGUMENT` for one that cannot be. */
-export function planChange(wanted: WantedChange, members: PresentMembers): ChangePlan {
-  const { id: server } = wanted;
+export function planChange(change: MemberChange, members: PresentMembers): ChangePlan {
+  const { server } = change;
   const { places, voters, running } = members;
-  switch (wanted.change) {
+  switch (change.kind) {
     case 'add': {
-      const { copy } = wanted;
-      const place = newPlace(wanted.host, wanted.ports, places);
+      const { place, copy } = change;
       refuseTaken(server, place, places);
       return {
         costs: [
@@ -54,20 +39,18 @@ export function planChange(wanted: WantedChange, members: PresentMembers): Chang
             ? `server ${server} only copies. As before, ${bearable(voters.length)}`
             : `${bearable(voters.length)}; with server ${server}, ${bearable(voters.length + 1)}`,
         ],
-        request: { ask: 'change-members', change: { kind: 'add', server, place, copy } },
+        change,
         done: () => whatRemains(server, { at: null, to: place }, members),
       };
     }
     case 'move': {
-      const known = placeOf(server, places);
+      const { place } = change;
       const at = places.find(({ id }) => id === server)?.at ?? null;
-      const place = nextPlace(wanted.host, wanted.ports, known);
       refuseTaken(server, place, places);
-      const request = { ask: 'change-members', change: { kind: 'move', server, place } } as const;
       if (at !== null && isSameEndpoints(at, place)) {
         return {
           costs: [`server ${server} is there already: it is not moved`],
-          request,
+          change,
           done: () => whatHelpsInPlace(server, place, running),
         };
       }
@@ -76,17 +59,18 @@ export function planChange(wanted: WantedChange, members: PresentMembers): Chang
         costs: [
           running.includes(server) ? `all the time ${bears}` : `until server ${server} is there, ${bears}`,
         ],
-        request,
+        change,
         done: () => whatRemains(server, { at, to: place }, members),
       };
     }
     case 'transfer':
       return {
         costs: ['clients wait for some milliseconds at most'],
-        request: { ask: 'change-members', change: { kind: 'transfer', server } },
+        change,
         done: () => `server ${server} leads`,
       };
     case 'remove':
+    case 'forget':
       return planRemoval(server, members);
   }
 }
@@ -98,29 +82,25 @@ function planRemoval(server: number, { places, voters }: PresentMembers): Change
   if (places.some((place) => place.id === server && place.at === null)) {
     return {
       costs,
-      request: { ask: 'change-members', change: { kind: 'forget', server } },
+      change: { kind: 'forget', server },
       done: () => `server ${server} is not expected any more: stop it, if it runs`,
     };
   }
   return {
     costs,
-    request: { ask: 'remove', server },
+    change: { kind: 'remove', server },
     done: (voters) =>
       `server ${server} is no member of the cluster; those that vote: ${voters.join(', ')}. ` +
       'Stop it, if it runs, and take it out of the configuration.',
   };
 }
 
-function placeOf(server: number, places: readonly KnownAddress[]): ServerEndpoints {
-  const known = places.find(({ id }) => id === server);
-  const place = known?.at ?? known?.to;
-  if (place !== undefined) return place;
-  const ids = places.map(({ id }) => id).join(', ');
-  throw new KvraftError('INVALID_ARGUMENT', `the cluster has no server ${server}, only ${ids}`);
-}
-
 /** Here, so that whoever asks learns it before anything is agreed on; the leader looks again. */
 function refuseTaken(server: number, place: ServerEndpoints, places: readonly KnownAddress[]): void {
+  const ports = [place.logPort, ...place.clients.map(portOf)];
+  const twice = ports.find((port, at) => ports.indexOf(port) < at);
+  if (twice !== undefined)
+    throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is named for two purposes`);
   const others = places.map(({ id, at, to }) => [id, [at, to]] as const);
   const taken = takenBy(server, place, others);
   if (taken !== null) throw new KvraftError('INVALID_ARGUMENT', taken);

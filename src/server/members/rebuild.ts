@@ -1,15 +1,17 @@
+import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
 import { KvraftError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import { askAdmin } from '../../net/admin-client.ts';
+import { PRIVATE_FOLDER } from '../../base/private-files.ts';
 import type { Address } from '../../net/tcp-sockets.ts';
 import { generationOf, serverOf } from '../../raft/types.ts';
 import { Identity, type IdentitySetup } from '../../replica/members/identity.ts';
 import { nodeVfs } from '../../wal/node-vfs.ts';
-import { moveAside } from './move-aside.ts';
-import { majorityServes } from '../serving.ts';
+import { majorityServes, statusesOf } from '../admin/client.ts';
 import type { MonitorStatus, ServerStatus } from '../status.ts';
 
-const TIMEOUT_MS = 2_000;
+/** What a server keeps in its data directory. */
+const CONTENT = ['identity.json', 'log', 'state'];
 
 /** What the other members know, asked anew. */
 interface Known {
@@ -47,8 +49,8 @@ export async function startOver(
   logger: Logger,
 ): Promise<void> {
   const [servers, views] = await Promise.all([
-    askStatus<ServerStatus>(others),
-    askStatus<MonitorStatus>(monitors),
+    statusesOf<ServerStatus>(others),
+    statusesOf<MonitorStatus>(monitors),
   ]);
   const primary = views.find(({ role }) => role === 'leader')?.primary;
   if (!servers.some(({ id, role }) => role === 'primary' && id === primary)) {
@@ -60,22 +62,28 @@ export async function startOver(
   moveAside(folder, logger);
 }
 
-/** How servers, or monitors, are doing: those that answer and have opened their data. */
-export async function askStatus<Status extends ServerStatus | MonitorStatus>(
-  others: readonly Address[],
-): Promise<Status[]> {
-  const answers = await Promise.allSettled(
-    others.map((address) => askAdmin({ ...address, timeoutMs: TIMEOUT_MS }, { ask: 'status' })),
-  );
-  return answers.flatMap((answer) =>
-    answer.status === 'rejected' || answer.value === null ? [] : [answer.value as Status],
-  );
+/** Moves what a former life left in a data folder into a folder of its own there. */
+export function moveAside(folder: string, logger: Logger): void {
+  const present = CONTENT.filter((name) => existsSync(join(folder, name)));
+  if (present.length === 0) return;
+  // Behind all that are there: earlier ones may have been removed.
+  const numbers = readdirSync(folder).map((name) => Number(/^replaced-([0-9]+)$/.exec(name)?.[1] ?? 0));
+  const aside = join(folder, `replaced-${Math.max(...numbers) + 1}`);
+  mkdirSync(aside, PRIVATE_FOLDER);
+  // The identity goes last: until then the folder is still the one that it was.
+  for (const name of present.toReversed()) renameSync(join(folder, name), join(aside, name));
+  nodeVfs.syncFolder(aside);
+  nodeVfs.syncFolder(folder);
+  logger.warn({ aside }, 'rebuilding: the old data was moved aside, remove it when all is well');
 }
 
 async function askOthers(others: readonly Address[], serverId: number): Promise<Known> {
   let generation = 0;
   let clusterId = '';
-  const [statuses, isServed] = await Promise.all([askStatus(others), majorityServes(others)]);
+  const [statuses, isServed] = await Promise.all([
+    statusesOf<ServerStatus | MonitorStatus>(others),
+    majorityServes(others),
+  ]);
   for (const status of statuses) {
     clusterId ||= status.clusterId;
     for (const member of status.members) {

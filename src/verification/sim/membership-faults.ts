@@ -110,7 +110,7 @@ export class MembershipFaults {
     const ask = (): void => {
       if (leader.open?.replica !== replica || !leader.leads) return;
       const deadlineMs = leader.process?.clock.monotonicMs() ?? 0;
-      replica.engine.takeChange(change, deadlineMs + ASK_MS_MAX, ({ state }) => {
+      replica.engine.changeMembers(change, deadlineMs + ASK_MS_MAX, ({ state }) => {
         if (state === 'begun') leader.process?.after(ASK_EVERY_MS, ask);
         if (state === 'done') done();
       });

@@ -116,7 +116,7 @@ export class ServerIncarnations {
         const { serverId, place, isCopy: copy } = server;
         const deadlineMs = (leader?.process?.clock.monotonicMs() ?? 0) + RETRY_MS;
         const change = { kind: 'add', server: serverId, place, copy } as const;
-        leader?.run(() => replica?.engine.takeChange(change, deadlineMs, () => undefined));
+        leader?.run(() => replica?.engine.changeMembers(change, deadlineMs, () => undefined));
       }
       this.#expectAgain(server);
     });

@@ -29,9 +29,10 @@ test('members are listed, and changed as kvraft changes them', async (t) => {
   await client.ask(CLUSTER, 'MemberUpdate', { ID: 1, peerURLs: ['http://kv-2:9001'] });
   await client.ask(CLUSTER, 'MemberRemove', { ID: 1 });
   await client.ask(MAINTENANCE, 'MoveLeader', { targetID: 1 });
+  const clients = ['kvraft:8000', 'etcd:2379'];
   assert.deepEqual(cluster.changes, [
-    { kind: 'add', host: 'kv-1', logPort: 9_000, copy: true },
-    { kind: 'move', server: 0, host: 'kv-2', logPort: 9_001 },
+    { kind: 'add', server: 1, place: { host: 'kv-1', logPort: 9_000, clients }, copy: true },
+    { kind: 'move', server: 0, place: { host: 'kv-2', logPort: 9_001, clients } },
     { kind: 'remove', server: 0 },
     { kind: 'transfer', server: 0 },
   ]);
@@ -53,8 +54,7 @@ test('a change that cannot be made is refused in the words of etcd', async (t) =
     ],
     [client.ask(MAINTENANCE, 'MoveLeader', { targetID: 9 }), '9: etcdserver: bad leader transferee'],
   ] as const;
-  for (const [asked, text] of refusals)
-    await assert.rejects(asked, (error: Error) => error.message === text, text);
+  await Promise.all(refusals.map(([asked, message]) => assert.rejects(asked, { message })));
   assert.deepEqual(cluster.changes, []);
 });
 

@@ -1,106 +1,130 @@
-import type { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { MemberChange, ServerEntry } from '../../../service/admin.ts';
 import type { Answers, Call } from '../calls.ts';
-import { memberIdOf, serverIdOf, type EtcdBackend, type Header } from '../etcd-backend.ts';
-import type { EtcdMember, EtcdMemberChange } from '../etcd-cluster.ts';
+import { memberIdOf, serverIdOf, type EtcdBackend } from '../etcd-backend.ts';
+import type { EtcdCluster, EtcdStatus } from '../etcd-cluster.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
-import { ifManager, read } from './calling.ts';
+import type { Draft } from '../wire/message.ts';
+import { read } from './calling.ts';
 
-/** Of a URL such as http://host:2380. */
-interface PeerPlace {
-  readonly host: string;
-  readonly logPort: number;
+type Endpoints = NonNullable<ServerEntry['at']>;
+
+/** Makes a unary method of an async function. */
+export const asyncMethod =
+  <Request, Response>(run: (request: Request, call: Call<Response>) => Promise<Draft<Response>>) =>
+  (request: Request, call: Call<Response>): void =>
+    void run(request, call).then(
+      (response) => call.answer(response),
+      (error: EtcdError | KvraftError) => call.fail(error),
+    );
+
+/** etcd has no error texts for the reasons of kvraft's leader. */
+export async function changeMembers(
+  cluster: EtcdCluster,
+  change: MemberChange,
+  call: Pick<Call<never>, 'principal' | 'deadlineMs'>,
+): Promise<void> {
+  try {
+    await cluster.change(change, call);
+  } catch (error) {
+    if (!(error instanceof KvraftError) || !['INVALID_ARGUMENT', 'TIMEOUT'].includes(error.code)) throw error;
+    const code = error.code === 'TIMEOUT' ? 'unavailable' : 'failedPrecondition';
+    throw new EtcdError(code, `kvraft: ${error.message}`);
+  }
 }
 
 export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Cluster'> {
   const { cluster, header } = backend;
-  const shown = ({ id, peerUrl, clientUrl, isLearner }: EtcdMember) => ({
-    ID: memberIdOf(id),
-    name: `server-${id}`,
-    peerURLs: [peerUrl],
-    clientURLs: clientUrl === null ? [] : [clientUrl],
-    isLearner,
-  });
-  const members = () => cluster.members().map(shown);
+  const url = (host: string, port: number | string): string =>
+    `${cluster.scheme}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 
-  /** Has the leader do it, for who may manage everything. */
-  function change<Response extends { readonly header?: Header }>(
-    wanted: EtcdMemberChange,
-    call: Call<Response>,
-    done: (server: number) => void,
-  ): void {
-    const { kind } = wanted;
-    if ('server' in wanted && !cluster.members().some(({ id }) => id === wanted.server))
-      return call.fail(refusal('memberNotFound'));
-    ifManager(backend, `member-${kind}`, call, () =>
-      cluster.change(wanted, (outcome) => {
-        if (typeof outcome === 'number') done(outcome);
-        else call.fail(refused(outcome));
-      }),
-    );
-  }
+  /** A server is listed once it has joined. */
+  const membersOf = ({ places, learners }: EtcdStatus) =>
+    places
+      .flatMap(({ id, at }) => (at === null ? [] : [{ id, ...at }]))
+      .toSorted((a, b) => a.id - b.id)
+      .map(({ id, host, logPort, clients }) => {
+        const port = clients.find((client) => client.startsWith('etcd:'))?.slice('etcd:'.length);
+        return {
+          ID: memberIdOf(id),
+          name: `server-${id}`,
+          peerURLs: [url(host, logPort)],
+          clientURLs: port === undefined ? [] : [url(host, port)],
+          isLearner: learners.includes(id),
+        };
+      });
 
   return {
-    MemberAdd({ peerURLs, isLearner }, call) {
-      const place = placeOf(peerURLs);
-      if (place === null) return call.fail(refusal('badMemberUrls'));
-      if (cluster.members().some(({ peerUrl }) => peerURLs.includes(peerUrl)))
-        return call.fail(refusal('peerUrlExists'));
-      change({ kind: 'add', ...place, copy: isLearner }, call, (server) => {
-        // It is listed once it has come.
-        const member = { ID: memberIdOf(server), peerURLs, isLearner };
-        call.answer({ header: header(), member, members: [...members(), member] });
-      });
-    },
+    MemberAdd: asyncMethod(async ({ peerURLs, isLearner }, call) => {
+      await cluster.authorize('member-add', call);
+      const peer = parsePeerUrls(peerURLs);
+      const status = await cluster.status(call);
+      const isPeer = (place?: Endpoints | null): boolean =>
+        place?.host === peer.host && place.logPort === peer.logPort;
+      const known = status.places.find(({ at, to }) => isPeer(at) || isPeer(to));
+      if (known !== undefined && known.at !== null) throw refusal('peerUrlExists');
+      // A repeated request finds the server that the first one added.
+      const server = known?.id ?? 1 + Math.max(...status.places.map(({ id }) => id));
+      // The request names no client ports, so the new server gets those of this one.
+      const place = { ...peer, clients: endpointsOf(status, status.id).clients };
+      await changeMembers(cluster, { kind: 'add', server, place, copy: isLearner }, call);
+      const member = { ID: memberIdOf(server), peerURLs, isLearner };
+      return { header: header(), member, members: [...membersOf(status), member] };
+    }),
 
-    MemberRemove({ ID }, call) {
-      change({ kind: 'remove', server: serverIdOf(ID) }, call, (server) => {
-        const left = members().filter((member) => member.ID !== memberIdOf(server));
-        call.answer({ header: header(), members: left });
-      });
-    },
+    MemberRemove: asyncMethod(async ({ ID }, call) => {
+      await cluster.authorize('member-remove', call);
+      const status = await cluster.status(call);
+      const server = serverIdOf(ID);
+      if (!status.places.some(({ id }) => id === server)) throw refusal('memberNotFound');
+      await changeMembers(cluster, { kind: 'remove', server }, call);
+      return { header: header(), members: membersOf(status).filter((member) => member.ID !== ID) };
+    }),
 
-    MemberUpdate({ ID, peerURLs }, call) {
-      const place = placeOf(peerURLs);
-      if (place === null) return call.fail(refusal('badMemberUrls'));
-      change({ kind: 'move', server: serverIdOf(ID), ...place }, call, () =>
-        call.answer({ header: header(), members: members() }),
-      );
-    },
+    MemberUpdate: asyncMethod(async ({ ID, peerURLs }, call) => {
+      await cluster.authorize('member-move', call);
+      const peer = parsePeerUrls(peerURLs);
+      const status = await cluster.status(call);
+      const server = serverIdOf(ID);
+      const place = { ...peer, clients: endpointsOf(status, server).clients };
+      await changeMembers(cluster, { kind: 'move', server, place }, call);
+      return { header: header(), members: membersOf(status) };
+    }),
 
-    MemberList({ linearizable }, call) {
-      if (!linearizable) return call.answer({ header: header(), members: members() });
-      read(
-        backend,
-        call,
-        () => null,
-        () => call.answer({ header: header(), members: members() }),
-      );
-    },
+    MemberList: asyncMethod(async ({ linearizable }, call) => {
+      let status = await cluster.status(call);
+      if (linearizable) {
+        await new Promise((resolve, fail) => {
+          const { principal, deadlineMs } = call;
+          read(backend, { principal, deadlineMs, fail }, () => null, resolve);
+        });
+        status = await cluster.status(call);
+      }
+      return { header: header(), members: membersOf(status) };
+    }),
 
-    MemberPromote({ ID }, call) {
-      const member = cluster.members().find(({ id }) => id === serverIdOf(ID));
-      if (member === undefined) return call.fail(refusal('memberNotFound'));
-      if (!member.isLearner) return call.fail(refusal('memberNotLearner'));
-      // One that is to vote does so by itself once it has caught up.
+    MemberPromote: asyncMethod(async ({ ID }, call) => {
+      await cluster.authorize('member-promote', call);
+      const member = membersOf(await cluster.status(call)).find((member) => member.ID === ID);
+      if (member === undefined) throw refusal('memberNotFound');
+      if (!member.isLearner) throw refusal('memberNotLearner');
+      // A server that was added as a voter is promoted automatically once it has caught up.
       const reason = 'a server that only copies never votes: remove it, and add it as one that votes';
-      call.fail(new EtcdError('failedPrecondition', `kvraft: ${reason}`));
-    },
+      throw new EtcdError('failedPrecondition', `kvraft: ${reason}`);
+    }),
   };
 }
 
-/** A server has one place; null: the URLs name none. */
-function placeOf([url, ...others]: readonly string[]): PeerPlace | null {
-  const [, host = '', port = ''] = /^https?:\/\/(\[[^\]]+\]|[^:/]+):(\d{1,5})\/?$/.exec(url ?? '') ?? [];
-  return others.length > 0 || port === ''
-    ? null
-    : { host: host.replace(/^\[|\]$/g, ''), logPort: Number(port) };
+function endpointsOf({ places }: EtcdStatus, server: number): Endpoints {
+  const known = places.find(({ id }) => id === server);
+  const endpoints = known?.at ?? known?.to;
+  if (endpoints === undefined) throw refusal('memberNotFound');
+  return endpoints;
 }
 
-/** The leader's reason, which etcd has no text for. */
-export const refused = (error: KvraftError): EtcdError | KvraftError =>
-  error.code === 'INVALID_ARGUMENT' || error.code === 'TIMEOUT'
-    ? new EtcdError(
-        error.code === 'TIMEOUT' ? 'unavailable' : 'failedPrecondition',
-        `kvraft: ${error.message}`,
-      )
-    : error;
+/** A server has exactly one peer URL, such as http://host:2380. */
+function parsePeerUrls([url = '', ...others]: readonly string[]): Omit<Endpoints, 'clients'> {
+  const [, host = '', port = ''] = /^https?:\/\/(\[[^\]]+\]|[^:/]+):(\d{1,5})\/?$/.exec(url) ?? [];
+  if (others.length > 0 || port === '') throw refusal('badMemberUrls');
+  return { host: host.replace(/^\[|\]$/g, ''), logPort: Number(port) };
+}

@@ -2,7 +2,7 @@ import type { Answers } from '../calls.ts';
 import { memberIdOf, revisionOf, serverIdOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { ifManager, read } from './calling.ts';
-import { refused } from './cluster-answers.ts';
+import { asyncMethod, changeMembers } from './cluster-answers.ts';
 import { HashRun } from './hash-run.ts';
 import { SnapshotStream } from './snapshot-stream.ts';
 
@@ -11,45 +11,46 @@ export const API_VERSION = '3.5.16';
 
 export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Maintenance'> {
   const { cluster, header, machine } = backend;
-  /** Of this server: its disk takes no changes. */
-  const alarms = () =>
-    cluster.standing().refusal === ''
-      ? []
-      : [{ memberID: memberIdOf(cluster.serverId), alarm: 'NOSPACE' as const }];
 
   return {
-    Alarm({ action }, call) {
-      // Nobody switches alarms: they are there as long as their reason is.
-      if (action !== 'ACTIVATE')
-        return call.answer({ header: header(), alarms: action === 'GET' ? alarms() : [] });
+    Alarm: asyncMethod(async ({ action }, call) => {
+      if (action === 'GET') {
+        const { id, refusal } = await cluster.status(call);
+        const alarms = refusal === '' ? [] : [{ memberID: memberIdOf(id), alarm: 'NOSPACE' as const }];
+        return { header: header(), alarms };
+      }
+      await cluster.authorize('alarm', call);
+      // An alarm lasts as long as its cause, so there is nothing to deactivate.
+      if (action !== 'ACTIVATE') return { header: header(), alarms: [] };
       const reason = 'kvraft: an alarm comes and goes with its reason, and cannot be activated';
-      call.fail(new EtcdError('unimplemented', reason));
-    },
+      throw new EtcdError('unimplemented', reason);
+    }),
 
-    Status(_request, call) {
-      const { leaderId, term, commitIndex, lastApplied, bytesOnDisk, refusal } = cluster.standing();
-      const own = cluster.members().find(({ id }) => id === cluster.serverId);
-      call.answer({
+    Status: asyncMethod(async (_request, call) => {
+      const status = await cluster.status(call);
+      const { leaderId, bytesOnDisk, refusal } = status;
+      return {
         header: header(),
         version: API_VERSION,
         dbSize: bytesOnDisk,
         dbSizeInUse: bytesOnDisk,
         leader: leaderId === null ? 0 : memberIdOf(leaderId),
-        raftIndex: commitIndex,
-        raftTerm: term,
-        raftAppliedIndex: lastApplied,
+        raftIndex: status.commitIndex,
+        raftTerm: status.term,
+        raftAppliedIndex: status.lastApplied,
         errors: [
           ...(leaderId === null ? ['etcdserver: no leader'] : []),
           ...(refusal === '' ? [] : [refusal]),
         ],
-        isLearner: own?.isLearner === true,
-      });
-    },
+        isLearner: status.learners.includes(status.id),
+      };
+    }),
 
-    /** Space that is free is used again by itself. */
-    Defragment(_request, call) {
-      ifManager(backend, 'defragment', call, () => call.answer({ header: header() }));
-    },
+    /** Free space is reused automatically. */
+    Defragment: asyncMethod(async (_request, call) => {
+      await cluster.authorize('defragment', call);
+      return { header: header() };
+    }),
 
     /** Of the whole state, as `kvraft status` shows it: servers have the same when they have executed the same log entries. */
     Hash(_request, call) {
@@ -77,16 +78,14 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
       return new SnapshotStream(backend, stream);
     },
 
-    MoveLeader({ targetID }, call) {
+    MoveLeader: asyncMethod(async ({ targetID }, call) => {
+      await cluster.authorize('transfer', call);
+      const { places, learners } = await cluster.status(call);
       const server = serverIdOf(targetID);
-      if (!cluster.members().some(({ id, isLearner }) => id === server && !isLearner))
-        return call.fail(refusal('badLeaderTransferee'));
-      ifManager(backend, 'transfer', call, () =>
-        cluster.change({ kind: 'transfer', server }, (outcome) => {
-          if (typeof outcome === 'number') call.answer({ header: header() });
-          else call.fail(refused(outcome));
-        }),
-      );
-    },
+      if (learners.includes(server) || !places.some(({ id, at }) => id === server && at !== null))
+        throw refusal('badLeaderTransferee');
+      await changeMembers(cluster, { kind: 'transfer', server }, call);
+      return { header: header() };
+    }),
   };
 }

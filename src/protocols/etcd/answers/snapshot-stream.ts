@@ -66,7 +66,7 @@ export class SnapshotStream implements Receiver<unknown> {
       const writer = new BackupWriter((bytes) => this.#write(bytes), compressSerially);
       await writer.begin({
         id: randomBytes(16).toString('hex'),
-        clusterId: cluster.standing().clusterId,
+        clusterId: cluster.clusterId(),
         // oxlint-disable-next-line no-restricted-globals -- the clock has said the time
         takenAt: new Date(clock.wallMs()).toISOString(),
         ...{ version, logTimeMs, program: cluster.program },

@@ -13,7 +13,8 @@ import { JsonCall } from './json-call.ts';
 export interface GatewayPage {
   /** Whether those have to say who they are who are asked for it. */
   readonly needsName: boolean;
-  answer(reply: HttpReply, query: URLSearchParams): void;
+  /** `principal` is null if the credentials are invalid, which only a page without `needsName` allows. */
+  answer(reply: HttpReply, query: URLSearchParams, principal: Principal | null): void;
 }
 
 export interface GatewayOptions {
@@ -57,7 +58,8 @@ export class Gateway {
       else
         host.identify(authorization, deadlineMs, (principal) => {
           const refusal = page.needsName ? refusalOf(principal) : null;
-          if (refusal === null) page.answer(reply, new URLSearchParams(query));
+          if (refusal === null)
+            page.answer(reply, new URLSearchParams(query), principal instanceof Error ? null : principal);
           else answerJson(reply, 401, { error: refusal.message, code: 16 });
         });
       return nobody;

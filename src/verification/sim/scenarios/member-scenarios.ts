@@ -1,4 +1,4 @@
-import type { Removal } from '../../../replica/members/removal.ts';
+import type { ChangeAnswer } from '../../../replica/members/changes.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
@@ -15,7 +15,7 @@ function remove(
 ): void {
   let isDone = false;
   let isBegun = false;
-  const hear = (leader: SimServer, removal: Removal): void => {
+  const hear = (leader: SimServer, removal: ChangeAnswer): void => {
     stage.expect(removal.state !== 'refused', `server ${target.id} may go`);
     isDone ||= removal.state === 'removed';
     if (removal.state !== 'begun' || isBegun) return;
@@ -28,7 +28,8 @@ function remove(
     for (const leader of stage.servers.filter(({ leads }) => leads)) {
       leader.run(() => {
         const deadlineMs = (leader.process?.clock.monotonicMs() ?? 0) + 200;
-        leader.open?.replica.engine.takeRemoval(target.id, deadlineMs, (removal) => hear(leader, removal));
+        const change = { kind: 'remove', server: target.id } as const;
+        leader.open?.replica.engine.changeMembers(change, deadlineMs, (removal) => hear(leader, removal));
       });
     }
   };
@@ -113,7 +114,7 @@ export function moveBeside(stage: Stage, server: SimServer): void {
     const leader = cluster.leader();
     const deadlineMs = (leader?.process?.clock.monotonicMs() ?? 0) + 200;
     leader?.run(() =>
-      leader.open?.replica.engine.takeChange(change, deadlineMs, ({ state }) => {
+      leader.open?.replica.engine.changeMembers(change, deadlineMs, ({ state }) => {
         isDone ||= state === 'done';
       }),
     );

@@ -6,7 +6,7 @@ import { encodeRecord } from '../envelope.ts';
 import type { ServerEntry, ServersRecord } from '../envelope.ts';
 import type { AddressBook } from './address-book.ts';
 
-export interface SettlingOptions {
+export interface AddressRecorderOptions {
   readonly node: Pick<RawNode, 'id' | 'role' | 'term' | 'appliedIndex' | 'confStateAt' | 'propose'>;
   readonly places: AddressBook;
   readonly transport: Pick<Transport, 'dismiss'>;
@@ -17,8 +17,8 @@ export interface SettlingOptions {
  * How the replicated state learns where servers are: each says so when it introduces itself, and the leader writes it down. Of a
  * server that moves, there may be two lives at two places: the one that votes counts.
  */
-export class Settling {
-  readonly #options: SettlingOptions;
+export class AddressRecorder {
+  readonly #options: AddressRecorderOptions;
   /** What members said of themselves. */
   readonly #told = new Map<MemberId, ServerEndpoints>();
   /** What this leader wrote last, and in which term. */
@@ -26,7 +26,7 @@ export class Settling {
   /** Whether others can go by what this server has said of its own place. */
   #isBelieved: boolean;
 
-  constructor(options: SettlingOptions) {
+  constructor(options: AddressRecorderOptions) {
     this.#options = options;
     this.#isBelieved = options.places.isReplicated;
   }

@@ -3,24 +3,16 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { askAdmin } from '../../net/admin-client.ts';
 import { hasSamePorts, isSameEndpoints, type ServerEndpoints } from '../../net/server-address.ts';
 import type { ClusterKeys } from '../../net/tcp-sockets.ts';
-import { randomHex } from '../../replica/members/identity.ts';
 import type { AddressBook } from '../../replica/members/address-book.ts';
 import { serverAddress } from '../addresses.ts';
-import { randomPrng } from '../random-prng.ts';
-
-/** Asks a server which process it is. The response is a text that no other process gives. */
-interface ProcessRequest {
-  readonly ask: 'process';
-}
 
 const ASK_MS_MAX = 1_000;
 const ASK_EVERY_MS = 1_000;
 
-export const isProcessRequest = (request: unknown): request is ProcessRequest =>
-  typeof request === 'object' && request !== null && 'ask' in request && request.ask === 'process';
-
-export interface NewNameOptions {
+export interface AddressProbeOptions {
   readonly serverId: number;
+  /** This server's response to the request `process`. */
+  readonly processId: string;
   readonly places: AddressBook;
   readonly keys: ClusterKeys;
   /** This server is reached at another place than it has told the others. */
@@ -31,15 +23,13 @@ export interface NewNameOptions {
  * A machine may be given another name or address while its server runs. The cluster is told so as of any move; and a server that is
  * expected elsewhere finds out that it is there already, by calling itself.
  */
-export class NewName {
-  readonly #options: NewNameOptions;
-  /** Names this process. */
-  readonly process = randomHex(randomPrng(), 4);
+export class AddressProbe {
+  readonly #options: AddressProbeOptions;
   #isAsking = false;
   #isOver = false;
   #timer: Timer | null = null;
 
-  constructor(options: NewNameOptions) {
+  constructor(options: AddressProbeOptions) {
     this.#options = options;
   }
 
@@ -77,8 +67,9 @@ export class NewName {
 
   async #isHere({ host, logPort }: ServerEndpoints): Promise<boolean> {
     const address = serverAddress({ hostname: host, logPort }, this.#options.keys);
-    const request: ProcessRequest = { ask: 'process' };
-    const answer = await askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, request).catch(() => null);
-    return answer === this.process;
+    const answer = await askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, { ask: 'process' }).catch(
+      () => null,
+    );
+    return answer === this.#options.processId;
   }
 }

@@ -9,7 +9,7 @@ const MINUTE_MS = 60_000;
  * When numbers were given out that only rise: versions of keys, ids of leases and of sessions. The replicated state has no times for
  * them, so each server remembers when it saw them, to the second for a while and to the minute for a week.
  */
-export class GivenOut {
+export class CounterTimes {
   readonly #seconds = new Trail(SECONDS);
   readonly #minutes = new Trail(MINUTES);
   /** Nobody knows when these were given out. */

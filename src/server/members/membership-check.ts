@@ -3,10 +3,10 @@ import { nodeClock } from '../../base/node-clock.ts';
 import type { Address } from '../../net/tcp-sockets.ts';
 import { serverOf } from '../../raft/types.ts';
 import type { ServerStatus } from '../status.ts';
-import { askStatus } from './rebuild.ts';
+import { statusesOf } from '../admin/client.ts';
 
 /** What a server that hears no leader can tell of itself from what the others say. */
-export type Standing =
+export type MembershipState =
   /** Their cluster never had a server of this id. */
   | { readonly kind: 'new'; readonly clusterId: string }
   /** It was a member, and is none any more. */
@@ -14,7 +14,7 @@ export type Standing =
   /** It is a member, or is about to be one, or nobody knows. */
   | { readonly kind: 'unclear' };
 
-const UNCLEAR: Standing = { kind: 'unclear' };
+const UNCLEAR: MembershipState = { kind: 'unclear' };
 
 /** What a member that was removed waits for. */
 export const REMOVED = 'to be stopped: it was removed from the cluster';
@@ -26,7 +26,11 @@ type OtherStatus = Pick<ServerStatus, 'clusterId' | 'leaderId' | 'voters' | 'lea
  * Only who hears a leader knows who is a member. `isBlank` is whether this server never took part in anything, `others`
  * are those that answered.
  */
-export function standingOf(own: OwnStatus, isBlank: boolean, others: readonly OtherStatus[]): Standing {
+export function membershipOf(
+  own: OwnStatus,
+  isBlank: boolean,
+  others: readonly OtherStatus[],
+): MembershipState {
   const led = others.filter(({ clusterId, leaderId }) => clusterId !== '' && leaderId !== null);
   const [first] = led;
   const isMember = led.some(({ voters, learners }) => voters.includes(own.id) || learners.includes(own.id));
@@ -49,21 +53,21 @@ export interface WatchedMember {
 }
 
 /**
- * Finds out again and again where a member stands, and goes on once `onStanding` has done what is to be done. Returns how to
+ * Finds out again and again where a member stands, and goes on once `onState` has done what is to be done. Returns how to
  * end that.
  */
-export function watchStanding(
+export function watchMembership(
   member: WatchedMember,
   others: () => readonly Address[],
-  onStanding: (standing: Standing) => Promise<void> | void,
+  onState: (standing: MembershipState) => Promise<void> | void,
 ): () => void {
   let timer: Timer;
   let isOver = false;
   const look = async (): Promise<void> => {
     const { hearsLeader } = member;
-    const answers = hearsLeader ? [] : await askStatus<ServerStatus>(others());
+    const answers = hearsLeader ? [] : await statusesOf<ServerStatus>(others());
     if (isOver) return;
-    await onStanding(hearsLeader ? UNCLEAR : standingOf(member.status(), member.isBlank, answers));
+    await onState(hearsLeader ? UNCLEAR : membershipOf(member.status(), member.isBlank, answers));
     if (!isOver) wait(hearsLeader ? LOOK_EVERY_MS : ASK_EVERY_MS);
   };
   const wait = (ms: number): void => {

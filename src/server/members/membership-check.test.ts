@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memberId } from '../../raft/types.ts';
-import { standingOf } from './standing.ts';
+import { membershipOf } from './membership-check.ts';
 
 const other = { clusterId: 'c1', leaderId: 0, voters: [0, 1, 2], learners: [], members: [0, 1, 2] };
 const newOne = { id: 3, lastApplied: 0 };
 const oldOne = { id: 3, lastApplied: 40 };
 
 test('a server that the cluster never had is new to it', () => {
-  assert.deepEqual(standingOf(newOne, true, [other]), { kind: 'new', clusterId: 'c1' });
+  assert.deepEqual(membershipOf(newOne, true, [other]), { kind: 'new', clusterId: 'c1' });
 });
 
 test('nobody is new who had a part in the cluster, or whose folder holds something', () => {
   const knows = { ...other, members: [0, 1, 2, memberId(3, 1)] };
-  assert.equal(standingOf(newOne, true, [other, knows]).kind, 'unclear');
-  assert.equal(standingOf(newOne, false, [other]).kind, 'unclear');
+  assert.equal(membershipOf(newOne, true, [other, knows]).kind, 'unclear');
+  assert.equal(membershipOf(newOne, false, [other]).kind, 'unclear');
 });
 
 test('nothing is known from servers without a leader or a cluster', () => {
@@ -22,12 +22,13 @@ test('nothing is known from servers without a leader or a cluster', () => {
     { ...other, leaderId: null },
     { ...other, clusterId: '' },
   ];
-  for (const own of [newOne, oldOne]) assert.equal(standingOf(own, own === newOne, answers).kind, 'unclear');
+  for (const own of [newOne, oldOne])
+    assert.equal(membershipOf(own, own === newOne, answers).kind, 'unclear');
 });
 
 test('a server that holds something and is no member any more was removed', () => {
   const knows = { ...other, members: [0, 1, 2, 3] };
-  assert.equal(standingOf(oldOne, false, [knows]).kind, 'removed');
-  assert.equal(standingOf(oldOne, false, [knows, { ...knows, learners: [3] }]).kind, 'unclear');
-  assert.equal(standingOf(newOne, false, [knows]).kind, 'unclear', 'it is being rebuilt');
+  assert.equal(membershipOf(oldOne, false, [knows]).kind, 'removed');
+  assert.equal(membershipOf(oldOne, false, [knows, { ...knows, learners: [3] }]).kind, 'unclear');
+  assert.equal(membershipOf(newOne, false, [knows]).kind, 'unclear', 'it is being rebuilt');
 });

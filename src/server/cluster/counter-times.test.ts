@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GivenOut } from './given-out.ts';
+import { CounterTimes } from './counter-times.ts';
 
 const SECOND_MS = 1_000;
 
 test('a server knows to the second what was given out just now, to the minute what was earlier, and nothing before its start', () => {
-  const versions = new GivenOut(100);
+  const versions = new CounterTimes(100);
   // One a second, for a day.
   for (let second = 1; second <= 86_400; second++) versions.note(100 + second, second * SECOND_MS);
   const nowMs = 86_400 * SECOND_MS;
@@ -17,7 +17,7 @@ test('a server knows to the second what was given out just now, to the minute wh
 });
 
 test('what was given out before a long rest is known as well', () => {
-  const versions = new GivenOut(0);
+  const versions = new CounterTimes(0);
   for (let second = 1; second <= 90; second++) versions.note(second, second * SECOND_MS);
   const day = 86_400;
   for (let second = 1; second <= 2_000; second++) versions.note(90 + second, (day + second) * SECOND_MS);

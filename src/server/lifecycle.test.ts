@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { closeMember, type MemberParts } from './member.ts';
+import { closeMember, type MemberParts } from './lifecycle.ts';
 
 test('a folder is let go with its log closed, but not where the log failed', async () => {
   for (const failure of [null, new Error('EIO')]) {

@@ -1,0 +1,66 @@
+import { KvraftError } from '../../base/errors.ts';
+import { askAdmin } from '../../net/admin-client.ts';
+import { randomHex } from '../../replica/members/identity.ts';
+import type { Audit } from '../../service/access/audit.ts';
+import type { AdminCaller } from '../../service/admin.ts';
+import { Diagnostics, type DiagnosticsParts } from '../cluster/diagnostics.ts';
+import { randomPrng } from '../random-prng.ts';
+import { answerClient, answerPeer, type ClientRow } from './dispatch.ts';
+import { adminRequests, type AdminHost } from './requests.ts';
+
+/** A server that takes longer counts as down: a request that asks all servers waits for the slowest. */
+const ANSWER_MS_MAX = 800;
+
+export type AdminParts = Omit<DiagnosticsParts, 'ask'> &
+  Omit<AdminHost, 'processId' | 'diagnostics' | 'ask' | 'addressOf'> & { readonly audit: Audit | null };
+
+type Rows = typeof adminRequests;
+type ClientRequestName = { [N in keyof Rows]: Rows[N]['needs'] extends 'secret' ? never : N }[keyof Rows];
+type RequestOf<N extends keyof Rows> = Parameters<Rows[N]['handle']>[1];
+type ResponseOf<N extends keyof Rows> = Awaited<ReturnType<Rows[N]['handle']>>;
+
+/** Serves the administrative requests of one server. */
+export class Admin {
+  readonly processId = randomHex(randomPrng(), 4);
+  readonly diagnostics: Diagnostics;
+  readonly #host: AdminHost;
+  readonly #audit: Audit | null;
+  #onOpen = (): void => undefined;
+  readonly #opened = new Promise<void>((resolve) => (this.#onOpen = resolve));
+
+  constructor(parts: AdminParts) {
+    const addressOf: AdminHost['addressOf'] = (server) => parts.directory.addressOf(server);
+    const ask: AdminHost['ask'] = async (server, message) => {
+      if (server === parts.serverId) return answerPeer(adminRequests, this.#host, message);
+      const address = addressOf(server);
+      if (address === undefined) throw new KvraftError('NOT_FOUND', `the cluster has no server ${server}`);
+      return askAdmin({ ...address, timeoutMs: ANSWER_MS_MAX }, message);
+    };
+    this.diagnostics = new Diagnostics({ ...parts, ask });
+    this.#host = { ...parts, processId: this.processId, diagnostics: this.diagnostics, ask, addressOf };
+    this.#audit = parts.audit;
+  }
+
+  /** Starts to answer at the LogPort. Scripts take an answer there to mean that clients can connect. */
+  open(): void {
+    this.#onOpen();
+  }
+
+  /** A message at the LogPort from the address `from`. Never rejects. */
+  async answer(message: unknown, from: string): Promise<unknown> {
+    await this.#opened;
+    return answerPeer(adminRequests, this.#host, message, (entry) =>
+      this.#audit?.record({ atMs: this.#host.clock.wallMs(), user: '', from, protocol: 'admin', ...entry }),
+    );
+  }
+
+  /** A request of a client. Rejects only with a `KvraftError`. */
+  request<Name extends ClientRequestName>(
+    name: Name,
+    request: RequestOf<Name>,
+    caller: AdminCaller,
+  ): Promise<ResponseOf<Name>> {
+    const row = adminRequests[name] as unknown as ClientRow<AdminHost, unknown, ResponseOf<Name>>;
+    return answerClient(row, this.#host, request, caller);
+  }
+}

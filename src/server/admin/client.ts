@@ -1,0 +1,155 @@
+/** Sends the LogPort requests of `requests.ts`, for the command line and for servers. */
+import { KvraftError, messageOf } from '../../base/errors.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { askAdmin } from '../../net/admin-client.ts';
+import { isRefusedByMachine, type Address } from '../../net/tcp-sockets.ts';
+import type { ChangeAnswer, MemberChange } from '../../replica/members/changes.ts';
+import type { ServerStatus, StatusRow } from '../status.ts';
+
+const ASK_MS_MAX = 2_000;
+const ASK_EVERY_MS = 100;
+/** Long enough for an election, or for a server that is starting. */
+const CHANGE_MS_MAX = 5_000;
+
+/** Sends a request to one member. Rejects as `askAdmin` does. */
+export type Ask = (message: object) => Promise<unknown>;
+
+export const askAt =
+  (address: Address): Ask =>
+  (message) =>
+    askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, message);
+
+/** Whether a response has this field. An older server answers an unknown request with its status, which does not. */
+const has = (response: unknown, field: string): boolean => field in Object(response);
+
+const pause = (): Promise<void> => new Promise((resolve) => nodeClock.setTimer(ASK_EVERY_MS, resolve));
+
+/** The status of a server or a monitor. Never rejects. */
+export async function statusRow<Status = ServerStatus>(id: number, ask: Ask): Promise<StatusRow<Status>> {
+  try {
+    const status = await ask({ ask: 'status' });
+    return status === null ? { id, up: false } : { ...(status as Status), up: true };
+  } catch (error) {
+    const { cause } = error as Error;
+    // A refused connection needs no explanation: the process is not running.
+    const isGone = cause instanceof Error && isRefusedByMachine(cause);
+    return { id, up: false, ...(!isGone && { reason: messageOf(error) }) };
+  }
+}
+
+const responsesOf = (members: readonly Address[], message: object): Promise<unknown[]> =>
+  Promise.all(members.map((address) => askAt(address)(message).catch(() => null)));
+
+/** The status of each member that responds and has opened its data. */
+export const statusesOf = async <Status>(members: readonly Address[]): Promise<Status[]> =>
+  (await responsesOf(members, { ask: 'status' })).filter((status) => status !== null) as Status[];
+
+/** Whether at least one of these members can reach a quorum. */
+export const majorityServes = async (members: readonly Address[]): Promise<boolean> =>
+  (await responsesOf(members, { ask: 'serving' })).includes(true);
+
+export interface ServerResponse<T> {
+  readonly server: number;
+  readonly answer: T;
+}
+
+/** A server whose part of a response is missing. */
+export interface Silent {
+  readonly server: number;
+  /** Completes a sentence that starts with the name of the server. */
+  readonly why: string;
+}
+
+/** Asks all servers. A response counts if it has `field`. */
+export async function askAll<T>(
+  servers: readonly number[],
+  ask: (server: number) => Promise<unknown>,
+  field: keyof T & string,
+): Promise<{ readonly responses: readonly ServerResponse<T>[]; readonly silent: readonly Silent[] }> {
+  const all = await Promise.all(
+    servers.map(async (server) => ({ server, answer: await ask(server).catch(() => null) })),
+  );
+  const silent = all
+    .filter(({ answer }) => !has(answer, field))
+    .map(({ server, answer }) => {
+      return { server, why: answer === null ? 'does not answer' : 'runs an older version of kvraft' };
+    });
+  return { responses: all.filter(({ answer }) => has(answer, field)) as ServerResponse<T>[], silent };
+}
+
+export interface FinishResponse {
+  readonly leads: boolean;
+  readonly release: number;
+  /** What the upgrade waits for; empty when it is finished. */
+  readonly waiting: string;
+}
+
+/** Repeats `finish-upgrade` until it is finished or the time is up. Returns the leader's last response, or null if there was none. */
+export async function askToFinish(
+  members: readonly Address[],
+  msMax: number,
+): Promise<FinishResponse | null> {
+  const endMs = nodeClock.monotonicMs() + msMax;
+  let last: FinishResponse | null = null;
+  while (last?.waiting !== '' && nodeClock.monotonicMs() < endMs) {
+    const responses = (await responsesOf(members, { ask: 'finish-upgrade' })) as (FinishResponse | null)[];
+    last = responses.find((response) => response?.leads === true) ?? last;
+    if (last?.waiting !== '') await pause();
+  }
+  return last;
+}
+
+/** Makes a change through the LogPorts of these servers. The affected server is asked last, because it is often down. */
+export const askServers = (
+  change: MemberChange,
+  servers: readonly (Address & { readonly id: number })[],
+): Promise<readonly number[]> =>
+  askLeader(
+    change,
+    servers.toSorted((a, b) => Number(a.id === change.server) - Number(b.id === change.server)).map(askAt),
+  );
+
+/**
+ * Sends a change to each server in turn until the leader has committed or refused it. Returns the remaining voters after a removal.
+ * Rejects with `INVALID_ARGUMENT`, `UNREACHABLE` or `TIMEOUT`.
+ */
+export async function askLeader(change: MemberChange, asks: readonly Ask[]): Promise<readonly number[]> {
+  const { kind, server } = change;
+  const message = kind === 'remove' ? { ask: 'remove', server } : { ask: 'change-members', change };
+  const endMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
+  let reason = '';
+  let mayHappen = false;
+  let silent = 0;
+  for (let turn = 0; nodeClock.monotonicMs() < endMs && silent < asks.length; turn++) {
+    const answer = await attempt(asks[turn % asks.length] as Ask, message);
+    silent = answer === null ? silent + 1 : 0;
+    if (answer?.state === 'removed') return answer.voters;
+    if (answer?.state === 'done') return [];
+    if (answer?.state === 'refused') throw new KvraftError('INVALID_ARGUMENT', answer.reason);
+    if (answer?.state === 'not-yet') ({ reason } = answer);
+    // A leader's reason takes precedence: a removed server, for example, never hears a leader.
+    if (answer?.state === 'no-leader')
+      reason ||= 'the servers have no leader: a majority of those that vote must run';
+    mayHappen ||= answer?.state === 'begun';
+    await pause();
+  }
+  if (mayHappen) {
+    const message = `the change of server ${server} may have been made, or may yet be: ask again to know`;
+    throw new KvraftError('TIMEOUT', message, { outcome: 'unknown' });
+  }
+  if (reason === '') throw new KvraftError('UNREACHABLE', 'none of the servers answers');
+  const nothingDone = kind === 'remove' ? `server ${server} was not removed` : 'nothing was changed';
+  throw new KvraftError('TIMEOUT', `${nothingDone}: ${reason}`);
+}
+
+/** Returns null if the server did not respond and certainly changed nothing. */
+async function attempt(ask: Ask, message: object): Promise<ChangeAnswer | null> {
+  try {
+    const answer = await ask(message);
+    if (answer === null || has(answer, 'state')) return answer as ChangeAnswer | null;
+    const reason = 'a server runs a version of kvraft that cannot do this: upgrade all servers first';
+    return { state: 'refused', reason };
+  } catch (error) {
+    return error instanceof KvraftError && error.outcome === 'unknown' ? { state: 'begun' } : null;
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * Executes a row of the table in `requests.ts`. There are two entries: `answerPeer` for the LogPort, where the transport has checked
+ * the cluster secret, and `answerClient` for the client ports, where the caller is a user.
+ */
+import type { Clock } from '../../base/clock.ts';
+import { KvraftError, messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { askAdmin } from '../../net/admin-client.ts';
+import type { Address } from '../../net/tcp-sockets.ts';
+import type { Shape } from '../../protocols/http/http-shapes.ts';
+import type { ChangeAnswer } from '../../replica/members/changes.ts';
+import { RaftEngine } from '../../replica/raft-engine.ts';
+import type { Replica } from '../../replica/replica.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { AdminCaller } from '../../service/admin.ts';
+
+const FORWARD_MS_MAX = 1_500;
+const ALL_KEYS = { start: '', end: null };
+
+/** What every process with a LogPort provides: a server, a monitor, or a replica of the library. */
+export interface Member {
+  readonly replica: Pick<
+    Replica<unknown>,
+    'engine' | 'isLeader' | 'leaderServer' | 'readBarrier' | 'status' | 'finishUpgrade' | 'slowRequests'
+  >;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly status: () => object;
+  /** The LogPort of another member. */
+  readonly addressOf: (server: number) => Address | undefined;
+}
+
+export interface AuditedAction {
+  readonly action: string;
+  readonly target: string;
+}
+
+/** A request at the LogPort: `{ ask: <name of the row>, ...fields }`. */
+export interface PeerRow<Host, Request, Response> {
+  readonly needs: 'secret';
+  readonly shape: Shape<Request>;
+  /** Only the Raft leader handles it. Other members forward it, once. */
+  readonly leader?: true;
+  /** The sender repeats the request until the response is final. Returns null before that. */
+  readonly audit?: (request: Request, response: Response) => (AuditedAction & { allowed: boolean }) | null;
+  readonly handle: (host: Host, request: Request) => Response | Promise<Response>;
+}
+
+/** A request of a client. */
+export interface ClientRow<Host, Request, Response> {
+  /** With authentication enabled: any user, or one who manages all keys. */
+  readonly needs: 'login' | 'manage';
+  readonly shape: Shape<Request>;
+  /** What to record of the permission check, if anything. */
+  readonly audit?: (request: Request, allowed: boolean) => AuditedAction | null;
+  readonly handle: (host: Host, request: Request, principal: Principal) => Response | Promise<Response>;
+}
+
+/** Rows of any request type. Those for clients are not served at the LogPort. */
+type Rows<Host> = Readonly<
+  Record<
+    string,
+    | { readonly needs: 'login' | 'manage' }
+    | { readonly needs: 'secret'; readonly handle: (host: Host, request: never) => unknown }
+  >
+>;
+
+/**
+ * Answers a message at the LogPort, and never rejects. An unknown or malformed request gets the status, as in all releases: that is how
+ * a newer sender recognizes an older server.
+ */
+export async function answerPeer<Host extends Member>(
+  rows: Rows<Host>,
+  host: Host,
+  message: unknown,
+  record?: (entry: AuditedAction & { allowed: boolean }) => void,
+): Promise<unknown> {
+  const { ask, passedOn } = Object(message) as Readonly<Record<string, unknown>>;
+  const found = typeof ask === 'string' && Object.hasOwn(rows, ask) ? rows[ask] : undefined;
+  const row = found?.needs === 'secret' ? (found as PeerRow<Host, object, unknown>) : null;
+  try {
+    const request = row && parse(row.shape, message);
+    if (row === null || request === null) return host.status();
+    let response: unknown;
+    if (row.leader !== true || host.replica.isLeader || !(host.replica.engine instanceof RaftEngine))
+      response = await row.handle(host, request);
+    else response = passedOn === true ? NO_LEADER : await forward(host, { ask, ...request, passedOn: true });
+    // The server that was asked first records it.
+    const entry = passedOn === true ? null : row.audit?.(request, response);
+    if (entry != null) record?.(entry);
+    return response;
+  } catch (error) {
+    host.logger.error({ error: messageOf(error) }, 'an administrative request failed');
+    return null;
+  }
+}
+
+function parse<Request>(shape: Shape<Request>, message: unknown): Request | null {
+  try {
+    return shape.read(message, 'the request');
+  } catch {
+    return null;
+  }
+}
+
+const NO_LEADER: ChangeAnswer = { state: 'no-leader' };
+
+async function forward({ replica, addressOf }: Member, message: object): Promise<unknown> {
+  const leader = addressOf(replica.leaderServer() ?? -1);
+  if (leader === undefined) return NO_LEADER;
+  try {
+    // A server that is still starting answers null.
+    return (await askAdmin({ ...leader, timeoutMs: FORWARD_MS_MAX }, message)) ?? NO_LEADER;
+  } catch (error) {
+    return error instanceof KvraftError && error.outcome === 'unknown' ? { state: 'begun' } : NO_LEADER;
+  }
+}
+
+/** Checks the permission, audits, validates and handles the request of a client. Rejects only with a `KvraftError`. */
+export async function answerClient<Host extends Member, Request, Response>(
+  row: ClientRow<Host, Request, Response>,
+  host: Host,
+  request: Request,
+  caller: AdminCaller,
+): Promise<Response> {
+  const { principal } = caller;
+  try {
+    const refusal = await authorize(row.needs, host, caller);
+    const entry = row.audit?.(request, refusal === null);
+    if (entry != null) principal.auditor?.sawManager(entry.action, refusal, entry.target);
+    if (refusal !== null) throw refusal;
+    return await row.handle(host, row.shape.read(request, 'the request'), principal);
+  } catch (error) {
+    throw error instanceof KvraftError ? error : new KvraftError('INTERNAL', messageOf(error));
+  }
+}
+
+/** A lagging server may not know of a new role yet, so it catches up before it denies a user. */
+async function authorize(
+  needs: 'login' | 'manage',
+  { replica }: Member,
+  { principal, deadlineMs }: AdminCaller,
+): Promise<KvraftError | null> {
+  const check = (): KvraftError | null =>
+    needs === 'login' ? principal.refusalOfAny() : principal.refusalOfRange('manage', ALL_KEYS);
+  const refusal = check();
+  if (refusal === null || principal.isSilent) return refusal;
+  return new Promise((resolve) =>
+    replica.readBarrier(deadlineMs, (outcome) => resolve(outcome.ok ? check() : outcome.error)),
+  );
+}

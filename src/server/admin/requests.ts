@@ -1,0 +1,230 @@
+/**
+ * All administrative requests. The command line and other servers send the rows that need the `secret` to the LogPort; their names and
+ * fields are the wire format, which every release must keep. HTTP and the etcd API call the other rows on behalf of a user.
+ */
+import { KvraftError } from '../../base/errors.ts';
+import { isPlace } from '../../net/server-address.ts';
+import {
+  flag,
+  list,
+  made,
+  oneOf,
+  optional,
+  record,
+  text,
+  whole,
+  type Shape,
+} from '../../protocols/http/http-shapes.ts';
+import type { ChangeAnswer, MemberChange } from '../../replica/members/changes.ts';
+import { RaftEngine } from '../../replica/raft-engine.ts';
+import type { Diagnostics } from '../cluster/diagnostics.ts';
+import { kindsOfHolding } from '../cluster/holders.ts';
+import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';
+import { pointsSince } from '../cluster/series.ts';
+import { visibleRequests } from '../cluster/slow-requests.ts';
+import { answerJoin, type JoinParts } from '../members/join.ts';
+import { planChange } from '../members/plan.ts';
+import { visibleStatus, type ServerStatus } from '../status.ts';
+import { askLeader, type Ask, type FinishResponse } from './client.ts';
+import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
+
+/** What the handlers use of a server. */
+export interface AdminHost extends Member, PresenceParts, JoinParts {
+  readonly replica: Member['replica'];
+  readonly clock: Member['clock'];
+  readonly serverId: number;
+  /** Random, and different for each start of a server. */
+  readonly processId: string;
+  readonly status: () => ServerStatus;
+  readonly diagnostics: Diagnostics;
+  /** Sends a LogPort request to a server. This server answers its own without a connection. */
+  readonly ask: (server: number, message: object) => Promise<unknown>;
+}
+
+/** How long a read barrier may take: long enough for an election, and for confirming a known leader. */
+const ELECTION_MS_MAX = 1_500;
+const CONFIRM_MS_MAX = 1_000;
+/** Far more than one page of holders asks for. */
+const LOOKUPS_MAX = 10_000;
+const CLIENT_PORTS_MAX = 64;
+
+/** An object with these fields. Others are dropped, because a newer release may send more. */
+function fields<F extends Parameters<typeof record>[0]>(shapes: F): ReturnType<typeof record<F>> {
+  const { schema, read } = record(shapes);
+  const known = (value: Readonly<Record<string, unknown>>): object =>
+    Object.fromEntries(Object.keys(shapes).map((name) => [name, value[name]]));
+  return { schema, read: (value, place) => read(known(Object(value)), place) };
+}
+
+const none = fields({});
+const integer = whole(Number.MIN_SAFE_INTEGER);
+export const serverId = whole(0, 65_535);
+
+const endpoints = made(
+  fields({ host: text, logPort: integer, clients: list(text, CLIENT_PORTS_MAX) }),
+  (place) => {
+    if (isPlace(place)) return place;
+    throw new KvraftError('INVALID_ARGUMENT', 'a server needs a valid host name and ports from 1 to 65535');
+  },
+);
+
+const kinds = oneOf('add', 'move', 'remove', 'forget', 'transfer');
+
+const memberChange: Shape<MemberChange> = {
+  schema: {},
+  read(value, at) {
+    const { kind, server } = fields({ kind: kinds, server: serverId }).read(value, at);
+    if (kind === 'add') return { kind, server, ...fields({ place: endpoints, copy: flag }).read(value, at) };
+    if (kind === 'move') return { kind, server, ...fields({ place: endpoints }).read(value, at) };
+    return { kind, server };
+  },
+};
+
+const actionOf = ({ kind, server }: MemberChange): AuditedAction => ({
+  action: `${kind}-server`,
+  target: String(server),
+});
+
+/** These two infer the types of a row from its shape and handler. */
+const peer = <Request, Response, Host = Member>(row: PeerRow<Host, Request, Response>) => row;
+const client = <Request, Response>(row: ClientRow<AdminHost, Request, Response>) => row;
+
+/** One attempt at a change. Under the primary-backup engine the response is the status, as for an unknown request. */
+const changeAtLeader = <Request>(shape: Shape<Request>, changeOf: (request: Request) => MemberChange) =>
+  peer<Request, Partial<ChangeAnswer>>({
+    needs: 'secret',
+    shape,
+    leader: true,
+    audit: (request, { state }) =>
+      state === 'done' || state === 'removed' || state === 'refused'
+        ? { ...actionOf(changeOf(request)), allowed: state !== 'refused' }
+        : null,
+    handle({ replica: { engine }, clock, status }, request) {
+      if (!(engine instanceof RaftEngine)) return status();
+      const deadlineMs = clock.monotonicMs() + CONFIRM_MS_MAX;
+      return new Promise((resolve) => engine.changeMembers(changeOf(request), deadlineMs, resolve));
+    },
+  });
+
+export const adminRequests = {
+  /** Whether a quorum serves. It takes a read barrier, because a leader that has lost its followers does not know it at once. */
+  serving: peer({
+    needs: 'secret',
+    shape: none,
+    handle: ({ replica, clock }) =>
+      new Promise<boolean>((resolve) =>
+        replica.readBarrier(clock.monotonicMs() + ELECTION_MS_MAX, ({ ok }) => resolve(ok)),
+      ),
+  }),
+  /** Sent to all members: the leader raises the cluster version without the usual delay. */
+  'finish-upgrade': peer<object, FinishResponse>({
+    needs: 'secret',
+    shape: none,
+    audit: (_, { leads, waiting }) =>
+      leads && waiting === '' ? { action: 'finish-upgrade', target: '', allowed: true } : null,
+    handle({ replica }) {
+      if (replica.isLeader) replica.finishUpgrade();
+      const { release, upgrade } = replica.status();
+      return { leads: replica.isLeader, release, waiting: upgrade };
+    },
+  }),
+  'change-members': changeAtLeader(fields({ change: memberChange }), ({ change }) => change),
+  /** The wire format of a removal, which release 1 already had. */
+  remove: changeAtLeader(fields({ server: integer }), ({ server }) => ({ kind: 'remove', server })),
+  join: peer({
+    needs: 'secret',
+    shape: fields({ server: integer }),
+    handle: async (host: AdminHost, { server }) =>
+      host.replica.engine instanceof RaftEngine
+        ? answerJoin(server, host, host.clock.monotonicMs() + ELECTION_MS_MAX)
+        : host.status(),
+  }),
+  process: peer({ needs: 'secret', shape: none, handle: ({ processId }: AdminHost) => processId }),
+  slow: peer({ needs: 'secret', shape: none, handle: ({ replica }) => ({ requests: replica.slowRequests }) }),
+  series: peer({ needs: 'secret', shape: none, handle: ({ diagnostics }: AdminHost) => diagnostics.hour }),
+  presence: peer({
+    needs: 'secret',
+    shape: fields({
+      keys: list(text, LOOKUPS_MAX),
+      leases: list(integer, LOOKUPS_MAX),
+      sessions: list(integer, LOOKUPS_MAX),
+    }),
+    handle: presenceOf,
+  }),
+  clients: peer({
+    needs: 'secret',
+    shape: fields({ after: integer, limit: whole(0, LOOKUPS_MAX) }),
+    handle: clientsOf,
+  }),
+
+  /** Also the response to every LogPort request that has no row above. */
+  status: client({
+    needs: 'login',
+    shape: none,
+    handle: ({ status }, _, principal) => visibleStatus(status(), principal),
+  }),
+  cluster: client({
+    needs: 'login',
+    shape: none,
+    async handle({ diagnostics }, _, principal) {
+      const overview = await diagnostics.overview();
+      const servers = overview.servers.map((row) => (row.up ? visibleStatus(row, principal) : row));
+      return { ...overview, servers };
+    },
+  }),
+  'cluster-series': client({
+    needs: 'login',
+    shape: fields({ server: optional(integer), since: optional(integer) }),
+    handle: async (host, { server = host.serverId, since = 0 }) =>
+      pointsSince(await host.diagnostics.series(server), since),
+  }),
+  'cluster-slow': client({
+    needs: 'login',
+    shape: fields({ server: optional(integer) }),
+    async handle({ diagnostics }, { server }, principal) {
+      const { requests, silent } = await diagnostics.slowRequests();
+      const wanted = requests.filter((request) => server === undefined || request.server === server);
+      return { silent, requests: visibleRequests(wanted, principal) };
+    },
+  }),
+  'cluster-holders': client({
+    needs: 'login',
+    shape: fields({ what: oneOf(...kindsOfHolding), after: text }),
+    handle: ({ diagnostics }, { what, after }, principal) => diagnostics.holders.page(what, after, principal),
+  }),
+  /** Plans a change and, unless it is a trial, repeats it until the leader has committed it. Returns its effects as text. */
+  'cluster-change': client({
+    needs: 'manage',
+    shape: fields({ change: memberChange, isTrial: flag }),
+    audit: ({ change, isTrial }, allowed) => (isTrial && allowed ? null : actionOf(change)),
+    handle: (host, { change, isTrial }) => changeMembers(host, change, isTrial),
+  }),
+  /** Only the permission check and its audit record, for etcd methods that have checks of their own or nothing to do. */
+  authorize: client({
+    needs: 'manage',
+    shape: fields({ action: text }),
+    audit: ({ action }) => ({ action, target: '' }),
+    handle: () => undefined,
+  }),
+};
+
+async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boolean): Promise<string[]> {
+  const { replica, serverId, diagnostics, ask } = host;
+  if (!(replica.engine instanceof RaftEngine)) {
+    const message = 'under the engine primary-backup no server has a vote: change the configuration';
+    throw new KvraftError('INVALID_ARGUMENT', message);
+  }
+  const { servers } = await diagnostics.overview();
+  const { places = [], voters } = host.status();
+  const running = servers.flatMap(({ id, up, isEmptied }) => (up && !isEmptied ? [id] : []));
+  const hasSecret = host.addressOf(serverId)?.secret != null;
+  const plan = planChange(change, { places, voters, running, hasSecret });
+  if (isTrial) return [...plan.costs];
+  const asks: Ask[] = [(message) => ask(serverId, message)];
+  // A removed server no longer hears the leader, so it must learn the outcome from the others. `passedOn` prevents a second audit record.
+  if (change.kind === 'remove' && change.server === serverId) {
+    for (const id of running.filter((id) => id !== serverId))
+      asks.push((message) => ask(id, { ...message, passedOn: true }));
+  }
+  return [...plan.costs, plan.done(await askLeader(plan.change, asks))];
+}

@@ -1,0 +1,129 @@
+import { statfs } from 'node:fs/promises';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { memoryUsage } from '../../base/memory-usage.ts';
+import { Shared } from '../../base/shared.ts';
+import { freeBytes } from '../../wal/free-space.ts';
+import { askAll } from '../admin/client.ts';
+import type { MeasuredParts } from '../metrics.ts';
+import { CounterTimes } from './counter-times.ts';
+import { Holders, type HoldersParts } from './holders.ts';
+import { readOverview, type Overview, type OverviewParts } from './overview.ts';
+import { SeriesLog, type Counts, type Series } from './series.ts';
+import { joinRequests, type SlowAnswer, type SlowRequests } from './slow-requests.ts';
+
+const SECOND_MS = 1_000;
+/** An hour of points is large, and grows by only one point every ten seconds. */
+const SERIES_MS = 5_000;
+
+export interface DiagnosticsParts
+  extends OverviewParts, Pick<MeasuredParts, 'replica' | 'machine' | 'wal' | 'store' | 'admission'> {
+  readonly clock: Clock;
+  /** The data directory. */
+  readonly folder: string;
+}
+
+/** Samples this server, and collects status, time series and slow requests from all servers. Results are cached briefly. */
+export class Diagnostics {
+  readonly holders: Holders;
+  /** As of the last sample; null if unknown. */
+  diskFreeBytes: number | null = null;
+  readonly #parts: DiagnosticsParts;
+  readonly #series: SeriesLog;
+  readonly #times: HoldersParts['times'];
+  #secondTimer: Timer | null = null;
+  readonly #overviews: Shared<Promise<Overview>>;
+  readonly #slowRequests: Shared<Promise<SlowRequests>>;
+  /** By server id. */
+  readonly #seriesOf: Shared<Promise<Series>>;
+
+  constructor(parts: DiagnosticsParts) {
+    this.#parts = parts;
+    const { clock, machine, replica, ask } = parts;
+    this.#series = new SeriesLog(clock, () => this.#counts());
+    this.#times = {
+      versions: new CounterTimes(machine.version),
+      leases: new CounterTimes(machine.holdings.lastIds.lease),
+      sessions: new CounterTimes(machine.holdings.lastIds.session),
+    };
+    const servers = (): number[] => this.#servers;
+    const logTimeMs = (): number => replica.logTimeMs;
+    this.holders = new Holders({ clock, machine, times: this.#times, logTimeMs, servers, ask });
+    this.#awaitEntry();
+    this.#overviews = new Shared(clock, SECOND_MS);
+    this.#slowRequests = new Shared(clock, SECOND_MS);
+    this.#seriesOf = new Shared(clock, SERIES_MS);
+  }
+
+  /** The time series of this server. */
+  get hour(): Series {
+    return this.#series.hour;
+  }
+
+  overview(): Promise<Overview> {
+    return this.#overviews.get('', () => readOverview(this.#parts));
+  }
+
+  slowRequests(): Promise<SlowRequests> {
+    return this.#slowRequests.get('', async () => {
+      const ask = (server: number): Promise<unknown> => this.#parts.ask(server, { ask: 'slow' });
+      const { responses, silent } = await askAll<SlowAnswer>(this.#servers, ask, 'requests');
+      return { requests: joinRequests(responses), silent };
+    });
+  }
+
+  /** The time series of any server. Rejects with `NOT_FOUND` if there is no such server, otherwise as `askAdmin` does. */
+  series(server: number): Promise<Series> {
+    return this.#seriesOf.get(String(server), async () => {
+      const answer = await this.#parts.ask(server, { ask: 'series' });
+      if ('series' in Object(answer)) return answer as Series;
+      const message = `server ${server} runs an older kvraft, which remembers nothing`;
+      throw new KvraftError('UNSUPPORTED_VERSION', message);
+    });
+  }
+
+  stop(): void {
+    this.#series.stop();
+    this.#secondTimer?.cancel();
+  }
+
+  get #servers(): number[] {
+    return this.#parts.directory.servers.map(({ id }) => id);
+  }
+
+  /** Samples the counters a second after the next applied entry, so an idle server does not wake up. */
+  #awaitEntry(): void {
+    const { replica, machine, clock } = this.#parts;
+    const sample = (): void => {
+      this.#awaitEntry();
+      const nowMs = clock.wallMs();
+      this.#times.versions.note(machine.version, nowMs);
+      this.#times.leases.note(machine.holdings.lastIds.lease, nowMs);
+      this.#times.sessions.note(machine.holdings.lastIds.session, nowMs);
+    };
+    replica.onExecuted = () => {
+      replica.onExecuted = null;
+      this.#secondTimer = clock.setTimer(SECOND_MS, sample);
+    };
+  }
+
+  #counts(): Counts {
+    const { replica, machine, wal, store, admission, folder } = this.#parts;
+    const { proposals, reads } = replica.measures;
+    statfs(folder).then(
+      (space) => (this.diskFreeBytes = freeBytes(folder, space)),
+      () => (this.diskFreeBytes = null),
+    );
+    return {
+      changes: machine.version,
+      reads: machine.readCount,
+      term: replica.node.term,
+      connections: admission.connections,
+      memoryBytes: memoryUsage().rss,
+      diskBytes: wal.bytesOnDisk + store.bytesOnDisk,
+      writeDurations: proposals.durations,
+      readDurations: reads.durations,
+      syncDurations: wal.syncDurations,
+    };
+  }
+}

@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { nodeClock } from '../../base/node-clock.ts';
+import { createPrng } from '../../base/prng.ts';
+import { Permissions } from '../../kv/access/permissions.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { WriteOp, WriteResult } from '../../service/kv-service.ts';
+import { MachineService } from '../../service/machine-service.test-support.ts';
+import { CounterTimes } from './counter-times.ts';
+import { Holders, type KindOfHolding } from './holders.ts';
+import { NOBODY } from './presence.ts';
+import { visibleRequests, type ExplainedRequest } from './slow-requests.ts';
+
+const USER = 7;
+const rights = new Permissions([{ read: ['m/', 'queue/a'], write: [], manage: [] }]);
+const reader = { user: 'reader', userId: USER, rights } as Principal;
+
+/** Every page that the reader gets of a store with the same readable keys, and unreadable ones that depend on the seed. */
+async function pagesOf(seed: number): Promise<Record<string, unknown[]>> {
+  const prng = createPrng(seed);
+  const noise = (max: number): number[] =>
+    Array.from({ length: seed === 0 ? 0 : prng.below(max) }, (_, at) => at);
+  const service = new MachineService();
+  const { machine } = service;
+  machine.upgrade(2, service.stampMs);
+  const write = (...ops: WriteOp[]): readonly WriteResult[] => {
+    let results: readonly WriteResult[] = [];
+    service.write(ops, 0, (outcome) => (results = outcome.ok ? outcome.results : []));
+    service.finishOne();
+    return results;
+  };
+  const grant = (): number => write({ op: 'lease-grant', ttlMs: 600_000 })[0]?.lease ?? 0;
+  const lock = (key: string, lease: number): WriteOp => ({
+    ...{ op: 'set', key, value: Buffer.from('v'), flags: 0, ttlMs: 0, when: 'absent', lease },
+  });
+  const etcdLock = (name: bigint): void => {
+    const lease = write({ op: 'lease-open', ttlMs: 600_000, name })[0]?.lease ?? 0;
+    write(lock(`queue/${name.toString(16)}`, lease));
+  };
+
+  /** The reader's leases. Their position here replaces their ids, which are global counters. */
+  const own: number[] = [];
+  for (let at = 0; at < 130; at++) {
+    for (const other of noise(4)) write(lock(`z/${at}/${other}`, grant()));
+    const lease = grant();
+    own.push(lease);
+    write(lock(`m/${at}`, lease), ...noise(at === 3 ? 2_500 : 3).map((i) => lock(`a/${at}/${i}`, lease)));
+  }
+  for (const at of noise(3)) etcdLock(0xb0n + BigInt(at));
+  etcdLock(0xa1n);
+
+  const leases = machine.holdings.leases.bind(machine.holdings);
+  machine.holdings.leases = (after, limit) =>
+    leases(after, limit).map((lease) => ({ ...lease, owner: own.includes(lease.id) ? USER : USER + 1 }));
+  const counter = new CounterTimes(Infinity);
+  const holders = new Holders({
+    ...{ clock: nodeClock, machine, logTimeMs: () => Infinity, servers: () => [0] },
+    times: { versions: counter, leases: counter, sessions: counter },
+    ask: async () => NOBODY,
+  });
+  const pages = async (kind: KindOfHolding): Promise<unknown[]> => {
+    const all: unknown[] = [];
+    for (let after: string | null = ''; after !== null;) {
+      const { rows, next } = await holders.page(kind, after, reader);
+      all.push({
+        rows: rows.map(({ id, lease = id ?? 0, token: _version, ...row }) => ({
+          ...row,
+          at: own.indexOf(lease),
+        })),
+        next: next?.replace(/^\d+/, (id) => String(own.indexOf(Number(id)))),
+      });
+      after = next;
+    }
+    return all;
+  };
+  return { locks: await pages('locks'), leases: await pages('leases') };
+}
+
+test('pages and cursors of holders do not depend on unreadable keys', async () => {
+  const expected = await pagesOf(0);
+  for (const pages of Object.values(expected) as { rows: unknown[] }[][]) {
+    assert.deepEqual(
+      pages.map(({ rows }) => rows.length),
+      [100, 30],
+    );
+  }
+  for (let seed = 1; seed <= 4; seed++) assert.deepEqual(await pagesOf(seed), expected, `seed ${seed}`);
+});
+
+test('the list of slow requests does not depend on requests for unreadable keys', () => {
+  const request = (more: Partial<ExplainedRequest>): ExplainedRequest => ({
+    ...{ at: 0, server: 0, kind: 'write', operation: 'set', totalMs: 1, steps: [], cause: '', ...more },
+  });
+  const others = Array.from({ length: 300 }, (_, at) => request(at % 2 === 0 ? { key: `z/${at}` } : {}));
+  const busy = [...others, request({ key: 'm/1', operations: 9 })];
+  assert.deepEqual(visibleRequests(busy, reader), [request({ key: 'm%2F1' })]);
+  assert.equal(visibleRequests(busy, { rights: null }).length, 200);
+});

@@ -1,0 +1,72 @@
+import { generationOf, serverOf } from '../../raft/types.ts';
+import type { Transport } from '../../net/transport.ts';
+import type { ServerEndpoints } from '../../net/server-address.ts';
+import type { AddressBook } from '../../replica/members/address-book.ts';
+import type { Replica } from '../../replica/replica.ts';
+import type { ServerInput } from '../config-input.ts';
+import type { ClusterConfig } from '../config.ts';
+import { serverAt } from '../configured-address.ts';
+import { listenerName } from '../config-listeners.ts';
+import { sharedSettings, type ToldConfig } from './shared-settings.ts';
+
+/** What the new server begins with, or why it cannot. */
+export type JoinAnswer =
+  | {
+      readonly state: 'expected';
+      readonly clusterId: string;
+      /** Of the life that begins with an empty folder. */
+      readonly generation: number;
+      /** What all servers must agree on, and where they are. */
+      readonly config: ToldConfig;
+    }
+  | { readonly state: 'refused'; readonly reason: string }
+  /** Nobody can say it now. */
+  | { readonly state: 'not-yet'; readonly reason: string };
+
+export interface JoinParts {
+  readonly config: ClusterConfig;
+  /** Null under the primary-backup engine. */
+  readonly places: AddressBook | null;
+  readonly replica: Pick<Replica<unknown>, 'readBarrier' | 'status'>;
+  readonly transport: Pick<Transport, 'connected'>;
+}
+
+/** Returns what a server needs to join under this id, as of a read barrier. */
+export async function answerJoin(
+  server: number,
+  { config, places, replica, transport }: JoinParts,
+  deadlineMs: number,
+): Promise<JoinAnswer> {
+  const ok = await new Promise((resolve) => replica.readBarrier(deadlineMs, ({ ok }) => resolve(ok)));
+  if (!ok) return { state: 'not-yet', reason: 'no majority of the servers answers' };
+  const { at = null, to } = places?.entryOf(server) ?? {};
+  const place = to ?? at ?? places?.servers.get(server);
+  if (places === null || place === undefined) {
+    const reason = `the cluster does not expect server ${server}: say where it is to be with "kvraft member add ${server} <host>"`;
+    return { state: 'refused', reason };
+  }
+  if (to === undefined && transport.connected(server)) {
+    const reason = `server ${server} runs at ${place.host}: to have it elsewhere, use "kvraft member move ${server} <host>"`;
+    return { state: 'not-yet', reason };
+  }
+  const others = [...places.servers].filter(([id]) => id !== server);
+  const servers = [...others, [server, place] as const].map(([id, where]) => entryAt(id, where));
+  const { clusterId, members } = replica.status();
+  const generations = members.filter((member) => serverOf(member) === server).map(generationOf);
+  const generation = Math.max(0, ...generations) + 1;
+  return { state: 'expected', clusterId, generation, config: { ...sharedSettings(config), servers } };
+}
+
+/** The entry of a configuration for a server at a place. */
+export function entryAt(server: number, place: ServerEndpoints): ServerInput {
+  const { id, hostname, clientPort, logPort, listeners } = serverAt(server, place);
+  const [first, ...others] = listeners;
+  return {
+    id,
+    hostname,
+    clientPort,
+    logPort,
+    ...(first?.protocol === 'text' && { dialect: first.dialect }),
+    listen: others.map((listener) => `${listenerName(listener)}:${listener.port}`),
+  };
+}

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { KvraftError } from '../../base/errors.ts';
+import { silentLogger } from '../../base/logger.ts';
+import { createPrng } from '../../base/prng.ts';
+import { CLUSTER, ManualClock, startServer } from '../../net/transport.test-support.ts';
+import type { ReadOutcome } from '../../replica/replicator.ts';
+import { moveAside, prepareRebuild } from './rebuild.ts';
+import { answerPeer, type Member } from '../admin/dispatch.ts';
+import { adminRequests } from '../admin/requests.ts';
+
+test('old data stays where it is until a majority serves without it, whoever says that it leads', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvraft-serving-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  mkdirSync(join(folder, 'log'));
+  let outcome: ReadOutcome = { ok: false, error: new KvraftError('TIMEOUT', 'no majority confirmed it') };
+  const clock = new ManualClock();
+  const member = {
+    clock,
+    replica: { readBarrier: (_deadlineMs: number, done: (outcome: ReadOutcome) => void) => done(outcome) },
+    status: () => ({ clusterId: CLUSTER, leaderId: 1, members: [0, 1, 2] }),
+  } as unknown as Member;
+  const { serving } = adminRequests;
+  const leader = await startServer(t, {
+    serverId: 1,
+    clock,
+    onAdmin: (request, respond) => void answerPeer({ serving }, member, request).then(respond),
+  });
+  const identity = { serverId: 0, foundingServers: [0, 1, 2], prng: createPrng(1) };
+  const rebuild = (): Promise<void> => prepareRebuild(folder, identity, [leader.address], silentLogger);
+  await assert.rejects(rebuild(), { code: 'UNREACHABLE', message: /the others do not serve/ });
+  assert.deepEqual(readdirSync(folder), ['log']);
+  outcome = { ok: true, stampMs: 0 };
+  await rebuild();
+  assert.deepEqual(readdirSync(folder).sort(), ['identity.json', 'replaced-1']);
+});
+
+test('old data is moved aside also where what an earlier life left was removed', (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvraft-rebuild-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const replace = (): void => {
+    mkdirSync(join(folder, 'log'));
+    moveAside(folder, silentLogger);
+  };
+  replace();
+  replace();
+  rmSync(join(folder, 'replaced-1'), { recursive: true });
+  replace();
+  assert.deepEqual(readdirSync(folder).sort(), ['replaced-2', 'replaced-3']);
+  assert.deepEqual(readdirSync(join(folder, 'replaced-3')), ['log']);
+});

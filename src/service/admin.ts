@@ -1,0 +1,11 @@
+/** The types that a protocol needs to send an administrative request. `server/admin/requests.ts` lists the requests. */
+import type { Principal } from './access/principal.ts';
+
+export type { ServerEntry } from '../replica/envelope.ts';
+export type { MemberChange } from '../replica/members/changes.ts';
+
+export interface AdminCaller {
+  readonly principal: Principal;
+  /** On the monotonic clock. */
+  readonly deadlineMs: number;
+}
