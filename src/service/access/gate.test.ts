@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { KvraftError } from '../../base/errors.ts';
+import { Guard } from '../../base/guard.ts';
 import type { PasswordHasher } from '../../base/password-hash.ts';
 import { makeToken } from '../../base/token.ts';
 import { type AccessChange } from '../../kv/access/access-change.ts';
@@ -281,4 +282,19 @@ test('a failed password check is not cached as a wrong password', () => {
     while (answers.length < count) bench.clock.advance(50);
   }
   assert.deepEqual(answers, ['OVERLOADED', null]);
+});
+
+test('a handler that throws on a password result does not stop the queue', () => {
+  const bench = new Bench();
+  let exceptions = 0;
+  const guard = new Guard(
+    () => exceptions++,
+    () => undefined,
+  );
+  const faulty = bench.gate.principal({ address: '', certificate: null, guard });
+  bench.gate.enter(faulty, { user: 'ada', password: 'secret' }, Infinity, () => assert.fail('a bug'));
+  bench.gate.hashPassword(faulty, 'new', () => assert.fail('a bug'));
+  const other = bench.gate.principal({ address: '', certificate: null });
+  assert.equal(bench.enter(other, { user: 'app', password: 'word' }).code, null);
+  assert.equal(exceptions, 2);
 });

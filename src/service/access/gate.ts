@@ -103,8 +103,9 @@ export class Gate implements PrincipalHost {
     principal: Principal,
     credentials: Credentials,
     deadlineMs: number,
-    done: (refusal: KvraftError | null) => void,
+    callback: (refusal: KvraftError | null) => void,
   ): void {
+    const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
     const answer = (login: Login | null): void => {
       principal.enter(login);
       if (login === null) principal.auditor?.sawIntruder('user' in credentials ? credentials.user : '');
@@ -133,11 +134,11 @@ export class Gate implements PrincipalHost {
 
   /** Hashes a new password for a principal that the caller has authorized to set it. Calls back in a later turn. */
   hashPassword(
-    { peer }: Principal,
+    { peer, guard }: Principal,
     password: string,
     done: (hash: PasswordHash | KvraftError) => void,
   ): void {
-    this.#verifier.hash(peer.address, password, done);
+    this.#verifier.hash(peer.address, password, (hash) => guard.run(done, hash));
   }
 
   /**

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { heldAt } from '../../../kv/backup.test-support.ts';
+import { open } from '../../../kv/kv.test-support.ts';
+import { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
+import { backendOf, serve } from '../etcd.test-support.ts';
+import { maintenanceAnswers } from './maintenance-answers.ts';
+
+const MAINTENANCE = 'etcdserverpb.Maintenance';
+
+for (const isRevoked of [false, true]) {
+  test(`a snapshot ${isRevoked ? 'stops when its token is removed' : 'completes with a valid token'}`, async (t) => {
+    const store = new GuardedStore(nodeClock);
+    store.machine.upgrade(2, 1_000);
+    const token = store.addToken('ada');
+    const backend = backendOf(store);
+    backend.cluster.holdState = (_stale, _deadlineMs, done) => {
+      if (isRevoked) token.end();
+      done({ ok: true, state: heldAt(open(), 1_000) });
+    };
+    const client = await serve(t, { [MAINTENANCE]: maintenanceAnswers(backend) }, store);
+    const call = client.open(MAINTENANCE, 'Snapshot', { token: token.text });
+    call.send({});
+    call.stream.end();
+    await call.closed;
+    assert.equal(call.answered.status, isRevoked ? 16 : 0);
+  });
+}
