@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { sortedRecords, type StoredRecord } from './batch-format.ts';
 import { POSITION_KEY } from './keys.ts';
-import { openEnv, type Env } from './lmdb-env.ts';
+import type { Env } from './lmdb-env.ts';
 import { endPrintedLine, failureOf, freeIn, throwCause } from './lmdb-failures.ts';
 import { writeJournal } from './lmdb-journal.ts';
 import { decodePosition, encodePosition, type PositionRecord } from './position-record.ts';
@@ -41,9 +41,9 @@ export class EnvWriter {
   #lack: { readonly freeBytes: number; tries: number } | null = null;
   #room: Buffer<ArrayBuffer> = Buffer.alloc(0);
 
-  constructor(folder: string) {
+  constructor(folder: string, env: Env) {
     this.#folder = folder;
-    this.#env = openEnv(folder, false);
+    this.#env = env;
   }
 
   close(): Promise<void> {

@@ -15,15 +15,15 @@ import { dataFileBytes } from './lmdb-file.ts';
 import { errorOf, failureOf } from './lmdb-failures.ts';
 import { LmdbFolder } from './lmdb-folder.ts';
 import { LmdbInstall } from './lmdb-install.ts';
-import { LmdbWriter } from './lmdb-writer.ts';
+import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.ts';
 import { OverlayStore, type StoreOptions } from './overlay-store.ts';
 import { encodePosition, ZERO_POSITION, type PositionRecord } from './position-record.ts';
 import type { Position, RangeOptions, StateKey, Store } from './store.ts';
 import { filesIn, type VfsFiles, withFiles } from './vfs-files.ts';
 
 /** Opens, or creates, the state in a folder. Throws `STORE_DAMAGED`. One process at a time may have it open. */
-export function openLmdbStore(folder: string, options: StoreOptions): Store {
-  return new OverlayStore(new LmdbBackend(folder), options);
+export function openLmdbStore(folder: string, options: StoreOptions, startThread = startWriterThread): Store {
+  return new OverlayStore(new LmdbBackend(folder, startThread), options);
 }
 
 /**
@@ -42,7 +42,7 @@ class LmdbBackend implements StoreBackend {
   /** The write under way. */
   #writeId: number | null = null;
 
-  constructor(folder: string) {
+  constructor(folder: string, startThread: () => WriterThread) {
     this.#folder = new LmdbFolder(folder);
     const current = this.#folder.current();
     this.#name = current ?? this.#folder.createFirst();
@@ -52,7 +52,7 @@ class LmdbBackend implements StoreBackend {
     if (current === null) this.#initialize();
     this.#record = this.#reader.positionRecord(this.#path);
     this.#folder.removeLeftovers(this.#name);
-    this.#writer = new LmdbWriter((error) => this.onFatal(error));
+    this.#writer = new LmdbWriter(startThread, (error) => this.onFatal(error));
   }
 
   get position(): Position {

@@ -1,8 +1,16 @@
+import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import type { Done } from './backend.ts';
 import { errorOf } from './lmdb-failures.ts';
 import type { WriterAnswer, WriterNotice, WriterRequest, WriterRest } from './lmdb-messages.ts';
+
+/** The part of a worker thread that the writer uses. */
+export type WriterThread = EventEmitter & Pick<Worker, 'postMessage' | 'ref' | 'unref'>;
+
+/** The program's own Node.js options (loaders, inspectors, test runners) do not apply to this thread. */
+export const startWriterThread = (): WriterThread =>
+  new Worker(new URL('lmdb-worker.js', import.meta.url), { execArgv: [], name: 'kvraft-store' });
 
 interface Pending {
   readonly what: string;
@@ -24,11 +32,12 @@ type Request<R extends WriterRequest = WriterRequest> = R extends { readonly id:
  * one that ever is makes V8 throw away all optimized code that reads bytes, and put a check in front of every such read from then on.
  */
 export class LmdbWriter {
-  #worker: Worker | null = null;
+  #worker: WriterThread | null = null;
   /** The one before, which had nothing to do any more and is ending. */
-  #former: Worker | null = null;
+  #former: WriterThread | null = null;
   /** To the present one. */
   #messages = 0;
+  readonly #startThread: () => WriterThread;
   readonly #onDeath: (error: Error) => void;
   readonly #pending = new Map<number, Pending>();
   #lastId = 0;
@@ -36,7 +45,8 @@ export class LmdbWriter {
   #dead = false;
 
   /** `onDeath` is called once, when the thread ends without being told to. */
-  constructor(onDeath: (error: Error) => void) {
+  constructor(startThread: () => WriterThread, onDeath: (error: Error) => void) {
+    this.#startThread = startThread;
     this.#onDeath = onDeath;
   }
 
@@ -76,17 +86,15 @@ export class LmdbWriter {
     this.#worker?.postMessage(message);
   }
 
-  #started(): Worker {
+  #started(): WriterThread {
     if (this.#worker !== null) return this.#worker;
-    // Nothing of what the program was started with (loaders, inspectors, test runners) is for this thread.
-    const options = { execArgv: [], name: 'kvraft-store' };
-    const worker = new Worker(new URL('lmdb-worker.js', import.meta.url), options);
+    const worker = this.#startThread();
     worker.on('message', (answer: WriterAnswer | WriterRest) => {
       if ('id' in answer) this.#answered(answer);
       else if (worker === this.#worker) this.#dismiss(worker, answer);
     });
-    worker.on('error', (error) => this.#died(messageOf(error)));
-    worker.on('exit', (code) => this.#exited(worker, code));
+    worker.on('error', (error: Error) => this.#died(messageOf(error)));
+    worker.on('exit', (code: number) => this.#exited(worker, code));
     // Last: to listen for messages is to wait for them.
     worker.unref();
     this.#worker = worker;
@@ -95,7 +103,7 @@ export class LmdbWriter {
   }
 
   /** Unless there is work on its way, or the one before has not ended yet. */
-  #dismiss(worker: Worker, { restsSince }: WriterRest): void {
+  #dismiss(worker: WriterThread, { restsSince }: WriterRest): void {
     if (restsSince !== this.#messages || this.#stopped !== null || this.#former !== null) return;
     this.#post({ type: 'stop' });
     this.#former = worker;
@@ -109,7 +117,7 @@ export class LmdbWriter {
     if (pending !== undefined) pending.done(failure === null ? null : errorOf(failure, pending.what));
   }
 
-  #exited(worker: Worker, code: number): void {
+  #exited(worker: WriterThread, code: number): void {
     if (worker === this.#former) this.#former = null;
     else if (this.#stopped === null) return this.#died(`it ended with code ${code}`);
     else this.#worker = null;
