@@ -1,5 +1,6 @@
-import { callbackify } from 'node:util';
+import { callbackify, isDeepStrictEqual } from 'node:util';
 import { Store, type SessionData } from 'express-session';
+import { nodeClock } from '../base/node-clock.ts';
 import { KvraftError, type Client, type Entry } from '../client/index.ts';
 import { merge } from './merge.ts';
 
@@ -11,9 +12,17 @@ export interface KvraftSessionOptions {
 }
 
 const DAY_MS = 86_400_000;
+/** The resolution of a cookie's `Expires` attribute. */
+const EXPIRES_RESOLUTION_MS = 1_000;
+
+/** A session as JSON. Like MemoryStore, this store accepts one without a cookie. */
+interface StoredSession {
+  cookie?: { expires?: string | number | false | null; maxAge?: unknown } | null;
+}
 
 /** What a request began with, and what became of it. */
 interface Origin {
+  readonly key: string;
   readonly version: number;
   /** As this request knows it. */
   readonly own: string;
@@ -51,7 +60,7 @@ export class KvraftSessionStore extends Store {
   }
 
   override set(id: string, session: SessionData, callback: Callback = nothing): void {
-    callbackify(() => this.#write(id, session))(callback);
+    callbackify(() => this.#set(this.#key(id), session))(callback);
   }
 
   override destroy(id: string, callback: Callback = nothing): void {
@@ -60,19 +69,15 @@ export class KvraftSessionStore extends Store {
     })(callback);
   }
 
-  /** The session lives on for as long as its cookie does. */
+  /** Stores the session's cookie, and with it a new expiry. Leaves the other fields as they are. */
   override touch(id: string, session: SessionData, callback: () => void = nothing): void {
-    callbackify(async () => {
-      const ttl = this.#ttlOf(session);
-      if (ttl <= 0) await this.#client.delete(this.#key(id));
-      else await this.#client.touch(this.#key(id), ttl);
-    })(callback);
+    callbackify(() => this.#touch(this.#key(id), session))(callback);
   }
 
   override all(callback: Callback<SessionData[]>): void {
     callbackify(async () => {
       const sessions: SessionData[] = [];
-      for await (const entry of this.#client.range({ prefix: this.#prefix })) sessions.push(entry.json());
+      for await (const entry of this.#client.range({ prefix: this.#prefix })) sessions.push(JSON.parse(textOf(entry)) as SessionData);
       return sessions;
     })(callback);
   }
@@ -100,40 +105,77 @@ export class KvraftSessionStore extends Store {
   }
 
   async #read(id: string): Promise<SessionData | null> {
-    const entry = await this.#client.get(this.#key(id));
-    if (entry === null) return null;
-    const data = entry.json<SessionData>();
-    this.#origins.set(data, originOf(entry));
+    const origin = await this.#fetch(this.#key(id));
+    if (origin === null) return null;
+    const data = JSON.parse(origin.stored) as SessionData;
+    this.#origins.set(data, origin);
     return data;
   }
 
-  async #write(id: string, session: SessionData): Promise<void> {
-    const key = this.#key(id);
-    const ttl = this.#ttlOf(session);
-    if (ttl <= 0) return void (await this.#client.delete(key));
+  async #fetch(key: string): Promise<Origin | null> {
+    const entry = await this.#client.get(key);
+    if (entry === null) return null;
+    const text = textOf(entry);
+    return { key, version: entry.version, own: text, stored: text };
+  }
+
+  async #set(key: string, session: SessionData): Promise<void> {
     const own = JSON.stringify(session);
-    let origin = this.#origins.get(session);
-    for (;;) {
-      const stored = origin === undefined ? own : merged(origin.own, own, origin.stored);
-      const condition = origin === undefined ? {} : { ifVersion: origin.version };
-      try {
-        const { version } = await this.#client.put(key, stored, { ttl, ...condition });
-        this.#origins.set(session, { version, own, stored });
-        return;
-      } catch (error) {
-        if (!(error instanceof KvraftError) || origin === undefined) throw error;
-        // Another request has ended it.
-        if (error.code === 'NOT_FOUND') return;
-        if (error.code !== 'VERSION_MISMATCH') throw error;
-      }
-      const entry = await this.#client.get(key);
-      if (entry === null) return;
-      origin = { ...originOf(entry), own: origin.own };
+    let origin = this.#originOf(key, session);
+    while (!(await this.#write(key, session, own, origin))) {
+      const current = await this.#fetch(key);
+      if (current === null) return;
+      origin = { ...current, own: origin?.own ?? own };
     }
   }
 
-  #ttlOf({ cookie }: SessionData): number {
-    return cookie.maxAge ?? this.#ttl;
+  async #touch(key: string, session: SessionData): Promise<void> {
+    const { cookie } = parse(JSON.stringify({ cookie: session.cookie }));
+    const known = this.#originOf(key, session);
+    let origin = known ?? (await this.#fetch(key));
+    if (origin === null) return;
+    const own = JSON.stringify({ ...parse(origin.own), cookie });
+    // A session that was not read from this key has none of its fields, and must not be merged with them later.
+    const owner = known === null ? {} : session;
+    while (!(await this.#write(key, owner, own, origin))) {
+      const current = await this.#fetch(key);
+      // Parallel requests of one browser would otherwise all retry to store the same expiry.
+      if (current === null || isSameCookie(parse(current.stored), parse(own))) return;
+      origin = { ...current, own: origin.own };
+    }
+  }
+
+  /** Writes `own`, merged with the changes of other requests. Returns false if the session has changed or ended since `origin`. */
+  async #write(key: string, session: object, own: string, origin: Origin | null): Promise<boolean> {
+    const stored = origin === null ? own : merged(origin.own, own, origin.stored);
+    const condition = origin === null ? {} : { ifVersion: origin.version };
+    const ttl = this.#ttlOf(parse(stored));
+    try {
+      if (ttl <= 0) {
+        const { deleted } = await this.#client.delete(key, condition);
+        if (deleted) this.#origins.delete(session);
+      } else {
+        const { version } = await this.#client.put(key, stored, { ttl, ...condition });
+        this.#origins.set(session, { key, version, own, stored });
+      }
+      return true;
+    } catch (error) {
+      const isConflict = error instanceof KvraftError && ['NOT_FOUND', 'VERSION_MISMATCH'].includes(error.code);
+      if (origin === null || !isConflict) throw error;
+      return false;
+    }
+  }
+
+  /** Null for a new session, and for one that is copied to another id. */
+  #originOf(key: string, session: SessionData): Origin | null {
+    const origin = this.#origins.get(session);
+    return origin?.key === key ? origin : null;
+  }
+
+  #ttlOf(session: StoredSession): number {
+    const expiresMs = expiresMsOf(session);
+    if (expiresMs !== null) return expiresMs - nodeClock.wallMs();
+    return typeof session.cookie?.maxAge === 'number' ? session.cookie.maxAge : this.#ttl;
   }
 
   #key(id: string): string {
@@ -141,10 +183,29 @@ export class KvraftSessionStore extends Store {
   }
 }
 
-const originOf = (entry: Entry): Origin => {
+const parse = (text: string): StoredSession => JSON.parse(text) as StoredSession;
+
+/** Null if the cookie lasts until the browser is closed. */
+function expiresMsOf({ cookie }: StoredSession): number | null {
+  // oxlint-disable-next-line no-restricted-globals -- parses a time, and does not read the clock
+  const expiresMs = cookie?.expires ? new Date(cookie.expires).getTime() : NaN;
+  return Number.isNaN(expiresMs) ? null : expiresMs;
+}
+
+/** Versions up to 0.2.0 extended only the key in `touch`, so a live session may have an expired cookie. It gets the key's expiry. */
+function textOf(entry: Entry): string {
   const text = entry.string();
-  return { version: entry.version, own: text, stored: text };
-};
+  const session = parse(text);
+  const nowMs = nodeClock.wallMs();
+  if ((expiresMsOf(session) ?? Infinity) > nowMs || entry.ttl === null) return text;
+  // oxlint-disable-next-line no-restricted-globals -- formats a time, and does not read the clock
+  const expires = new Date(nowMs + entry.ttl);
+  return JSON.stringify({ ...session, cookie: { ...session.cookie, expires } });
+}
+
+const isSameCookie = (a: StoredSession, b: StoredSession): boolean =>
+  Math.abs((expiresMsOf(a) ?? 0) - (expiresMsOf(b) ?? 0)) < EXPIRES_RESOLUTION_MS &&
+  isDeepStrictEqual({ ...a.cookie, expires: null }, { ...b.cookie, expires: null });
 
 const merged = (base: string, ours: string, theirs: string): string =>
   base === theirs ? ours : JSON.stringify(merge(JSON.parse(base), JSON.parse(ours), JSON.parse(theirs)));
