@@ -5,6 +5,7 @@ import type { SnapshotChunk, Transport } from '../net/transport.ts';
 import { ManualClock } from '../net/transport.test-support.ts';
 import type { ProgressState } from '../raft/tracker/progress.ts';
 import type { Store } from '../store/store.ts';
+import { encodeConf } from './members/membership.ts';
 import { SnapshotTraffic, type SnapshotNode } from './snapshot-traffic.ts';
 
 const FOLLOWER = 2;
@@ -108,4 +109,30 @@ test('a snapshot that follows another at once, which arrived or did not, has all
     leader.traffic.sendTo(FOLLOWER);
     assert.equal(leader.startsWithin(20_000, 'busy'), 0, answer);
   }
+});
+
+test('a new transfer does not abort a snapshot that the core has accepted', () => {
+  const node = { id: FOLLOWER, term: 1, role: 'follower', leaderId: 1, commitIndex: 0, pendingSnapshotIndex: 0 };
+  const install = { finish: (done: (error: null) => void) => done(null), abort: () => assert.fail('it was accepted') };
+  const traffic = new SnapshotTraffic({
+    node: Object.assign(node, { step: () => (node.pendingSnapshotIndex = 9) }) as unknown as SnapshotNode,
+    store: { beginInstall: () => install } as unknown as Store,
+    transport: { send: () => undefined } as unknown as Transport,
+    clock: new ManualClock(),
+    logger: silentLogger,
+    release: { needs: { release: 1, version: '' }, need: () => undefined },
+    firstTransfer: 1,
+    onChange: () => undefined,
+  });
+  const chunk: SnapshotChunk = {
+    ...{ type: 'SnapshotChunk', transfer: 1, seq: 0, term: 1, index: 9, indexTerm: 1, stampMs: 0, last: true },
+    conf: encodeConf({ voters: [1, FOLLOWER], votersOutgoing: [], learners: [], learnersNext: [] }),
+    data: new Uint8Array(0),
+  };
+  traffic.onChunk(1, chunk);
+  traffic.onChunk(1, { ...chunk, transfer: 2, index: 12 });
+  Object.assign(node, { term: 2, leaderId: 3 });
+  traffic.onLeaderChange();
+  traffic.onChunk(3, { ...chunk, term: 2, index: 12 });
+  assert.equal(traffic.take(9), install);
 });

@@ -134,6 +134,8 @@ export class SnapshotTraffic {
   onChunk(from: MemberId, chunk: SnapshotChunk): void {
     const { node } = this.#options;
     if (chunk.term !== node.term || from !== node.leaderId) return;
+    // A new transfer would abort the staged snapshot, which the core has accepted and the next turn installs. The sender retries.
+    if (node.pendingSnapshotIndex !== 0) return;
     this.#receiver.onChunk(from, chunk);
   }
 
