@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts';
+import { InFlight } from '../base/in-flight.ts';
 import {
   diskError,
   type BackendInstall,
@@ -41,6 +42,8 @@ class LmdbBackend implements StoreBackend {
   files: VfsFiles;
   /** The write under way. */
   #writeId: number | null = null;
+  /** Replaced and aborted states that are being closed and removed. */
+  readonly #cleanups = new InFlight();
 
   constructor(folder: string, startThread: () => WriterThread) {
     this.#folder = new LmdbFolder(folder);
@@ -90,10 +93,12 @@ class LmdbBackend implements StoreBackend {
       add: (records) => this.#writer.notify({ type: 'collect', folder, records }),
       commit: (position, done) => {
         this.files.settle((error) => {
-          // Another state may have taken the place of this one meanwhile.
-          if (folder !== this.#path) return;
-          if (error === null) this.#commit(folder, position, done);
-          else done(errorOf(failureOf(error, folder), 'cannot write the state'));
+          if (error === null) return this.#commit(folder, position, done);
+          // The next attempt sends all entries again.
+          this.#writeId = this.#writer.request({ type: 'discard', folder }, 'cannot write the state', () => {
+            this.#writeId = null;
+            done(errorOf(failureOf(error, folder), 'cannot write the state'));
+          });
         });
       },
     };
@@ -121,14 +126,15 @@ class LmdbBackend implements StoreBackend {
 
   beginInstall(position: Position): BackendInstall {
     const record = { position, installedIndex: position.index, hasJournal: false };
-    return new LmdbInstall(this.#folder, this.#writer, record, (name, files) =>
-      this.#switchTo(name, record, files),
-    );
+    return new LmdbInstall(this.#folder, this.#writer, record, {
+      onCommit: (name, files) => this.#switchTo(name, record, files),
+      onAbort: (name, files) => this.#remove(name, files, null),
+    });
   }
 
   close(done: Done): void {
-    this.files.close();
-    this.#writer.stop(() => closeEnv(this.#env, done));
+    this.#closeFiles();
+    this.#cleanups.whenIdle(() => this.#writer.stop(() => closeEnv(this.#env, done)));
   }
 
   #commit(folder: string, position: Position, done: Done): void {
@@ -167,8 +173,8 @@ class LmdbBackend implements StoreBackend {
   }
 
   #switchTo(name: string, record: PositionRecord, files: VfsFiles): void {
-    const old = { name: this.#name, env: this.#env };
-    this.files.close();
+    const old = { name: this.#name, env: this.#env, files: this.files };
+    this.#closeFiles();
     this.files = files;
     if (this.#writeId !== null) this.#writer.forget(this.#writeId);
     this.#writeId = null;
@@ -177,13 +183,23 @@ class LmdbBackend implements StoreBackend {
     this.#env = openEnv(this.#path, false);
     this.#reader = this.#readerOf(this.#env);
     this.#record = record;
-    const release = { type: 'release', folder: this.#folder.path(old.name) } as const;
-    this.#writer.request(release, 'cannot close the old state', () => {
-      closeEnv(old.env, () => {
-        const remove = { type: 'remove', folder: this.#folder.path(old.name) } as const;
-        // What cannot be removed now is removed when the state is opened the next time.
-        this.#writer.request(remove, 'cannot remove the old state', () => undefined);
-      });
+    this.#remove(old.name, old.files, old.env);
+  }
+
+  #closeFiles(): void {
+    this.#cleanups.start();
+    this.files.close(this.#cleanups.finish);
+  }
+
+  /** Removes a state after its last operation has finished. If that fails, the next start removes it. */
+  #remove(name: string, files: VfsFiles, env: Env | null): void {
+    const folder = this.#folder.path(name);
+    const remove = (): void =>
+      void this.#writer.request({ type: 'remove', folder }, 'cannot remove a state', this.#cleanups.finish);
+    this.#cleanups.start();
+    files.close(() => {
+      if (env === null) remove();
+      else this.#writer.request({ type: 'release', folder }, 'cannot close a state', () => closeEnv(env, remove));
     });
   }
 }

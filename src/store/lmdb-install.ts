@@ -11,12 +11,18 @@ import { encodePosition, type PositionRecord } from './position-record.ts';
 import type { StateKey } from './store.ts';
 import { filesIn, type VfsFiles } from './vfs-files.ts';
 
+/** The backend takes over the staged directory and its files when the installation ends. */
+export interface LmdbInstallEvents {
+  onCommit(name: string, files: VfsFiles): void;
+  onAbort(name: string, files: VfsFiles): void;
+}
+
 /** A state that is written into an environment of its own, beside the current one. */
 export class LmdbInstall implements BackendInstall {
   readonly #folder: LmdbFolder;
   readonly #writer: LmdbWriter;
   readonly #record: PositionRecord;
-  readonly #onCommit: (name: string, files: VfsFiles) => void;
+  readonly #events: LmdbInstallEvents;
   readonly #name: string;
   readonly #files: VfsFiles;
   /** Of the file whose pieces come. */
@@ -28,12 +34,12 @@ export class LmdbInstall implements BackendInstall {
     folder: LmdbFolder,
     writer: LmdbWriter,
     record: PositionRecord,
-    onCommit: (name: string, files: VfsFiles) => void,
+    events: LmdbInstallEvents,
   ) {
     this.#folder = folder;
     this.#writer = writer;
     this.#record = record;
-    this.#onCommit = onCommit;
+    this.#events = events;
     this.#name = folder.nextName();
     this.#files = filesIn(this.#path);
     try {
@@ -63,16 +69,13 @@ export class LmdbInstall implements BackendInstall {
   }
 
   commit(): void {
-    this.#onCommit(this.#name, this.#files);
+    this.#events.onCommit(this.#name, this.#files);
   }
 
   abort(): void {
-    this.#files.close();
     this.#writer.forget(this.#requestId);
     this.#folder.discardPointer(this.#name);
-    const remove = { type: 'remove', folder: this.#path } as const;
-    // What cannot be removed now is removed when the state is opened the next time.
-    this.#writer.request(remove, 'cannot remove a staged state', () => undefined);
+    this.#events.onAbort(this.#name, this.#files);
   }
 
   /** Puts pieces of files where they belong, and returns the other entries. All come in the order of their keys. */

@@ -23,6 +23,12 @@ export type WriterRequest =
       readonly records: Uint8Array<ArrayBuffer>;
     }
   | {
+      /** Drops what was collected for a write that will not be requested. */
+      readonly type: 'discard';
+      readonly id: number;
+      readonly folder: string;
+    }
+  | {
       /** Closes the environment, so that the main thread is the last to let go of it. */
       readonly type: 'release';
       readonly id: number;

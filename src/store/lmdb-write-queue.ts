@@ -55,6 +55,9 @@ export class LmdbWriteQueue {
         if (bytes >= LARGE_BATCH_BYTES) beginCollection();
         return;
       }
+      case 'discard':
+        this.#batches.delete(request.folder);
+        return this.#answer(request, Promise.resolve());
       case 'release':
         return this.#answer(request, this.#release(request.folder));
       case 'remove':

@@ -42,7 +42,8 @@ export class LmdbWriter {
   readonly #pending = new Map<number, Pending>();
   #lastId = 0;
   #stopped: (() => void) | null = null;
-  #dead = false;
+  /** Why the thread died. No other thread is started after that. */
+  #death: Error | null = null;
 
   /** `onDeath` is called once, when the thread ends without being told to. */
   constructor(startThread: () => WriterThread, onDeath: (error: Error) => void) {
@@ -50,11 +51,15 @@ export class LmdbWriter {
     this.#onDeath = onDeath;
   }
 
-  /** Sends a request; `what` begins the message of an error. */
+  /** Sends a request; `what` begins the message of an error. If the thread dies, `done` is called after `onDeath`. */
   request(request: Request, what: string, done: Done): number {
     this.#lastId++;
     const id = this.#lastId;
     this.#pending.set(id, { what, done });
+    if (this.#death !== null) {
+      queueMicrotask(() => this.#failPending());
+      return id;
+    }
     this.#started().ref();
     this.#post({ ...request, id });
     return id;
@@ -62,6 +67,7 @@ export class LmdbWriter {
 
   /** Sends what has no answer. */
   notify(notice: WriterNotice): void {
+    if (this.#death !== null) return;
     this.#started();
     this.#post(notice);
   }
@@ -74,7 +80,7 @@ export class LmdbWriter {
 
   /** Lets the thread finish what it was asked, and end. */
   stop(stopped: () => void): void {
-    if (this.#dead || (this.#worker ?? this.#former) === null) return queueMicrotask(stopped);
+    if (this.#death !== null || (this.#worker ?? this.#former) === null) return queueMicrotask(stopped);
     this.#stopped = stopped;
     this.#worker?.ref();
     this.#former?.ref();
@@ -122,14 +128,20 @@ export class LmdbWriter {
     else if (this.#stopped === null) return this.#died(`it ended with code ${code}`);
     else this.#worker = null;
     if (this.#stopped === null || (this.#worker ?? this.#former) !== null) return;
-    this.#dead = true;
     this.#stopped();
   }
 
   #died(reason: string): void {
-    if (this.#dead) return;
-    this.#dead = true;
-    this.#pending.clear();
-    this.#onDeath(new KvraftError('INTERNAL', `the thread that writes the state died: ${reason}`));
+    if (this.#death !== null) return;
+    this.#death = new KvraftError('INTERNAL', `the thread that writes the state died: ${reason}`);
+    this.#onDeath(this.#death);
+    this.#failPending();
+  }
+
+  #failPending(): void {
+    for (const [id, { done }] of this.#pending) {
+      this.#pending.delete(id);
+      done(this.#death);
+    }
   }
 }

@@ -127,6 +127,7 @@ export class OverlayStore implements Store {
   /** Of the keys and values of all writes. */
   #writtenBytes = 0;
   #closing: ((error: Error | null) => void) | null = null;
+  #isBackendClosed = false;
 
   constructor(backend: StoreBackend, options: StoreOptions) {
     this.#backend = backend;
@@ -485,6 +486,8 @@ export class OverlayStore implements Store {
 
   #closeBackend(): void {
     assert(this.#closing !== null, 'closing');
+    if (this.#isBackendClosed) return;
+    this.#isBackendClosed = true;
     this.#checkpoint?.cancel();
     this.#backend.close(this.#closing);
   }

@@ -23,8 +23,9 @@ test('what waits to be written counts until it is written, or nobody wants it an
     assert.equal(await new Promise((done) => files.settle(done)), null);
     assert.equal(files.waitingBytes, 0);
     one?.append(piece);
-    files.close();
+    const closed = new Promise<void>((resolve) => files.close(resolve));
     assert.equal(files.waitingBytes, 0);
+    await closed;
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts';
+import { InFlight } from '../base/in-flight.ts';
 import { FILES, PIECE_BYTES, pieceKey, type StateFile, type StateFiles } from '../base/state-files.ts';
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
 import type { Vfs, VfsFile, VfsFolder } from '../wal/vfs.ts';
@@ -64,6 +65,10 @@ export class VfsFiles implements StateFiles {
   #holds = 0;
   /** Whether names have changed that the folder does not have durably. */
   #hasNewNames = false;
+  /** The directory is missing, or its creation is not known to be durable. */
+  #lacksFolder = false;
+  #isClosed = false;
+  readonly #operations = new InFlight();
   /** What waits in memory to be written. */
   waitingBytes = 0;
 
@@ -88,16 +93,9 @@ export class VfsFiles implements StateFiles {
     const path = `${this.#path}/${name}`;
     this.#files.get(name)?.close();
     this.#files.delete(name);
-    if (bytes === 0) this.#create();
-    else if (!this.#vfs.exists(path)) return null;
-    const file = openBulkFile(path, bytes === 0);
-    const size = file.size();
-    if (size < bytes) {
-      file.close();
-      return null;
-    }
-    if (size > bytes) file.truncateSync(bytes);
-    const opened = new WrittenFile(this, file, bytes);
+    const file = bytes === 0 ? () => this.#create(path) : this.#openExisting(path, bytes);
+    if (file === null) return null;
+    const opened = new WrittenFile(this, this.#operations, file, bytes);
     this.#files.set(name, opened);
     return opened;
   }
@@ -108,7 +106,10 @@ export class VfsFiles implements StateFiles {
     this.#free();
   }
 
-  /** Calls back when all that was appended so far is durable, or cannot be written now: then the next call tries again. */
+  /**
+   * Calls back when everything appended so far is durable, or cannot be written now; the next call then retries. Does not call back
+   * after `close`.
+   */
   settle(done: Done): void {
     const files = [...this.#files.values()];
     let left = files.length;
@@ -117,7 +118,7 @@ export class VfsFiles implements StateFiles {
     for (const file of files) {
       file.settle((error) => {
         failure ??= error;
-        if (--left > 0) return;
+        if (--left > 0 || this.#isClosed) return;
         if (failure === null) this.#syncNames(done);
         else done(failure);
       });
@@ -152,26 +153,48 @@ export class VfsFiles implements StateFiles {
     };
   }
 
-  close(): void {
+  /** Drops pending writes. Calls back, possibly inside this call, when nothing uses the directory any more. Idempotent. */
+  close(closed: () => void): void {
+    this.#isClosed = true;
     for (const file of [...this.#files.values(), ...this.#removed.values()]) file?.close();
     this.#files.clear();
-    this.#folder?.close();
-    this.#folder = null;
+    this.#operations.whenIdle(() => {
+      this.#folder?.close();
+      this.#folder = null;
+      closed();
+    });
   }
 
-  #create(): void {
-    if (!this.#vfs.exists(this.#path)) this.#vfs.makeFolder(this.#path);
+  #create(path: string): VfsFile {
+    this.#lacksFolder ||= !this.#vfs.exists(this.#path);
+    if (this.#lacksFolder) this.#vfs.makeFolder(this.#path);
+    this.#lacksFolder = false;
     this.#hasNewNames = true;
+    return truncated(openBulkFile(path, true), 0);
+  }
+
+  #openExisting(path: string, bytes: number): VfsFile | null {
+    if (!this.#vfs.exists(path)) return null;
+    const file = openBulkFile(path, false);
+    if (file.size() >= bytes) return truncated(file, bytes);
+    file.close();
+    return null;
   }
 
   /** In the thread pool, for a folder that is kept open. */
   #syncNames(done: Done): void {
     if (!this.#hasNewNames) return done(null);
-    this.#folder ??= this.#vfs.openFolder(this.#path);
+    try {
+      this.#folder ??= this.#vfs.openFolder(this.#path);
+    } catch (error) {
+      return done(error as Error);
+    }
     this.#hasNewNames = false;
+    this.#operations.start();
     this.#folder.sync((error) => {
       if (error !== null) this.#hasNewNames = true;
-      done(error);
+      if (!this.#isClosed) done(error);
+      this.#operations.finish();
     });
   }
 
@@ -179,10 +202,26 @@ export class VfsFiles implements StateFiles {
     if (this.#holds > 0) return;
     for (const [name, file] of this.#removed) {
       file?.close();
-      const path = `${this.#path}/${name}`;
-      if (this.#vfs.exists(path)) this.#vfs.detach(path)(() => undefined);
+      try {
+        const free = this.#vfs.detach(`${this.#path}/${name}`);
+        this.#operations.start();
+        free(this.#operations.finish);
+      } catch {
+        // The file is absent, or it is listed again by `names`, and its owner removes it at the next start.
+      }
     }
     this.#removed.clear();
+  }
+}
+
+/** Closes the file if it cannot be truncated. */
+function truncated(file: VfsFile, bytes: number): VfsFile {
+  try {
+    if (file.size() > bytes) file.truncateSync(bytes);
+    return file;
+  } catch (error) {
+    file.close();
+    throw error;
   }
 }
 
@@ -194,7 +233,9 @@ interface Write {
 
 class WrittenFile implements StateFile {
   readonly #all: Pick<VfsFiles, 'waitingBytes'>;
-  readonly #file: VfsFile;
+  readonly #operations: InFlight;
+  /** A function while the file is still to be created. Like a failed write, a failed creation is retried. */
+  #file: VfsFile | (() => VfsFile);
   bytes: number;
   /** In their order; the first one is being written. */
   readonly #writes: Write[] = [];
@@ -205,10 +246,12 @@ class WrittenFile implements StateFile {
   #syncError: Error | null = null;
   #settling: Done[] = [];
 
-  constructor(all: Pick<VfsFiles, 'waitingBytes'>, file: VfsFile, bytes: number) {
+  constructor(all: Pick<VfsFiles, 'waitingBytes'>, operations: InFlight, file: VfsFile | (() => VfsFile), bytes: number) {
     this.#all = all;
+    this.#operations = operations;
     this.#file = file;
     this.bytes = bytes;
+    this.#write();
   }
 
   append(bytes: Uint8Array, written = (): void => undefined): void {
@@ -221,7 +264,7 @@ class WrittenFile implements StateFile {
   read(place: number, length: number): Uint8Array {
     const end = Math.min(place + length, this.bytes);
     const [first] = this.#writes;
-    if (first === undefined || end <= first.place) return this.#file.read(place, end - place);
+    if (first === undefined || end <= first.place) return this.#readWritten(place, end - place);
     const waiting = this.#writes.flatMap(({ bytes, place: start }) =>
       start + bytes.length <= place || start >= end
         ? []
@@ -229,12 +272,13 @@ class WrittenFile implements StateFile {
     );
     if (place >= first.place)
       return waiting.length === 1 ? (waiting[0] as Uint8Array) : Buffer.concat(waiting);
-    return Buffer.concat([this.#file.read(place, first.place - place), ...waiting]);
+    return Buffer.concat([this.#readWritten(place, first.place - place), ...waiting]);
   }
 
   settle(done: Done): void {
     if (this.#syncError !== null) return done(this.#syncError);
-    if ((this.#writes.length === 0 && this.#unsyncedBytes === 0) || this.#isClosed) return done(null);
+    const isDurable = typeof this.#file !== 'function' && this.#writes.length === 0 && this.#unsyncedBytes === 0;
+    if (isDurable || this.#isClosed) return done(null);
     this.#settling.push(done);
     this.#write();
   }
@@ -244,23 +288,43 @@ class WrittenFile implements StateFile {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const { bytes } of this.#writes) this.#all.waitingBytes -= bytes.length;
-    if (!this.#isWriting) this.#file.close();
+    if (!this.#isWriting) this.#end();
+  }
+
+  #readWritten(place: number, length: number): Uint8Array {
+    return typeof this.#file === 'function' ? new Uint8Array(0) : this.#file.read(place, length);
   }
 
   #write(): void {
     if (this.#isWriting || this.#isClosed) return;
+    try {
+      if (typeof this.#file === 'function') this.#file = this.#file();
+    } catch (error) {
+      return this.#settled(error as Error);
+    }
+    const file = this.#file;
     const [next] = this.#writes;
     const isDue = this.#unsyncedBytes >= SYNC_BYTES || (next === undefined && this.#settling.length > 0);
-    if (isDue && this.#unsyncedBytes > 0) return this.#sync();
+    if (isDue && this.#unsyncedBytes > 0) return file.sync(this.#begin((error) => this.#synced(error)));
     if (next === undefined) return this.#settled(null);
+    const done = this.#begin((error) => this.#written(next, error));
+    if (next.bytes.length === 0) file.sync(done);
+    else file.write([next.bytes], next.place, done);
+  }
+
+  /** Returns the callback for a write or sync. The file stays open until it is called. */
+  #begin(next: Done): Done {
     this.#isWriting = true;
-    if (next.bytes.length === 0) return this.#file.sync((error) => this.#written(next, error));
-    this.#file.write([next.bytes], next.place, (error) => this.#written(next, error));
+    this.#operations.start();
+    return (error) => {
+      this.#isWriting = false;
+      if (this.#isClosed) this.#end();
+      else next(error);
+      this.#operations.finish();
+    };
   }
 
   #written({ bytes, written }: Write, error: Error | null): void {
-    this.#isWriting = false;
-    if (this.#isClosed) return this.#end();
     if (error !== null) return this.#settled(error);
     this.#writes.shift();
     this.#all.waitingBytes -= bytes.length;
@@ -269,22 +333,17 @@ class WrittenFile implements StateFile {
     this.#write();
   }
 
-  #sync(): void {
-    this.#isWriting = true;
-    this.#file.sync((error) => {
-      this.#isWriting = false;
-      if (this.#isClosed) return this.#end();
-      if (error !== null) {
-        this.#syncError = new Error(`a file of the state could not be synced: ${error.message}`);
-        return this.#settled(this.#syncError);
-      }
-      this.#unsyncedBytes = 0;
-      this.#write();
-    });
+  #synced(error: Error | null): void {
+    if (error !== null) {
+      this.#syncError = new Error(`a file of the state could not be synced: ${error.message}`);
+      return this.#settled(this.#syncError);
+    }
+    this.#unsyncedBytes = 0;
+    this.#write();
   }
 
   #end(): void {
-    this.#file.close();
+    if (typeof this.#file !== 'function') this.#file.close();
     this.#settled(null);
   }
 
