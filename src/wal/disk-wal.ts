@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { Durations } from '../base/durations.ts';
+import { InFlight } from '../base/in-flight.ts';
 import type { Prng } from '../base/prng.ts';
 import type { HardState } from '../raft/types.ts';
 import {
@@ -103,6 +104,8 @@ export class DiskWal implements Wal {
   readonly syncDurations: Durations = new Durations();
   #markTimer: Timer | null = null;
   #failed: Error | null = null;
+  /** After a failure, the files are closed when these have finished. */
+  readonly #operations = new InFlight();
   #closing: Done | null = null;
   #closed = false;
 
@@ -309,7 +312,7 @@ export class DiskWal implements Wal {
     } else if (cycle.mustSync && this.#unsynced) {
       this.#written(cycle);
     } else {
-      this.#clock.defer(() => this.#complete(cycle));
+      this.#clock.defer(() => this.#failed === null && this.#complete(cycle));
     }
   }
 
@@ -360,18 +363,21 @@ export class DiskWal implements Wal {
     const segment = this.#obsolete[0];
     if (segment === undefined || this.#removing || this.#failed !== null) return;
     this.#removing = true;
-    let free: (done: () => void) => void;
+    let free: ReturnType<Vfs['detach']>;
     try {
       free = this.#reserver.retire(segment);
     } catch (error) {
       this.#fail(error instanceof Error ? error : new Error(String(error)));
       return;
     }
-    this.#folder.sync(this.#unlessFailed(() => free(() => this.#removed())));
+    const removed = this.#unlessFailed(() => this.#removed());
+    this.#folder.sync((error) => {
+      if (error !== null) this.#fail(error);
+      free(() => removed(null), this.#failed !== null);
+    });
   }
 
   #removed(): void {
-    if (this.#failed !== null) return;
     this.#removing = false;
     this.#obsolete.shift();
     this.#reserver.tryAgain();
@@ -422,18 +428,14 @@ export class DiskWal implements Wal {
   #finishClose(done: Done): void {
     if (this.#closed) return;
     this.#closed = true;
-    const failed = this.#failed;
-    if (failed !== null) {
-      // Files stay open: an operation may still be under way on them, and the process ends.
-      this.#clock.defer(() => done(failed));
-      return;
-    }
-    this.#reserver.close(() => {
+    const closeFiles = (): void => {
       this.#current?.file.close();
       this.#slots.close();
       this.#folder.close();
-      this.#clock.defer(() => done(null));
-    });
+      this.#clock.defer(() => done(this.#failed));
+    };
+    if (this.#failed === null) this.#reserver.close(closeFiles);
+    else this.#operations.whenIdle(closeFiles);
   }
 
   #fail(error: Error): void {
@@ -441,17 +443,19 @@ export class DiskWal implements Wal {
     this.#failed = error;
     this.#queue.clear();
     this.#markTimer?.cancel();
-    this.#reserver.close(() => undefined);
+    this.#operations.start();
+    this.#reserver.close(this.#operations.finish);
     this.#events.onFatal(error);
     this.#closeIfDone();
   }
 
   /** A callback that passes errors on to `#fail`, and does nothing once anything failed. */
   #unlessFailed(next: () => void): Done {
+    this.#operations.start();
     return (error) => {
-      if (this.#failed !== null) return;
-      if (error === null) next();
-      else this.#fail(error);
+      if (error !== null) this.#fail(error);
+      else if (this.#failed === null) next();
+      this.#operations.finish();
     };
   }
 }

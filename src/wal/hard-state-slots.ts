@@ -142,7 +142,7 @@ export class HardStateSlots {
     this.#file.syncSync();
   }
 
-  /** Writes and syncs in the background; saves take their turns. `done` may tell an error; nothing is saved after one. */
+  /** Writes and syncs in the background; saves take their turns. After an error, the queued saves fail with it. */
   save(hardState: HardState, durable: LogPosition, done: Done): void {
     this.last = { ...this.last, counter: this.last.counter + 1, hardState, durable };
     this.#queue.push({ slot: this.last, done });
@@ -158,14 +158,15 @@ export class HardStateSlots {
     this.#busySinceMs = save === undefined ? null : this.#clock.monotonicMs();
     if (save === undefined) return;
     const { slot, done } = save;
+    const fail = (error: Error): void => {
+ for (const each of [save, ...this.#queue.splice(0)]) each.done(error);
+};
     this.#file.write([encodeSlot(slot)], positionOf(slot), (writeError) => {
-      if (writeError !== null) {
-        done(writeError);
-        return;
-      }
+      if (writeError !== null) return fail(writeError);
       this.#file.sync((syncError) => {
-        if (syncError === null) this.#next();
-        done(syncError);
+        if (syncError !== null) return fail(syncError);
+        this.#next();
+        done(null);
       });
     });
   }

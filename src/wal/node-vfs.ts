@@ -65,11 +65,16 @@ export const nodeVfs: Vfs = {
   },
   detach(path) {
     const descriptor = openIfPossible(path);
-    fs.unlinkSync(path);
+    try {
+ fs.unlinkSync(path);
+} catch (error) {
+ if (descriptor !== null) fs.closeSync(descriptor);
+ throw error;
+}
     // What is not open any more was freed with its name.
     if (descriptor === null) return (done) => nodeClock.defer(done);
     const { size } = fs.fstatSync(descriptor);
-    return (done) => shrink(descriptor, size, done);
+    return (done, keepsContent = false) => shrink(descriptor, keepsContent ? 0 : size, done);
   },
   syncFolder,
   openFolder,

@@ -125,7 +125,7 @@ export class SegmentReserver {
    * Takes a segment that the log needs no more its name. What comes back is to be called once that is durable: it keeps the
    * file as a spare, or frees it, and then calls back.
    */
-  retire({ path, size }: Segment): (done: () => void) => void {
+  retire({ path, size }: Segment): ReturnType<Vfs['detach']> {
     if (size !== this.#options.segmentBytes || this.#spares.length >= SPARES_MAX)
       return this.#vfs.detach(path);
     const spare = path + SPARE_SUFFIX;
@@ -193,6 +193,7 @@ export class SegmentReserver {
     }
     if (syncError !== null) {
       // The folder's other names may be lost with this one.
+      segment.file.close();
       this.#events.onFatal(syncError);
       return;
     }

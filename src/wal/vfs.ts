@@ -60,9 +60,9 @@ export interface Vfs {
   remove(path: string): void;
   /**
    * Takes a large file its name. What comes back frees its blocks, by and by, as that may take a disk long, and calls back when
-   * they are free.
+   * they are free. If the removal could not be made durable, the name may return after a crash: `keepsContent` then only closes the file.
    */
-  detach(path: string): (done: () => void) => void;
+  detach(path: string): (done: () => void, keepsContent?: boolean) => void;
   /** Makes creations, renames and removals in the folder durable. */
   syncFolder(path: string): void;
   /** For syncs without blocking, while requests are served. */
