@@ -10,6 +10,7 @@ import type { AuditConfig } from './config-audit.ts';
 /** What waits for a slow or full disk at most, in characters; further entries are lost, and counted. */
 const WAITING_CHARS_MAX = 4 * 1024 * 1024;
 const RETRY_MS = 1_000;
+const NEWLINE = 0x0a;
 /** Entries a second of those whom nobody knows: they must not be able to fill the disk. */
 const STRANGERS_MAX = 100;
 
@@ -31,6 +32,9 @@ export class AuditLog implements Audit {
   #file: FileHandle | null = null;
   #writing: Promise<void> | null = null;
   #isClosing = false;
+  #isClosed = false;
+  /** Ends the wait after a failed write. */
+  #retryNow: (() => void) | null = null;
 
   constructor(config: Omit<AuditConfig, 'fileAsNamed'>, clock: Clock, logger: Logger) {
     this.#config = config;
@@ -58,14 +62,16 @@ export class AuditLog implements Audit {
       this.#lost++;
       this.#lostNow++;
     } else this.#push(line);
-    this.#writing ??= this.#write();
+    if (!this.#isClosed) this.#writing ??= this.#write();
   }
 
   /** Writes what waits, unless the disk does not take it. */
   async close(): Promise<void> {
     this.#isClosing = true;
-    await this.#writing;
-    await this.#file?.close();
+    this.#retryNow?.();
+    while (this.#writing !== null) await this.#writing;
+    this.#isClosed = true;
+    await this.#closeFile();
   }
 
   #isFlood({ user, allowed }: AuditEntry): boolean {
@@ -84,21 +90,36 @@ export class AuditLog implements Audit {
     // What is recorded in this turn goes together.
     await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));
     let bytes = this.#take();
-    while (bytes.length > 0) {
+    let offset = 0;
+    while (offset < bytes.length) {
+      const isLastAttempt = this.#isClosing;
       try {
+        const previous = this.#file;
         const file = await this.#current();
-        const { bytesWritten } = await file.write(bytes);
-        bytes = bytesWritten < bytes.length ? bytes.subarray(bytesWritten) : this.#take();
+        // A line that was written in part starts again in a newly opened file.
+        if (file !== previous) offset = bytes.subarray(0, offset).lastIndexOf(NEWLINE) + 1;
+        offset += (await file.write(bytes, offset)).bytesWritten;
+        if (offset === bytes.length) [bytes, offset] = [this.#take(), 0];
         this.#reasons.settle('file');
       } catch (error) {
         const reason = messageOf(error);
         if (this.#reasons.isNews('file', reason))
           this.#logger.error({}, `the audit log cannot be written, its entries wait: ${reason}`);
-        if (this.#isClosing) break;
-        await new Promise<void>((resolve) => this.#clock.setTimer(RETRY_MS, resolve));
+        if (isLastAttempt) break;
+        if (!this.#isClosing) await this.#waitForRetry();
       }
     }
     this.#writing = null;
+  }
+
+  #waitForRetry(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#clock.setTimer(RETRY_MS, resolve);
+      this.#retryNow = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
   }
 
   #take(): Buffer {
@@ -116,14 +137,47 @@ export class AuditLog implements Audit {
   async #current(): Promise<FileHandle> {
     const { file: path } = this.#config;
     if (this.#file !== null) {
-      const [own, named] = await Promise.all([this.#file.stat(), stat(path).catch(() => null)]);
-      if (named !== null && named.ino === own.ino && named.dev === own.dev) return this.#file;
-      const moved = this.#file;
-      this.#file = null;
-      await moved.close();
+      const [own, named] = await Promise.all([this.#file.stat().catch(() => null), stat(path).catch(() => null)]);
+      if (own !== null && named?.ino === own.ino && named.dev === own.dev) return this.#file;
+      await this.#closeFile();
     }
-    this.#file = await open(path, 'a', PRIVATE_FILE);
-    return this.#file;
+    const isTorn = await endsWithinLine(path);
+    const file = await open(path, 'a', PRIVATE_FILE);
+    try {
+      if (isTorn) await file.write('\n');
+    } catch (error) {
+      await file.close();
+      throw error;
+    }
+    this.#file = file;
+    return file;
+  }
+
+  async #closeFile(): Promise<void> {
+    const file = this.#file;
+    this.#file = null;
+    await file?.close().catch((error: unknown) => {
+      this.#logger.error({}, `cannot close the audit log, so entries may be lost: ${messageOf(error)}`);
+    });
+  }
+}
+
+/** A full disk or a crash can leave a part of a line, which would corrupt the next entry. */
+async function endsWithinLine(path: string): Promise<boolean> {
+  let file: FileHandle | null = null;
+  try {
+    const stats = await stat(path);
+    if (!stats.isFile() || stats.size === 0) return false;
+    file = await open(path, 'r');
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(1), 0, 1, stats.size - 1);
+    return bytesRead === 1 && buffer[0] !== NEWLINE;
+  } catch (error) {
+    // The server needs only permission to write.
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'EACCES' || code === 'EPERM') return false;
+    throw error;
+  } finally {
+    await file?.close();
   }
 }
 
