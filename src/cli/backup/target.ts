@@ -1,6 +1,7 @@
 import { appendFile, open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { nodeVfs } from '../../wal/node-vfs.ts';
 import { isSpecial, partialName } from '../client/export-file.ts';
 import type { ClientSession } from '../client/session.ts';
 
@@ -13,7 +14,7 @@ export interface BackupTarget {
   write(bytes: Uint8Array): Promise<void>;
   /** The backup is whole. */
   finish(): Promise<void>;
-  /** It is not, and never will be. */
+  /** Removes an incomplete backup if possible. Never rejects: the caller reports why the backup failed. */
   discard(): Promise<void>;
 }
 
@@ -63,7 +64,7 @@ class FileTarget implements BackupTarget {
   }
 
   async begin(): Promise<void> {
-    await this.discard();
+    await this.#removePartial();
     this.#handle = await open(this.#partial, 'wx', PRIVATE_FILE);
   }
 
@@ -76,13 +77,16 @@ class FileTarget implements BackupTarget {
     await this.#handle?.close();
     this.#handle = null;
     await rename(this.#partial, this.#file);
-    const folder = await open(dirname(this.#file), 'r');
-    await folder.sync();
-    await folder.close();
+    nodeVfs.syncFolder(dirname(this.#file));
   }
 
-  async discard(): Promise<void> {
-    await this.#handle?.close();
+  discard(): Promise<void> {
+    return this.#removePartial().catch(() => undefined);
+  }
+
+  async #removePartial(): Promise<void> {
+    // The content is not needed, so a failure to write it at the close does not matter.
+    await this.#handle?.close().catch(() => undefined);
     this.#handle = null;
     await rm(this.#partial, { force: true });
   }
