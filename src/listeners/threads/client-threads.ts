@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Accept, ClientPort, ClientPortOptions } from '../client-port.ts';
 import { SocketPort } from '../socket-port.ts';
@@ -51,6 +51,8 @@ export class ClientThreads {
   /** Where they listen, by numbers that the threads know, too. */
   readonly #ports = new Map<number, { readonly listen: Listen; readonly accept: Accept }>();
   readonly #places: AddressBookSetup;
+  /** Timers that replace the threads that ended, by thread number. */
+  readonly #restarts = new Map<number, Timer>();
   #lastPort = 0;
   #isStopping = false;
 
@@ -64,15 +66,17 @@ export class ClientThreads {
   port(options: ClientPortOptions): ClientPort {
     const number = ++this.#lastPort;
     let port = 0;
+    let isClosed = false;
     return {
       get port(): number {
         return port;
       },
       open: async (accept) => {
-        port = await this.#open(number, options, accept);
+        port = await this.#open(number, options, accept, () => isClosed);
       },
       close: (closed) => {
         port = 0;
+        isClosed = true;
         this.#close(number, closed);
       },
     };
@@ -86,19 +90,27 @@ export class ClientThreads {
   /** Ends the threads, and what connections there are. */
   stop(): void {
     this.#isStopping = true;
-    for (const { worker } of this.#threads) worker.end();
+    for (const timer of this.#restarts.values()) timer.cancel();
+    for (const { worker, retry } of this.#threads) {
+ retry?.cancel();
+ worker.end();
+}
   }
 
-  async #open(number: number, options: ClientPortOptions, accept: Accept): Promise<number> {
+  /** Resolves with 0 if the port is closed meanwhile. */
+  async #open(number: number, options: ClientPortOptions, accept: Accept, isClosed: () => boolean): Promise<number> {
     const { count, sharing } = this.#options;
     const { host, alpn, http1 } = options;
     const reusesPort = count > 1 && sharing === 'reuse';
     const port = reusesPort ? await this.#findPort(options) : options.port;
+    if (isClosed()) return 0;
+    const [first] = this.#threads;
+    if (first === undefined) throw new KvraftError('INVALID_CONFIG', 'no thread for clients is running', { retryable: true });
     const asked = { port, host, reusesPort, ...(alpn && { alpn }), ...(http1 && { http1 }) };
     this.#ports.set(number, { listen: asked, accept });
     try {
-      const [first] = this.#threads;
-      const found = (await first?.link.listen(number, asked)) ?? port;
+      const found = await first.link.listen(number, asked);
+      if (isClosed()) return 0;
       // The others listen at the same one.
       this.#ports.set(number, { listen: { ...asked, port: found }, accept });
       return found;
@@ -191,13 +203,21 @@ export class ClientThreads {
     thread.link.lost();
     new SocketSlots(this.#places, thread.number).leaveAll();
     if (this.#isStopping) return;
-    const { clock, logger } = this.#options;
-    logger.error({}, `a thread for clients ended, and its connections did with it: ${reason}`);
-    clock.setTimer(thread.hasServed ? 0 : RETRY_MS, () => this.#replace(thread.number));
+    this.#options.logger.error({}, `a thread for clients ended, and its connections did with it: ${reason}`);
+    this.#replace(thread.number, thread.hasServed ? 0 : RETRY_MS);
   }
 
-  #replace(number: number): void {
-    if (!this.#isStopping) void this.#join(this.#start(number));
+  #replace(number: number, delayMs: number): void {
+    const { clock, logger } = this.#options;
+    const restart = (): void => {
+      try {
+        void this.#join(this.#start(number));
+      } catch (error) {
+        logger.error({}, `cannot start a thread for clients: ${messageOf(error)}`);
+        this.#replace(number, RETRY_MS);
+      }
+    };
+    this.#restarts.set(number, clock.setTimer(delayMs, restart));
   }
 
   /** Has a thread listen at the ports of a server that runs. */
@@ -207,6 +227,8 @@ export class ClientThreads {
       await this.#listenEverywhere(thread, retryMs);
       thread.hasServed = true;
     } catch (error) {
+      // `#ended` has reported its death, or the server is stopping.
+      if (this.#isStopping || !this.#threads.has(thread)) return;
       // It ends, and is replaced in its turn.
       this.#options.logger.error({}, `a thread for clients cannot listen: ${messageOf(error)}`);
       thread.worker.end();
