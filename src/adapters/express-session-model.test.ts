@@ -18,7 +18,11 @@ const IDS = ['a', 'b', 'c'];
 type Session = Record<string, unknown> & { cookie?: Record<string, unknown>; touch?: () => void };
 type Method = 'get' | 'load' | 'set' | 'touch' | 'destroy' | 'regenerate' | 'all' | 'length' | 'clear';
 
-const call = <T = Session | null | undefined>(store: Store, method: Method, ...parameters: unknown[]): Promise<T> =>
+const call = <T = Session | null | undefined>(
+  store: Store,
+  method: Method,
+  ...parameters: unknown[]
+): Promise<T> =>
   new Promise((resolve, reject) => {
     const done = (error: Error | null, result: T): void => (error ? reject(error) : resolve(result));
     Reflect.apply(Reflect.get(store, method) as () => void, store, [...parameters, done]);
@@ -47,9 +51,13 @@ for (let seed = 1; seed <= 4; seed++) {
     const pick = <T>(choices: readonly T[]): T => choices[prng.below(choices.length)] as T;
     const prefix = `${seed}:`;
     const advance = controlTime(t, prefix);
-    const stores = [new KvraftSessionStore(client, { prefix, ttl: DEFAULT_TTL_MS }), new expressSession.MemoryStore()] as const;
+    const stores = [
+      new KvraftSessionStore(client, { prefix, ttl: DEFAULT_TTL_MS }),
+      new expressSession.MemoryStore(),
+    ] as const;
     for (const store of stores) Object.assign(store, { generate: () => undefined });
-    const onBoth = <T>(action: (store: Store, side: number) => Promise<T>): Promise<T[]> => Promise.all(stores.map(action));
+    const onBoth = <T>(action: (store: Store, side: number) => Promise<T>): Promise<T[]> =>
+      Promise.all(stores.map(action));
     /**
      * The session object of the current request, one for each store. It is dropped when another caller changes or ends its session:
      * overlapping requests are merged, unlike in MemoryStore.
@@ -81,12 +89,18 @@ for (let seed = 1; seed <= 4; seed++) {
       'touch another id': write('touch', false),
       async create(id) {
         const maxAge = pick([hours(), hours(), null, undefined]);
-        const sessions = stores.map((): Session => ({ user: id, ...(maxAge !== undefined && { cookie: cookieFor(maxAge) }) }));
+        const sessions = stores.map((): Session => ({
+          user: id,
+          ...(maxAge !== undefined && { cookie: cookieFor(maxAge) }),
+        }));
         await onBoth((store, side) => call(store, 'set', id, sessions[side]));
         held = { id, sessions };
       },
       'set a field': () => {
-        const [name, value] = [pick(['user', 'cart']), pick([1, 'text', null, undefined, [1], { tea: 1 }, { milk: 2 }])];
+        const [name, value] = [
+          pick(['user', 'cart']),
+          pick([1, 'text', null, undefined, [1], { tea: 1 }, { milk: 2 }]),
+        ];
         change((session) => (session[name] = structuredClone(value)));
       },
       'set maxAge': () => {
@@ -116,13 +130,18 @@ for (let seed = 1; seed <= 4; seed++) {
       const expected = await call<Record<string, SessionData>>(stores[1], 'all');
       const ids = Object.keys(expected).sort();
       const all = await call(stores[0], 'all');
-      assert.deepEqual(all, ids.map((each) => expected[each]), `${context}: ${JSON.stringify([all, expected])}`);
+      assert.deepEqual(
+        all,
+        ids.map((each) => expected[each]),
+        `${context}: ${JSON.stringify([all, expected])}`,
+      );
       assert.equal(await call<number>(stores[0], 'length'), ids.length, context);
       for (const each of IDS) if (!ids.includes(each)) drop(each);
       for (const each of ids) {
         const expires = expected[each]?.cookie?.expires;
         const ttl = (await client.get(prefix + each))?.ttl ?? 0;
-        if (expires) assert.ok(Math.abs(new Date(expires).getTime() - Date.now() - ttl) < TOLERANCE_MS, context);
+        if (expires)
+          assert.ok(Math.abs(new Date(expires).getTime() - Date.now() - ttl) < TOLERANCE_MS, context);
         else assert.ok(ttl > DEFAULT_TTL_MS / 2, context);
       }
     }

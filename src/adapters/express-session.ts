@@ -77,7 +77,8 @@ export class KvraftSessionStore extends Store {
   override all(callback: Callback<SessionData[]>): void {
     callbackify(async () => {
       const sessions: SessionData[] = [];
-      for await (const entry of this.#client.range({ prefix: this.#prefix })) sessions.push(JSON.parse(textOf(entry)) as SessionData);
+      for await (const entry of this.#client.range({ prefix: this.#prefix }))
+        sessions.push(JSON.parse(textOf(entry)) as SessionData);
       return sessions;
     })(callback);
   }
@@ -160,7 +161,8 @@ export class KvraftSessionStore extends Store {
       }
       return true;
     } catch (error) {
-      const isConflict = error instanceof KvraftError && ['NOT_FOUND', 'VERSION_MISMATCH'].includes(error.code);
+      const isConflict =
+        error instanceof KvraftError && ['NOT_FOUND', 'VERSION_MISMATCH'].includes(error.code);
       if (origin === null || !isConflict) throw error;
       return false;
     }

@@ -112,8 +112,18 @@ test('a snapshot that follows another at once, which arrived or did not, has all
 });
 
 test('a new transfer does not abort a snapshot that the core has accepted', () => {
-  const node = { id: FOLLOWER, term: 1, role: 'follower', leaderId: 1, commitIndex: 0, pendingSnapshotIndex: 0 };
-  const install = { finish: (done: (error: null) => void) => done(null), abort: () => assert.fail('it was accepted') };
+  const node = {
+    id: FOLLOWER,
+    term: 1,
+    role: 'follower',
+    leaderId: 1,
+    commitIndex: 0,
+    pendingSnapshotIndex: 0,
+  };
+  const install = {
+    finish: (done: (error: null) => void) => done(null),
+    abort: () => assert.fail('it was accepted'),
+  };
   const traffic = new SnapshotTraffic({
     node: Object.assign(node, { step: () => (node.pendingSnapshotIndex = 9) }) as unknown as SnapshotNode,
     store: { beginInstall: () => install } as unknown as Store,
@@ -125,7 +135,16 @@ test('a new transfer does not abort a snapshot that the core has accepted', () =
     onChange: () => undefined,
   });
   const chunk: SnapshotChunk = {
-    ...{ type: 'SnapshotChunk', transfer: 1, seq: 0, term: 1, index: 9, indexTerm: 1, stampMs: 0, last: true },
+    ...{
+      type: 'SnapshotChunk',
+      transfer: 1,
+      seq: 0,
+      term: 1,
+      index: 9,
+      indexTerm: 1,
+      stampMs: 0,
+      last: true,
+    },
     conf: encodeConf({ voters: [1, FOLLOWER], votersOutgoing: [], learners: [], learnersNext: [] }),
     data: new Uint8Array(0),
   };

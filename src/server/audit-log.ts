@@ -137,7 +137,10 @@ export class AuditLog implements Audit {
   async #current(): Promise<FileHandle> {
     const { file: path } = this.#config;
     if (this.#file !== null) {
-      const [own, named] = await Promise.all([this.#file.stat().catch(() => null), stat(path).catch(() => null)]);
+      const [own, named] = await Promise.all([
+        this.#file.stat().catch(() => null),
+        stat(path).catch(() => null),
+      ]);
       if (own !== null && named?.ino === own.ino && named.dev === own.dev) return this.#file;
       await this.#closeFile();
     }

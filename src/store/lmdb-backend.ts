@@ -199,7 +199,10 @@ class LmdbBackend implements StoreBackend {
     this.#cleanups.start();
     files.close(() => {
       if (env === null) remove();
-      else this.#writer.request({ type: 'release', folder }, 'cannot close a state', () => closeEnv(env, remove));
+      else
+        this.#writer.request({ type: 'release', folder }, 'cannot close a state', () =>
+          closeEnv(env, remove),
+        );
     });
   }
 }

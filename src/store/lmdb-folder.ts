@@ -90,10 +90,10 @@ export class LmdbFolder {
   /** Removes a prepared pointer. If that fails, `removeLeftovers` removes it at the next start. */
   discardPointer(name: string): void {
     try {
-    fs.rmSync(this.path(`${POINTER}.${name}`), { force: true });
-} catch {
-// Nothing reads a prepared pointer.
-}
+      fs.rmSync(this.path(`${POINTER}.${name}`), { force: true });
+    } catch {
+      // Nothing reads a prepared pointer.
+    }
   }
 
   /** There is a state but no pointer: nothing is deleted on a guess. */

@@ -30,12 +30,7 @@ export class LmdbInstall implements BackendInstall {
   /** The newest request: what must not call back once the install was aborted. */
   #requestId = 0;
 
-  constructor(
-    folder: LmdbFolder,
-    writer: LmdbWriter,
-    record: PositionRecord,
-    events: LmdbInstallEvents,
-  ) {
+  constructor(folder: LmdbFolder, writer: LmdbWriter, record: PositionRecord, events: LmdbInstallEvents) {
     this.#folder = folder;
     this.#writer = writer;
     this.#record = record;

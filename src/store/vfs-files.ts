@@ -246,7 +246,12 @@ class WrittenFile implements StateFile {
   #syncError: Error | null = null;
   #settling: Done[] = [];
 
-  constructor(all: Pick<VfsFiles, 'waitingBytes'>, operations: InFlight, file: VfsFile | (() => VfsFile), bytes: number) {
+  constructor(
+    all: Pick<VfsFiles, 'waitingBytes'>,
+    operations: InFlight,
+    file: VfsFile | (() => VfsFile),
+    bytes: number,
+  ) {
     this.#all = all;
     this.#operations = operations;
     this.#file = file;
@@ -277,7 +282,8 @@ class WrittenFile implements StateFile {
 
   settle(done: Done): void {
     if (this.#syncError !== null) return done(this.#syncError);
-    const isDurable = typeof this.#file !== 'function' && this.#writes.length === 0 && this.#unsyncedBytes === 0;
+    const isDurable =
+      typeof this.#file !== 'function' && this.#writes.length === 0 && this.#unsyncedBytes === 0;
     if (isDurable || this.#isClosed) return done(null);
     this.#settling.push(done);
     this.#write();

@@ -159,8 +159,8 @@ export class HardStateSlots {
     if (save === undefined) return;
     const { slot, done } = save;
     const fail = (error: Error): void => {
- for (const each of [save, ...this.#queue.splice(0)]) each.done(error);
-};
+      for (const each of [save, ...this.#queue.splice(0)]) each.done(error);
+    };
     this.#file.write([encodeSlot(slot)], positionOf(slot), (writeError) => {
       if (writeError !== null) return fail(writeError);
       this.#file.sync((syncError) => {

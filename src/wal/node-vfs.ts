@@ -66,11 +66,11 @@ export const nodeVfs: Vfs = {
   detach(path) {
     const descriptor = openIfPossible(path);
     try {
- fs.unlinkSync(path);
-} catch (error) {
- if (descriptor !== null) fs.closeSync(descriptor);
- throw error;
-}
+      fs.unlinkSync(path);
+    } catch (error) {
+      if (descriptor !== null) fs.closeSync(descriptor);
+      throw error;
+    }
     // What is not open any more was freed with its name.
     if (descriptor === null) return (done) => nodeClock.defer(done);
     const { size } = fs.fstatSync(descriptor);

@@ -92,20 +92,26 @@ export class ClientThreads {
     this.#isStopping = true;
     for (const timer of this.#restarts.values()) timer.cancel();
     for (const { worker, retry } of this.#threads) {
- retry?.cancel();
- worker.end();
-}
+      retry?.cancel();
+      worker.end();
+    }
   }
 
   /** Resolves with 0 if the port is closed meanwhile. */
-  async #open(number: number, options: ClientPortOptions, accept: Accept, isClosed: () => boolean): Promise<number> {
+  async #open(
+    number: number,
+    options: ClientPortOptions,
+    accept: Accept,
+    isClosed: () => boolean,
+  ): Promise<number> {
     const { count, sharing } = this.#options;
     const { host, alpn, http1 } = options;
     const reusesPort = count > 1 && sharing === 'reuse';
     const port = reusesPort ? await this.#findPort(options) : options.port;
     if (isClosed()) return 0;
     const [first] = this.#threads;
-    if (first === undefined) throw new KvraftError('INVALID_CONFIG', 'no thread for clients is running', { retryable: true });
+    if (first === undefined)
+      throw new KvraftError('INVALID_CONFIG', 'no thread for clients is running', { retryable: true });
     const asked = { port, host, reusesPort, ...(alpn && { alpn }), ...(http1 && { http1 }) };
     this.#ports.set(number, { listen: asked, accept });
     try {
