@@ -43,7 +43,8 @@ const uses = {
   'verification/invariants': ['base', 'raft', 'primary-backup'],
   'verification/linearizability': ['base'],
   'verification/tester': ['base', 'tls', 'wire', 'protocols/text/wire', 'verification/linearizability'],
-  'verification/fuzz': ['base', 'kv', 'wire', 'service', 'listeners', 'protocols'],
+  'verification/generators': ['base', 'kv'],
+  'verification/fuzz': ['base', 'kv', 'wire', 'service', 'listeners', 'protocols', 'verification/generators'],
   'verification/sim': [
     ...[
       'base',
@@ -59,7 +60,7 @@ const uses = {
       'listeners',
       'protocols',
     ],
-    ...['client', 'verification/invariants', 'verification/linearizability'],
+    ...['client', 'verification/generators', 'verification/invariants', 'verification/linearizability'],
   ],
   'web/lab': ['base', 'raft', 'kv', 'net', 'replica', 'verification/sim'],
   'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual'],

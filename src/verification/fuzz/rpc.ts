@@ -2,7 +2,7 @@ import type { Transaction, TransactionStep } from '../../kv/transactions/transac
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
 import { type AccessChange } from '../../kv/access/access-change.ts';
-import { drawOp } from '../../kv/op-draws.ts';
+import { drawOp } from '../generators/op-draws.ts';
 import { table } from '../../kv/operations.ts';
 import { RpcBench, type RpcTestClient } from '../../protocols/rpc/connection.test-support.ts';
 import { decodeAnswer, encodeHello, RPC_PREAMBLE } from '../../protocols/rpc/wire/rpc-handshake.ts';

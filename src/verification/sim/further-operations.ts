@@ -1,5 +1,5 @@
 import type { Prng } from '../../base/prng.ts';
-import { drawOp, type Draws } from '../../kv/op-draws.ts';
+import { drawOp, type Draws } from '../generators/op-draws.ts';
 import { table, type AnyRow } from '../../kv/operations.ts';
 import type { Op } from '../../kv/ops.ts';
 

@@ -3,7 +3,7 @@ import { createPrng, type Prng } from '#dist/base/prng.js';
 import type { AccessChange } from '#dist/kv/access/access-change.js';
 import { encodeCommand, SERVER } from '#dist/kv/commands.js';
 import { EXPIRED } from '#dist/kv/fields.js';
-import { drawOp, type Draws } from '#dist/kv/op-draws.js';
+import { drawOp, type Draws } from '#dist/verification/generators/op-draws.js';
 import { table } from '#dist/kv/operations.js';
 import type { BatchCommand, Op } from '#dist/kv/ops.js';
 import type { KvOptions } from '#dist/kv/options.js';

@@ -1,7 +1,7 @@
-import type { Prng } from '../base/prng.ts';
-import type { FieldKind } from './fields.ts';
-import type { AnyRow, NamedField } from './operations.ts';
-import type { Op } from './ops.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { FieldKind } from '../../kv/fields.ts';
+import type { AnyRow, NamedField } from '../../kv/operations.ts';
+import type { Op } from '../../kv/ops.ts';
 
 /** What operations that are drawn by chance are made of: a value for each kind of field. */
 export type Draws = Readonly<Record<'key' | Exclude<FieldKind, 'boolean' | 'choice'>, () => unknown>>;
