@@ -79,7 +79,7 @@ export class KeySpace {
   /** Whether the machine has to look for its next deadline: whoever changes what has one says so, but for sessions and the history. */
   hasNewDeadlines = true;
   /** The changes that were made together last: those behind one version, up to another. */
-  #transaction = { after: 0, last: 0 };
+  readonly #transaction = { after: 0, last: 0 };
   /** The key that was asked for last, and its name in the storage: the same string is found again faster. */
   #lastKey = '';
   #lastRecordKey = recordKey('');
@@ -220,7 +220,8 @@ export class KeySpace {
 
   /** The next so many changes are made together, and their records name the last one. */
   beginTransaction(changes: number): void {
-    this.#transaction = { after: this.#version, last: this.#version + changes };
+    this.#transaction.after = this.#version;
+    this.#transaction.last = this.#version + changes;
     if (changes > 1) this.#history.transaction = this.#transaction.last;
   }
 

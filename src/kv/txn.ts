@@ -61,6 +61,7 @@ export class Txn {
   readonly #state: TxnState;
   readonly #keys: KeySpace;
   readonly #batch: BatchCommand;
+  readonly #release: number;
   readonly #budget: RewriteBudget;
   readonly #singleMaking: RecordMaking;
   /** Bytes of the values in the batch's results so far. */
@@ -85,6 +86,7 @@ export class Txn {
     this.#state = state;
     this.#keys = state.keys;
     this.#batch = batch;
+    this.#release = release;
     this.#budget = batch.atomic ? state.budgets.atomic : state.budgets.plain;
     this.#singleMaking = { hasHistory: release >= 2, isAtomic: false, allocate: state.passingRecord };
     this.making = this.#singleMaking;
@@ -133,7 +135,7 @@ export class Txn {
     for (const key of keys) this.removeIfExpired(key);
     this.#mode = mode;
     this.#mayDefer = !this.#budget.isUnused;
-    this.making = { hasHistory: this.#singleMaking.hasHistory, isAtomic: isGrouped, allocate: lastingRecord };
+    this.making = { hasHistory: this.#release >= 2, isAtomic: isGrouped, allocate: lastingRecord };
   }
 
   /**
@@ -255,7 +257,8 @@ export class Txn {
     if (charged !== 'ok') return this.abort(failed(charged));
     this.#replyBytes += replyBytes;
     const keys = this.#keys;
-    if (this.#mode !== 'single') keys.beginTransaction(this.version - keys.version);
+    // Before release 3, a single touch took the versions of the last group, which a restart forgets.
+    if (this.#mode !== 'single' || this.#release >= 3) keys.beginTransaction(this.version - keys.version);
     for (const { kind, key, old, record } of this.#writes) {
       if (record === undefined) keys.delete(key, old as Uint8Array);
       else if (kind === 'touch') keys.touch(key, old as Uint8Array, record);
