@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Packr } from 'msgpackr/pack';
 import { bytes, Client, open, register, run, set } from './kv.test-support.ts';
-import { decodeSentOp } from './op-codec.ts';
 import type { Op } from './ops.ts';
 import type { OpResult } from './replies.ts';
 import { oneKey } from './transactions/transaction.ts';
@@ -50,11 +49,33 @@ test('a transaction that reuses the number of another request gets the stored re
   assert.deepEqual([status, Buffer.from(value).toString(), outcome], ['ok', 'not a transaction result', undefined]);
 });
 
-test('a transaction that names a property of a list of choices is not applied', () => {
-  const condition = [bytes('a'), null, 'length', 0, 1];
-  const op = decodeSentOp([17, null, new Packr({ useRecords: false }).pack([[condition], [], []])]);
-  assert(op !== null);
-  assert.equal(repeater(set('a', '1'))(op)?.status, 'not-applied');
+test('no value in any field of a logged transaction makes the state machine throw', () => {
+  const packr = new Packr({ useRecords: false });
+  const [key, all] = [bytes('a'), new Uint8Array()];
+  const condition = [all, null, 0, 1, 0];
+  const steps = [
+    [1, all, null, 0, 1, true, 0, 0, 0, 0, 0],
+    [2, key, key, 0, true],
+    [3, key, bytes('b'), true],
+    [4, [], [], []],
+  ];
+  const strange = ['length', 'map', '1', { toString: 0, valueOf: 0 }, [], [[]], null, true, -1, 0.5, 2n ** 63n, key];
+  const { machine } = open();
+  machine.upgrade(2, 0);
+  const client = new Client(machine);
+  for (const list of [condition, ...steps] as unknown[][]) {
+    for (const [at, original] of list.entries()) {
+      for (const value of strange) {
+        client.batch(0, [set('a', '1'), set('b', '2')]);
+        list[at] = value;
+        const op = [17, null, packr.pack([[condition], steps, steps])];
+        const number = ++client.number;
+        const reply = machine.apply(packr.pack([1, client.session, number, number, false, [op]]), 0);
+        assert.equal(reply.status, 'ok');
+      }
+      list[at] = original;
+    }
+  }
 });
 
 test('from release 3 on, a touch does not depend on whether the server restarted after the last atomic batch', () => {

@@ -6,6 +6,7 @@ import { put } from '../run-op.ts';
 import type { Txn } from '../txn.ts';
 import { selectKeys } from './select-keys.ts';
 import {
+  comparedBy,
   onlyKeyOf,
   type Comparison,
   type FoundKey,
@@ -78,7 +79,8 @@ function holds(txn: Txn, { range, by, relation, operand }: Comparison): boolean 
   let count = 0;
   const holdsForAll = txn.scan(range, (key, record) => {
     count++;
-    return isRelated(foundKey(key, record)[by], relation, operand);
+    // Release 2 decodes any property of the list as a choice, such as its length, so logs may hold one.
+    return comparedBy.includes(by) && isRelated(foundKey(key, record)[by], relation, operand);
   });
   return holdsForAll && (count > 0 || (by !== 'value' && isRelated(0, relation, operand)));
 }

@@ -71,13 +71,13 @@ function stepFields(step: TransactionStep): unknown[] {
 
 /** Null if the bytes are not what `encodeTransaction` made. Values in it alias them. */
 export function decodeTransaction(bytes: Uint8Array): Transaction | null {
-  let fields: unknown;
   try {
-    fields = packr.unpack(bytes);
+    const fields: unknown = packr.unpack(bytes);
+    return Array.isArray(fields) ? parse(fields, limits.transactionDepthMax) : null;
   } catch {
+    // Invalid MessagePack, or a choice that cannot be converted to an index.
     return null;
   }
-  return Array.isArray(fields) ? parse(fields, limits.transactionDepthMax) : null;
 }
 
 function parse(
