@@ -29,7 +29,11 @@ function repeater(...setup: readonly Op[]): (op: Op) => OpResult | undefined {
   new Client(machine).batch(0, setup);
   const session = register(machine);
   return (op) => {
-    const reply = run(machine, { command: 'batch', session, number: 1, lowest: 1, atomic: false, ops: [op] }, 0);
+    const reply = run(
+      machine,
+      { command: 'batch', session, number: 1, lowest: 1, atomic: false, ops: [op] },
+      0,
+    );
     return reply.status === 'ok' ? reply.results[0] : assert.fail(reply.status);
   };
 }
@@ -45,8 +49,8 @@ test('a repeated transaction returns the same result object', () => {
 test('a transaction that reuses the number of another request gets the stored result', () => {
   const send = repeater(set('a', 'not a transaction result'));
   send(touch);
-  const { status, value = [], outcome } = send(putAndGet) ?? {};
-  assert.deepEqual([status, Buffer.from(value).toString(), outcome], ['ok', 'not a transaction result', undefined]);
+  const { status, value = [] } = send(putAndGet) ?? {};
+  assert.deepEqual([status, Buffer.from(value).toString()], ['ok', 'not a transaction result']);
 });
 
 test('no value in any field of a logged transaction makes the state machine throw', () => {
@@ -59,7 +63,20 @@ test('no value in any field of a logged transaction makes the state machine thro
     [3, key, bytes('b'), true],
     [4, [], [], []],
   ];
-  const strange = ['length', 'map', '1', { toString: 0, valueOf: 0 }, [], [[]], null, true, -1, 0.5, 2n ** 63n, key];
+  const strange = [
+    'length',
+    'map',
+    '1',
+    { toString: 0, valueOf: 0 },
+    [],
+    [[]],
+    null,
+    true,
+    -1,
+    0.5,
+    2n ** 63n,
+    key,
+  ];
   const { machine } = open();
   machine.upgrade(2, 0);
   const client = new Client(machine);

@@ -208,17 +208,22 @@ export function decodeResult(
   return readResult(transaction, version, packr.unpack(bytes) as readonly unknown[]);
 }
 
-/** The stored results of a repeated batch, with the results of its transactions decoded. */
+/**
+ * The stored results of a repeated batch. An `outcome` is decoded only when it is read, never while the entry is applied: if a client
+ * reuses the number of a different request, the stored value is arbitrary bytes.
+ */
 export const withOutcomes = (ops: readonly Op[], stored: readonly OpResult[]): OpResult[] =>
   stored.map((result, i) => {
     const op = ops[i];
-    if (op?.op !== 'transaction' || op.transaction === null || result.value === undefined) return result;
-    try {
-      return { ...result, outcome: decodeResult(op.transaction, result.version, result.value) };
-    } catch {
-      // The client reused the number of a different request.
-      return result;
-    }
+    const { version, value } = result;
+    if (op?.op !== 'transaction' || op.transaction === null || value === undefined) return result;
+    const { transaction } = op;
+    return {
+      ...result,
+      get outcome() {
+        return decodeResult(transaction, version, value);
+      },
+    };
   });
 
 function readResult(
