@@ -2,6 +2,8 @@
 // disks and network among them. To be run with --expose-gc and a young generation that holds it all.
 import { PerformanceObserver } from 'node:perf_hooks';
 import { startPattern, type Pattern } from './patterns.ts';
+import { ReadView } from '#dist/service/read-view.js';
+import { Service } from '#dist/service/service.js';
 
 export interface Allocations {
   /** Bytes for each request. */
@@ -23,20 +25,20 @@ function squander(what: unknown): void {
   for (let i = 0; i < Number(waste); i++) kept.push({ what, i });
 }
 
-const cluster = startPattern(pattern, {
-  service: (service) => ({
-    write(ops, ...rest) {
-      for (const op of ops) squander(op);
-      service.write(ops, ...rest);
-    },
-    readBarrier: (deadlineMs, done) => service.readBarrier(deadlineMs, done),
-    get(key) {
-      squander(key);
-      return service.get(key);
-    },
-    stored: (key) => service.stored(key),
-  }),
-});
+if (Number(waste) > 0) {
+  // oxlint-disable-next-line typescript/unbound-method -- called with the objects that they belong to
+  const [{ write }, { get }] = [Service.prototype, ReadView.prototype];
+  Service.prototype.write = function wasting(ops, ...rest) {
+    for (const op of ops) squander(op);
+    write.call(this, ops, ...rest);
+  };
+  ReadView.prototype.get = function wasting(key) {
+    squander(key);
+    return get.call(this, key);
+  };
+}
+
+const cluster = startPattern(pattern);
 let lastCollectionMs = 0;
 const observer = new PerformanceObserver((list) => {
   for (const { startTime } of list.getEntries()) lastCollectionMs = startTime;

@@ -1,8 +1,6 @@
 import { createPrng } from '#dist/base/prng.js';
 import { limits } from '#dist/base/limits.js';
 import { defaultKvOptions } from '#dist/kv/options.js';
-import { insider } from '#dist/service/access/caller.js';
-import { Gate } from '#dist/service/access/gate.js';
 import { Admission } from '#dist/listeners/admission.js';
 import { KvReader, type KvReads } from '#dist/service/kv-reader.js';
 import type { KvService } from '#dist/service/kv-service.js';
@@ -10,7 +8,6 @@ import { defaultInFlightBytesMax, defaultUnsentBytesMax } from '#dist/listeners/
 import { WatchHub } from '#dist/service/watch-hub.js';
 import { TextConnection, type TextConnectionSetup } from '#dist/protocols/text/text-connection.js';
 import { defaultReplicaOptions } from '#dist/replica/options.js';
-import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';
 import type { MachineWorld } from '#dist/verification/sim/machine.js';
 import { SimNetwork } from '#dist/verification/sim/network.js';
 import type { SimProcess } from '#dist/verification/sim/process.js';
@@ -127,20 +124,14 @@ export class GuardCluster {
     });
     for (const server of this.#servers) server.start();
     this.#leader = this.#elect();
-    const { process, session, open } = this.#leader;
-    if (process === null || session === null || open === null) throw new Error('the leader does not run');
+    const { process, service, open } = this.#leader;
+    if (process === null || service === null || open === null) throw new Error('the leader does not run');
     this.#process = process;
     const reads = new KvReader(open.machine, process.clock);
     this.#reads = sabotage.reads?.(reads) ?? reads;
     this.#hub = new WatchHub(this.#reads, process.clock);
     this.#clientSetup = {
-      service: sabotage.service?.(session) ?? session,
-      gate: new Gate({
-        passwords: plainPasswords(process.clock),
-        machine: open.machine,
-        clock: process.clock,
-        readBarrier: (deadlineMs, done) => session.readBarrier(deadlineMs, done),
-      }),
+      service: sabotage.service?.(service) ?? service,
       clock: process.clock,
       admission: new Admission({ clock: process.clock }),
       dialect: textDialects.kvraft,
@@ -169,7 +160,8 @@ export class GuardCluster {
   seed(keys: readonly string[], value: Buffer): void {
     let isDone = false;
     const ops = keys.map((key) => ({ op: 'set', key, value, flags: 0, ttlMs: 0, when: 'always' }) as const);
-    this.#clientSetup.service.write(ops, Number.POSITIVE_INFINITY, ({ ok }) => (isDone = ok), insider);
+    const { service } = this.#leader;
+    service?.write(ops, Number.POSITIVE_INFINITY, ({ ok }) => (isDone = ok), service.self);
     this.#scheduler.runUntil(() => isDone, this.#scheduler.nowMs + ELECTION_MS_MAX);
     if (!isDone) throw new Error('the first keys were not written');
   }

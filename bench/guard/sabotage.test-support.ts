@@ -12,10 +12,11 @@ export function oneAtATime(service: KvService): KvService {
     isBusy = start !== undefined;
     start?.();
   };
-  return {
+  const write = service.write.bind(service);
+  return Object.assign(service, {
     write(ops, deadlineMs, done, caller) {
       waiting.push(() =>
-        service.write(
+        write(
           ops,
           deadlineMs,
           (outcome) => {
@@ -27,21 +28,14 @@ export function oneAtATime(service: KvService): KvService {
       );
       if (!isBusy) next();
     },
-    readBarrier: (deadlineMs, done) => service.readBarrier(deadlineMs, done),
-    get: (key) => service.get(key),
-    stored: (key) => service.stored(key),
-  };
+  } satisfies Partial<KvService>);
 }
 
 /** No sharing of confirmations: every read asks once more for itself. */
 export function readTwice(service: KvService): KvService {
-  return {
-    write: (...call) => service.write(...call),
-    readBarrier: (deadlineMs, done) =>
-      service.readBarrier(deadlineMs, () => service.readBarrier(deadlineMs, done)),
-    get: (key) => service.get(key),
-    stored: (key) => service.stored(key),
-  };
+  const readBarrier = service.readBarrier.bind(service);
+  service.readBarrier = (deadlineMs, done) => readBarrier(deadlineMs, () => readBarrier(deadlineMs, done));
+  return service;
 }
 
 /** Nobody says which keys were changed. */

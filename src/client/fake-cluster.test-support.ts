@@ -1,4 +1,3 @@
-import { gateTo } from '../service/access/gate.test-support.ts';
 import { KvraftError } from '../base/errors.ts';
 import { createPrng, type Prng } from '../base/prng.ts';
 import { KvStateMachine } from '../kv/machine.ts';
@@ -7,7 +6,9 @@ import type { KvOptions } from '../kv/options.ts';
 import type { Reply } from '../kv/replies.ts';
 import { Admission } from '../listeners/admission.ts';
 import { KvReader } from '../service/kv-reader.ts';
-import { RpcService, type EngineStatus } from '../protocols/rpc/rpc-service.ts';
+import { RpcService } from '../protocols/rpc/rpc-service.ts';
+import type { EngineStatus } from '../protocols/rpc/rpc-call.ts';
+import { TestService } from '../service/service.test-support.ts';
 import type {
   HoldOutcome,
   ProposeOutcome,
@@ -134,10 +135,9 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
     this.#cluster = cluster;
     this.#admission = new Admission({ clock });
     this.#service = new RpcService({
-      replicator: this,
-      machine: cluster.machine,
-      reads,
-      gate: gateTo(clock, cluster.machine),
+      // The servers share one state machine, which notifies only one reader.
+      service: Object.assign(new TestService(clock, cluster.machine, this), { reads }),
+      engine: this,
       clock,
       admission: this.#admission,
       serverId: id,

@@ -1,18 +1,23 @@
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
-import type { KvraftError } from '../base/errors.ts';
-import type { Gate } from '../service/access/gate.ts';
+import { KvraftError } from '../base/errors.ts';
 import { longAnswerBytes, type Admission } from './admission.ts';
 import type { Principal } from '../service/access/principal.ts';
-import type { KvService, ReadOutcome, WriteOp, WriteOutcome } from '../service/kv-service.ts';
-import type { RequestHandler } from './request-handler.ts';
+import {
+  AUTHENTICATED,
+  type KvService,
+  type ReadOutcome,
+  type ReadView,
+  type WriteOp,
+  type WriteOutcome,
+} from '../service/kv-service.ts';
+import type { AfterAnswer, RequestHandler } from './request-handler.ts';
 import { OpGroup, type Planner, type RequestGroup, type RequestQueue } from './request-queue.ts';
 
 const NO_OPS: readonly WriteOp[] = [];
 
 export interface GroupExecutionSetup {
   readonly service: KvService;
-  readonly gate: Gate;
   readonly clock: Clock;
   readonly admission: Admission;
   /** A request is answered with an error when it has waited for so long. */
@@ -105,7 +110,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   }
 
   /** As far as that is known. */
-  readonly readBackBytes = (key: string): number => this.#setup.service.get(key)?.value.length ?? 0;
+  readonly readBackBytes = (key: string): number => this.#setup.service.valueBytes(key);
 
   /** For the answer to the next read: a short one may be made where long ones have to wait. */
   #hasCapacityForRead(): boolean {
@@ -124,9 +129,8 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
     const { requests, plans } = this.#current();
     const request = requests[this.#next];
     if (request === undefined || plans[this.#next] === 'other') return 0;
-    const need = this.#handler.needs(request, 'read');
-    if (need === null || need === 'name' || need.key === null) return Infinity;
-    return this.#setup.service.stored(need.key)?.value.length ?? 0;
+    const key = this.#handler.keyOf(request);
+    return key === null ? Infinity : this.#setup.service.valueBytes(key);
   }
 
   #noted(hasCapacity: boolean): boolean {
@@ -160,7 +164,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   #login(): void {
     const { requests, receivedMs } = this.#current();
     const credentials = this.#handler.credentials(requests[0] as Request);
-    this.#setup.gate.enter(this.#principal, credentials, this.#deadlineMs(receivedMs), (refusal) => {
+    this.#setup.service.gate.enter(this.#principal, credentials, this.#deadlineMs(receivedMs), (refusal) => {
       if (this.#handler.answerLogin(this.#take(), refusal) === 'go-on') this.#finish();
       else this.#end();
       this.#host.progressed();
@@ -231,7 +235,9 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
 
   #answerOther(): boolean {
     const request = this.#take();
-    const refusal = this.#refusal(request, 'other');
+    const refusal = this.#handler.needsLogin(request)
+      ? this.#setup.service.check(this.#principal, AUTHENTICATED)
+      : null;
     const after =
       refusal === null
         ? this.#handler.answerOther(request, this.#route)
@@ -245,7 +251,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
       this.#readsWait = true;
       return;
     }
-    this.#setup.service.readBarrier(this.#deadlineMs(this.#current().receivedMs), this.#onBarrier);
+    this.#setup.service.read(this.#principal, this.#deadlineMs(this.#current().receivedMs), this.#onBarrier);
   }
 
   /** As far as there is room: values may be large, and what a few bytes ask for may be many of them. */
@@ -258,14 +264,9 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
         if (!this.#answerOther()) return;
         continue;
       }
-      const ops = outcome.ok ? this.#escalated(outcome.stampMs) : [];
+      const ops = outcome.ok ? this.#escalated(outcome) : NO_OPS;
       if (ops.length > 0) return this.#write(ops, this.#next + ops.length);
-      const request = this.#take();
-      const refusal = outcome.ok ? this.#refusal(request, 'read') : null;
-      const after = this.#handler.answerRead(
-        request,
-        refusal === null ? outcome : { ok: false, error: refusal },
-      );
+      const after = this.#answerRead(this.#take(), outcome);
       if (after === 'end') return void this.#end();
       if (after === 'again') {
         this.#served(--this.#next);
@@ -276,11 +277,11 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   }
 
   /** The operations of the next reads that turn out to be none, in a row. */
-  #escalated(stampMs: number): readonly WriteOp[] {
+  #escalated(view: ReadView): readonly WriteOp[] {
     const { requests, plans } = this.#current();
     let group: OpGroup | null = null;
     for (let at = this.#next; at < requests.length && plans[at] === 'read'; at++) {
-      const op = this.#handler.escalate(requests[at] as Request, stampMs);
+      const op = this.#handler.escalate(requests[at] as Request, view);
       if (op === null) break;
       group ??= new OpGroup();
       if (!group.add(op, this)) break;
@@ -288,16 +289,13 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
     return group?.ops ?? NO_OPS;
   }
 
-  /** Why the client may not have the answer to a request that is no operation. */
-  #refusal(request: Request, plan: 'read' | 'other'): KvraftError | null {
-    if (this.#principal.isFree) return null;
-    const need = this.#handler.needs(request, plan);
-    if (need === null) return null;
-    if (need === 'name' || need.key === null)
-      return this.#principal.refusalOfAny(need === 'name' ? undefined : need.right);
-    const refusal = this.#principal.refusal(need.right, need.key) ?? this.#principal.rateRefusal([need.key]);
-    this.#principal.auditor?.sawRead(need.key, refusal);
-    return refusal;
+  #answerRead(request: Request, outcome: ReadOutcome): AfterAnswer {
+    try {
+      return this.#handler.answerRead(request, outcome);
+    } catch (error) {
+      if (!(error instanceof KvraftError) || error.code === 'STORE_DAMAGED') throw error;
+      return this.#handler.answerRead(request, { ok: false, error });
+    }
   }
 
   #take(): Request {

@@ -1,19 +1,12 @@
 import type { Credentials } from '../wire/credentials.ts';
 import type { KvraftError } from '../base/errors.ts';
-import type { Right } from '../kv/access/permissions.ts';
-import type { ReadOutcome, WriteOp, WriteResult } from '../service/kv-service.ts';
+import type { ReadOutcome, ReadView, WriteOp, WriteResult } from '../service/kv-service.ts';
 
 /**
  * What is to become of a request: an operation for the store; an answer read under a barrier; for `login`, the client shows who he is;
  * or, for `other`, an answer that takes none of these.
  */
 export type Plan = WriteOp | 'read' | 'login' | 'other';
-
-/**
- * What a client needs for an answer: only a name, or to be allowed something: with this key or, where there is none, with some keys at
- * least.
- */
-export type Need = 'name' | { readonly right: Right; readonly key: string | null };
 
 /**
  * `end`: nothing that the client sent after the request is executed, and its connection ends. `again`, of a read: that was a part of the answer;
@@ -34,18 +27,17 @@ export interface RequestHandler<Request, Route = unknown> {
   /** Asked when the turn of the request has come. The route is null when none became known in time. */
   plan(request: Request, route: Route | null): Plan;
   /**
-   * Answers a request by the result of its operation, executed at log time `stampMs`, or by why there is none. Behind
-   * operations that read back, the store is readable.
+   * Answers a request by the result of its operation, executed at log time `stampMs`, or by why there is none.
    */
   answerWrite(request: Request, result: WriteResult | KvraftError, stampMs: number): AfterAnswer;
   /** Asked where the request could be answered as a read: the operation that it takes after all, or null. */
-  escalate(request: Request, stampMs: number): WriteOp | null;
+  escalate(request: Request, view: ReadView): WriteOp | null;
+  /** If the view refuses the read, this is called again with the error, so it must read before it writes a reply. */
   answerRead(request: Request, outcome: ReadOutcome): AfterAnswer;
-  /**
-   * What a request needs that is read, or answered by itself; null: nothing, as it tells nothing of what is stored. Operations have
-   * their needs from their table.
-   */
-  needs(request: Request, plan: 'read' | 'other'): Need | null;
+  /** The one key that a read returns, for flow control; null if it can return more. */
+  keyOf(request: Request): string | null;
+  /** Whether a request with the plan `other` requires authentication. */
+  needsLogin(request: Request): boolean;
   /** Of a request to log in. */
   credentials(request: Request): Credentials;
   /** Null: the client is who he says from here on. */

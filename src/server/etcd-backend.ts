@@ -7,16 +7,14 @@ const ID_DIGITS = 13;
 
 /** What the clients of etcd get their answers from. */
 export function etcdBackend(context: ListenerContext): EtcdBackend {
-  const { clock, gate, machine, reads, service, replicator, own, config } = context;
+  const { clock, machine, service, replicator, own, config } = context;
   const memberId = memberIdOf(own.id);
   /** 0 as long as the cluster is not founded. */
   let clusterId = 0;
   return {
-    ...{ clock, gate, machine, reads, service, requestTimeoutMs: config.requestTimeoutMs },
+    ...{ clock, service, requestTimeoutMs: config.requestTimeoutMs },
     compacts: config.etcdCompacts,
     cluster: etcdCluster(context),
-    propose: (command, deadlineMs, done) => replicator.propose(command, deadlineMs, done),
-    logTimeMs: () => Math.floor(replicator.logTimeMs),
     header(revision = revisionOf(machine.version)) {
       if (clusterId === 0)
         clusterId = Number.parseInt(replicator.status().clusterId.slice(0, ID_DIGITS) || '0', 16);

@@ -13,5 +13,4 @@ export const etcdCluster = ({ admin, config, measured, replicator }: ListenerCon
   change: (change, caller) => admin.request('cluster-change', { change, isTrial: false }, caller),
   program: programVersion,
   clusterId: () => replicator.status().clusterId,
-  holdState: (stale, deadlineMs, done) => replicator.holdState(stale, deadlineMs, done),
 });

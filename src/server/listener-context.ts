@@ -1,18 +1,18 @@
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
-import type { Gate } from '../service/access/gate.ts';
 import type { Principal } from '../service/access/principal.ts';
 import type { Admission } from '../listeners/admission.ts';
-import type { KvReads } from '../service/kv-reader.ts';
 import type { KvService } from '../service/kv-service.ts';
-import type { RpcService, RpcServiceOptions } from '../protocols/rpc/rpc-service.ts';
+import type { RpcService } from '../protocols/rpc/rpc-service.ts';
 import type { Tls } from '../tls/tls.ts';
 import type { Admin } from './admin/admin.ts';
 import type { ClusterConfig, ServerConfig } from './config.ts';
 import type { Directory } from './directory.ts';
 import type { MeasuredParts } from './metrics.ts';
 import type { ServerStatus } from './status.ts';
+import type { RpcServiceOptions } from '../protocols/rpc/rpc-call.ts';
+import type { ServiceSetup } from '../service/service.ts';
 
 /** What the listeners of a server are made from. */
 export interface ListenerContext {
@@ -24,15 +24,13 @@ export interface ListenerContext {
   readonly logger: Logger;
   /** One for all listeners of the server. */
   readonly admission: Admission;
-  /** What connections want that have no session of their own. */
   readonly service: KvService;
-  readonly gate: Gate;
-  readonly reads: KvReads;
   readonly rpc: RpcService;
-  readonly replicator: RpcServiceOptions['replicator'] & {
-    readonly term: number;
-    readonly isRefusing: boolean;
-  };
+  readonly replicator: ServiceSetup['replica'] &
+    RpcServiceOptions['engine'] & {
+      readonly term: number;
+      readonly isRefusing: boolean;
+    };
   readonly machine: KvStateMachine;
   /** In Prometheus' text format. */
   readonly metrics: (principal: Principal | null) => string;

@@ -45,11 +45,10 @@ type Maker<P extends Protocol> = (
 /** How a listener of each protocol is made. */
 const makers: { readonly [P in Protocol]: Maker<P> } = {
   text: ({ dialect: name, port }, context) => {
-    const { config, own, clock, logger, admission, service, gate, rpc, entrance, threads } = context;
+    const { config, own, clock, logger, admission, service, rpc, entrance, threads } = context;
     const dialect = textDialects[name];
     return textListener({
       service,
-      gate,
       clock,
       logger,
       admission,
@@ -68,12 +67,12 @@ const makers: { readonly [P in Protocol]: Maker<P> } = {
   rpc: ({ port }, { own, clock, logger, admission, rpc: service, entrance: tls, threads }) =>
     rpcListener({ service, clock, logger, admission, port, host: own.bind, tls, threads }),
   memcached: ({ port }, context) => {
-    const { config, own, clock, logger, admission, service, gate, reads, entrance: tls, threads } = context;
+    const { config, own, clock, logger, admission, service, entrance: tls, threads } = context;
     const { keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
     const limits = { keyBytesMax, valueBytesMax, requestTimeoutMs };
     const facts = memcachedFacts(port, context);
     const host = own.bind;
-    const parts = { service, gate, reads, clock, logger, admission };
+    const parts = { service, clock, logger, admission };
     return memcachedListener({ ...parts, port, host, tls, threads, facts, ...limits });
   },
   http: ({ port }, context) => {
@@ -85,8 +84,6 @@ const makers: { readonly [P in Protocol]: Maker<P> } = {
       logger,
       admission,
       service,
-      gate,
-      reads,
       replicator,
       entrance: tls,
       threads,
@@ -94,10 +91,8 @@ const makers: { readonly [P in Protocol]: Maker<P> } = {
     const { keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
     return new HttpListener({
       service,
-      gate,
       cookie: new LoginCookie(() => replicator.status().clusterId),
-      reads,
-      logTimeMs: () => replicator.logTimeMs,
+      reads: service.reads,
       clock,
       logger,
       admission,

@@ -7,11 +7,9 @@ import { KvStateMachine } from '../kv/machine.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { Admission } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
-import { Gate } from '../service/access/gate.ts';
-import { KvReader } from '../service/kv-reader.ts';
 import { RpcService, type AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
 import { halfRestored } from '../kv/restore.ts';
-import { ServerSession } from '../service/server-session.ts';
+import { Service } from '../service/service.ts';
 import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
 import { TcpTransport, type TcpTransportOptions } from '../net/tcp-transport.ts';
 import { openPrimaryBackup, type OpenPrimaryBackup } from '../replica/open-primary-backup.ts';
@@ -252,20 +250,17 @@ class Server implements OpenServer {
     this.#exceptions = ground.exceptions;
     const onException = ground.exceptions.report;
     this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull, onException });
-    const reads = new KvReader(machine, nodeClock);
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
-    const gate = new Gate({
+    const service = new Service({
+      replica,
       machine,
       audit: this.#audit,
       passwords: this.#passwords,
       clock: nodeClock,
-      readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
     });
     this.#rpc = new RpcService({
-      replicator: replica,
-      machine,
-      reads,
-      gate,
+      service,
+      engine: replica,
       clock: nodeClock,
       admission: this.#admission,
       serverId,
@@ -291,7 +286,8 @@ class Server implements OpenServer {
       transport,
       audit: this.#audit,
       admission: this.#admission,
-      leaseHolders: gate.leaseHolders,
+      service,
+      leaseHolders: service.gate.leaseHolders,
       rpc: this.#rpc,
       status: () => this.status(),
     });
@@ -302,9 +298,7 @@ class Server implements OpenServer {
       clock: nodeClock,
       logger,
       admission: this.#admission,
-      service: new ServerSession(replica, machine, nodeClock),
-      gate,
-      reads,
+      service,
       rpc: this.#rpc,
       replicator: replica,
       machine,

@@ -1,10 +1,12 @@
 import { KvraftError } from '../base/errors.ts';
 import { leavesNothing, readsBack } from '../kv/operations.ts';
-import type { Caller } from './access/caller.ts';
-import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './kv-service.ts';
+import type { Principal } from './access/principal.ts';
+import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.ts';
 
 /** Writes that somebody waits for together. */
 export interface Call {
+  /** A call is also a request to the policy. */
+  readonly type: 'write';
   readonly ops: readonly WriteOp[];
   /** Of operations before these, which went in earlier batches. */
   readonly results: readonly WriteResult[];
@@ -15,7 +17,7 @@ export interface Call {
   readonly endsBatch: boolean;
   readonly deadlineMs: number;
   readonly done: (outcome: WriteOutcome) => void;
-  readonly caller: Caller;
+  readonly principal: Principal;
   /** The version of users and roles when somebody looked whether he may do it. */
   readonly checkedAt: number;
   /** Since when somebody waits, on the monotonic clock. */
@@ -25,7 +27,7 @@ export interface Call {
 }
 
 /** Who asks, when he did, and when somebody looked whether he may. */
-type Asked = Pick<Call, 'caller' | 'checkedAt' | 'beganMs' | 'terms'>;
+type Asked = Pick<Call, 'principal' | 'checkedAt' | 'beganMs' | 'terms'>;
 
 const NONE: readonly WriteResult[] = [];
 
@@ -33,11 +35,12 @@ export function callOf(
   ops: readonly WriteOp[],
   deadlineMs: number,
   done: (outcome: WriteOutcome) => void,
-  { caller, checkedAt, beganMs, terms }: Asked,
+  { principal, checkedAt, beganMs, terms }: Asked,
   results = NONE,
 ): Call {
   // Without a spread, which would cost as much as all else here.
   const call = {
+    type: 'write' as const,
     ops,
     results,
     bytes: 0,
@@ -45,7 +48,7 @@ export function callOf(
     endsBatch: false,
     deadlineMs,
     done,
-    caller,
+    principal,
     checkedAt,
     beganMs,
     terms,
@@ -86,15 +89,22 @@ export function answer(calls: readonly Call[], results: readonly WriteResult[], 
       const known = [...earlier, ...own.slice(0, executed)];
       deferred.push(callOf(ops.slice(executed), deadlineMs, done, call, known));
     } else {
-      done({ ok: true, results: earlier.length === 0 ? own : [...earlier, ...own], stampMs });
+      call.principal.guard.run(done, {
+        ok: true,
+        results: earlier.length === 0 ? own : [...earlier, ...own],
+        stampMs,
+      });
     }
   }
   return deferred;
 }
 
 /** Whatever is said of the operations that are left: if there were others, these were executed. */
-export function fail({ results, done }: Call, error: KvraftError): void {
+export function fail({ results, done, principal }: Call, error: KvraftError): void {
   const { code, message, retryable } = error;
   const unsure = { outcome: 'unknown', retryable, cause: error } as const;
-  done({ ok: false, error: results.length === 0 ? error : new KvraftError(code, message, unsure) });
+  principal.guard.run(done, {
+    ok: false,
+    error: results.length === 0 ? error : new KvraftError(code, message, unsure),
+  });
 }

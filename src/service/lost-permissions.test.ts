@@ -7,9 +7,8 @@ import { MemoryStorage } from '../kv/memory-storage.ts';
 import { ManualClock } from '../protocols/text/connection.test-support.ts';
 import type { Reply } from '../kv/replies.ts';
 import type { Replicator } from '../replica/replicator.ts';
-import { gateTo } from './access/gate.test-support.ts';
 import type { WriteOutcome } from './kv-service.ts';
-import { ServerSession } from './server-session.ts';
+import { TestService } from './service.test-support.ts';
 
 test('each of several writes that may not be done says why, also where the right to it was lost meanwhile', () => {
   const clock = new ManualClock();
@@ -36,11 +35,11 @@ test('each of several writes that may not be done says why, also where the right
     readBarrier: (_deadlineMs, done) => clock.defer(() => done({ ok: true, stampMs: machine.stampMs })),
     leaderServer: () => null,
   };
-  const app = gateTo(clock, machine).principal({ address: '', certificate: 'app' });
+  const service = new TestService(clock, machine, replicator);
+  const app = service.gate.principal({ address: '', certificate: 'app' });
   const outcomes: WriteOutcome[] = [];
   const writes = ['a', 'b', 'c'].map((key) => set(key, ''));
-  const session = new ServerSession(replicator, machine, clock);
-  session.write(writes, 10_000, (outcome) => outcomes.push(outcome), app);
+  service.write(writes, 10_000, (outcome) => outcomes.push(outcome), app);
   while (outcomes.length === 0) clock.advance(1);
   const [outcome] = outcomes;
   assert.ok(outcome?.ok);

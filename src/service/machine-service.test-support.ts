@@ -3,27 +3,32 @@ import type { KvraftError } from '../base/errors.ts';
 import { encodeCommand } from '../kv/commands.ts';
 import { KvStateMachine } from '../kv/machine.ts';
 import { MemoryStorage } from '../kv/memory-storage.ts';
-import type { Caller } from './access/caller.ts';
-import type { KvService, ReadOutcome, ReadRecord, WriteOp, WriteOutcome, WriteTerms } from './kv-service.ts';
+import type { Clock } from '../base/clock.ts';
+import { nodeClock } from '../base/node-clock.ts';
+import type { ReadOutcome } from '../replica/replicator.ts';
+import type { Call } from './calls.ts';
+import type { ReadRecord } from './requests.ts';
+import { TestService } from './service.test-support.ts';
 
 type Done<Outcome> = (outcome: Outcome) => void;
 
 /** One replica's state machine as a service that answers when it is told to. Its log time stands
  * still unless it is set. */
-export class MachineService implements KvService {
-  readonly machine = new KvStateMachine(new MemoryStorage());
+export class MachineService extends TestService {
+  readonly machine: KvStateMachine;
+  /** Called when a write or a read starts to wait. */
+  onRequest: () => void = () => undefined;
   readonly #session: number;
-  readonly #writes: {
-    readonly ops: readonly WriteOp[];
-    readonly done: Done<WriteOutcome>;
-    readonly terms: WriteTerms;
-  }[] = [];
+  readonly #writes: Call[] = [];
   readonly #reads: Done<ReadOutcome>[] = [];
   /** Log time. */
   stampMs = 1_000;
   #number = 0;
 
-  constructor() {
+  constructor(clock: Clock = nodeClock) {
+    const machine = new KvStateMachine(new MemoryStorage());
+    super(clock, machine);
+    this.machine = machine;
     this.machine.load();
     const reply = this.machine.apply(encodeCommand({ command: 'register' }), this.stampMs);
     assert(reply.status === 'registered', 'the first session has room');
@@ -43,26 +48,22 @@ export class MachineService implements KvService {
     return this.#writes.length + this.#reads.length === 0;
   }
 
-  write(
-    ops: readonly WriteOp[],
-    _deadlineMs: number,
-    done: Done<WriteOutcome>,
-    _caller?: Caller,
-    terms: WriteTerms = {},
-  ): void {
-    this.#writes.push({ ops, done, terms });
+  override get logTimeMs(): number {
+    return this.stampMs;
   }
 
-  readBarrier(_deadlineMs: number, done: Done<ReadOutcome>): void {
+  protected override enqueue(call: Call): void {
+    this.#writes.push(call);
+    this.onRequest();
+  }
+
+  override readBarrier(_deadlineMs: number, done: Done<ReadOutcome>): void {
     this.#reads.push(done);
+    this.onRequest();
   }
 
   get(key: string): ReadRecord | undefined {
     return this.machine.get(key);
-  }
-
-  stored(key: string): ReadRecord | undefined {
-    return this.machine.stored(key);
   }
 
   /** Has the machine drop what is due, as a leader does. */
@@ -84,7 +85,7 @@ export class MachineService implements KvService {
       return;
     }
     const { ops, done, terms } = write;
-    const { isAtomic: atomic = false, fence } = terms;
+    const { isAtomic: atomic = false, fence } = terms ?? {};
     const number = ++this.#number;
     const batch = {
       command: 'batch',

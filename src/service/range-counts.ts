@@ -1,5 +1,5 @@
 import type { KeyRange } from '../kv/transactions/transaction.ts';
-import type { KvReads } from './kv-reader.ts';
+import type { KvStateMachine } from '../kv/machine.ts';
 
 /** Shorter ranges are counted anew each time: that is exact also in the moment when time has just ended some of their keys. */
 const COUNT_MIN = 1_000;
@@ -12,7 +12,7 @@ const CHANGES_MAX = 10_000;
  * counts its objects all the time: to walk over all of them for that would take more than the lists themselves.
  */
 export class RangeCounts {
-  readonly #reads: KvReads;
+  readonly #machine: KvStateMachine;
   /** The one that was asked for last is the last. */
   readonly #known = new Map<string, { readonly version: number; readonly count: number }>();
 
@@ -22,13 +22,13 @@ export class RangeCounts {
    */
   #unsettled = -1;
 
-  constructor(reads: KvReads) {
-    this.#reads = reads;
+  constructor(machine: KvStateMachine) {
+    this.#machine = machine;
   }
 
   /** How many keys the range had at this version; null: it is to be counted. */
   find(range: KeyRange, at: number): number | null {
-    if (this.#reads.count === null) this.#unsettled = this.#reads.version;
+    if (this.#machine.readableCount === null) this.#unsettled = this.#machine.version;
     const known = this.#known.get(nameOf(range));
     if (known === undefined || known.version > at) return null;
     // Where more was changed, it takes less to count.
@@ -58,7 +58,7 @@ export class RangeCounts {
   #growth({ start, end }: KeyRange, since: number, through: number): number | null {
     let growth = 0;
     for (let next = since + 1; next <= through;) {
-      const changes = this.#reads.changes(next, through + 1 - next, Infinity, { withPrevious: true });
+      const changes = this.#machine.changes(next, through + 1 - next, Infinity, { withPrevious: true });
       if (changes === 'compacted' || changes.length === 0) return null;
       for (const { type, key, previous } of changes) {
         if (type === 'flush') return null;

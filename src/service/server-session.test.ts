@@ -9,8 +9,8 @@ import { MemoryStorage } from '../kv/memory-storage.ts';
 import type { BatchCommand, Op, SetOp } from '../kv/ops.ts';
 import type { Reply } from '../kv/replies.ts';
 import type { ProposeOutcome, ReadOutcome, Replicator } from '../replica/replicator.ts';
-import type { WriteOutcome } from './kv-service.ts';
-import { ServerSession } from './server-session.ts';
+import type { ReadRecord, WriteOutcome } from './kv-service.ts';
+import { TestService } from './service.test-support.ts';
 
 interface Proposed {
   readonly command: Command;
@@ -28,7 +28,7 @@ class Bench implements Replicator<Reply> {
     longValueBytes: 100,
     rewrittenBytesMax: 1_000,
   });
-  readonly session: ServerSession;
+  readonly service: TestService;
   #deferred: (() => void)[] = [];
   #timers: { readonly atMs: number; readonly callback: () => void }[] = [];
 
@@ -43,7 +43,7 @@ class Bench implements Replicator<Reply> {
       defer: (callback) => this.#deferred.push(callback),
       nextTurn: (callback) => this.#deferred.push(callback),
     };
-    this.session = new ServerSession(this, this.machine, clock);
+    this.service = new TestService(clock, this.machine, this);
   }
 
   propose(bytes: Uint8Array, deadlineMs: number, done: (outcome: ProposeOutcome<Reply>) => void): void {
@@ -90,8 +90,19 @@ class Bench implements Replicator<Reply> {
 
   write(key: string, deadlineMs = 500): WriteOutcome[] {
     const outcomes: WriteOutcome[] = [];
-    this.session.write([set(key)], deadlineMs, (outcome) => outcomes.push(outcome));
+    this.service.write([set(key)], deadlineMs, (outcome) => outcomes.push(outcome));
     return outcomes;
+  }
+
+  get(key: string): ReadRecord | undefined {
+    let record: ReadRecord | undefined;
+    this.service.read(
+      this.service.self,
+      0,
+      (view) => void (record = view.ok ? view.get(key) : undefined),
+      true,
+    );
+    return record;
   }
 
   /** The batch that was proposed last. */
@@ -112,7 +123,7 @@ test('an operation that the cluster does not know yet is refused, but not by a s
   const bench = new Bench();
   const getset: Op = { op: 'getset', key: 'a', value: Buffer.from('b') };
   const outcomes: WriteOutcome[] = [];
-  const ask = (): void => bench.session.write([getset], 500, (outcome) => outcomes.push(outcome));
+  const ask = (): void => bench.service.write([getset], 500, (outcome) => outcomes.push(outcome));
   const confirm = (): void => bench.reads.shift()?.({ ok: true, stampMs: 0 });
   ask();
   assert.equal(outcomes.length, 0, 'this server may be behind');
@@ -181,8 +192,8 @@ test('nothing is executed between an operation that reads back and its callback'
   bench.write('a');
   const seen: unknown[] = [];
   for (let i = 0; i < 2; i++) {
-    bench.session.write([visit], 500, (outcome) => {
-      const record = bench.session.get('a');
+    bench.service.write([visit], 500, (outcome) => {
+      const record = bench.get('a');
       assert.ok(outcome.ok);
       seen.push([outcome.results[0]?.version, record?.version, record?.expiresAtMs, outcome.stampMs]);
     });
@@ -204,11 +215,11 @@ test('a key with a lease is read as one that expires with it', () => {
     { op: 'lease-grant', ttlMs: 50 },
     { ...put, key: 'a', lease: 1 },
   ] satisfies Op[]) {
-    bench.session.write([op], 500, (outcome) => assert.ok(outcome.ok));
+    bench.service.write([op], 500, (outcome) => assert.ok(outcome.ok));
     bench.turn();
     bench.nextBatch();
   }
-  assert.equal(bench.session.get('a')?.expiresAtMs, 50);
+  assert.equal(bench.get('a')?.expiresAtMs, 50);
 });
 
 test('batches are numbered in order and name the lowest that is not answered', () => {
@@ -349,12 +360,12 @@ test('a batch whose fate is open is never executed behind one that was asked for
 
 /** What appending to a value of 400 bytes comes to, ten times in one call: two fit into an entry. */
 function appendToLong(bench: Bench): WriteOutcome[] {
-  bench.session.write([append('long', 'x'.repeat(400))], 500, () => undefined);
+  bench.service.write([append('long', 'x'.repeat(400))], 500, () => undefined);
   bench.turn();
   bench.nextBatch();
   const outcomes: WriteOutcome[] = [];
   const ops = Array.from({ length: 10 }, (_, i) => append('long', String(i)));
-  bench.session.write(ops, 500, (outcome) => outcomes.push(outcome));
+  bench.service.write(ops, 500, (outcome) => outcomes.push(outcome));
   return outcomes;
 }
 
@@ -362,12 +373,12 @@ function appendToLong(bench: Bench): WriteOutcome[] {
 function removeLong(bench: Bench, count: number): WriteOutcome[] {
   const keys = Array.from({ length: count }, (_, i) => `long-${i}`);
   const writes = keys.map((key) => ({ ...set(key), value: Buffer.alloc(400) }));
-  bench.session.write(writes, 500, () => undefined);
+  bench.service.write(writes, 500, () => undefined);
   bench.turn();
   bench.nextBatch();
   const outcomes: WriteOutcome[] = [];
   const removals = keys.map((key) => remove(key));
-  bench.session.write(removals, 500, (outcome) => outcomes.push(outcome));
+  bench.service.write(removals, 500, (outcome) => outcomes.push(outcome));
   return outcomes;
 }
 
@@ -422,7 +433,7 @@ test('writes of long values that were deferred go on, however many others take a
   const outcomes = removeLong(bench, 5);
   const short = Array.from({ length: 4_096 }, (_, i) => set(`short-${i}`));
   const others = (count: number): void => {
-    for (let i = 0; i < count; i++) bench.session.write(short, 500, () => undefined);
+    for (let i = 0; i < count; i++) bench.service.write(short, 500, () => undefined);
   };
   others(20);
   bench.turn();
@@ -440,7 +451,7 @@ test('appends to a long value come to an end, oldest first, however many more th
   bench.turn();
   for (let round = 0; first.length === 0; round++) {
     assert.ok(round < 8, 'two are done in a round');
-    for (let i = 0; i < 4; i++) bench.session.write([append('long', 'z')], 500, () => undefined);
+    for (let i = 0; i < 4; i++) bench.service.write([append('long', 'z')], 500, () => undefined);
     bench.pass(1);
     bench.nextBatch();
   }

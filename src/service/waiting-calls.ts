@@ -2,7 +2,7 @@ import { KvraftError } from '../base/errors.ts';
 import { RingQueue } from '../base/ring-queue.ts';
 import { isKeyOp } from '../kv/ops.ts';
 import { fail, type Call } from './calls.ts';
-import type { WriteOp } from './kv-service.ts';
+import type { WriteOp } from './requests.ts';
 
 /**
  * Operations and bytes of one batch; a single write always fits. Several batches share an entry of the log: the C library has longer pieces of

@@ -4,6 +4,8 @@ import { ReadScope } from './access/read-scope.ts';
 import type { Principal } from './access/principal.ts';
 import type { KvReads } from './kv-reader.ts';
 import type { Watcher, WatchHub } from './watch-hub.ts';
+import { rangeOf } from '../kv/access/permissions.ts';
+import type { AccessRequest } from './requests.ts';
 
 /** What all watches of a server have in common. */
 export interface WatchingParts {
@@ -12,6 +14,7 @@ export interface WatchingParts {
   /** Changes are to tell what was there before. */
   readonly withPrevious?: boolean;
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
+  check(principal: Principal, request: AccessRequest): KvraftError | null;
 }
 
 /** What is watched, and for whom. */
@@ -88,7 +91,13 @@ export class Watching<F extends Found = Found> implements Watcher {
 
   start(): void {
     const { principal, prefixes } = this.#watched;
-    for (const prefix of prefixes) principal.auditor?.sawReads('watch', prefix);
+    for (const prefix of prefixes)
+      this.#parts.check(principal, {
+        type: 'range',
+        action: 'watch',
+        range: rangeOf(prefix),
+        isPartial: true,
+      });
     if (this.#scope.needsNewest || this.#refusal() !== null) this.#askAnew();
     else this.#parts.hub.add(this);
     if (this.#isAhead) this.#confirm();

@@ -20,7 +20,7 @@ const hasTools = has('memccat', '--version');
 async function serve(t: TestContext): Promise<{ readonly store: GuardedStore; readonly address: string }> {
   const store = new GuardedStore(nodeClock);
   const listener = memcachedListener({
-    ...{ service: store.session, gate: store.gate, reads: store.reads },
+    ...{ service: store.service },
     ...{ clock: nodeClock, logger: silentLogger, admission: new Admission({ clock: nodeClock }) },
     ...{ port: 0, host: '127.0.0.1', keyBytesMax: 250, valueBytesMax: 1_000, requestTimeoutMs: 10_000 },
     facts: { general: () => [['pid', 7]], settings: () => [], items: () => store.machine.keyCount },

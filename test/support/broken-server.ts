@@ -1,11 +1,11 @@
 // `kvraft` with a fault: the first argument says which, the rest is the command line.
 import { main } from '#dist/cli/main.js';
-import { ServerSession } from '#dist/service/server-session.js';
+import { Service } from '#dist/service/service.js';
 import type { WriteOp } from '#dist/service/kv-service.js';
 import { TextReplies } from '#dist/protocols/text/wire/text-replies.js';
 
-// oxlint-disable-next-line typescript/unbound-method -- called with the session that it belongs to
-const { write } = ServerSession.prototype;
+// oxlint-disable-next-line typescript/unbound-method -- called with the service that it belongs to
+const { write } = Service.prototype;
 let writes = 0;
 
 const faults: Record<string, () => void> = {
@@ -17,27 +17,27 @@ const faults: Record<string, () => void> = {
     };
   },
   'loses-writes': () => {
-    ServerSession.prototype.write = function losing(ops, deadlineMs, done) {
-      if (++writes % 10 !== 0) return write.call(this, ops, deadlineMs, done);
+    Service.prototype.write = function losing(ops, deadlineMs, done, principal) {
+      if (++writes % 10 !== 0) return write.call(this, ops, deadlineMs, done, principal);
       const results = ops.map(() => ({ status: 'ok', version: 2 ** 40 + writes }) as const);
       setImmediate(() => done({ ok: true, results, stampMs: 0 }));
     };
   },
   'ignores-versions': () => {
-    ServerSession.prototype.write = function ignoring(ops, deadlineMs, done) {
+    Service.prototype.write = function ignoring(ops, deadlineMs, done, principal) {
       const always = ops.map((op): WriteOp => (op.op === 'cas' ? { ...op, op: 'set', when: 'always' } : op));
-      write.call(this, always, deadlineMs, done);
+      write.call(this, always, deadlineMs, done, principal);
     };
   },
   'answers-alone': () => {
-    ServerSession.prototype.write = function alone(ops, deadlineMs, done) {
-      write.call(this, ops, deadlineMs, () => undefined);
+    Service.prototype.write = function alone(ops, deadlineMs, done, principal) {
+      write.call(this, ops, deadlineMs, () => undefined, principal);
       const results = ops.map(() => ({ status: 'ok', version: ++writes }) as const);
       setImmediate(() => done({ ok: true, results, stampMs: 0 }));
     };
   },
   'reads-its-own-copy': () => {
-    ServerSession.prototype.readBarrier = function local(_deadlineMs, done) {
+    Service.prototype.readBarrier = function local(_deadlineMs, done) {
       setImmediate(() => done({ ok: true, stampMs: 0 }));
     };
   },

@@ -9,6 +9,8 @@ export interface Call<Response> {
   readonly principal: Principal;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
+  /** The server makes this call to continue a request that was counted and audited. */
+  readonly isStep?: boolean;
   answer(response: Draft<Response>): void;
   /** Calls back as soon as there is room for an answer that may be large. */
   whenCapacity(callback: () => void): void;

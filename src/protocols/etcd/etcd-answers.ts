@@ -14,7 +14,7 @@ import type { EtcdBackend } from './etcd-backend.ts';
 /** What answers each service; methods that are left out are answered with UNIMPLEMENTED. */
 export function etcdAnswers(backend: EtcdBackend): AllAnswers {
   const kv = kvAnswers(backend);
-  const candidacy = new Candidacy(kv, backend, new KeyChanges(backend.reads));
+  const candidacy = new Candidacy(kv, backend, new KeyChanges(backend.service.reads));
   return {
     'etcdserverpb.KV': kv,
     'etcdserverpb.Watch': watchAnswers(backend),

@@ -1,4 +1,3 @@
-import type { StateHolder } from '../../replica/replicator.ts';
 import type { AdminCaller, MemberChange, ServerEntry } from '../../service/admin.ts';
 
 /** The part of a server's status that etcd clients see. */
@@ -17,7 +16,7 @@ export interface EtcdStatus {
 }
 
 /** The administrative requests of the etcd API. Each checks the caller's permission, and rejects only with a `KvraftError`. */
-export interface EtcdCluster extends StateHolder {
+export interface EtcdCluster {
   /** Of member URLs. */
   readonly scheme: 'http' | 'https';
   /** Requires a login. */

@@ -43,7 +43,8 @@ const HTTP2_BEGINNING = PREFACE.toString('latin1', 0, 3);
 /** Serves etcd's protocol on one port: gRPC by HTTP/2, and JSON by any version of HTTP. */
 export function etcdListener(options: EtcdListenerOptions): Listener {
   const { backend, counts, logger, admission, port, host, tls, threads = null, pages, hosts } = options;
-  const { clock, gate, requestTimeoutMs } = backend;
+  const { clock, service, requestTimeoutMs } = backend;
+  const { gate } = service;
   const methods = grpcMethods(etcdAnswers(backend), counts);
   const gateway = new Gateway({ methods, clock, requestTimeoutMs, pages, hosts });
   const setup: GrpcConnectionSetup = { methods, gateway, counts, gate, clock, admission, requestTimeoutMs };

@@ -3,14 +3,12 @@ import { once } from 'node:events';
 import { connect, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { Admission } from '../../listeners/admission.ts';
 import { SocketListener } from '../../listeners/socket-listener.ts';
 import { threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
-import type { HoldOutcome } from '../../replica/replicator.ts';
 import type { MemberChange } from '../../service/admin.ts';
 import type { AllAnswers } from './calls.ts';
 import { revisionOf, type EtcdBackend } from './etcd-backend.ts';
@@ -43,15 +41,10 @@ type ResponseOf<M> =
 export function backendOf(store: GuardedStore): EtcdBackend {
   return {
     clock: nodeClock,
-    gate: store.gate,
-    machine: store.machine,
-    reads: store.reads,
-    service: store.session,
+    service: store.service,
     requestTimeoutMs: 30_000,
     compacts: true,
     cluster: new LoneMember(),
-    propose: (command, deadlineMs, done) => store.propose(command, deadlineMs, done),
-    logTimeMs: () => store.logTimeMs,
     header: (revision = revisionOf(store.machine.version)) => ({
       ...{ cluster_id: 11, member_id: 1, revision, raft_term: 2 },
     }),
@@ -85,10 +78,6 @@ export class LoneMember implements EtcdCluster {
   clusterId(): string {
     return 'b';
   }
-
-  holdState(_stale: boolean, _deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
-    nodeClock.defer(() => done({ ok: false, error: new KvraftError('OVERLOADED', 'it has no disk') }));
-  }
 }
 
 export function openStore(): GuardedStore {
@@ -102,7 +91,7 @@ export function openStore(): GuardedStore {
 export const put = (store: GuardedStore, key: string, value: string, lease = 0): Promise<void> =>
   new Promise((resolve) => {
     const record = { value: bytesOf(value), flags: 0, ttlMs: 0, lease };
-    store.session.write([{ op: 'set', key, when: 'always', ...record }], Infinity, () => resolve());
+    store.service.write([{ op: 'set', key, when: 'always', ...record }], Infinity, () => resolve());
   });
 
 /** Serves what is answered so, on a port of its own. */

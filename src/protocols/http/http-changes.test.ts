@@ -270,14 +270,14 @@ test('no stream is kept for a client who has left before it was known who he is'
   const asked = new Promise<Parameters<typeof enter>>((resolve) => {
     store.gate.enter = (...call) => resolve(call);
   });
-  const subscribe = t.mock.method(store.reads.feed, 'subscribe');
+  const subscribe = t.mock.method(store.service.reads.feed, 'subscribe');
   const client = new RawClient(listener.port);
   client.send(head('GET', '/v1/changes', `Authorization: Basic ${btoa('ada:secret')}`));
   const [principal, credentials, deadlineMs, done] = await asked;
   client.socket.resetAndDestroy();
   while (admission.connections > 0) await new Promise(setImmediate);
   done(await new Promise((resolve) => enter(principal, credentials, deadlineMs, resolve)));
-  await new Promise((resolve) => store.session.readBarrier(deadlineMs, resolve));
+  await new Promise((resolve) => store.service.readBarrier(deadlineMs, resolve));
   assert.equal(subscribe.mock.callCount(), 0);
 });
 

@@ -43,9 +43,8 @@ export interface ChangesQuery {
 
 export interface HttpChangesOptions {
   readonly reads: KvReads;
-  readonly service: Pick<KvService, 'readBarrier'>;
+  readonly service: Pick<KvService, 'readBarrier' | 'check' | 'logTimeMs'>;
   readonly hub: WatchHub;
-  readonly logTimeMs: () => number;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
 }
@@ -62,11 +61,16 @@ export class HttpChanges implements StreamsHost {
   readonly #texts = new WeakMap<readonly ChangeEvent[], Map<ValueStyle | undefined, Buffer>>();
   readonly #summaries: ChangeSummaries;
 
-  constructor({ reads, service, hub, logTimeMs, clock, requestTimeoutMs }: HttpChangesOptions) {
-    this.parts = { reads, hub, readBarrier: (deadlineMs, done) => service.readBarrier(deadlineMs, done) };
+  constructor({ reads, service, hub, clock, requestTimeoutMs }: HttpChangesOptions) {
+    this.parts = {
+      reads,
+      hub,
+      readBarrier: (deadlineMs, done) => service.readBarrier(deadlineMs, done),
+      check: (principal, request) => service.check(principal, request),
+    };
     this.#clock = clock;
     this.#requestTimeoutMs = requestTimeoutMs;
-    this.#summaries = new ChangeSummaries(reads, clock, logTimeMs);
+    this.#summaries = new ChangeSummaries(reads, clock, () => service.logTimeMs);
   }
 
   start(query: ChangesQuery, exchange: HttpExchange): void {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { AdmittedConnection, Admission, ConnectedClient } from '../../listeners/admission.ts';
-import type { Gate } from '../../service/access/gate.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import type { ClientStream } from '../../listeners/client-port.ts';
 import { HeldBytes } from '../../listeners/flow-control.ts';
 import type { Http1Request } from '../../listeners/http1/http1-request.ts';
@@ -8,7 +8,7 @@ import type { LoginCookie } from './http-login-cookie.ts';
 import { HttpPrincipals } from './http-principals.ts';
 
 export interface HttpConnectionSetup {
-  readonly gate: Gate;
+  readonly service: KvService;
   readonly cookie: LoginCookie;
   readonly admission: Admission;
   readonly clock: Clock;

@@ -44,7 +44,7 @@ const answer = record({
 });
 
 /** What a key was. */
-export const historyRoute = ({ reads }: HttpKeysOptions, keys: HttpKeys): HttpRoute =>
+export const historyRoute = ({ service }: HttpKeysOptions, keys: HttpKeys): HttpRoute =>
   route({
     name: 'readHistory',
     method: 'GET',
@@ -64,23 +64,17 @@ export const historyRoute = ({ reads }: HttpKeysOptions, keys: HttpKeys): HttpRo
     },
     answer(exchange, { parameter: key, query: { limit, before, values } }) {
       checkKey(key);
-      keys.read(false, exchange, (stampMs) =>
-        exchange.orFail(() => {
-          const { principal } = exchange;
-          const refusal = principal.refusal('read', key) ?? principal.rateRefusal([key]);
-          principal.auditor?.sawRead(key, refusal);
-          if (refusal !== null) throw refusal;
-          if (!reads.hasHistory) throw noHistory();
-          const found = reads.changesOf(key, before, limit);
-          const changes = fitting(found);
-          const isWhole = changes.length === found.length && found.length < limit;
-          exchange.answerJson({
-            key: escapeBytes(key),
-            changes: changes.map((change) => told(change, values, stampMs)),
-            ...(!isWhole && { next: changes.at(-1)?.version }),
-          });
-        }),
-      );
+      keys.read(false, exchange, (view) => {
+        const found = view.history(key, before, limit);
+        if (!service.store.hasHistory) throw noHistory();
+        const changes = fitting(found);
+        const isWhole = changes.length === found.length && found.length < limit;
+        exchange.answerJson({
+          key: escapeBytes(key),
+          changes: changes.map((change) => told(change, values, view.stampMs)),
+          ...(!isWhole && { next: changes.at(-1)?.version }),
+        });
+      });
     },
   });
 

@@ -7,14 +7,18 @@ import { etagOf, HttpConditions, NO_VERSION, type KeyState } from './http-condit
 import type { HttpExchange } from './http-exchange.ts';
 import { fenceOf } from './http-fields.ts';
 import { receiveOperation } from './http-operations.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
-import type { KvService, ReadRecord, WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
+import type {
+  KvService,
+  ReadOutcome,
+  ReadRecord,
+  ReadView,
+  WriteOp,
+  WriteOutcome,
+  WriteResult,
+} from '../../service/kv-service.ts';
 
 export interface HttpKeysOptions {
   readonly service: KvService;
-  readonly reads: KvReads;
-  /** What expiries are counted from where no majority was asked. */
-  readonly logTimeMs: () => number;
   readonly clock: Clock;
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
@@ -32,15 +36,10 @@ export class HttpKeys {
 
   get(key: string, isStale: boolean, exchange: HttpExchange): void {
     checkKey(key);
-    const { service } = this.#options;
-    this.read(isStale, exchange, (stampMs) => {
-      const { principal } = exchange;
-      const refusal = principal.refusal('read', key) ?? principal.rateRefusal([key]);
-      principal.auditor?.sawRead(key, refusal);
-      if (refusal !== null) return exchange.fail(refusal);
-      const record = service.get(key);
+    this.read(isStale, exchange, (view) => {
+      const record = view.get(key);
       if (record === undefined) exchange.fail(new KvraftError('NOT_FOUND', 'there is no such key'));
-      else if (exchange.hasCapacity(record.value.length)) answerRead(record, stampMs, exchange);
+      else if (exchange.hasCapacity(record.value.length)) answerRead(record, view.stampMs, exchange);
     });
   }
 
@@ -119,14 +118,14 @@ export class HttpKeys {
     this.#options.service.write(ops, deadlineMs, answer, exchange.principal, terms);
   }
 
-  /** Calls `answer` when the local state may be read: at once, if it need not be the newest. */
-  read(isStale: boolean, exchange: HttpExchange, answer: (stampMs: number) => void): void {
-    if (isStale) return answer(this.#options.logTimeMs());
-    this.#options.service.readBarrier(this.#deadlineMs(), (outcome) => {
+  /** Calls `answer` with a view of the store. What it throws is the response. */
+  read(isStale: boolean, exchange: HttpExchange, answer: (view: ReadView) => void): void {
+    const done = (outcome: ReadOutcome): void => {
       if (!outcome.ok) exchange.fail(outcome.error);
       // Others may have taken the room since.
-      else if (exchange.hasCapacity()) answer(outcome.stampMs);
-    });
+      else if (isStale || exchange.hasCapacity()) exchange.orFail(() => answer(outcome));
+    };
+    this.#options.service.read(exchange.principal, this.#deadlineMs(), done, isStale);
   }
 
   #deadlineMs(): number {

@@ -19,8 +19,10 @@ import { clientPort, deaf, stoppingMsMax } from '../../listeners/socket-listener
 import type { WatchHub } from '../../service/watch-hub.ts';
 import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
 import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
+import type { KvReads } from '../../service/kv-reader.ts';
 
 export interface HttpListenerOptions extends HttpKeysOptions, HttpConnectionSetup {
+  readonly reads: KvReads;
   readonly hub: WatchHub;
   readonly turns: KeyTurns;
   readonly logger: Logger;

@@ -1,18 +1,15 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import { prefixEnd, type RangeEntry, type RangeQuery } from '../../kv/range.ts';
-import { denied } from '../../service/access/caller.ts';
-import { readableRange } from '../../service/access/readable-range.ts';
+import { prefixEnd, type RangeEntry } from '../../kv/range.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
-import type { KvService, WriteOutcome } from '../../service/kv-service.ts';
+import type { KvService, Scan, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
 import { PacedWork } from '../../listeners/paced-work.ts';
-import { RangeCounts } from '../../service/range-counts.ts';
 import { FolderScan } from './folder-scan.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import type { HttpKeys } from './http-keys.ts';
 import { writtenValue, type ValueStyle } from './http-values.ts';
 import { KeyCount } from './key-count.ts';
+import { failureOf } from '../../wire/op-failures.ts';
 
 /** One page of a list of keys has so many of them, and about so many bytes. */
 export const pageKeysMax = 1_000;
@@ -35,7 +32,6 @@ export interface ListQuery {
 }
 
 export interface HttpListsOptions {
-  readonly reads: KvReads;
   readonly service: Pick<KvService, 'write'>;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
@@ -46,25 +42,23 @@ export class HttpLists {
   readonly #options: HttpListsOptions;
   readonly #keys: HttpKeys;
   readonly #work: PacedWork;
-  readonly #counts: RangeCounts;
 
   constructor(options: HttpListsOptions, keys: HttpKeys) {
     this.#options = options;
     this.#keys = keys;
     this.#work = new PacedWork(options.clock);
-    this.#counts = new RangeCounts(options.reads);
   }
 
   /** One page of the keys, as they are at one moment, escaped as in a path. */
   list(query: ListQuery, exchange: HttpExchange): void {
-    this.#read(query, exchange, (stampMs) => {
-      if (query.delimiter !== '') return this.#listFolders(query, stampMs, exchange);
+    this.#read(query, exchange, (scan, stampMs) => {
+      if (query.delimiter !== '') return this.#listFolders(query, scan, stampMs, exchange);
       const { limit, details: withFacts, values } = query;
       const page = { limit, bytesMax: pageBytesMax, keysOnly: values === undefined, withFacts };
       this.#inPieces(exchange, () => {
-        const { entries, next } = this.#range({ ...boundsOf(query), ...page }, exchange);
+        const { entries, next } = scan.page({ ...boundsOf(query), ...page });
         exchange.answerJson({
-          keys: entries.map((entry) => this.#rowOf(entry, entry.record.value, query, stampMs)),
+          keys: entries.map((entry) => rowOf(entry, entry.record.value, query, scan, stampMs)),
           next: next === null ? null : escapeBytes(next),
         });
         return false;
@@ -74,10 +68,8 @@ export class HttpLists {
 
   /** How many there are. */
   count(query: Pick<ListQuery, 'prefix' | 'start' | 'consistency'>, exchange: HttpExchange): void {
-    this.#read(query, exchange, () => {
-      const { reads } = this.#options;
-      const { rights } = exchange.principal;
-      const counting = new KeyCount({ reads, counts: this.#counts, rights }, boundsOf(query));
+    this.#read(query, exchange, (scan) => {
+      const counting = new KeyCount(scan, boundsOf(query));
       this.#inPieces(
         exchange,
         () => {
@@ -85,7 +77,7 @@ export class HttpLists {
           exchange.answerJson({ count: counting.count });
           return false;
         },
-        () => counting.end(),
+        () => scan.unpin(),
       );
     });
   }
@@ -94,13 +86,10 @@ export class HttpLists {
   deleteAll(prefix: string, exchange: HttpExchange): void {
     const bounds = boundsOf({ prefix, start: '' });
     let deleted = 0;
-    const deleteNext = (): void =>
+    const deleteNext = (scan: Scan): void =>
       this.#inPieces(exchange, () => {
-        const { rights, user } = exchange.principal;
-        if (rights !== null && !rights.mayRange('write', prefix, bounds.end))
-          throw stopped(deleted, denied(user, `delete all keys that begin with ${JSON.stringify(prefix)}`));
         const limits = { limit: DELETED_MAX, bytesMax: Infinity, keysOnly: true };
-        const { entries, next } = this.#options.reads.range({ ...bounds, ...limits });
+        const { entries, next } = scan.page({ ...bounds, ...limits });
         if (next !== null) bounds.start = next;
         if (entries.length === 0) {
           if (next === null) exchange.answerJson({ deleted });
@@ -109,13 +98,17 @@ export class HttpLists {
         this.#delete(entries, exchange, (outcome) => {
           if (outcome.ok) deleted += outcome.results.filter(({ status }) => status === 'deleted').length;
           const [refusal] = outcome.ok ? (outcome.refusals?.values() ?? []) : [outcome.error];
+          const failure = outcome.ok ? deleteFailure(entries, outcome.results) : null;
           if (refusal !== undefined) exchange.fail(stopped(deleted, refusal));
+          else if (failure !== null) exchange.fail(stopped(deleted, failure));
           else if (next === null) exchange.answerJson({ deleted });
-          else deleteNext();
+          else deleteNext(scan);
         });
         return false;
       });
-    this.#keys.read(false, exchange, deleteNext);
+    // Each delete is counted and audited.
+    const options = { right: 'write', action: 'delete', isStep: true } as const;
+    this.#keys.read(false, exchange, (view) => deleteNext(view.scan({ ...bounds }, options)));
   }
 
   #delete(
@@ -128,70 +121,38 @@ export class HttpLists {
     service.write(ops, clock.monotonicMs() + requestTimeoutMs, done, exchange.principal);
   }
 
-  #listFolders(query: ListQuery, stampMs: number, exchange: HttpExchange): void {
-    const pin = this.#options.reads.openSnapshot();
-    const { rights } = exchange.principal;
+  #listFolders(query: ListQuery, scan: Scan, stampMs: number, exchange: HttpExchange): void {
+    scan.pin();
     const { values } = query;
     const bytesMax = values === undefined ? Infinity : pageBytesMax;
-    const walk = new FolderScan({ ...query, bytesMax }, (part) =>
-      readableRange(rights, part, (part) => pin.range(part)),
-    );
+    const walk = new FolderScan({ ...query, bytesMax }, (part) => scan.page(part));
     const valueOf = (key: string): Uint8Array =>
-      (values === undefined ? undefined : pin.get(key)?.value) ?? NOTHING;
+      (values === undefined ? undefined : scan.get(key)?.value) ?? NOTHING;
     this.#inPieces(
       exchange,
       () => {
         if (walk.step()) return true;
         exchange.answerJson({
-          keys: walk.entries.map((entry) => this.#rowOf(entry, valueOf(entry.key), query, stampMs)),
+          keys: walk.entries.map((entry) => rowOf(entry, valueOf(entry.key), query, scan, stampMs)),
           folders: walk.folders.map((folder) => ({ prefix: escapeBytes(folder) })),
           next: walk.next === null ? null : escapeBytes(walk.next),
         });
         return false;
       },
-      () => pin.close(),
+      () => scan.unpin(),
     );
-  }
-
-  #rowOf(
-    { key, record, facts }: RangeEntry,
-    value: Uint8Array,
-    { details, values }: ListQuery,
-    stampMs: number,
-  ): object {
-    const { version, lease } = record;
-    const endsAtMs = details ? this.#options.reads.endsAtMs(record) : 0;
-    return {
-      key: escapeBytes(key),
-      version,
-      ...(details && {
-        ...facts,
-        ttl: endsAtMs === 0 ? null : Math.max(1, Math.ceil((endsAtMs - stampMs) / 1_000)),
-        lease: lease === 0 ? null : lease,
-      }),
-      ...(values !== undefined && writtenValue(value, values)),
-    };
   }
 
   /** Calls back once the local state may be read, if the client may read any key at all. */
   #read(
     query: Pick<ListQuery, 'prefix' | 'start' | 'consistency'>,
     exchange: HttpExchange,
-    done: (stampMs: number) => void,
+    done: (scan: Scan, stampMs: number) => void,
   ): void {
-    this.#keys.read(query.consistency, exchange, (stampMs) =>
-      exchange.orFail(() => {
-        const { principal } = exchange;
-        const refusal = principal.refusalOfAny('read');
-        if (refusal !== null) throw refusal;
-        principal.auditor?.sawReads('range', boundsOf(query).start);
-        done(stampMs);
-      }),
+    const options = { right: 'read', action: 'range', isPartial: true } as const;
+    this.#keys.read(query.consistency, exchange, (view) =>
+      done(view.scan(boundsOf(query), options), view.stampMs),
     );
-  }
-
-  #range(query: RangeQuery, { principal }: HttpExchange): ReturnType<KvReads['range']> {
-    return readableRange(principal.rights, query, (part) => this.#options.reads.range(part));
   }
 
   /** As long as there is somebody who waits for it; then calls `end`. */
@@ -203,6 +164,34 @@ export class HttpLists {
       return isMore;
     });
   }
+}
+
+function rowOf(
+  { key, record, facts }: RangeEntry,
+  value: Uint8Array,
+  { details, values }: ListQuery,
+  scan: Scan,
+  stampMs: number,
+): object {
+  const { version, lease } = record;
+  const endsAtMs = details ? scan.endsAtMs(record) : 0;
+  return {
+    key: escapeBytes(key),
+    version,
+    ...(details && {
+      ...facts,
+      ttl: endsAtMs === 0 ? null : Math.max(1, Math.ceil((endsAtMs - stampMs) / 1_000)),
+      lease: lease === 0 ? null : lease,
+    }),
+    ...(values !== undefined && writtenValue(value, values)),
+  };
+}
+
+function deleteFailure(entries: readonly RangeEntry[], results: readonly WriteResult[]): KvraftError | null {
+  const failures = entries.map(({ key }, at) =>
+    failureOf({ op: 'delete', key, version: 0 }, results[at] as WriteResult),
+  );
+  return failures.find((failure) => failure !== null) ?? null;
 }
 
 const NOTHING = new Uint8Array(0);

@@ -1,15 +1,21 @@
+import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { KeyTurns, Waiter } from '../../service/key-turns.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
-import type { KvService, WriteOp, WriteResult, WriteTerms } from '../../service/kv-service.ts';
+import type {
+  KvService,
+  ReadOutcome,
+  ReadView,
+  WriteOp,
+  WriteResult,
+  WriteTerms,
+} from '../../service/kv-service.ts';
 import type { WatchHub } from '../../service/watch-hub.ts';
 import { failureOf } from '../../wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
 export interface HttpLocksOptions {
   readonly service: KvService;
-  readonly reads: KvReads;
   readonly hub: WatchHub;
   readonly turns: KeyTurns;
   readonly clock: Clock;
@@ -26,6 +32,9 @@ export interface LockQuery {
   readonly value: Uint8Array;
 }
 
+/** A lock is read to prepare a write, which is counted and audited. */
+const BEFORE_WRITE = { right: 'write', action: 'lock', isStep: true } as const;
+
 /** What a lease or a lock is told as. */
 const seconds = (ms: number): number => ms / 1_000;
 
@@ -41,9 +50,19 @@ export class HttpLocks {
   }
 
   grant(ttlMs: number, exchange: HttpExchange): void {
-    this.write([{ op: 'lease-grant', ttlMs }], exchange, ([result]) =>
-      exchange.answerJson({ lease: result?.lease ?? 0, ttl: seconds(ttlMs) }),
-    );
+    this.grantLease(ttlMs, exchange, (lease) => exchange.answerJson({ lease, ttl: seconds(ttlMs) }));
+  }
+
+  /** Calls back with a new lease, or fails the request. */
+  grantLease(ttlMs: number, exchange: HttpExchange, done: (lease: number) => void): void {
+    const op = { op: 'lease-grant', ttlMs } as const;
+    this.write([op], exchange, ([result]) => {
+      assert(result !== undefined, 'each operation has a result');
+      const failure = failureOf(op, result);
+      if (failure !== null) return exchange.fail(failure);
+      assert(result.lease !== undefined, 'a granted lease has an id');
+      done(result.lease);
+    });
   }
 
   /** Begins the time of a lease anew, or ends it. */
@@ -101,6 +120,13 @@ export class HttpLocks {
     );
   }
 
+  read(isStale: boolean, exchange: HttpExchange, done: (view: ReadView) => void): void {
+    const { service, clock, requestTimeoutMs } = this.#options;
+    const answer = (outcome: ReadOutcome): void =>
+      outcome.ok ? exchange.orFail(() => done(outcome)) : exchange.fail(outcome.error);
+    service.read(exchange.principal, clock.monotonicMs() + requestTimeoutMs, answer, isStale);
+  }
+
   #change(ops: readonly WriteOp[], terms: WriteTerms, exchange: HttpExchange): void {
     this.write(
       ops,
@@ -116,11 +142,8 @@ export class HttpLocks {
 
   /** Calls back with the lease that the lock hangs on. */
   #ifHeld(lock: string, token: number, exchange: HttpExchange, done: (lease: number) => void): void {
-    const { service, reads, clock, requestTimeoutMs } = this.#options;
-    service.readBarrier(clock.monotonicMs() + requestTimeoutMs, (outcome) => {
-      const refusal = outcome.ok ? exchange.principal.refusal('write', lock) : outcome.error;
-      if (refusal !== null) return exchange.fail(refusal);
-      const record = reads.get(lock);
+    this.read(false, exchange, (view) => {
+      const record = view.get(lock, BEFORE_WRITE);
       if (record?.version === token && record.lease !== 0) done(record.lease);
       else exchange.fail(lost());
     });
@@ -166,17 +189,14 @@ class Acquiring {
       () => this.#fail(new KvraftError('STOPPED', 'the server is about to stop', { retryable: true })),
     );
     // Whoever waits needs no lease yet. That it seems to be held may be out of date: then it is soon his turn.
-    if (this.#options.reads.get(this.#query.key) === undefined) this.#grant();
-    else this.#wait();
+    this.#locks.read(true, this.#exchange, (view) => {
+      if (view.metadata(this.#query.key) === undefined) this.#grant();
+      else this.#wait();
+    });
   }
 
   #grant(): void {
-    const { ttlMs } = this.#query;
-    this.#locks.write([{ op: 'lease-grant', ttlMs }], this.#exchange, ([result]) => {
-      if (result?.lease !== undefined) return this.#take(result.lease);
-      const message = 'the cluster has no room for another lease';
-      this.#fail(new KvraftError('OVERLOADED', message, { retryable: true }));
-    });
+    this.#locks.grantLease(this.#query.ttlMs, this.#exchange, (lease) => this.#take(lease));
   }
 
   /** Makes the key, unless it is there. */
@@ -219,7 +239,8 @@ class Acquiring {
     service.readBarrier(this.#endMs, (outcome) => {
       if (this.#exchange.isOver) return;
       const refusal = outcome.ok
-        ? (principal.refusal('write', this.#query.key) ?? hub.refusal())
+        ? (service.check(principal, { ...BEFORE_WRITE, type: 'keys', keys: [this.#query.key] }) ??
+          hub.refusal())
         : outcome.error;
       if (refusal === null) turns.add(this.#waiter);
       else this.#fail(refusal);

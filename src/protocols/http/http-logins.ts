@@ -5,14 +5,13 @@ import { parseToken } from '../../base/token.ts';
 import type { AccessChange } from '../../kv/access/access-change.ts';
 import type { Right, Permissions } from '../../kv/access/permissions.ts';
 import { prefixEnd } from '../../kv/range.ts';
-import { insider, unauthenticated } from '../../service/access/caller.ts';
-import type { Gate } from '../../service/access/gate.ts';
 import { makeLoginToken } from '../../service/access/login-tokens.ts';
-import type { Principal } from '../../service/access/principal.ts';
+import { unauthenticated, type Principal } from '../../service/access/principal.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { setCookie, type KeptToken, type LoginCookie } from './http-login-cookie.ts';
+import { failureOf } from '../../wire/op-failures.ts';
 
 /** How long a login holds. */
 const LOGIN_S = 12 * 60 * 60;
@@ -21,7 +20,6 @@ const KIND = 'web';
 const LOGINS_MAX = 20;
 
 export interface HttpLoginsOptions {
-  readonly gate: Gate;
   readonly cookie: LoginCookie;
   readonly service: KvService;
   readonly clock: Clock;
@@ -37,7 +35,7 @@ export class HttpLogins {
   }
 
   login(user: string, password: string, exchange: HttpExchange): void {
-    const { gate } = this.#options;
+    const { gate } = this.#options.service;
     const principal = gate.principal(exchange.principal.peer, 'http');
     gate.enter(principal, { user, password }, this.#deadlineMs(), (refusal) => {
       if (refusal !== null) return exchange.fail(refusal);
@@ -86,7 +84,7 @@ export class HttpLogins {
   #endToken(token: string, { peer }: Principal, done: (error: KvraftError | null) => void): void {
     const id = parseToken(token)?.id;
     if (id === undefined) return done(unauthenticated('the cookie holds no token'));
-    const { gate } = this.#options;
+    const { gate } = this.#options.service;
     const principal = gate.principal(peer, 'http');
     gate.enter(principal, { token }, this.#deadlineMs(), (refusal) => {
       if (refusal === null) this.#change([{ action: 'remove-token', token: id }], principal, done);
@@ -100,7 +98,7 @@ export class HttpLogins {
   }
 
   #describe(principal: Principal): object {
-    const { access } = this.#options.gate;
+    const { access } = this.#options.service.gate;
     const { user, rights } = principal;
     return {
       user: user === '' ? null : user,
@@ -112,7 +110,7 @@ export class HttpLogins {
 
   /** Takes from the user the logins that leave no room for another one. */
   #excessOf(user: string): AccessChange[] {
-    const tokens = this.#options.gate.access.users.get(user)?.tokens ?? {};
+    const tokens = this.#options.service.gate.access.users.get(user)?.tokens ?? {};
     const logins = Object.entries(tokens).filter(([id]) => id.startsWith(KIND));
     return logins
       .sort(([, a], [, b]) => a.endsAtMs - b.endsAtMs)
@@ -123,22 +121,28 @@ export class HttpLogins {
   /** The visitor has shown who he is. The server does it, as he need not have the right to manage users. */
   #change(
     changes: readonly AccessChange[],
-    { user, peer }: Principal,
+    principal: Principal,
     done: (error: KvraftError | null) => void,
   ): void {
-    const { service, gate } = this.#options;
+    const { service } = this.#options;
     const ops = changes.map((change) => ({ op: 'access', change }) as const);
-    // Who logs out is nobody any more once that is done.
-    const auditor = gate.auditorOf({ user, peer }, 'http');
     service.write(
       ops,
       this.#deadlineMs(),
       (outcome) => {
         if (!outcome.ok) return done(outcome.error);
-        const isDone = outcome.results.at(-1)?.status !== 'too-large';
-        done(isDone ? null : new KvraftError('TOO_LARGE', 'this user has as many tokens as he may'));
+        const op = ops.at(-1);
+        const result = outcome.results.at(-1);
+        assert(op !== undefined && result !== undefined, 'each operation has a result');
+        if (result.status === 'too-large')
+          return done(new KvraftError('TOO_LARGE', 'this user has as many tokens as he may'));
+        // A token that is gone already needs no removal.
+        done(
+          op.change.action === 'remove-token' && result.status === 'not-found' ? null : failureOf(op, result),
+        );
       },
-      { ...insider, auditor },
+      principal,
+      { isGranted: true },
     );
   }
 

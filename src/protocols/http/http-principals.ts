@@ -1,11 +1,11 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { Right } from '../../kv/access/permissions.ts';
-import { unauthenticated } from '../../service/access/caller.ts';
 import type { Gate } from '../../service/access/gate.ts';
-import type { Principal } from '../../service/access/principal.ts';
+import { unauthenticated, type Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
 import { isFromOtherSite, shownBy, type HttpSender, type Shown } from './http-credentials.ts';
 import type { LoginCookie } from './http-login-cookie.ts';
+import type { KvService } from '../../service/kv-service.ts';
 
 /**
  * What a client needs for an answer: nothing, a name, or to be allowed this with some keys at least. `anybody` is asked for his name,
@@ -18,6 +18,7 @@ export type HttpNeed = 'nothing' | 'anybody' | 'name' | Right;
  * before only spares looking at the same words again.
  */
 export class HttpPrincipals {
+  readonly #service: KvService;
   readonly #gate: Gate;
   readonly #cookie: LoginCookie;
   readonly #peerOf: () => Peer;
@@ -26,8 +27,12 @@ export class HttpPrincipals {
   #silent: Principal | null = null;
   #last: { readonly text: string; readonly principal: Principal } | null = null;
 
-  constructor({ gate, cookie }: { readonly gate: Gate; readonly cookie: LoginCookie }, peerOf: () => Peer) {
-    this.#gate = gate;
+  constructor(
+    { service, cookie }: { readonly service: KvService; readonly cookie: LoginCookie },
+    peerOf: () => Peer,
+  ) {
+    this.#service = service;
+    this.#gate = service.gate;
     this.#cookie = cookie;
     this.#peerOf = peerOf;
   }
@@ -65,9 +70,10 @@ export class HttpPrincipals {
     }
     const admit = (principal: Principal): void => {
       if (need === 'anybody') return done(principal);
-      this.#gate.admit(principal, need === 'name' ? undefined : need, deadlineMs, (refusal) =>
-        done(refusal ?? principal),
-      );
+      const request = { type: 'any', right: need === 'name' ? undefined : need } as const;
+      // A client without credentials is challenged at once, even if there is no quorum to confirm that it needs some.
+      if (principal.isSilent) done(this.#service.check(principal, request) ?? principal);
+      else this.#service.authorize(principal, request, deadlineMs, (refusal) => done(refusal ?? principal));
     };
     if (shown === null) return admit(this.silent);
     if (credentials === null)

@@ -1,4 +1,3 @@
-import { gateTo } from '../../service/access/gate.test-support.ts';
 import type { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -14,9 +13,7 @@ import { HttpListener } from './http-listener.ts';
 import { LoginCookie } from './http-login-cookie.ts';
 import { route } from './http-route.ts';
 import { KeyTurns } from '../../service/key-turns.ts';
-import { KvReader } from '../../service/kv-reader.ts';
 import { WatchHub } from '../../service/watch-hub.ts';
-import type { KvService } from '../../service/kv-service.ts';
 import { threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
 import { MachineService } from '../../service/machine-service.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
@@ -41,23 +38,6 @@ interface Running {
   readonly ask: (method: string, path: string, init?: RequestInit) => Promise<Response>;
 }
 
-/** Answers as soon as whoever asked has his turn. */
-function answering(service: MachineService): KvService {
-  const soon = (): void => void setImmediate(() => service.finishOne());
-  return {
-    write(...call) {
-      service.write(...call);
-      soon();
-    },
-    readBarrier(...call) {
-      service.readBarrier(...call);
-      soon();
-    },
-    get: (key) => service.get(key),
-    stored: (key) => service.stored(key),
-  };
-}
-
 export async function start(t: TestContext, options: Options = {}): Promise<Running> {
   const {
     clock = nodeClock,
@@ -68,22 +48,21 @@ export async function start(t: TestContext, options: Options = {}): Promise<Runn
     store,
     clusterId = 'a1b2c3d4e5f60718',
   } = options;
-  const service = new MachineService();
+  const service = new MachineService(clock);
+  if (!silent) service.onRequest = () => void setImmediate(() => service.finishOne());
   const admission = new Admission({
     clock,
     connectionsMax,
     ...(inFlightBytesMax === undefined ? {} : { inFlightBytesMax }),
   });
-  const reads = store?.reads ?? new KvReader(service.machine, clock);
+  const { reads } = store?.service ?? service;
   const hub = new WatchHub(reads, clock);
   const listener = new HttpListener({
-    service: store?.session ?? (silent ? service : answering(service)),
+    service: store?.service ?? service,
     reads,
     hub,
     turns: new KeyTurns({ reads, clock, hub }),
     cookie: new LoginCookie(() => clusterId),
-    gate: store?.gate ?? gateTo(clock, service.machine),
-    logTimeMs: () => store?.logTimeMs ?? service.stampMs,
     clock,
     logger: silentLogger,
     admission,

@@ -13,7 +13,7 @@ import type {
 } from './wire/memcached-binary-requests.ts';
 import { binaryStatus } from './wire/memcached-binary-requests.ts';
 import { memcachedVersion } from './wire/memcached-requests.ts';
-import type { KvService, ReadOutcome, ReadRecord, WriteResult } from '../../service/kv-service.ts';
+import type { ReadOutcome, ReadRecord, WriteResult } from '../../service/kv-service.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { overtaken } from './memcached-answers.ts';
@@ -28,14 +28,13 @@ import { binaryOpOf } from './memcached-binary-ops.ts';
 import { credentialsOfPlain } from './memcached-credentials.ts';
 import type { MemcachedHandlerSetup } from './memcached-handler.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
-import type { AfterAnswer, Need, Plan, RequestHandler } from '../../listeners/request-handler.ts';
+import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 
 /** The mechanism of SASL that there is. */
 const PLAIN = 'PLAIN';
 
 /** The requests of memcached's binary protocol. They do what those in text do, and are answered in packets. */
 export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
-  readonly #service: KvService;
   readonly #clock: Clock;
   readonly #stats: MemcachedStats;
   readonly #replies: BinaryReplies;
@@ -43,12 +42,11 @@ export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
   readonly #principal: Principal;
 
   constructor(
-    { service, gate, clock, stats }: MemcachedHandlerSetup,
+    { service, clock, stats }: MemcachedHandlerSetup,
     replies: BinaryReplies,
     principal: Principal,
   ) {
-    this.#service = service;
-    this.#gate = gate;
+    this.#gate = service.gate;
     this.#principal = principal;
     this.#clock = clock;
     this.#stats = stats;
@@ -116,9 +114,12 @@ export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
     else this.#replies.answer(request, answer);
   }
 
-  needs(request: BinaryRequest): Need | null {
-    if (request.kind === 'stat' || request.kind === 'noop') return 'name';
-    return request.kind === 'get' ? { right: 'read', key: request.key } : null;
+  keyOf(request: BinaryRequest): string {
+    return (request as BinaryGet).key;
+  }
+
+  needsLogin({ kind }: BinaryRequest): boolean {
+    return kind === 'stat' || kind === 'noop';
   }
 
   credentials(request: BinaryRequest): Credentials {
@@ -147,7 +148,7 @@ export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
       this.#refuse(request, faultOfError(outcome.error));
       return isStranger(outcome.error) ? 'end' : 'go-on';
     }
-    const record = this.#service.get(request.key);
+    const record = outcome.get(request.key);
     this.#stats.count('cmd_get');
     this.#stats.count(record === undefined ? 'get_misses' : 'get_hits');
     this.#item(request, record);
@@ -174,8 +175,7 @@ export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
   }
 
   /** The value must be the one that the operation found: later ones may have been executed before a copy of it was. */
-  #touched(request: BinaryTouch, { status, version }: WriteResult): AfterAnswer {
-    const record = status === 'not-found' ? undefined : this.#service.stored(request.key);
+  #touched(request: BinaryTouch, { status, version, record }: WriteResult): AfterAnswer {
     if (status !== 'not-found' && record?.version !== version) return this.#fail(request, overtaken);
     this.#item(request, record);
     return 'go-on';

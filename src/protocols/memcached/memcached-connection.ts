@@ -27,7 +27,7 @@ export const connectMemcached = (
 function textConnection(setup: MemcachedConnectionSetup, stream: ConnectionStream): ClientConnection {
   const replies = new MemcachedReplies();
   const parser = new MemcachedParser(setup.requestLimits);
-  const principal = setup.gate.principal(stream.peer, 'memcached');
+  const principal = setup.service.gate.principal(stream.peer, 'memcached');
   const handler = new MemcachedHandler(setup, replies, principal);
   return new RequestConnection(setup, stream, { parser, replies, handler, principal });
 }
@@ -35,7 +35,7 @@ function textConnection(setup: MemcachedConnectionSetup, stream: ConnectionStrea
 function binaryConnection(setup: MemcachedConnectionSetup, stream: ConnectionStream): ClientConnection {
   const replies = new BinaryReplies();
   const parser = new BinaryParser(setup.requestLimits);
-  const principal = setup.gate.principal(stream.peer, 'memcached');
+  const principal = setup.service.gate.principal(stream.peer, 'memcached');
   const handler = new BinaryHandler(setup, replies, principal);
   return new RequestConnection(setup, stream, { parser, replies, handler, principal });
 }

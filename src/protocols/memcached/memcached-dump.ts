@@ -2,9 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { DumpRequest } from './wire/memcached-requests.ts';
 import type { MemcachedReplies } from './wire/memcached-replies.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import { readableRange } from '../../service/access/readable-range.ts';
-import type { Principal } from '../../service/access/principal.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
+import type { ReadView } from '../../service/kv-service.ts';
 import type { AfterAnswer } from '../../listeners/request-handler.ts';
 
 export interface DumpedKey {
@@ -49,28 +47,19 @@ const forms: { readonly [F in DumpRequest['form']]: Form } = {
 
 /** Lists of all keys that the client may read, for tools that look into a memcached: page by page, as the client reads them. */
 export class MemcachedDump {
-  readonly #reads: Pick<KvReads, 'range' | 'endsAtMs'>;
   readonly #clock: Clock;
   readonly #replies: MemcachedReplies;
-  readonly #principal: Principal;
   /** Where the next page begins, and how many keys have gone before it. */
   #next = '';
   #count = 0;
 
-  constructor(
-    reads: Pick<KvReads, 'range' | 'endsAtMs'>,
-    clock: Clock,
-    replies: MemcachedReplies,
-    principal: Principal,
-  ) {
-    this.#reads = reads;
+  constructor(clock: Clock, replies: MemcachedReplies) {
     this.#clock = clock;
     this.#replies = replies;
-    this.#principal = principal;
   }
 
   /** Answers with one page. */
-  answer({ form, limit }: DumpRequest, stampMs: number): AfterAnswer {
+  answer({ form, limit }: DumpRequest, view: ReadView): AfterAnswer {
     const { line, end } = forms[form];
     const query = {
       start: this.#next,
@@ -78,10 +67,17 @@ export class MemcachedDump {
       limit: Math.min(pageKeysMax, limit - this.#count),
       bytesMax: pageBytesMax,
     };
-    const { entries, next } = readableRange(this.#principal.rights, query, (part) => this.#reads.range(part));
+    const scan = view.scan(query, {
+      action: form,
+      right: 'read',
+      isPartial: true,
+      isStep: this.#next !== '',
+    });
+    const { entries, next } = scan.page(query);
     const lines = entries.map(({ key, record }) => {
-      const endsAtMs = this.#reads.endsAtMs(record);
-      const expiresAtS = endsAtMs === 0 ? 0 : Math.round((this.#clock.wallMs() + endsAtMs - stampMs) / 1_000);
+      const endsAtMs = scan.endsAtMs(record);
+      const expiresAtS =
+        endsAtMs === 0 ? 0 : Math.round((this.#clock.wallMs() + endsAtMs - view.stampMs) / 1_000);
       return line({ key, valueBytes: record.value.length, version: record.version, expiresAtS });
     });
     this.#replies.lines(lines.join(''));

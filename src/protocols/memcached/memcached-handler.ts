@@ -4,23 +4,26 @@ import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { MemcachedReplies } from './wire/memcached-replies.ts';
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
-import type { KvService, ReadOutcome, ReadRecord, WriteOp, WriteResult } from '../../service/kv-service.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
-import { unauthenticated } from '../../service/access/caller.ts';
+import type {
+  KvService,
+  ReadOutcome,
+  ReadRecord,
+  ReadView,
+  WriteOp,
+  WriteResult,
+} from '../../service/kv-service.ts';
 import type { Gate } from '../../service/access/gate.ts';
-import type { Principal } from '../../service/access/principal.ts';
+import { unauthenticated, type Principal } from '../../service/access/principal.ts';
 import { errorLine, lineOf, overtaken, statsLines } from './memcached-answers.ts';
 import { credentialsOfSet } from './memcached-credentials.ts';
 import { MemcachedDump } from './memcached-dump.ts';
 import { MemcachedMetaAnswers } from './memcached-meta-answers.ts';
 import { escalatedOp, opOf } from './memcached-ops.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
-import type { AfterAnswer, Need, Plan, RequestHandler } from '../../listeners/request-handler.ts';
+import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 
 export interface MemcachedHandlerSetup {
   readonly service: KvService;
-  readonly gate: Gate;
-  readonly reads: Pick<KvReads, 'range' | 'endsAtMs'>;
   readonly clock: Clock;
   readonly stats: MemcachedStats;
 }
@@ -29,7 +32,6 @@ type Retrieval = Extract<MemcachedRequest, { readonly kind: 'get' | 'gat' }>;
 
 /** The requests of memcached's text protocol: what each asks for, and how it is answered. Any server executes them. */
 export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'> {
-  readonly #service: KvService;
   readonly #clock: Clock;
   readonly #replies: MemcachedReplies;
   readonly #stats: MemcachedStats;
@@ -43,18 +45,17 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
   #retrievalError: KvraftError | null = null;
 
   constructor(
-    { service, gate, reads, clock, stats }: MemcachedHandlerSetup,
+    { service, clock, stats }: MemcachedHandlerSetup,
     replies: MemcachedReplies,
     principal: Principal,
   ) {
-    this.#service = service;
-    this.#gate = gate;
+    this.#gate = service.gate;
     this.#principal = principal;
     this.#clock = clock;
     this.#replies = replies;
     this.#stats = stats;
-    this.#meta = new MemcachedMetaAnswers(service, replies, stats);
-    this.#dump = new MemcachedDump(reads, clock, replies, principal);
+    this.#meta = new MemcachedMetaAnswers(replies, stats);
+    this.#dump = new MemcachedDump(clock, replies);
   }
 
   route(): 'here' {
@@ -87,18 +88,12 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
     return 'go-on';
   }
 
-  needs(request: MemcachedRequest): Need | null {
-    switch (request.kind) {
-      case 'line':
-        return null;
-      case 'stats':
-      case 'set':
-        return 'name';
-      case 'dump':
-        return { right: 'read', key: null };
-      default:
-        return 'key' in request ? { right: 'read', key: request.key } : 'name';
-    }
+  keyOf(request: MemcachedRequest): string | null {
+    return 'key' in request ? request.key : null;
+  }
+
+  needsLogin({ kind }: MemcachedRequest): boolean {
+    return kind !== 'line';
   }
 
   credentials(request: MemcachedRequest): Credentials {
@@ -120,19 +115,19 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
     return this.#fail(request, refusal);
   }
 
-  escalate(request: MemcachedRequest, stampMs: number): WriteOp | null {
+  escalate(request: MemcachedRequest, view: ReadView): WriteOp | null {
     if (request.kind !== 'mg') return null;
-    return escalatedOp(request, this.#service.get(request.key), stampMs, this.#clock.wallMs());
+    return escalatedOp(request, view.metadata(request.key), view.stampMs, this.#clock.wallMs());
   }
 
   answerRead(request: MemcachedRequest, outcome: ReadOutcome): AfterAnswer {
     if (request.kind === 'get') {
-      if (outcome.ok) this.#get(request);
+      if (outcome.ok) this.#get(request, outcome);
       else if (this.#isShutOut(outcome.error)) return this.#fail(request, outcome.error);
       else this.#retrievalError = outcome.error;
       this.#endRetrieval(request);
     } else if (request.kind === 'dump') {
-      if (outcome.ok) return this.#dump.answer(request, outcome.stampMs);
+      if (outcome.ok) return this.#dump.answer(request, outcome);
       // A tool that waits for the end of the list sees the connection end instead.
       this.#replies.line(errorLine(outcome.error));
       return 'end';
@@ -142,8 +137,8 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
         this.#replies.line(errorLine(outcome.error));
         return this.#isShutOut(outcome.error) ? 'end' : 'go-on';
       }
-      if (request.kind === 'mg') this.#meta.read(request, outcome.stampMs);
-      else this.#meta.debug(request, outcome.stampMs);
+      if (request.kind === 'mg') this.#meta.read(request, outcome);
+      else this.#meta.debug(request, outcome);
     }
     return 'go-on';
   }
@@ -194,16 +189,15 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
     else this.#replies.line(line);
   }
 
-  #get(request: Retrieval): void {
-    const record = this.#service.get(request.key);
+  #get(request: Retrieval, view: ReadView): void {
+    const record = view.get(request.key);
     this.#stats.count('cmd_get');
     this.#stats.count(record === undefined ? 'get_misses' : 'get_hits');
     this.#item(request, record);
   }
 
   /** Returns whether the key stands as the operation left it. */
-  #getAndTouch(request: Retrieval, { status, version }: WriteResult): boolean {
-    const record = status === 'not-found' ? undefined : this.#service.stored(request.key);
+  #getAndTouch(request: Retrieval, { status, version, record }: WriteResult): boolean {
     if (status !== 'not-found' && record?.version !== version) return false;
     this.#item(request, record);
     this.#endRetrieval(request);

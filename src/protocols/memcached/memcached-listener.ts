@@ -1,9 +1,7 @@
-import type { Gate } from '../../service/access/gate.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { memcachedLimits } from './wire/memcached-requests.ts';
 import type { Admission } from '../../listeners/admission.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import { connectMemcached, type MemcachedConnectionSetup } from './memcached-connection.ts';
@@ -15,8 +13,6 @@ import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
 
 export interface MemcachedListenerOptions {
   readonly service: KvService;
-  readonly gate: Gate;
-  readonly reads: Pick<KvReads, 'range' | 'endsAtMs'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Shared by all listeners of the server. */
@@ -38,12 +34,10 @@ export interface MemcachedListenerOptions {
 
 /** Serves memcached's protocols on one port. */
 export function memcachedListener(options: MemcachedListenerOptions): Listener {
-  const { service, gate, reads, clock, logger, admission, port, host, tls = null, threads = null } = options;
+  const { service, clock, logger, admission, port, host, tls = null, threads = null } = options;
   const { keyBytesMax, valueBytesMax, requestTimeoutMs } = options;
   const setup: MemcachedConnectionSetup = {
     service,
-    gate,
-    reads,
     clock,
     admission,
     requestTimeoutMs,

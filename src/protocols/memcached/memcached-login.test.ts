@@ -21,8 +21,8 @@ class Guarded {
   readonly store = new GuardedStore(this.clock);
 
   connect(): MemcachedBench {
-    const { session: service, gate, reads } = this.store;
-    return new MemcachedBench({ clock: this.clock, service, gate, reads });
+    const { service } = this.store;
+    return new MemcachedBench({ clock: this.clock, service });
   }
 
   /** What a connection answers, however long that takes. */

@@ -2,7 +2,7 @@ import { remainingSeconds } from '../../kv/expiry.ts';
 import { mark } from '../../kv/records.ts';
 import type { MetaRequest, MetaSetRequest } from './wire/memcached-requests.ts';
 import type { MemcachedReplies } from './wire/memcached-replies.ts';
-import type { KvService, ReadRecord, WriteResult } from '../../service/kv-service.ts';
+import type { ReadRecord, ReadView, WriteResult } from '../../service/kv-service.ts';
 import { metaCodeOf } from './memcached-answers.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
 
@@ -19,32 +19,29 @@ interface MetaFacts {
 
 /** Answers the meta commands. */
 export class MemcachedMetaAnswers {
-  readonly #service: KvService;
   readonly #replies: MemcachedReplies;
   readonly #stats: MemcachedStats;
 
-  constructor(service: KvService, replies: MemcachedReplies, stats: MemcachedStats) {
-    this.#service = service;
+  constructor(replies: MemcachedReplies, stats: MemcachedStats) {
     this.#replies = replies;
     this.#stats = stats;
   }
 
   /** `me`, where the key can be read. */
-  debug(request: MetaRequest, stampMs: number): void {
+  debug(request: MetaRequest, view: ReadView): void {
+    const record = view.get(request.key);
     this.#stats.count('cmd_meta');
-    const record = this.#service.get(request.key);
-    this.#replies.line(record === undefined ? 'EN' : debugLine(request, record, stampMs));
+    this.#replies.line(record === undefined ? 'EN' : debugLine(request, record, view.stampMs));
   }
 
   /** `mg`, where the key can be read. */
-  read(request: MetaRequest, stampMs: number): void {
-    this.#get(request, this.#service.get(request.key), false, stampMs);
+  read(request: MetaRequest, view: ReadView): void {
+    this.#get(request, view.get(request.key), false, view.stampMs);
   }
 
   /** `mg` by its operation. Returns whether the value is still the one that this found. */
   visited(request: MetaRequest, result: WriteResult, stampMs: number): boolean {
-    const { status, version, expiresAtMs = 0, marks = 0 } = result;
-    const record = status === 'not-found' ? undefined : this.#service.stored(request.key);
+    const { status, version, record, expiresAtMs = 0, marks = 0 } = result;
     if (status !== 'not-found' && record?.version !== version) return false;
     // Later operations may have changed the rest.
     const found = record === undefined ? undefined : { ...record, expiresAtMs, marks };

@@ -76,7 +76,7 @@ function visitOp({ key, flags }: MetaRequest, wallMs: number): WriteOp {
 /** What a meta get changes after all, by how its key stands at log time `stampMs`; null: it only reads. */
 export function escalatedOp(
   request: MetaRequest,
-  record: ReadRecord | undefined,
+  record: Pick<ReadRecord, 'expiresAtMs' | 'marks'> | undefined,
   stampMs: number,
   wallMs: number,
 ): WriteOp | null {

@@ -15,8 +15,8 @@ test('past a quota the server says so, and nothing was done', () => {
     { action: 'set-quota', prefix: 'b/', requests: 1 },
   );
   store.catchUp();
-  const { session: service, gate, reads } = store;
-  const bench = new MemcachedBench({ clock, service, gate, reads });
+  const { service } = store;
+  const bench = new MemcachedBench({ clock, service });
   const ask = (line: string): string => {
     bench.send(`${line}\r\n`);
     for (let turns = 0; turns < 50; turns++) clock.advance(0);

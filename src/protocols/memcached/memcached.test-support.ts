@@ -1,8 +1,6 @@
-import { gateTo } from '../../service/access/gate.test-support.ts';
 import { memcachedLimits } from './wire/memcached-requests.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection } from '../../listeners/client-connection.ts';
-import { KvReader } from '../../service/kv-reader.ts';
 import { connectMemcached, type MemcachedConnectionSetup } from './memcached-connection.ts';
 import { MemcachedStats } from './memcached-stats.ts';
 import { MachineService } from '../../service/machine-service.test-support.ts';
@@ -23,8 +21,6 @@ export class MemcachedBench {
     this.admission = changes.admission ?? new Admission({ clock: this.clock });
     const setup = {
       service: this.service,
-      reads: new KvReader(this.service.machine, this.clock),
-      gate: gateTo(this.clock, this.service.machine),
       clock: this.clock,
       admission: this.admission,
       requestTimeoutMs: 30_000,

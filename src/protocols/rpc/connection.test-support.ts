@@ -1,4 +1,3 @@
-import { gateTo } from '../../service/access/gate.test-support.ts';
 import { assert } from '../../base/assert.ts';
 import { FrameDecoder } from '../../base/frame.ts';
 import { RELEASE } from '../../base/releases.ts';
@@ -18,8 +17,9 @@ import { decodeReply, parseReply } from './wire/rpc-replies.ts';
 import { encodeRequest, type Op, type RpcRequest } from './wire/rpc-requests.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
-import { KvReader } from '../../service/kv-reader.ts';
-import { RpcService, type EngineStatus } from './rpc-service.ts';
+import { RpcService } from './rpc-service.ts';
+import type { EngineStatus } from './rpc-call.ts';
+import { TestService } from '../../service/service.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 
 const CLUSTER_ID = 'ab'.repeat(16);
@@ -138,10 +138,8 @@ export class RpcBench {
     const { clock, replicator } = this;
     this.admission = new Admission({ clock, inFlightBytesMax });
     this.service = new RpcService({
-      replicator,
-      machine: replicator.machine,
-      reads: new KvReader(replicator.machine, clock),
-      gate: gateTo(clock, replicator.machine),
+      service: new TestService(clock, replicator.machine, replicator),
+      engine: replicator,
       clock,
       admission: this.admission,
       serverId: 0,

@@ -1,9 +1,9 @@
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import { StateBackup } from '../../kv/backup.ts';
-import type { HoldOutcome, StateHolder } from '../../replica/replicator.ts';
 import { encodeReply } from './wire/rpc-replies.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { KvService, StateBackup } from '../../service/kv-service.ts';
 
 /** A block that is asked for. */
 interface Next {
@@ -16,14 +16,16 @@ interface Next {
  * server no memory.
  */
 export class RpcBackups {
-  readonly #backend: StateHolder;
+  readonly #service: KvService;
+  readonly #principal: Principal;
   readonly #host: RpcExecutionHost;
   /** By the id of its request; null while the state is not there yet. */
   #open: { readonly id: number; readonly backup: StateBackup | null } | null = null;
   #waiting: Next[] = [];
 
-  constructor({ backend }: { readonly backend: StateHolder }, host: RpcExecutionHost) {
-    this.#backend = backend;
+  constructor(service: KvService, host: RpcExecutionHost, principal: Principal) {
+    this.#service = service;
+    this.#principal = principal;
     this.#host = host;
   }
 
@@ -31,12 +33,16 @@ export class RpcBackups {
     if (this.#open !== null)
       return call.fail(new KvraftError('OVERLOADED', 'this connection reads a backup already'));
     this.#open = { id: call.id, backup: null };
-    this.#backend.holdState(stale, call.deadlineMs, (outcome) => this.#opened(call, outcome));
+    this.#service.backup(this.#principal, stale, call.deadlineMs, (backup) => this.#opened(call, backup));
   }
 
   next(call: RpcCall, backup: number): void {
-    this.#waiting.push({ call, backup });
-    this.onCapacity();
+    const request = { type: 'admin', action: 'backup', isStep: true } as const;
+    this.#service.authorize(this.#principal, request, call.deadlineMs, (refusal) => {
+      if (refusal !== null) return call.fail(refusal);
+      this.#waiting.push({ call, backup });
+      this.onCapacity();
+    });
   }
 
   onCapacity(): void {
@@ -58,26 +64,17 @@ export class RpcBackups {
     for (const { call } of this.#waiting.splice(0)) call.fail(ended());
   }
 
-  #opened(call: RpcCall, outcome: HoldOutcome): void {
+  #opened(call: RpcCall, backup: StateBackup | KvraftError): void {
     if (this.#open?.id !== call.id) {
-      if (outcome.ok) outcome.state.close();
+      if (!(backup instanceof KvraftError)) backup.close();
       return call.fail(new KvraftError('ABORTED', 'the client does not want the backup any more'));
     }
-    if (!outcome.ok) {
+    if (backup instanceof KvraftError) {
       this.#open = null;
-      return call.fail(outcome.error);
+      return call.fail(backup);
     }
-    try {
-      const backup = new StateBackup(outcome.state);
-      this.#open = { id: call.id, backup };
-      call.answer(encodeReply.backup(call.id, { backup: call.id, ...backup.facts }));
-    } catch (error) {
-      if (!(error instanceof KvraftError)) throw error;
-      outcome.state.close();
-      this.#open = null;
-      // Not to be asked for again: it may take for ever.
-      call.fail(new KvraftError(error.code, error.message, { cause: error }));
-    }
+    this.#open = { id: call.id, backup };
+    call.answer(encodeReply.backup(call.id, { backup: call.id, ...backup.facts }));
   }
 
   #answer({ call, backup: id }: Next): void {

@@ -1,4 +1,3 @@
-import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { FrameDecoder } from '../../base/frame.ts';
 import { decoded } from '../../base/protocol-error.ts';
@@ -17,26 +16,14 @@ import {
 import { rpcLimits } from './wire/rpc-limits.ts';
 import { encodeReply } from './wire/rpc-replies.ts';
 import { decodeRequest } from './wire/rpc-requests.ts';
-import { longAnswerBytes, type Admission, type ConnectedClient } from '../../listeners/admission.ts';
+import { longAnswerBytes, type ConnectedClient } from '../../listeners/admission.ts';
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
-import type { RpcBackend } from './rpc-backend.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
-import { RpcExecution } from './rpc-execution.ts';
+import { RpcExecution, type RpcExecutionSetup } from './rpc-execution.ts';
 import type { RpcExecutionHost } from './rpc-call.ts';
-import type { KeyTurns } from '../../service/key-turns.ts';
-import type { WatchHub } from '../../service/watch-hub.ts';
 
 /** What the RPC connections of one server have in common. */
-export interface RpcConnectionSetup {
-  readonly backend: RpcBackend;
-  readonly watchHub: WatchHub;
-  readonly turns: KeyTurns;
-  readonly clock: Clock;
-  readonly admission: Admission;
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  /** A request is answered with an error when it has waited for so long. */
-  readonly requestTimeoutMs: number;
+export interface RpcConnectionSetup extends RpcExecutionSetup {
   /** Connections whose clients are to be told where the servers are. */
   readonly followers: Set<RpcConnection>;
 }
@@ -169,10 +156,10 @@ export class RpcConnection implements ClientConnection {
     this.#isWelcome = true;
     this.#clientFeatures = hello.features;
     this.#decoder.frameBytesMax = rpcLimits.frameBytesMax;
-    const { backend, keyBytesMax, valueBytesMax } = this.#setup;
-    const { serverId, servers } = backend;
-    const clusterId = backend.clusterId();
-    const leaderId = backend.leaderId();
+    const { engine, serverId, keyBytesMax, valueBytesMax } = this.#setup;
+    const servers = this.#setup.servers();
+    const { clusterId } = engine.status();
+    const leaderId = engine.leaderServer();
     const server = { clusterId, serverId, leaderId, servers, keyBytesMax, valueBytesMax };
     this.#write(encodeWelcome({ features: allFeatures, ...server }));
     if ((hello.features & clientFeature.servers) !== 0) this.#setup.followers.add(this);
@@ -180,11 +167,11 @@ export class RpcConnection implements ClientConnection {
 
   /** The servers are not those of the welcome any more, or have moved. */
   tellServers(): void {
-    if (this.#isOpen) this.#write(encodeReply.servers(this.#setup.backend.servers));
+    if (this.#isOpen) this.#write(encodeReply.servers(this.#setup.servers()));
   }
 
   #refusalOf({ version, clusterId }: RpcHello): RpcRefusal | null {
-    const own = this.#setup.backend.clusterId();
+    const own = this.#setup.engine.status().clusterId;
     if (version !== RPC_VERSION) {
       const message = `this server speaks version ${RPC_VERSION} of the protocol, not ${version}: use a client of its release`;
       return { code: 'UNSUPPORTED_VERSION', message, retryable: false };

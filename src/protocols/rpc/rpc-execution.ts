@@ -1,21 +1,14 @@
-import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
-import type { Clock } from '../../base/clock.ts';
+import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import { encodeCommand, type Command } from '../../kv/commands.ts';
 import { readsBack } from '../../kv/operations.ts';
 import { isKeyOp } from '../../kv/ops.ts';
-import type { Reply } from '../../kv/replies.ts';
 import { clientFeature } from './wire/rpc-handshake.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
-import { encodeReply } from './wire/rpc-replies.ts';
-import type { AccessRequest, BatchRequest, RpcRequest, RpcRequestType } from './wire/rpc-requests.ts';
-import { accessPage } from '../../service/access/access-pages.ts';
+import { encodeReply, type RpcStatus } from './wire/rpc-replies.ts';
+import type { BatchRequest, RpcRequest, RpcRequestType } from './wire/rpc-requests.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
-import { checkedNow, confirmRefusal, keysOf, refusalOf, withOwner } from '../../service/proposal-check.ts';
-import type { Admission } from '../../listeners/admission.ts';
-import type { RpcBackend } from './rpc-backend.ts';
 import { RpcBackups } from './rpc-backups.ts';
 import { RpcReads } from './rpc-reads.ts';
 import { restore } from './rpc-restores.ts';
@@ -23,6 +16,7 @@ import { RpcResults } from './rpc-results.ts';
 import type { KeyTurns } from '../../service/key-turns.ts';
 import type { WatchHub } from '../../service/watch-hub.ts';
 import { RpcWatches } from './rpc-watches.ts';
+import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../service/kv-service.ts';
 
 /**
  * The part of its time to live for which a session makes room for no other after each use: 20 seconds of ten minutes. What a client
@@ -30,22 +24,16 @@ import { RpcWatches } from './rpc-watches.ts';
  */
 const SPARED_PART = 1 / 30;
 
-export interface RpcExecutionSetup {
-  readonly backend: RpcBackend;
+export interface RpcExecutionSetup extends RpcServiceOptions {
   readonly watchHub: WatchHub;
   readonly turns: KeyTurns;
-  readonly clock: Clock;
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  readonly requestTimeoutMs: number;
-  readonly admission: Pick<Admission, 'longAnswers'>;
 }
 
 /**
  * Whether a request is answered whoever sends it. What others need beside a name is looked at where they are executed: batches by the
  * table of operations, and reads and watches by key.
  */
-const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
+export const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   login: true,
   // Nobody is counted as unknown who asks for that alone.
   access: true,
@@ -92,11 +80,11 @@ export class RpcExecution {
   constructor(setup: RpcExecutionSetup, host: RpcExecutionHost, peer?: Peer) {
     this.#setup = setup;
     this.#host = host;
-    this.principal = setup.backend.gate.principal(peer);
+    this.principal = setup.service.gate.principal(peer);
     this.#reads = new RpcReads(setup, host, this.principal);
     this.#watches = new RpcWatches(setup, host, this.principal);
-    this.#backups = new RpcBackups(setup, host);
-    this.#results = new RpcResults(setup, host);
+    this.#backups = new RpcBackups(setup.service, host, this.principal);
+    this.#results = new RpcResults(host);
   }
 
   /** Everything that was received is answered. */
@@ -107,12 +95,11 @@ export class RpcExecution {
   /** Takes a request that holds `bytes` until it is answered. */
   start(id: number, request: RpcRequest, bytes: number): void {
     const call = this.#call(id, bytes);
-    const refusal = openToAll[request.type] ? null : this.principal.refusalOfAny();
-    if (refusal === null) return this.#execute(call, request);
-    // A server that is behind may not know him yet.
-    this.#setup.backend.readBarrier(call.deadlineMs, (outcome) => {
-      const reason = outcome.ok ? this.principal.refusalOfAny() : outcome.error;
-      if (reason !== null) return call.fail(reason);
+    const { service } = this.#setup;
+    if (openToAll[request.type] || service.check(this.principal, AUTHENTICATED) === null)
+      return this.#execute(call, request);
+    service.authorize(this.principal, AUTHENTICATED, call.deadlineMs, (refusal) => {
+      if (refusal !== null) return call.fail(refusal);
       this.#execute(call, request);
       this.turn();
     });
@@ -122,24 +109,20 @@ export class RpcExecution {
     const { id } = call;
     switch (request.type) {
       case 'login':
-        return this.#setup.backend.gate.enter(this.principal, request, call.deadlineMs, (refusal) => {
+        return this.#setup.service.gate.enter(this.principal, request, call.deadlineMs, (refusal) => {
           if (refusal === null) call.answer(encodeReply.done(id));
           else call.fail(refusal);
         });
-      case 'access':
-        return this.#showAccess(call, request);
-      case 'register':
-        return this.#register(call);
+      case 'register': {
+        const sparedMs = Math.floor(this.#setup.service.store.sessionTtlMs * SPARED_PART);
+        return this.#submit(call, { command: 'register', sparedMs });
+      }
       case 'keep-alive':
-        return this.#keepAlive(call, request.session);
       case 'end-session':
-        return this.#propose(call, {
-          command: 'end-session',
-          session: request.session,
-          ...this.#user(),
-        });
+        return this.#submit(call, { command: request.type, session: request.session });
       case 'batch':
         return this.#batch(call, request);
+      case 'access':
       case 'get':
       case 'range':
       case 'range-next':
@@ -156,18 +139,18 @@ export class RpcExecution {
         const fault = keyFault(request.key);
         return fault === null ? this.#watches.startTurn(call, request.key) : call.fail(fault);
       }
-      case 'status': {
-        const { backend } = this.#setup;
-        return call.answer(encodeReply.status(id, { ...backend.status(), servers: backend.servers }));
-      }
+      case 'status':
+        return call.answer(encodeReply.status(id, this.#status()));
       case 'ping':
-        return call.answer(encodeReply.ping(id, this.#setup.backend.leaderId()));
+        return call.answer(encodeReply.ping(id, this.#setup.engine.leaderServer()));
       case 'describe':
-        return call.answer(encodeReply.describe(id, this.#setup.backend.describe(this.principal)));
+        return call.answer(
+          encodeReply.describe(id, JSON.stringify(this.#setup.describe?.(this.principal) ?? {})),
+        );
       case 'backup':
-        return this.#ifManager(call, request, () => this.#backups.start(call, request.stale));
+        return this.#backups.start(call, request.stale);
       case 'backup-next':
-        return this.#ifManager(call, request, () => this.#backups.next(call, request.backup));
+        return this.#backups.next(call, request.backup);
       case 'backup-close':
         this.#backups.close(request.backup);
         return call.answer(encodeReply.done(id));
@@ -177,9 +160,7 @@ export class RpcExecution {
       case 'restore-block':
       case 'restore-end':
       case 'restore-drop':
-        return this.#ifManager(call, request, () =>
-          restore(this.#setup.backend, call, request, () => this.#execute(call, request)),
-        );
+        return restore(this.#setup.service, this.principal, call, request);
       case 'cancel':
         this.#backups.close(id);
         this.#watches.cancel(id);
@@ -188,18 +169,16 @@ export class RpcExecution {
     }
   }
 
-  /** A backup holds all keys, and the users: who may not manage everything gets none, and brings none back. */
-  #ifManager(call: RpcCall, { type }: RpcRequest, execute: () => void): void {
-    const refusal = (): KvraftError | null => this.principal.refusal('manage', '');
-    const decide = (reason: KvraftError | null): void => {
-      this.principal.auditor?.sawManager(type, reason);
-      if (reason === null) execute();
-      else call.fail(reason);
+  #status(): RpcStatus {
+    const { engine, service, serverId, servers } = this.#setup;
+    const { clusterId, leaderId, term, commitIndex, lastApplied, stateHash } = engine.status();
+    // The hash would let a user test guesses of values that it cannot read.
+    const isAdministrator = this.principal.rights?.mayAll('manage') !== false;
+    const { version, keyCount: keys } = service.store;
+    return {
+      ...{ clusterId, serverId, leaderId: leaderId === -1 ? null : leaderId, term, commitIndex, lastApplied },
+      ...{ version, keys, stateHash: isAdministrator ? stateHash : '', servers: servers() },
     };
-    if (refusal() === null) return decide(null);
-    this.#setup.backend.readBarrier(call.deadlineMs, (outcome) =>
-      decide(outcome.ok ? refusal() : outcome.error),
-    );
   }
 
   /** All requests of this turn were started. */
@@ -230,7 +209,7 @@ export class RpcExecution {
   }
 
   #call(id: number, bytes: number): RpcCall {
-    const { clock, requestTimeoutMs, backend } = this.#setup;
+    const { clock, requestTimeoutMs, engine } = this.#setup;
     this.#underWay++;
     const answer = (frame: Buffer | null): void => {
       this.#underWay--;
@@ -241,7 +220,7 @@ export class RpcExecution {
       deadlineMs: clock.monotonicMs() + requestTimeoutMs,
       answer,
       fail: ({ code, message, outcome, retryable, index }) => {
-        const leaderId = code === 'NOT_LEADER' ? backend.leaderId() : null;
+        const leaderId = code === 'NOT_LEADER' ? engine.leaderServer() : null;
         const place =
           index !== undefined && this.#host.canRead(clientFeature.refusalDetails) ? { index } : {};
         answer(encodeReply.error(id, { code, message, outcome, retryable, leaderId, ...place }));
@@ -249,98 +228,35 @@ export class RpcExecution {
     };
   }
 
-  #showAccess(call: RpcCall, { after }: AccessRequest): void {
-    const { backend } = this.#setup;
-    backend.readBarrier(call.deadlineMs, (outcome) => {
-      const { gate } = backend;
-      const refusal = outcome.ok ? (gate.access.isOn ? this.principal.refusalOfAny() : null) : outcome.error;
-      if (refusal !== null) return call.fail(refusal);
-      call.answer(encodeReply.access(call.id, accessPage(gate, this.principal, after, backend.logTimeMs())));
-    });
-  }
-
-  #register(call: RpcCall): void {
-    const sparedMs = Math.floor(this.#setup.backend.sessionTtlMs * SPARED_PART);
-    this.#propose(call, { command: 'register', sparedMs, ...this.#user() });
-  }
-
-  /** To whom a session belongs: servers of earlier releases do not know that, and there are no users then. */
-  #user(): { readonly user?: number } {
-    const { userId } = this.principal;
-    return userId === 0 ? {} : { user: userId };
-  }
-
   #batch(call: RpcCall, request: BatchRequest): void {
-    const { ops, fence } = request;
+    const { session, number, lowest, atomic, ops, fence } = request;
     const fault = this.#faultOf(request) ?? (fence === null ? null : keyFault(fence.lock));
     if (fault !== null) return call.fail(fault);
-    const { backend } = this.#setup;
-    if (this.#refusalOf(request) === null) return this.#proposeBatch(call, request);
-    confirmRefusal(ops, this.principal, backend, call.deadlineMs, (refusal) => {
-      const reason = refusal ?? this.#refusalOf(request);
-      if (reason === null) return this.#proposeBatch(call, request);
-      this.principal.auditor?.sawOps(ops, reason);
-      call.fail(reason);
+    const batch = { command: 'batch', session, number, lowest, atomic, ops } as const;
+    this.#submit(call, fence === null ? batch : { ...batch, fence });
+  }
+
+  #submit(call: RpcCall, command: ClientCommand): void {
+    this.#setup.service.submit(this.principal, command, call.deadlineMs, (outcome) => {
+      if (command.command !== 'keep-alive' || !outcome.ok) this.#answer(call, outcome);
+      else call.answer(encodeReply.keepAlive(call.id, outcome.result.status === 'kept-alive'));
     });
   }
 
-  #refusalOf({ ops, fence }: BatchRequest): KvraftError | null {
-    const principal = this.principal;
-    return (
-      refusalOf(ops, principal, this.#setup.backend) ??
-      (fence === null ? null : principal.refusal('read', fence.lock))
-    );
-  }
-
-  #proposeBatch(call: RpcCall, request: BatchRequest): void {
-    const { session, number, lowest, atomic, ops: sent, fence } = request;
-    const tooMany = this.principal.isFree ? null : this.principal.rateRefusal(keysOf(sent));
-    if (tooMany !== null) return call.fail(tooMany);
-    const ops = withOwner(sent, this.principal);
-    if (this.#setup.backend.windowIsFull(session, number, lowest)) {
-      return call.answer(encodeReply.batch(call.id, 'window-full', []));
-    }
-    this.principal.auditor?.sawOps(ops);
-    this.principal.session = session;
-    const access = checkedNow(this.principal, this.#setup.backend);
-    const batch = { command: 'batch', session, number, lowest, atomic, ops, ...access } as const;
-    this.#propose(call, fence === null ? batch : { ...batch, fence }, (reply) => {
-      if (reply.status === 'ok') {
-        this.principal.sawDone(ops, reply.results);
-        this.#results.answer({ call, session, number }, reply.results);
-      }
-      // What was sent will never be executed: whether he may do it has to be looked at anew.
-      else if (reply.status === 'access-changed') this.#batch(call, request);
-      else this.#answer(call, reply);
-    });
-  }
-
-  #keepAlive(call: RpcCall, session: number): void {
-    const command = encodeCommand({ command: 'keep-alive', session, ...this.#user() });
-    this.#setup.backend.propose(command, call.deadlineMs, (outcome) => {
-      if (outcome.ok) call.answer(encodeReply.keepAlive(call.id, outcome.result.status === 'kept-alive'));
-      else call.fail(outcome.error);
-    });
-  }
-
-  #propose(call: RpcCall, command: Command, done = (reply: Reply) => this.#answer(call, reply)): void {
-    this.#setup.backend.propose(encodeCommand(command), call.deadlineMs, (outcome) => {
-      if (!outcome.ok) call.fail(outcome.error);
-      else if (outcome.mayBeRepeat === true && outcome.result.status === 'session-expired')
-        call.fail(forgotten());
-      else done(outcome.result);
-    });
-  }
-
-  #answer(call: RpcCall, reply: Reply): void {
+  #answer(call: RpcCall, outcome: CommandOutcome): void {
+    if (!outcome.ok) return call.fail(outcome.error);
     const { id } = call;
+    const { result: reply, mayBeRepeat = false, recorded } = outcome;
+    if (mayBeRepeat && reply.status === 'session-expired') return call.fail(forgotten());
     switch (reply.status) {
+      case 'ok':
+        return this.#results.answer({ call, recorded }, reply.results);
       case 'session-expired':
       case 'stale':
       case 'window-full':
         return call.answer(encodeReply.batch(id, reply.status, []));
       case 'registered':
-        return call.answer(encodeReply.register(id, reply.session, this.#setup.backend.sessionTtlMs));
+        return call.answer(encodeReply.register(id, reply.session, this.#setup.service.store.sessionTtlMs));
       case 'ended':
         return call.answer(encodeReply.done(id));
       case 'too-many-sessions': {

@@ -2,52 +2,35 @@ import { KvraftError } from '../../base/errors.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
 import type { RpcRangePage } from './wire/rpc-replies.ts';
 import type { RangeRequest } from './wire/rpc-requests.ts';
-import { readableRange, seesAllOf } from '../../service/access/readable-range.ts';
-import type { Principal } from '../../service/access/principal.ts';
-import type { KvReads, Pin } from '../../service/kv-reader.ts';
-import { oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
+import type { ReadView, Scan } from '../../service/kv-service.ts';
+import { oldRecordOf, recordOf } from './rpc-records.ts';
 
 /** A range that is read page by page. */
 interface OpenRange {
-  readonly snapshot: Pick<Pin, 'version' | 'range' | 'close'>;
+  readonly scan: Scan;
+  /** An earlier version, which needs no pin; null for the current one. */
+  readonly at: number | null;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
-  readonly isOld: boolean;
   readonly stampMs: number;
-  readonly asked: Pick<RangeRequest, 'start' | 'end'>;
   start: string;
   end: string | null;
 }
 
 /** The ranges that one connection reads, each from a state of the store that is held for it. */
 export class RpcRanges {
-  readonly #reads: KvReads;
-  readonly #principal: Principal;
   readonly #ranges = new Map<number, OpenRange>();
 
-  constructor(reads: KvReads, principal: Principal) {
-    this.#reads = reads;
-    this.#principal = principal;
-  }
-
   /** The first page of a range that goes by the id of its request. Throws `OVERLOADED` when too many are open. */
-  open(id: number, request: RangeRequest, stampMs: number): RpcRangePage {
-    const { start, end, reverse, keysOnly, entriesMax, past } = request;
+  open(id: number, request: RangeRequest, view: ReadView, at: number | null): RpcRangePage {
+    const { start, end, reverse, keysOnly, entriesMax } = request;
     if (this.#ranges.size >= rpcLimits.rangesMax || this.#ranges.has(id)) {
       const message = `this connection reads ${this.#ranges.size} ranges already: finish some before beginning others`;
       throw new KvraftError('OVERLOADED', message, { retryable: true });
     }
-    const range = {
-      snapshot:
-        past === undefined ? this.#reads.openSnapshot() : this.#old(versionOf(past, stampMs, this.#reads)),
-      isOld: past !== undefined,
-      reverse,
-      keysOnly,
-      stampMs,
-      asked: request,
-      start,
-      end,
-    };
+    const scan = view.scan({ start, end }, { action: 'range', isPartial: true });
+    if (at === null) scan.pin();
+    const range = { scan, at, reverse, keysOnly, stampMs: view.stampMs, start, end };
     this.#ranges.set(id, range);
     return this.#page(id, range, entriesMax);
   }
@@ -65,7 +48,7 @@ export class RpcRanges {
   }
 
   close(id: number): void {
-    this.#ranges.get(id)?.snapshot.close();
+    this.#ranges.get(id)?.scan.unpin();
     this.#ranges.delete(id);
   }
 
@@ -73,28 +56,17 @@ export class RpcRanges {
     for (const id of this.#ranges.keys()) this.close(id);
   }
 
-  /** An earlier state needs nobody who holds it. */
-  #old(version: number): OpenRange['snapshot'] {
-    return {
-      version,
-      range: (query) => this.#reads.range(query, { at: version }),
-      close: () => undefined,
-    };
-  }
-
   #page(id: number, range: OpenRange, entriesMax: number): RpcRangePage {
-    const { snapshot, reverse, keysOnly, start, end, stampMs } = range;
+    const { scan, at, reverse, keysOnly, start, end, stampMs } = range;
     const limit = Math.min(Math.max(1, entriesMax), rpcLimits.pageEntriesMax);
-    const { version } = snapshot;
+    const version = at ?? scan.version;
     try {
-      // What he may read now, whatever it was when he began.
-      const { rights } = this.#principal;
       const query = { start, end, reverse, keysOnly, limit, bytesMax: rpcLimits.pageBytesMax };
-      const { entries, next } = readableRange(rights, query, (part) => snapshot.range(part));
-      const isPartial = !seesAllOf(rights, range.asked);
+      const { entries, next } = scan.page(query, at === null ? {} : { at });
+      const isPartial = !scan.isComplete;
       const records = entries.map(({ key, record }) => ({
         key,
-        ...(range.isOld ? oldRecordOf(record) : recordOf(record, stampMs, this.#reads)),
+        ...(at === null ? recordOf(record, stampMs, scan) : oldRecordOf(record)),
       }));
       if (next === null) this.close(id);
       else if (reverse) range.end = next;

@@ -1,28 +1,24 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { ReadOutcome } from '../../replica/replicator.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
 import { clientFeature } from './wire/rpc-handshake.ts';
 import { encodeReply, type RpcRangePage } from './wire/rpc-replies.ts';
 import type { GetRequest, HistoryRequest, RpcRequest } from './wire/rpc-requests.ts';
-import { halfRestored } from '../../kv/restore.ts';
-import { longAnswerBytes, type Admission } from '../../listeners/admission.ts';
+import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';
-import type { RpcBackend } from './rpc-backend.ts';
-import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
+import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { RpcRanges } from './rpc-ranges.ts';
 import { oldRecordOf, recordOf, versionOf } from './rpc-records.ts';
+import type { KvService, ReadOutcome, ReadView } from '../../service/kv-service.ts';
 
-type ReadRequest = Extract<RpcRequest, { readonly type: 'get' | 'range' | 'range-next' | 'history' }>;
+type ReadRequest = Extract<
+  RpcRequest,
+  { readonly type: 'get' | 'range' | 'range-next' | 'history' | 'access' }
+>;
 
 interface Read {
   readonly call: RpcCall;
   readonly request: ReadRequest;
-}
-
-interface RpcReadsSetup {
-  readonly backend: RpcBackend;
-  readonly admission: Pick<Admission, 'longAnswers'>;
 }
 
 /**
@@ -30,23 +26,22 @@ interface RpcReadsSetup {
  * take the answers that it has.
  */
 export class RpcReads {
-  readonly #backend: RpcBackend;
+  readonly #service: KvService;
   readonly #longAnswers: PacedWork;
   readonly #host: RpcExecutionHost;
   readonly #principal: Principal;
-  readonly #ranges: RpcRanges;
+  readonly #ranges = new RpcRanges();
   /** Came in this turn, or wait for room. Without any, there is no `turn`. */
   waiting: Read[] = [];
   /** Requests for ranges that are not answered. */
   readonly #opening = new Set<number>();
   #isAbandoned = false;
 
-  constructor({ backend, admission }: RpcReadsSetup, host: RpcExecutionHost, principal: Principal) {
-    this.#backend = backend;
+  constructor({ service, admission }: RpcServiceOptions, host: RpcExecutionHost, principal: Principal) {
+    this.#service = service;
     this.#longAnswers = admission.longAnswers;
     this.#host = host;
     this.#principal = principal;
-    this.#ranges = new RpcRanges(backend.reads, principal);
   }
 
   /** The read begins with `turn`, or when there is room. */
@@ -61,12 +56,17 @@ export class RpcReads {
     const linearizable: Read[] = [];
     for (const read of reads) {
       if (needsBarrier(read.request)) linearizable.push(read);
-      else if (this.#backend.isHalfRestored()) read.call.fail(halfRestored());
-      else this.#answer(read, this.#backend.logTimeMs());
+      else {
+        const answer = (outcome: ReadOutcome): void =>
+          outcome.ok ? this.#answer(read, outcome) : this.#fail(read, outcome.error);
+        this.#service.read(this.#principal, read.call.deadlineMs, answer, true);
+      }
     }
     const [first] = linearizable;
     if (first === undefined) return;
-    this.#backend.readBarrier(first.call.deadlineMs, (outcome) => this.#answerAll(linearizable, outcome));
+    this.#service.read(this.#principal, first.call.deadlineMs, (outcome) =>
+      this.#answerAll(linearizable, outcome),
+    );
   }
 
   /** Those that there is room for. */
@@ -106,20 +106,22 @@ export class RpcReads {
 
   #answerAll(reads: readonly Read[], outcome: ReadOutcome): void {
     for (const read of reads) {
-      if (outcome.ok) this.#answerInTurn(read, outcome.stampMs);
-      else {
-        this.#opening.delete(read.call.id);
-        read.call.fail(outcome.error);
-      }
+      if (outcome.ok) this.#answerInTurn(read, outcome);
+      else this.#fail(read, outcome.error);
     }
   }
 
+  #fail({ call }: Read, error: KvraftError): void {
+    this.#opening.delete(call.id);
+    call.fail(error);
+  }
+
   /** Short answers go first. */
-  #answerInTurn(read: Read, stampMs: number): void {
+  #answerInTurn(read: Read, view: ReadView): void {
     const waits = this.#longAnswers.isBusy && this.#bytesOf(read.request) >= longAnswerBytes;
-    if (!waits) return this.#answer(read, stampMs);
+    if (!waits) return this.#answer(read, view);
     this.#longAnswers.add(() => {
-      this.#answer(read, stampMs);
+      this.#answer(read, view);
       return false;
     });
   }
@@ -132,11 +134,10 @@ export class RpcReads {
   /** Of what is asked for; more where that is not known. */
   #bytesOf(request: ReadRequest): number {
     if (request.type !== 'get' || request.past !== undefined) return Infinity;
-    const { reads } = this.#backend;
-    return request.keys.reduce((bytes, key) => bytes + (reads.get(key)?.value.length ?? 0), 0);
+    return request.keys.reduce((bytes, key) => bytes + this.#service.valueBytes(key), 0);
   }
 
-  #answer(read: Read, stampMs: number): void {
+  #answer(read: Read, view: ReadView): void {
     const { call, request } = read;
     if (this.#isAbandoned) return call.answer(null);
     if (!this.#hasCapacityFor(read)) {
@@ -144,27 +145,32 @@ export class RpcReads {
       return;
     }
     try {
-      call.answer(this.#read(call.id, request, stampMs));
+      call.answer(this.#read(call.id, request, view));
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
       call.fail(error);
     }
   }
 
-  #read(id: number, request: ReadRequest, stampMs: number): Buffer {
+  #read(id: number, request: ReadRequest, view: ReadView): Buffer {
     switch (request.type) {
       case 'get':
-        return this.#get(id, request, stampMs);
+        return this.#get(id, request, view);
       case 'range':
         if (!this.#opening.delete(id))
           throw new KvraftError('ABORTED', 'the client does not want the range any more');
-        this.#principal.auditor?.sawReads('range', request.start);
-        return this.#rangeReply(id, this.#ranges.open(id, request, stampMs));
+        return this.#rangeReply(id, this.#ranges.open(id, request, view, this.#versionOf(request, view)));
       case 'range-next':
         return this.#rangeReply(id, this.#ranges.next(request.range, request.entriesMax));
+      case 'access':
+        return encodeReply.access(id, view.accessPage(request.after));
       case 'history':
-        return this.#history(id, request, stampMs);
+        return this.#history(id, request, view);
     }
+  }
+
+  #versionOf({ past }: Pick<GetRequest, 'past'>, view: ReadView): number | null {
+    return past === undefined ? null : versionOf(past, view, this.#service);
   }
 
   #rangeReply(id: number, { isPartial = false, ...page }: RpcRangePage): Buffer {
@@ -172,14 +178,11 @@ export class RpcReads {
     return encodeReply.range(id, canRead ? { ...page, isPartial } : page);
   }
 
-  #history(id: number, { key, before, changesMax }: HistoryRequest, stampMs: number): Buffer {
-    const refusal = this.#principal.refusal('read', key) ?? this.#principal.rateRefusal([key]);
-    this.#principal.auditor?.sawRead(key, refusal);
-    if (refusal !== null) throw refusal;
+  #history(id: number, { key, before, changesMax }: HistoryRequest, view: ReadView): Buffer {
     const limit = Math.min(changesMax, rpcLimits.historyChangesMax);
     let bytes = 0;
-    const changes = this.#backend.reads
-      .changesOf(key, before === 0 ? Infinity : before, limit)
+    const changes = view
+      .history(key, before === 0 ? Infinity : before, limit)
       .filter(({ version, record, previous }, i) => {
         bytes += (record?.value.length ?? 0) + (previous?.value.length ?? 0);
         if (i === 0 && bytes > rpcLimits.readBytesMax)
@@ -190,45 +193,36 @@ export class RpcReads {
         return i === 0 || bytes <= rpcLimits.pageBytesMax;
       })
       .map(({ version, type, record, previous, stampMs: madeAtMs }) => ({
-        ...{ version, type, agoMs: Math.max(0, stampMs - madeAtMs) },
+        ...{ version, type, agoMs: Math.max(0, view.stampMs - madeAtMs) },
         ...{ record: record && oldRecordOf(record), previous: previous && oldRecordOf(previous) },
       }));
     return encodeReply.history(id, changes);
   }
 
-  #get(id: number, { keys, past }: GetRequest, stampMs: number): Buffer {
+  #get(id: number, request: GetRequest, view: ReadView): Buffer {
+    const { keys } = request;
     if (keys.length > rpcLimits.keysMax) {
       throw new KvraftError(
         'INVALID_ARGUMENT',
         `a read has at most ${rpcLimits.keysMax} keys, not ${keys.length}`,
       );
     }
-    for (const key of keys) {
-      const refusal = this.#principal.refusal('read', key);
-      if (refusal === null) continue;
-      this.#principal.auditor?.sawRead(key, refusal);
-      throw refusal;
-    }
-    // Only now: who may not read them takes nothing from those who may.
-    const tooMany = this.#principal.rateRefusal(keys);
-    if (tooMany !== null) throw tooMany;
     let bytes = 0;
-    const { reads } = this.#backend;
-    const at = past === undefined ? {} : { at: versionOf(past, stampMs, reads) };
-    const records = keys.map((key) => {
-      this.#principal.auditor?.sawRead(key, null);
-      const record = reads.get(key, at);
+    const at = this.#versionOf(request, view);
+    const records = view.getAll(keys, at, (record) => {
       if (record === undefined) return null;
       bytes += record.value.length;
       if (bytes > rpcLimits.readBytesMax) {
         const message = `the values take more than ${rpcLimits.readBytesMax} bytes together: ask for fewer keys`;
         throw new KvraftError('TOO_LARGE', message);
       }
-      return past === undefined ? recordOf(record, stampMs, reads) : oldRecordOf(record);
+      return at === null ? recordOf(record, view.stampMs) : oldRecordOf(record);
     });
     return encodeReply.get(id, records);
   }
 }
 
 const needsBarrier = (request: ReadRequest): boolean =>
-  request.type === 'history' || (request.type !== 'range-next' && !request.stale);
+  request.type === 'history' ||
+  request.type === 'access' ||
+  (request.type !== 'range-next' && !request.stale);

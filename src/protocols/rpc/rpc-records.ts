@@ -2,14 +2,14 @@ import { KvraftError } from '../../base/errors.ts';
 import type { RecordView } from '../../kv/records.ts';
 import type { RpcRecord } from './wire/rpc-replies.ts';
 import type { Past } from './wire/rpc-requests.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
+import type { KvService, ReadView, Scan } from '../../service/kv-service.ts';
 
 /** The version that is meant. Throws `COMPACTED` where that is longer ago than what is known. */
-export function versionOf(past: Past, stampMs: number, reads: KvReads): number {
+export function versionOf(past: Past, view: ReadView, { store }: KvService): number {
   if ('version' in past) return past.version;
-  const version = reads.versionAt(Math.max(0, stampMs - past.agoMs));
+  const version = view.versionAt(Math.max(0, view.stampMs - past.agoMs));
   if (version !== null) return version;
-  const { oldestVersion } = reads;
+  const { oldestVersion } = store;
   const message = `the history does not reach back that far: it begins at version ${oldestVersion}`;
   throw new KvraftError('COMPACTED', message, { version: oldestVersion });
 }
@@ -20,8 +20,8 @@ export const oldRecordOf = ({ version, flags, value }: RecordView): RpcRecord =>
 });
 
 /** A record as it is sent: what has expired is gone, so what is there has time left. */
-export function recordOf(record: RecordView, stampMs: number, reads: KvReads): RpcRecord {
+export function recordOf(record: RecordView, stampMs: number, scan?: Pick<Scan, 'endsAtMs'>): RpcRecord {
   const { version, flags, value } = record;
-  const endsAtMs = reads.endsAtMs(record);
+  const endsAtMs = scan?.endsAtMs(record) ?? record.expiresAtMs;
   return { version, flags, value, ttlMs: endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - stampMs) };
 }

@@ -1,27 +1,22 @@
 import { KvraftError } from '../../base/errors.ts';
-import { encodeCommand, type ManagingCommand } from '../../kv/commands.ts';
+import type { ManagingCommand } from '../../kv/commands.ts';
 import type { Reply } from '../../kv/replies.ts';
 import { encodeReply } from './wire/rpc-replies.ts';
 import type { RestoreRequest, RpcRequest } from './wire/rpc-requests.ts';
-import type { RpcBackend } from './rpc-backend.ts';
 import type { RpcCall } from './rpc-call.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { KvService } from '../../service/kv-service.ts';
 
 type Request = RestoreRequest | Extract<RpcRequest, { readonly type: 'backup-taken' | 'raise-versions' }>;
 
-/**
- * Does what the request says of a backup, through the log, for a client that may do that now. `again` is called where users or roles have
- * changed until then: it is to be looked at anew. To do it again does no harm.
- */
-export function restore(backend: RpcBackend, call: RpcCall, request: Request, again: () => void): void {
-  const { version } = backend.machine.access;
-  const command = { ...commandOf(request), ...(version > 0 && { access: version }) };
-  backend.propose(encodeCommand(command), call.deadlineMs, (outcome) => {
+/** Executes a step of a restore, or notes a backup, through the log. To repeat a step does no harm. */
+export function restore(service: KvService, principal: Principal, call: RpcCall, request: Request): void {
+  service.submit(principal, commandOf(request), call.deadlineMs, (outcome) => {
     if (!outcome.ok) return call.fail(outcome.error);
     const reply = outcome.result;
-    if (reply.status === 'access-changed') again();
-    else if (reply.status === 'restoring') call.answer(encodeReply.restore(call.id, reply));
+    if (reply.status === 'restoring') call.answer(encodeReply.restore(call.id, reply));
     else if (reply.status === 'noted') call.answer(encodeReply.done(call.id));
-    else call.fail(refusalOf(reply, backend.machine.release));
+    else call.fail(refusalOf(reply, service.store.release));
   });
 }
 

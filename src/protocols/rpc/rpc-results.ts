@@ -2,8 +2,8 @@ import { RingQueue } from '../../base/ring-queue.ts';
 import type { OpResult } from '../../kv/replies.ts';
 import { clientFeature } from './wire/rpc-handshake.ts';
 import { encodeReply } from './wire/rpc-replies.ts';
-import type { RpcBackend } from './rpc-backend.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
+import type { CommandOutcome } from '../../service/kv-service.ts';
 
 /** For clients that know no quotas, and would take a result that they do not know for damage: also then there is no room. */
 const olderResult = (result: OpResult): OpResult =>
@@ -12,8 +12,7 @@ const olderResult = (result: OpResult): OpResult =>
 /** A batch that was executed, and what its results are recorded under. */
 interface Executed {
   readonly call: RpcCall;
-  readonly session: number;
-  readonly number: number;
+  readonly recorded: CommandOutcome['recorded'];
 }
 
 /**
@@ -21,13 +20,11 @@ interface Executed {
  * that it has, and they wait where they are anyway: in its session.
  */
 export class RpcResults {
-  readonly #backend: RpcBackend;
   readonly #host: RpcExecutionHost;
   readonly #waiting = new RingQueue<Executed>();
   #isAbandoned = false;
 
-  constructor({ backend }: { readonly backend: RpcBackend }, host: RpcExecutionHost) {
-    this.#backend = backend;
+  constructor(host: RpcExecutionHost) {
     this.#host = host;
   }
 
@@ -43,8 +40,8 @@ export class RpcResults {
     while (this.#host.hasCapacity()) {
       const executed = this.#waiting.shift();
       if (executed === undefined) return;
-      const { call, session, number } = executed;
-      const results = this.#backend.recordedResults(session, number);
+      const { call, recorded } = executed;
+      const results = recorded?.() ?? null;
       // They are gone where the client has said meanwhile that it does not want them.
       call.answer(results === null ? encodeReply.batch(call.id, 'stale', []) : this.#reply(call, results));
     }

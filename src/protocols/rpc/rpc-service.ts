@@ -1,47 +1,8 @@
-import type { Clock } from '../../base/clock.ts';
-import type { KvStateMachine } from '../../kv/machine.ts';
-import type { Reply } from '../../kv/replies.ts';
-import type { Replicator, StateHolder } from '../../replica/replicator.ts';
-import type { RpcServerAddress } from './wire/rpc-handshake.ts';
-import type { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
-import type { Principal } from '../../service/access/principal.ts';
-import type { Gate } from '../../service/access/gate.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
-import { unlessHalfRestored } from '../../service/proposal-check.ts';
-import type { RpcBackend } from './rpc-backend.ts';
 import { RpcConnection, type RpcConnectionSetup } from './rpc-connection.ts';
 import { KeyTurns } from '../../service/key-turns.ts';
 import { WatchHub } from '../../service/watch-hub.ts';
-
-/** What an engine tells of itself. -1 where there is no leader. */
-export interface EngineStatus {
-  readonly clusterId: string;
-  readonly leaderId: number;
-  readonly term: number;
-  readonly commitIndex: number;
-  readonly lastApplied: number;
-  readonly stateHash: string;
-}
-
-export interface RpcServiceOptions {
-  readonly replicator: Replicator<Reply> &
-    StateHolder & { readonly logTimeMs: number; status(): EngineStatus };
-  readonly machine: KvStateMachine;
-  readonly reads: KvReads;
-  readonly gate: Gate;
-  readonly clock: Clock;
-  /** Shared by all connections of the server, whatever they speak. */
-  readonly admission: Admission;
-  readonly serverId: number;
-  /** All servers, and where they take RPC connections. They may change: see `serversChanged`. */
-  readonly servers: () => readonly RpcServerAddress[];
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  readonly requestTimeoutMs: number;
-  /** What the server tells the command line. */
-  readonly describe?: (principal: Principal) => object;
-}
+import type { RpcServiceOptions } from './rpc-call.ts';
 
 /** A connection that counts until it is released. */
 export interface AcceptedConnection {
@@ -57,17 +18,15 @@ export class RpcService {
   readonly #followers = new Set<RpcConnection>();
 
   constructor(options: RpcServiceOptions) {
-    const { reads, clock, admission, keyBytesMax, valueBytesMax, requestTimeoutMs } = options;
+    const {
+      service: { reads },
+      clock,
+    } = options;
     const hub = new WatchHub(reads, clock);
     this.#setup = {
-      backend: backendOf(options),
+      ...options,
       watchHub: hub,
       turns: new KeyTurns({ reads, clock, hub }),
-      clock,
-      admission,
-      keyBytesMax,
-      valueBytesMax,
-      requestTimeoutMs,
       followers: this.#followers,
     };
   }
@@ -100,50 +59,4 @@ export class RpcService {
   connect(stream: ConnectionStream): RpcConnection {
     return new RpcConnection(this.#setup, stream);
   }
-}
-
-function backendOf({
-  replicator: replica,
-  machine,
-  reads,
-  gate,
-  serverId,
-  servers,
-  describe = () => ({}),
-}: RpcServiceOptions): RpcBackend {
-  const replicator = unlessHalfRestored(replica, machine);
-  return {
-    reads,
-    gate,
-    machine,
-    sessionTtlMs: machine.sessionTtlMs,
-    serverId,
-    get servers() {
-      return servers();
-    },
-    clusterId: () => replica.status().clusterId,
-    leaderId: () => replicator.leaderServer(),
-    logTimeMs: () => Math.floor(replica.logTimeMs),
-    propose: (command, deadlineMs, done) => replicator.propose(command, deadlineMs, done),
-    isHalfRestored: () => machine.isHalfRestored,
-    windowIsFull: (session, number, lowest) => machine.preview(session, number, lowest) === 'window-full',
-    recordedResults: (session, number) => machine.recordedResults(session, number),
-    readBarrier: (deadlineMs, done) => replicator.readBarrier(deadlineMs, done),
-    holdState: (stale, deadlineMs, done) => replica.holdState(stale, deadlineMs, done),
-    describe: (principal) => JSON.stringify(describe(principal)),
-    status() {
-      const { clusterId, leaderId, term, commitIndex, lastApplied, stateHash } = replica.status();
-      return {
-        clusterId,
-        serverId,
-        leaderId: leaderId === -1 ? null : leaderId,
-        term,
-        commitIndex,
-        lastApplied,
-        version: machine.version,
-        keys: machine.keyCount,
-        stateHash,
-      };
-    },
-  };
 }

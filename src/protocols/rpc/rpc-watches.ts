@@ -8,19 +8,19 @@ import { bytesOf, everyChange } from '../../service/every-change.ts';
 import { ReadScope } from '../../service/access/read-scope.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvReads } from '../../service/kv-reader.ts';
-import type { RpcBackend } from './rpc-backend.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import { oldRecordOf, recordOf } from './rpc-records.ts';
 import type { KeyTurns, Waiter } from '../../service/key-turns.ts';
 import type { WatchHub } from '../../service/watch-hub.ts';
 import { Watching, type WatchingParts } from '../../service/watching.ts';
+import type { KvService } from '../../service/kv-service.ts';
 
 /** Of one answer: more would hold up everybody else while they are encoded. */
 const EVENTS_MAX = 1_024;
 
 /** What the connections of a server have in common. */
 interface WatchesSetup {
-  readonly backend: RpcBackend;
+  readonly service: KvService;
   readonly watchHub: WatchHub;
   readonly turns: KeyTurns;
   readonly clock: Clock;
@@ -31,7 +31,7 @@ interface WatchesSetup {
  * the answers that it has; who waits for a lock is answered when it is his turn.
  */
 export class RpcWatches {
-  readonly #backend: RpcBackend;
+  readonly #backend: KvService;
   readonly #clock: Clock;
   readonly #parts: WatchingParts;
   readonly #turns: KeyTurns;
@@ -42,7 +42,7 @@ export class RpcWatches {
   readonly #behind = new Set<Watching>();
 
   constructor(
-    { backend, clock, watchHub, turns }: WatchesSetup,
+    { service: backend, clock, watchHub, turns }: WatchesSetup,
     host: RpcExecutionHost,
     principal: Principal,
   ) {
@@ -51,6 +51,7 @@ export class RpcWatches {
     this.#parts = {
       reads: backend.reads,
       hub: watchHub,
+      check: (principal, request) => backend.check(principal, request),
       readBarrier: (deadlineMs, done) => backend.readBarrier(deadlineMs, done),
     };
     this.#turns = turns;
@@ -83,7 +84,7 @@ export class RpcWatches {
         if (first !== undefined && bytesOf(first) > rpcLimits.readBytesMax) return fail(tooLong(first));
         end();
         const { reads } = this.#backend;
-        const logTimeMs = this.#backend.logTimeMs();
+        const logTimeMs = this.#backend.logTimeMs;
         const events = changes.map((change) => eventOf(change, logTimeMs, reads));
         const page = { next: watching.next, events, ...sightFor(request, watching.scope) };
         call.answer(encodeReply.watch(call.id, page));
@@ -118,7 +119,9 @@ export class RpcWatches {
     this.#waiting.set(call.id, waiting);
     this.#backend.readBarrier(call.deadlineMs, (outcome) => {
       if (this.#waiting.get(call.id) !== waiting) return;
-      const refusal = outcome.ok ? this.#principal.refusal('read', key) : outcome.error;
+      const refusal = outcome.ok
+        ? this.#backend.check(this.#principal, { type: 'keys', keys: [key], isStep: true })
+        : outcome.error;
       if (refusal === null) this.#turns.add(waiter);
       else fail(refusal);
     });

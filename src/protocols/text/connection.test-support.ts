@@ -1,4 +1,3 @@
-import { gateTo } from '../../service/access/gate.test-support.ts';
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
@@ -6,15 +5,13 @@ import { textDialects } from './wire/text-dialects.ts';
 import { textRequestLimits } from './wire/text-requests.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
-import type {
-  KvService,
-  ReadOutcome,
-  ReadRecord,
-  WriteOp,
-  WriteOutcome,
-  WriteResult,
-} from '../../service/kv-service.ts';
+import type { ReadRecord, WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
 import { TextConnection, type TextConnectionSetup } from './text-connection.ts';
+import { KvStateMachine } from '../../kv/machine.ts';
+import { MemoryStorage } from '../../kv/memory-storage.ts';
+import type { ReadOutcome } from '../../replica/replicator.ts';
+import type { Call } from '../../service/calls.ts';
+import { TestService } from '../../service/service.test-support.ts';
 
 /** Time that passes when a test says so. */
 export class ManualClock implements Clock {
@@ -68,35 +65,37 @@ const timeout = {
 } as const;
 
 /** A store in a map that answers when a test says so. */
-export class FakeService implements KvService {
+export class FakeService extends TestService {
   readonly writes: PendingWrite[] = [];
-  readonly reads: PendingRead[] = [];
-  readonly records = new Map<string, ReadRecord>();
+  readonly barriers: PendingRead[] = [];
+  readonly records: Map<string, ReadRecord>;
   /** Called when something is asked of it. */
   onWrite: () => void = () => undefined;
   onRead: () => void = () => undefined;
   /** Log time. */
   stampMs = 1_000;
   #version = 0;
-  #mayGet = false;
 
-  write(ops: readonly WriteOp[], deadlineMs: number, done: (outcome: WriteOutcome) => void): void {
+  constructor() {
+    const records = new Map<string, ReadRecord>();
+    const machine = new KvStateMachine(new MemoryStorage());
+    machine.load();
+    machine.get = machine.stored = (key) => {
+      const record = records.get(key);
+      return record && { ...record, lease: 0 };
+    };
+    super(new ManualClock(), machine);
+    this.records = records;
+  }
+
+  protected override enqueue({ ops, deadlineMs, done }: Call): void {
     this.writes.push({ ops, deadlineMs, done });
     this.onWrite();
   }
 
-  readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void {
-    this.reads.push({ deadlineMs, done });
+  override readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void {
+    this.barriers.push({ deadlineMs, done });
     this.onRead();
-  }
-
-  get(key: string): ReadRecord | undefined {
-    assert(this.#mayGet, 'get is called after a read barrier');
-    return this.records.get(key);
-  }
-
-  stored(key: string): ReadRecord | undefined {
-    return this.records.get(key);
   }
 
   /** Executes and answers the write that has waited longest; so do the others. */
@@ -110,18 +109,17 @@ export class FakeService implements KvService {
   }
 
   finishRead(): void {
-    const read = this.#first(this.reads);
-    this.#mayGet = true;
+    const read = this.#first(this.barriers);
     read.done({ ok: true, stampMs: this.stampMs });
   }
 
   failRead(): void {
-    this.#first(this.reads).done(timeout);
+    this.#first(this.barriers).done(timeout);
   }
 
   /** Answers everything until nothing is asked any more. */
   finishAll(): void {
-    while (this.writes.length + this.reads.length > 0) {
+    while (this.writes.length + this.barriers.length > 0) {
       if (this.writes.length > 0) this.finishWrite();
       else this.finishRead();
     }
@@ -237,7 +235,6 @@ export function makeServer(
   const admission = new Admission({ clock, ...(inFlightBytesMax === undefined ? {} : { inFlightBytesMax }) });
   const setup: TextConnectionSetup = {
     service,
-    gate: gateTo(clock),
     clock,
     admission,
     dialect: textDialects.kvraft,

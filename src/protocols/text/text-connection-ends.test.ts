@@ -59,10 +59,10 @@ test('writes of a client that vanished are executed, its reads are not, and all 
   assert.equal(admission.connections, 0);
   assert.ok(admission.inFlightBytes > 0);
   service.finishWrite();
-  assert.equal(service.reads.length, 0);
+  assert.equal(service.barriers.length, 0);
   service.finishWrite();
   assert.deepEqual([...service.records.keys()], ['a', 'b']);
-  assert.equal(service.writes.length + service.reads.length, 0);
+  assert.equal(service.writes.length + service.barriers.length, 0);
   assert.equal(admission.inFlightBytes, 0);
   assert.equal(client.stream.writes, 0);
 });
@@ -74,7 +74,7 @@ test('a client that vanished during a barrier hurts nobody', () => {
   client.vanish();
   server.service.finishRead();
   assert.equal(client.stream.writes, 0);
-  assert.equal(server.service.reads.length, 0);
+  assert.equal(server.service.barriers.length, 0);
   assert.equal(server.admission.inFlightBytes, 0);
 });
 

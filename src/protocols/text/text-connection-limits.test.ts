@@ -42,10 +42,10 @@ test('a client that does not read its replies is neither read nor served until i
     'as many as fit, and one',
   );
   assert.equal(client.stream.paused, true);
-  assert.equal(service.reads.length + service.writes.length, 0, 'nothing more is executed');
+  assert.equal(service.barriers.length + service.writes.length, 0, 'nothing more is executed');
   client.stream.drain(client.connection);
   assert.equal(client.stream.paused, false);
-  assert.equal(service.reads.length, 1, 'the rest is read at a barrier of its own');
+  assert.equal(service.barriers.length, 1, 'the rest is read at a barrier of its own');
   client.stream.stalled = false;
   service.finishAll();
   const replies = client.stream.take();
@@ -87,7 +87,7 @@ test('the timeout of a request does not count while its client does not read', (
   service.finishRead();
   clock.advance(requestTimeoutMs * 2);
   client.stream.drain(client.connection);
-  assert.equal(service.reads[0]?.deadlineMs, requestTimeoutMs * 3);
+  assert.equal(service.barriers[0]?.deadlineMs, requestTimeoutMs * 3);
 });
 
 test('nor does it while requests before it are served', () => {
@@ -103,7 +103,7 @@ test('nor does it while requests before it are served', () => {
   assert.equal(service.writes[0]?.deadlineMs, deadlineMs);
   clock.advance(requestTimeoutMs);
   service.failWrite();
-  assert.equal(service.reads[0]?.deadlineMs, deadlineMs, 'nobody waits for one timeout after the other');
+  assert.equal(service.barriers[0]?.deadlineMs, deadlineMs, 'nobody waits for one timeout after the other');
 });
 
 test('errors alone wait for the client to read, too', () => {
@@ -250,7 +250,7 @@ test('who asks for little has his answer while long ones wait for clients that d
   client.send('get long\r\n', 'get short\r\n');
   service.finishAll();
   assert.equal(client.stream.take(), '', 'answers come in the order of their requests');
-  assert.equal(service.reads.length, 0, 'what waits for room asks nobody again and again');
+  assert.equal(service.barriers.length, 0, 'what waits for room asks nobody again and again');
 });
 
 test('where ever more clients do not read, each lot of them is dropped sooner than the one before', () => {

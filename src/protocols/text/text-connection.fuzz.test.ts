@@ -51,7 +51,7 @@ test('however requests are pipelined, cut and delayed, replies are those of one 
       const { stream, connection } = client;
       const happen: Record<Event, () => void> = {
         write: () => service.writes.length > 0 && service.finishWrite(),
-        read: () => service.reads.length > 0 && service.finishRead(),
+        read: () => service.barriers.length > 0 && service.finishRead(),
         stall: () => (stream.stalled = true),
         drain: () => stream.drain(connection),
         nothing: () => undefined,
@@ -64,7 +64,7 @@ test('however requests are pipelined, cut and delayed, replies are those of one 
           at += bytes;
         }
         happen[event]();
-        assert.ok(service.writes.length + service.reads.length <= 1, 'one group at a time');
+        assert.ok(service.writes.length + service.barriers.length <= 1, 'one group at a time');
       }
       stream.stalled = false;
       for (let rest = input.slice(at); rest !== '';) {

@@ -66,7 +66,7 @@ test('writes go out as one, then one barrier does for the reads behind them, and
   const client = new TestClient(server);
   client.send('set a 0 1\r\n1\r\nset b 0 1\r\n2\r\ndelete a\r\nget a\r\nget b\r\ngetm b\r\n');
   assert.deepEqual(keysOf(service.writes[0]?.ops), ['a', 'b', 'a']);
-  assert.equal(service.reads.length, 0, 'the barrier comes after the writes');
+  assert.equal(service.barriers.length, 0, 'the barrier comes after the writes');
   service.finishWrite();
   assert.equal(client.stream.writes, 1);
   assert.equal(client.stream.take(), 'OK 1\r\nOK 2\r\nDELETED\r\n');

@@ -23,7 +23,7 @@ export class TextConnection extends RequestConnection<TextRequest, TextRoute> {
       parser: new TextParser(setup.requestLimits),
       replies,
       handler: new TextHandler(setup, replies),
-      principal: setup.gate.principal(stream.peer, 'text'),
+      principal: setup.service.gate.principal(stream.peer, 'text'),
     });
   }
 }

@@ -4,10 +4,16 @@ import { KvraftError } from '../../base/errors.ts';
 import type { TextDialect } from './wire/text-dialects.ts';
 import type { TextReplies } from './wire/text-replies.ts';
 import type { TextReadRequest, TextRequest, TextWriteRequest } from './wire/text-requests.ts';
-import type { KvService, ReadOutcome, ReadRecord, WriteOp, WriteResult } from '../../service/kv-service.ts';
-import type { Gate } from '../../service/access/gate.ts';
+import type {
+  KvService,
+  ReadOutcome,
+  ReadRecord,
+  ReadView,
+  WriteOp,
+  WriteResult,
+} from '../../service/kv-service.ts';
 import type { Redirects, TextRoute } from '../../listeners/redirects.ts';
-import type { AfterAnswer, Need, Plan, RequestHandler } from '../../listeners/request-handler.ts';
+import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 
 const isRead = (request: TextRequest): request is TextReadRequest =>
   request.kind === 'get' || request.kind === 'getm';
@@ -16,7 +22,6 @@ const MS_PER_S = 1_000;
 
 export interface TextHandlerSetup {
   readonly service: KvService;
-  readonly gate: Gate;
   readonly dialect: TextDialect;
   /** Null in a dialect that forwards. */
   readonly redirects: Redirects | null;
@@ -25,14 +30,12 @@ export interface TextHandlerSetup {
 /** The requests of the text protocol: what each asks for, and how a dialect answers it. */
 export class TextHandler implements RequestHandler<TextRequest, TextRoute> {
   readonly #service: KvService;
-  readonly #gate: Gate;
   readonly #dialect: TextDialect;
   readonly #redirects: Redirects | null;
   readonly #replies: TextReplies;
 
-  constructor({ service, gate, dialect, redirects }: TextHandlerSetup, replies: TextReplies) {
+  constructor({ service, dialect, redirects }: TextHandlerSetup, replies: TextReplies) {
     this.#service = service;
-    this.#gate = gate;
     this.#dialect = dialect;
     this.#redirects = redirects;
     this.#replies = replies;
@@ -68,13 +71,17 @@ export class TextHandler implements RequestHandler<TextRequest, TextRoute> {
   }
 
   answerRead(request: TextRequest, outcome: ReadOutcome): AfterAnswer {
-    if (outcome.ok) this.#replyRead(request as TextReadRequest, outcome.stampMs);
+    if (outcome.ok) this.#replyRead(request as TextReadRequest, outcome);
     else this.#fail(outcome.error);
     return 'go-on';
   }
 
-  needs(request: TextRequest, plan: 'read' | 'other'): Need | null {
-    return plan === 'read' && isRead(request) ? { right: 'read', key: request.key } : null;
+  keyOf(request: TextRequest): string {
+    return (request as TextReadRequest).key;
+  }
+
+  needsLogin(): boolean {
+    return false;
   }
 
   credentials(request: TextRequest): Credentials {
@@ -85,7 +92,7 @@ export class TextHandler implements RequestHandler<TextRequest, TextRoute> {
   answerLogin(_request: TextRequest, refusal: KvraftError | null): AfterAnswer {
     if (refusal === null) this.#replies.line('OK');
     // A cluster that never had any users does not know the command, as the stores whose dialects these are.
-    else if (refusal.code === 'UNAUTHENTICATED' && this.#gate.access.version === 0)
+    else if (refusal.code === 'UNAUTHENTICATED' && this.#service.gate.access.version === 0)
       this.#replies.line(this.#dialect.malformed);
     else this.#fail(refusal);
     return 'go-on';
@@ -133,11 +140,11 @@ export class TextHandler implements RequestHandler<TextRequest, TextRoute> {
     }
   }
 
-  #replyRead({ kind, key }: TextReadRequest, stampMs: number): void {
-    const record = this.#service.get(key);
+  #replyRead({ kind, key }: TextReadRequest, view: ReadView): void {
+    const record = view.get(key);
     if (record === undefined) this.#replies.line(this.#dialect.notFound);
     else if (kind === 'get') this.#replies.value(record.value);
-    else this.#replies.valueWithMeta(record.version, secondsLeft(record, stampMs), record.value);
+    else this.#replies.valueWithMeta(record.version, secondsLeft(record, view.stampMs), record.value);
   }
 }
 

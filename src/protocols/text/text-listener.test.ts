@@ -1,4 +1,3 @@
-import { gateTo } from '../../service/access/gate.test-support.ts';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -62,7 +61,6 @@ async function start(
     tls && new TlsEntrance({ tls, clock, logger: silentLogger, admission, wantsCertificate: false });
   const listener = textListener({
     service,
-    gate: gateTo(clock),
     clock,
     logger: silentLogger,
     admission,
@@ -277,7 +275,6 @@ test('a port that is taken is an error that names it', async (t) => {
   const { port } = listener;
   const second = textListener({
     service,
-    gate: gateTo(clock),
     clock,
     logger: silentLogger,
     admission,

@@ -5,7 +5,6 @@ import type { TextDialect } from './wire/text-dialects.ts';
 import { textRequestLimits } from './wire/text-requests.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
-import type { Gate } from '../../service/access/gate.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import type { Redirects } from '../../listeners/redirects.ts';
@@ -19,7 +18,6 @@ import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
 
 export interface TextListenerOptions {
   readonly service: KvService;
-  readonly gate: Gate;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Shared by all listeners of the server. */
@@ -47,7 +45,6 @@ export interface TextListenerOptions {
 export function textListener(options: TextListenerOptions): Listener {
   const {
     service,
-    gate,
     clock,
     logger,
     admission,
@@ -61,7 +58,6 @@ export function textListener(options: TextListenerOptions): Listener {
   const { keyBytesMax, valueBytesMax, requestTimeoutMs, rpc } = options;
   const setup: TextConnectionSetup = {
     service,
-    gate,
     clock,
     admission,
     dialect,

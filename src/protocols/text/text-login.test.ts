@@ -19,8 +19,8 @@ class Guarded {
     const target = (id: number): [number, string] => [id, redirect?.({ id, host: 'there', port: 7 }) ?? ''];
     const redirects =
       redirect === null ? null : new Redirects({ watch, ownId: 0, lines: new Map([target(0), target(1)]) });
-    const { session: service, gate } = this.store;
-    this.#server = makeServer({ service, gate, clock: this.clock, dialect, redirects });
+    const { service } = this.store;
+    this.#server = makeServer({ service, clock: this.clock, dialect, redirects });
   }
 
   connect(): TestClient {

@@ -13,9 +13,9 @@ test('past a quota there is an error of its own, and nothing was done', () => {
     { action: 'set-quota', prefix: 'b/', requests: 1 },
   );
   store.catchUp();
-  const { session: service, gate } = store;
+  const { service } = store;
   const client = new TestClient(
-    makeServer({ service, gate, clock, dialect: textDialects.kvraft, redirects: null }),
+    makeServer({ service, clock, dialect: textDialects.kvraft, redirects: null }),
   );
   const ask = (line: string): string => {
     client.send(`${line}\r\n`);
@@ -37,9 +37,9 @@ test('who may not do it takes no requests from those who may', () => {
   const clock = new ManualClock();
   const store = new GuardedStore(clock);
   store.change({ action: 'set-quota', prefix: 'b/', requests: 1 });
-  const { session: service, gate } = store;
+  const { service } = store;
   const client = new TestClient(
-    makeServer({ service, gate, clock, dialect: textDialects.kvraft, redirects: null }),
+    makeServer({ service, clock, dialect: textDialects.kvraft, redirects: null }),
   );
   const ask = (line: string): string => {
     client.send(`${line}\r\n`);

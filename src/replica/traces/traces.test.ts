@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { insider } from '../../service/access/caller.ts';
 import { Stage, RELIABLE_NETWORK } from '../../verification/sim/scenarios/stage.ts';
 import type { SimServer } from '../../verification/sim/sim-server.ts';
 import { joinRequests, type ExplainedRequest } from '../../server/cluster/slow-requests.ts';
@@ -29,9 +28,9 @@ function ask(stage: Stage, server: SimServer, key: string | null): ExplainedRequ
   server.run(() => {
     const deadlineMs = (server.process?.clock.monotonicMs() ?? 0) + PATIENCE_MS;
     const done = ({ ok }: { readonly ok: boolean }): void => void (isAnswered = ok);
-    if (key === null) return server.session?.readBarrier(deadlineMs, done);
+    if (key === null) return server.service?.readBarrier(deadlineMs, done);
     const op = { op: 'set', key, value: Buffer.from('1'), flags: 0, ttlMs: 0, when: 'always' } as const;
-    server.session?.write([op], deadlineMs, done, insider);
+    server.service?.write([op], deadlineMs, done, server.service.self);
   });
   stage.until('an answer', () => isAnswered);
   stage.run(100);

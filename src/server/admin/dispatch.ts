@@ -13,9 +13,9 @@ import { RaftEngine } from '../../replica/raft-engine.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { AdminCaller } from '../../service/admin.ts';
+import { AUTHENTICATED, type AccessRequest, type KvService } from '../../service/kv-service.ts';
 
 const FORWARD_MS_MAX = 1_500;
-const ALL_KEYS = { start: '', end: null };
 
 /** What every process with a LogPort provides: a server, a monitor, or a replica of the library. */
 export interface Member {
@@ -117,35 +117,28 @@ async function forward({ replica, addressOf }: Member, message: object): Promise
 }
 
 /** Checks the permission, audits, validates and handles the request of a client. Rejects only with a `KvraftError`. */
-export async function answerClient<Host extends Member, Request, Response>(
+export async function answerClient<Host extends Member & { readonly service: KvService }, Request, Response>(
   row: ClientRow<Host, Request, Response>,
   host: Host,
   request: Request,
   caller: AdminCaller,
 ): Promise<Response> {
-  const { principal } = caller;
+  const { principal, deadlineMs } = caller;
   try {
-    const refusal = await authorize(row.needs, host, caller);
-    const entry = row.audit?.(request, refusal === null);
-    if (entry != null) principal.auditor?.sawManager(entry.action, refusal, entry.target);
+    const isAudited = row.audit?.(request, true) != null;
+    const access: AccessRequest =
+      row.needs === 'login'
+        ? AUTHENTICATED
+        : { type: 'admin', action: 'manage', ...row.audit?.(request, false), isStep: !isAudited };
+    // A client without credentials is refused at once, even if there is no quorum to confirm that.
+    const refusal = principal.isSilent
+      ? host.service.check(principal, access)
+      : await new Promise<KvraftError | null>((resolve) =>
+          host.service.authorize(principal, access, deadlineMs, resolve),
+        );
     if (refusal !== null) throw refusal;
     return await row.handle(host, row.shape.read(request, 'the request'), principal);
   } catch (error) {
     throw error instanceof KvraftError ? error : new KvraftError('INTERNAL', messageOf(error));
   }
-}
-
-/** A lagging server may not know of a new role yet, so it catches up before it denies a user. */
-async function authorize(
-  needs: 'login' | 'manage',
-  { replica }: Member,
-  { principal, deadlineMs }: AdminCaller,
-): Promise<KvraftError | null> {
-  const check = (): KvraftError | null =>
-    needs === 'login' ? principal.refusalOfAny() : principal.refusalOfRange('manage', ALL_KEYS);
-  const refusal = check();
-  if (refusal === null || principal.isSilent) return refusal;
-  return new Promise((resolve) =>
-    replica.readBarrier(deadlineMs, (outcome) => resolve(outcome.ok ? check() : outcome.error)),
-  );
 }

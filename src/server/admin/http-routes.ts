@@ -13,7 +13,7 @@ import {
   type Schema,
   type ShapeOf,
 } from '../../protocols/http/http-shapes.ts';
-import type { Gate } from '../../service/access/gate.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import type { AdminCaller, MemberChange } from '../../service/admin.ts';
 import { kindsOfHolding, type KindOfHolding } from '../cluster/holders.ts';
 import type { ClusterConfig } from '../config.ts';
@@ -72,12 +72,12 @@ const what: QueryField<KindOfHolding> = {
 interface AdminRoutesContext {
   readonly admin: Admin;
   readonly clock: Clock;
-  readonly gate: Pick<Gate, 'access'>;
+  readonly service: Pick<KvService, 'gate'>;
   readonly config: Pick<ClusterConfig, 'requestTimeoutMs'>;
 }
 
 /** The HTTP routes of the administrative requests. */
-export function adminRoutes({ admin, clock, gate, config }: AdminRoutesContext): readonly HttpRoute[] {
+export function adminRoutes({ admin, clock, service, config }: AdminRoutesContext): readonly HttpRoute[] {
   type Run = (caller: AdminCaller) => Promise<object>;
   const cache = new Shared<Promise<Buffer>>(clock, CACHE_MS);
   const encode = async ({ principal }: HttpExchange, run: Run): Promise<Buffer> => {
@@ -92,7 +92,7 @@ export function adminRoutes({ admin, clock, gate, config }: AdminRoutesContext):
   const respond = (exchange: HttpExchange, run: Run): void => send(exchange, encode(exchange, run));
   const respondCached = (exchange: HttpExchange, run: Run): void => {
     const { path, query, principal } = exchange;
-    const reader = principal.rights === null ? null : [principal.user, gate.access.version];
+    const reader = principal.rights === null ? null : [principal.user, service.gate.access.version];
     send(
       exchange,
       cache.get(JSON.stringify([path, query, reader]), () => encode(exchange, run)),

@@ -27,11 +27,13 @@ import { planChange } from '../members/plan.ts';
 import { visibleStatus, type ServerStatus } from '../status.ts';
 import { askLeader, type Ask, type FinishResponse } from './client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
+import type { KvService } from '../../service/kv-service.ts';
 
 /** What the handlers use of a server. */
 export interface AdminHost extends Member, PresenceParts, JoinParts {
   readonly replica: Member['replica'];
   readonly clock: Member['clock'];
+  readonly service: KvService;
   readonly serverId: number;
   /** Random, and different for each start of a server. */
   readonly processId: string;

@@ -10,6 +10,8 @@ export interface AuditEntry {
   /** A key, a user, a server, …; empty: everything. */
   readonly target: string;
   readonly allowed: boolean;
+  /** What a change of a user, role, token or quota grants. It contains no secrets. */
+  readonly details?: object;
 }
 
 /** Writes down who did what. None of these waits for anything, or fails. */

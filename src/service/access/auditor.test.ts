@@ -25,7 +25,7 @@ async function enter(store: GuardedStore, user: string, password: string): Promi
 }
 
 const write = (store: GuardedStore, principal: Principal, ...ops: WriteOp[]): Promise<unknown> =>
-  new Promise((resolve) => store.session.write(ops, Infinity, resolve, principal));
+  new Promise((resolve) => store.service.write(ops, Infinity, resolve, principal));
 
 test('what somebody does, and what he may not do, is known once, with his name', async () => {
   const store = new GuardedStore(nodeClock);

@@ -1,104 +1,131 @@
 import type { Clock } from '../../base/clock.ts';
-import type { KvraftError } from '../../base/errors.ts';
-import { type AccessChange } from '../../kv/access/access-change.ts';
+import type { AccessChange, KeyRange } from '../../kv/access/access-change.ts';
 import { rowOf } from '../../kv/operations.ts';
 import { isKeyOp, type Op } from '../../kv/ops.ts';
-import { onlyKeyOf, touchedBy, type Transaction } from '../../kv/transactions/transaction.ts';
+import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
+import type { AccessRequest } from '../requests.ts';
 import type { Audit } from './audit.ts';
 
-/** Whom a witness watches. */
+/** The sender of a request. */
 export interface Watched {
-  /** Empty: nobody knows. */
+  /** Empty if the client is not authenticated. */
   readonly user: string;
   readonly peer: { readonly address: string };
 }
 
-/** Has the audit log say what one visitor does, as far as that is to be known. */
+type Sender = Watched & { readonly protocol: string };
+
+/** Turns requests into entries of the audit log. */
 export class Auditor {
   readonly #audit: Audit;
   readonly #clock: Clock;
-  readonly #watched: Watched;
-  readonly #protocol: string;
 
-  constructor(audit: Audit, clock: Clock, watched: Watched, protocol: string) {
+  constructor(audit: Audit, clock: Clock) {
     this.#audit = audit;
     this.#clock = clock;
-    this.#watched = watched;
-    this.#protocol = protocol;
   }
 
-  /** Operations that go into the log, or did not, for this reason. */
-  sawOps(ops: readonly Op[], refusal: KvraftError | null = null): void {
-    if (!isDecision(refusal)) return;
-    for (const op of ops) {
-      if (isKeyOp(op)) {
-        const right = rowOf(op).right === 'read' ? 'read' : 'write';
-        if (this.#audit.concerns(right, op.key)) this.#record(op.op, op.key, refusal);
-      } else if (op.op === 'transaction') this.#sawTransaction(op.transaction, refusal);
-      else if (op.op === 'access') this.#sawAccess(op.change, refusal);
-      else if (op.op === 'flush' && this.#audit.concerns('write', null)) this.#record(op.op, '', refusal);
+  record(sender: Sender, request: AccessRequest, allowed: boolean): void {
+    switch (request.type) {
+      case 'write':
+        for (const op of request.ops) this.#recordOp(sender, op, allowed);
+        return;
+      case 'keys': {
+        const { right = 'read', action = 'get' } = request;
+        for (const key of request.keys)
+          if (this.#audit.concerns(right, key)) this.#add(sender, action, key, allowed);
+        return;
+      }
+      case 'range': {
+        const { range, right = 'read', action = onlyKeyOf(range) === null ? 'range' : 'get' } = request;
+        return this.#recordRange(sender, action, right, range, allowed);
+      }
+      case 'admin':
+        return this.#add(sender, request.action, request.target ?? '', allowed);
+      case 'any':
+        if (!allowed && sender.user !== '') this.#add(sender, request.right ?? 'read', '', false);
     }
   }
 
-  #sawTransaction(transaction: Transaction | null, refusal: KvraftError | null): void {
-    if (transaction === null) return;
-    for (const { right, range } of touchedBy(transaction)) {
-      const key = onlyKeyOf(range);
-      if (this.#audit.concerns(right, key)) this.#record('transaction', range.start, refusal);
+  recordFailedLogin({ peer, protocol }: Sender, name: string): void {
+    this.#add({ user: '', peer, protocol }, 'login', name, false);
+  }
+
+  #recordOp(sender: Sender, op: Op, allowed: boolean): void {
+    if (isKeyOp(op)) {
+      const { right, readsBack } = rowOf(op);
+      const isRead = right === 'read' || readsBack !== 'nothing' || op.op === 'increment';
+      const isAudited =
+        (right !== 'read' && this.#audit.concerns('write', op.key)) ||
+        (isRead && this.#audit.concerns('read', op.key));
+      if (isAudited) this.#add(sender, op.op, op.key, allowed);
+    } else if (op.op === 'transaction' && op.transaction !== null) {
+      for (const { right, range } of touchedBy(op.transaction))
+        this.#recordRange(sender, op.op, right, range, allowed);
+    } else if (op.op === 'access' && op.change !== null) {
+      const { change } = op;
+      const action = change.action === 'switch' ? `users-${change.on ? 'on' : 'off'}` : change.action;
+      this.#add(sender, action, targetOf(change), allowed, detailsOf(change));
+    } else if ((op.op === 'flush' || op.op === 'lease-revoke') && this.#audit.concerns('write', null)) {
+      this.#add(sender, op.op, op.op === 'flush' ? '' : String(op.lease), allowed);
     }
   }
 
-  sawRead(key: string, refusal: KvraftError | null = null): void {
-    if (isDecision(refusal) && this.#audit.concerns('read', key)) this.#record('get', key, refusal);
+  #recordRange(
+    sender: Sender,
+    action: string,
+    right: 'read' | 'write',
+    range: KeyRange,
+    allowed: boolean,
+  ): void {
+    if (this.#audit.concerns(right, onlyKeyOf(range))) this.#add(sender, action, range.start, allowed);
   }
 
-  /** Many keys at once, of which nobody counts the ones that are to be known. */
-  sawReads(action: 'range' | 'watch', start: string): void {
-    if (this.#audit.concerns('read', null)) this.#record(action, start, null);
-  }
-
-  /** What only who manages everything may do, such as a backup. */
-  sawManager(action: string, refusal: KvraftError | null, target = ''): void {
-    if (isDecision(refusal) && !steps.has(action)) this.#record(action, target, refusal);
-  }
-
-  /** He may not do that to any key, so nobody looked at which one it was about. */
-  sawDenial(right = 'read'): void {
-    this.#tell(right, '', this.#watched.user, false);
-  }
-
-  /** Somebody has tried to enter under this name, and may not. */
-  sawIntruder(name: string): void {
-    this.#tell('login', name, '', false);
-  }
-
-  #sawAccess(change: AccessChange | null, refusal: KvraftError | null): void {
-    if (change === null) return;
-    const { action } = change;
-    // A prefix of keys is bytes already.
-    if ('prefix' in change) return this.#record(action, change.prefix, refusal);
-    const of =
-      'user' in change ? change.user : 'role' in change ? change.role : 'token' in change ? change.token : '';
-    this.#record(action === 'switch' ? `users-${change.on ? 'on' : 'off'}` : action, asBytes(of), refusal);
-  }
-
-  #record(action: string, target: string, refusal: KvraftError | null): void {
-    this.#tell(action, target, this.#watched.user, refusal === null);
-  }
-
-  #tell(action: string, target: string, user: string, allowed: boolean): void {
-    const { address: from } = this.#watched.peer;
-    const atMs = this.#clock.wallMs();
-    this.#audit.record({ atMs, user, from, protocol: this.#protocol, action, target, allowed });
+  #add(
+    { user, peer, protocol }: Sender,
+    action: string,
+    target: string,
+    allowed: boolean,
+    details?: object,
+  ): void {
+    const entry = { atMs: this.#clock.wallMs(), user, from: peer.address, protocol, action, target, allowed };
+    this.#audit.record(details === undefined ? entry : { ...entry, details });
   }
 }
 
-/** Of a backup or a restore, whose beginning and end are known. */
-const steps: ReadonlySet<string> = new Set(['restore-block', 'backup-next', 'backup-taken']);
+/** Targets are bytes, one per character, like keys. */
+function targetOf(change: AccessChange): string {
+  if ('prefix' in change) return change.prefix;
+  const name =
+    'user' in change ? change.user : 'role' in change ? change.role : 'token' in change ? change.token : '';
+  return Buffer.from(name).toString('latin1');
+}
 
-/** A request that failed for another reason than who sent it was neither allowed nor refused. */
-const isDecision = (refusal: KvraftError | null): boolean =>
-  refusal === null || refusal.code === 'PERMISSION_DENIED' || refusal.code === 'UNAUTHENTICATED';
+/** What a change grants. Lists its fields one by one, so that the hash of a password or token cannot reach the log. */
+function detailsOf(change: AccessChange): object | undefined {
+  switch (change.action) {
+    case 'set-user': {
+      const { roles, password } = change;
+      return { roles, password: password === undefined ? undefined : password === null ? 'removed' : 'set' };
+    }
+    case 'set-role': {
+      const { read, write, manage, ranges } = change.grants;
+      return {
+        ...{ read: read.map(asText), write: write.map(asText), manage: manage.map(asText) },
+        ranges: ranges?.map(({ right, start, end }) => ({
+          right,
+          start: asText(start),
+          end: end && asText(end),
+        })),
+      };
+    }
+    case 'add-token':
+      return { token: change.token, ttlMs: change.ttlMs };
+    case 'set-quota':
+      return { keys: change.keys, bytes: change.bytes, requests: change.requests };
+    default:
+      return undefined;
+  }
+}
 
-/** Keys are bytes, one per character, and so are targets. */
-const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
+const asText = (key: string): string => Buffer.from(key, 'latin1').toString();

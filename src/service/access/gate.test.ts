@@ -13,11 +13,13 @@ import type { Credentials } from '../../wire/credentials.ts';
 import { ManualClock } from '../../protocols/text/connection.test-support.ts';
 import { gateTo } from './gate.test-support.ts';
 import type { Principal } from './principal.ts';
+import { TestService } from '../service.test-support.ts';
 
 class Bench {
   readonly clock = new ManualClock();
   readonly machine = new KvStateMachine(new MemoryStorage());
-  readonly gate = gateTo(this.clock, this.machine);
+  readonly service = new TestService(this.clock, this.machine);
+  readonly gate = this.service.gate;
   readonly #script = new AccessScript(this.machine);
 
   constructor() {
@@ -59,24 +61,47 @@ const codeOf = (refusal: KvraftError | null): string | null => refusal?.code ?? 
 test('nobody does anything before he has shown who he is', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();
-  assert.equal(codeOf(principal.refusal('read', 'config/a')), 'UNAUTHENTICATED');
-  assert.equal(codeOf(principal.refusalOf([{ op: 'delete', key: 'app/1', version: 0 }])), 'UNAUTHENTICATED');
+  assert.equal(
+    codeOf(bench.service.check(principal, { type: 'keys', right: 'read', keys: ['config/a'] })),
+    'UNAUTHENTICATED',
+  );
+  assert.equal(
+    codeOf(
+      bench.service.check(principal, { type: 'write', ops: [{ op: 'delete', key: 'app/1', version: 0 }] }),
+    ),
+    'UNAUTHENTICATED',
+  );
   assert.equal(bench.enter(principal, { user: 'app', password: 'wrong' }).code, 'UNAUTHENTICATED');
   assert.equal(bench.enter(principal, { user: 'nobody', password: 'word' }).code, 'UNAUTHENTICATED');
-  assert.equal(codeOf(principal.refusalOfAny()), 'UNAUTHENTICATED');
+  assert.equal(codeOf(bench.service.check(principal, { type: 'any' })), 'UNAUTHENTICATED');
   assert.equal(bench.enter(principal, { user: 'app', password: 'word' }).code, null);
   assert.equal(principal.user, 'app');
-  assert.equal(codeOf(principal.refusal('read', 'config/a')), null);
-  assert.equal(codeOf(principal.refusal('write', 'config/a')), 'PERMISSION_DENIED');
-  assert.equal(codeOf(principal.refusalOf([{ op: 'delete', key: 'app/1', version: 0 }])), null);
-  assert.equal(codeOf(principal.refusalOf([{ op: 'flush' }])), 'PERMISSION_DENIED');
+  assert.equal(
+    codeOf(bench.service.check(principal, { type: 'keys', right: 'read', keys: ['config/a'] })),
+    null,
+  );
+  assert.equal(
+    codeOf(bench.service.check(principal, { type: 'keys', right: 'write', keys: ['config/a'] })),
+    'PERMISSION_DENIED',
+  );
+  assert.equal(
+    codeOf(
+      bench.service.check(principal, { type: 'write', ops: [{ op: 'delete', key: 'app/1', version: 0 }] }),
+    ),
+    null,
+  );
+  assert.equal(
+    codeOf(bench.service.check(principal, { type: 'write', ops: [{ op: 'flush' }] })),
+    'PERMISSION_DENIED',
+  );
 });
 
 test('a change of rights holds at once for who is connected', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();
   bench.enter(principal, { user: 'app', password: 'word' });
-  const read = (): string | null => codeOf(principal.refusal('read', 'config/a'));
+  const read = (): string | null =>
+    codeOf(bench.service.check(principal, { type: 'keys', right: 'read', keys: ['config/a'] }));
   bench.change({ action: 'set-role', role: 'app', grants: { read: [], write: ['app/'], manage: [] } });
   assert.equal(read(), 'PERMISSION_DENIED');
   bench.change({ action: 'set-user', user: 'app', roles: ['admin'] });
@@ -110,20 +135,32 @@ test('a token stands for its user until it is removed', () => {
     'UNAUTHENTICATED',
   );
   assert.equal(bench.enter(principal, { token }).code, null);
-  assert.equal(codeOf(principal.refusal('write', 'app/1')), null);
+  assert.equal(
+    codeOf(bench.service.check(principal, { type: 'keys', right: 'write', keys: ['app/1'] })),
+    null,
+  );
   bench.change({ action: 'remove-token', token: id });
-  assert.equal(codeOf(principal.refusal('write', 'app/1')), 'UNAUTHENTICATED');
+  assert.equal(
+    codeOf(bench.service.check(principal, { type: 'keys', right: 'write', keys: ['app/1'] })),
+    'UNAUTHENTICATED',
+  );
 });
 
 test('the name in a certificate is a user', () => {
   const bench = new Bench();
   const principal = bench.gate.principal({ address: '::1', certificate: 'app' });
-  assert.equal(codeOf(principal.refusal('write', 'app/1')), null);
+  assert.equal(
+    codeOf(bench.service.check(principal, { type: 'keys', right: 'write', keys: ['app/1'] })),
+    null,
+  );
   const stranger = bench.gate.principal({ address: '::1', certificate: 'nobody' });
-  assert.equal(codeOf(stranger.refusal('write', 'app/1')), 'UNAUTHENTICATED');
+  assert.equal(
+    codeOf(bench.service.check(stranger, { type: 'keys', right: 'write', keys: ['app/1'] })),
+    'UNAUTHENTICATED',
+  );
   bench.change({ action: 'set-user', user: 'nobody', roles: ['app'], password: null });
   assert.equal(
-    codeOf(stranger.refusal('write', 'app/1')),
+    codeOf(bench.service.check(stranger, { type: 'keys', right: 'write', keys: ['app/1'] })),
     null,
     'also of one that was made after he had connected',
   );
@@ -133,7 +170,8 @@ test('everybody may give himself another password, and nobody else one', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();
   bench.enter(principal, { user: 'app', password: 'word' });
-  const may = (change: AccessChange): boolean => principal.refusalOf([{ op: 'access', change }]) === null;
+  const may = (change: AccessChange): boolean =>
+    bench.service.check(principal, { type: 'write', ops: [{ op: 'access', change }] }) === null;
   assert.equal(may({ action: 'set-user', user: 'app', password: known('new') }), true);
   assert.equal(may({ action: 'set-user', user: 'app', password: known('new'), roles: ['admin'] }), false);
   assert.equal(may({ action: 'set-user', user: 'ada', password: known('new') }), false);
@@ -145,7 +183,10 @@ test('quotas are for who may manage everything, as they protect from all others'
   bench.change({ action: 'set-role', role: 'app', grants: { read: [], write: [], manage: ['app/'] } });
   const change = { action: 'set-quota', prefix: 'app/', keys: 9 } as const;
   const refusals = ['ada', 'app'].map((certificate) =>
-    bench.gate.principal({ address: '', certificate }).refusalOf([{ op: 'access', change }]),
+    bench.service.check(bench.gate.principal({ address: '', certificate }), {
+      type: 'write',
+      ops: [{ op: 'access', change }],
+    }),
   );
   assert.deepEqual(
     refusals.map((refusal) => refusal?.message ?? null),
@@ -165,7 +206,7 @@ test('a lease is kept alive and revoked by who made it', () => {
   const batch = { session: 1, number: 99, lowest: 99, atomic: false, ops, access: { user: SERVER, version } };
   bench.machine.apply(encodeCommand({ command: 'batch', ...batch }), 0);
   const refusals = principals.map((principal) =>
-    codeOf(principal.refusalOf([{ op: 'lease-revoke', lease: 1 }])),
+    codeOf(bench.service.check(principal, { type: 'write', ops: [{ op: 'lease-revoke', lease: 1 }] })),
   );
   assert.deepEqual(refusals, [null, null, 'PERMISSION_DENIED']);
 });
@@ -175,13 +216,13 @@ test('before users are asked for, only an administrator can have them asked', ()
   bench.change({ action: 'switch', on: false });
   const principal = bench.gate.principal({ address: '10.0.0.1', certificate: null });
   const on = [{ op: 'access', change: { action: 'switch', on: true } } as const];
-  assert.equal(codeOf(principal.refusalOf([{ op: 'flush' }])), null);
-  assert.equal(codeOf(principal.refusalOf(on)), 'UNAUTHENTICATED');
+  assert.equal(codeOf(bench.service.check(principal, { type: 'write', ops: [{ op: 'flush' }] })), null);
+  assert.equal(codeOf(bench.service.check(principal, { type: 'write', ops: on })), 'UNAUTHENTICATED');
   assert.deepEqual([...bench.gate.unknown], [['10.0.0.1', 1]]);
   bench.enter(principal, { user: 'app', password: 'word' });
-  assert.equal(codeOf(principal.refusalOf(on)), 'PERMISSION_DENIED');
+  assert.equal(codeOf(bench.service.check(principal, { type: 'write', ops: on })), 'PERMISSION_DENIED');
   bench.enter(principal, { user: 'ada', password: 'secret' });
-  assert.equal(codeOf(principal.refusalOf(on)), null);
+  assert.equal(codeOf(bench.service.check(principal, { type: 'write', ops: on })), null);
 });
 
 test('wrong passwords get slower answers, and hold up nobody else', () => {
@@ -239,7 +280,7 @@ test('a connection stays revoked when the id of its token is reused', () => {
     { action: 'remove-token', token },
     { action: 'add-token', user: 'app', token, hash: makeToken().hash, ttlMs: 0 },
   );
-  assert.equal(codeOf(principal.refusalOfAny()), 'UNAUTHENTICATED');
+  assert.equal(codeOf(bench.service.check(principal, { type: 'any' })), 'UNAUTHENTICATED');
 });
 
 test('the password queue is bounded by address, in total and by size, and a new address is still admitted', () => {

@@ -3,20 +3,17 @@ import { KvraftError } from '../../base/errors.ts';
 import type { PasswordHash, PasswordHasher } from '../../base/password-hash.ts';
 import { isSecretOf, parseToken } from '../../base/token.ts';
 import type { AccessView } from '../../kv/access/access.ts';
-import type { Right } from '../../kv/access/permissions.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import type { QuotaView } from '../../kv/quotas.ts';
 import type { ReadOutcome } from '../../replica/replicator.ts';
 import type { Peer } from './peer.ts';
 import type { Audit } from './audit.ts';
-import { unauthenticated } from './caller.ts';
 import { LeaseHolders } from './lease-holders.ts';
 import { isOrphan } from './login-tokens.ts';
 import { PasswordVerifier } from './password-verifier.ts';
 import type { Credentials } from '../../wire/credentials.ts';
-import { RequestRates } from './request-rates.ts';
-import { Principal, type Login, type PrincipalHost } from './principal.ts';
-import { Auditor, type Watched } from './auditor.ts';
+import { Principal, unauthenticated, type Login, type PrincipalHost } from './principal.ts';
+import { Auditor } from './auditor.ts';
 
 export interface GateSetup {
   readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas'>;
@@ -34,7 +31,8 @@ const UNKNOWN_MAX = 1_000;
 export class Gate implements PrincipalHost {
   readonly #setup: GateSetup;
   readonly #verifier: PasswordVerifier;
-  readonly #rates: RequestRates;
+  /** Null without an audit log. */
+  readonly auditor: Auditor | null;
   readonly leaseHolders: LeaseHolders;
   /** Connections that came without a name while nobody was asked for it, by address. */
   readonly #unknown = new Map<string, number>();
@@ -42,7 +40,7 @@ export class Gate implements PrincipalHost {
   constructor(setup: GateSetup) {
     this.#setup = setup;
     this.#verifier = new PasswordVerifier(setup.clock, setup.passwords);
-    this.#rates = new RequestRates(() => this.quotas, setup.clock);
+    this.auditor = setup.audit ? new Auditor(setup.audit, setup.clock) : null;
     this.leaseHolders = new LeaseHolders(setup.clock, (lease) => setup.machine.lease(lease) !== undefined);
   }
 
@@ -54,18 +52,9 @@ export class Gate implements PrincipalHost {
     return this.#setup.machine.quotas;
   }
 
-  get isOpen(): boolean {
-    return !this.access.isOn && this.quotas.isEmpty;
-  }
-
   /** Who came by this connection, and speaks this protocol. */
   principal(peer?: Peer, protocol?: string): Principal {
     return new Principal(this, peer, protocol);
-  }
-
-  auditorOf(principal: Watched, protocol: string): Auditor | null {
-    const { audit = null, clock } = this.#setup;
-    return audit && new Auditor(audit, clock, principal, protocol);
   }
 
   /** How many connections came without a name, by address, since this server began. */
@@ -76,14 +65,6 @@ export class Gate implements PrincipalHost {
   countUnknown({ address }: Peer): void {
     if (this.#unknown.size >= UNKNOWN_MAX && !this.#unknown.has(address)) return;
     this.#unknown.set(address, (this.#unknown.get(address) ?? 0) + 1);
-  }
-
-  rateRefusal(keys: Iterable<string>): KvraftError | null {
-    return this.#rates.refusal(keys);
-  }
-
-  ownerOfLease(lease: number): number {
-    return this.#setup.machine.lease(lease)?.owner ?? 0;
   }
 
   /**
@@ -108,7 +89,8 @@ export class Gate implements PrincipalHost {
     const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
     const answer = (login: Login | null): void => {
       principal.enter(login);
-      if (login === null) principal.auditor?.sawIntruder('user' in credentials ? credentials.user : '');
+      if (login === null)
+        this.auditor?.recordFailedLogin(principal, 'user' in credentials ? credentials.user : '');
       done(login === null ? wrong(credentials) : null);
     };
     // To check a password takes a while, in which it may change. Others who log in meanwhile make no difference.
@@ -139,26 +121,6 @@ export class Gate implements PrincipalHost {
     done: (hash: PasswordHash | KvraftError) => void,
   ): void {
     this.#verifier.hash(peer.address, password, (hash) => guard.run(done, hash));
-  }
-
-  /**
-   * Calls back with why a visitor may not do that to any key, or, without a right, why he may not do anything; null: he may. Where this
-   * server refuses him, it makes sure that it is not only behind.
-   */
-  admit(
-    principal: Principal,
-    right: Right | undefined,
-    deadlineMs: number,
-    done: (refusal: KvraftError | null) => void,
-  ): void {
-    const refusal = principal.refusalOfAny(right);
-    // Who shows nothing is asked at once, also where no majority could say whether he still has to.
-    if (refusal === null || principal.isSilent) return done(refusal);
-    this.#setup.readBarrier(deadlineMs, (outcome) => {
-      const refusal = outcome.ok ? principal.refusalOfAny(right) : outcome.error;
-      if (refusal?.code === 'PERMISSION_DENIED') principal.auditor?.sawDenial(right);
-      done(refusal);
-    });
   }
 
   byCertificate(name: string): Login | null {

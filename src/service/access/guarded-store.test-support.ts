@@ -6,10 +6,9 @@ import { AccessScript } from '../../kv/access/access-script.test-support.ts';
 import { KvStateMachine } from '../../kv/machine.ts';
 import { MemoryStorage } from '../../kv/memory-storage.ts';
 import type { Reply } from '../../kv/replies.ts';
-import type { ProposeOutcome, ReadOutcome, Replicator } from '../../replica/replicator.ts';
-import { KvReader } from '../kv-reader.ts';
-import { ServerSession } from '../server-session.ts';
-import { Gate } from './gate.ts';
+import type { ProposeOutcome, ReadOutcome, Replicator, StateHolder } from '../../replica/replicator.ts';
+import { TestService } from '../service.test-support.ts';
+import type { Gate } from './gate.ts';
 
 const inBase64 = (text: string): string => Buffer.from(text).toString('base64');
 
@@ -26,13 +25,14 @@ export const passwordHash = (password: string): PasswordHash => ({
  */
 export class GuardedStore implements Replicator<Reply> {
   readonly machine = new KvStateMachine(new MemoryStorage());
-  readonly session: ServerSession;
+  readonly service: TestService;
   readonly gate: Gate;
+  /** Set by the tests that take a backup. */
+  holdState?: StateHolder['holdState'];
   passwordChecks = 0;
   passwordHashes = 0;
   /** What the audit log was told, without times: who, what, and whether he may. */
   readonly witnessed: string[] = [];
-  readonly reads: KvReader;
   readonly #clock: Clock;
   readonly #script: AccessScript;
   #stampMs = 1_000;
@@ -42,18 +42,14 @@ export class GuardedStore implements Replicator<Reply> {
     this.#clock = clock;
     this.machine.load();
     this.#script = new AccessScript(this.machine);
-    this.session = new ServerSession(this, this.machine, clock);
-    this.gate = new Gate({
-      machine: this.machine,
-      clock,
+    this.service = new TestService(clock, this.machine, this, {
       audit: {
-        record: ({ user, action, target, allowed }) =>
+        record: ({ user, action, target, allowed, details }) =>
           this.witnessed.push(
-            `${user || 'nobody'} ${allowed ? 'did' : 'may not'} ${action} ${target}`.trimEnd(),
+            `${user || 'nobody'} ${allowed ? 'did' : 'may not'} ${action} ${target} ${JSON.stringify(details) ?? ''}`.trimEnd(),
           ),
         concerns: () => true,
       },
-      readBarrier: (deadlineMs, done) => this.readBarrier(deadlineMs, done),
       passwords: {
         check: (password, { hash }, done) => {
           this.passwordChecks++;
@@ -65,7 +61,7 @@ export class GuardedStore implements Replicator<Reply> {
         },
       },
     });
-    this.reads = new KvReader(this.machine, clock);
+    this.gate = this.service.gate;
     this.change(
       { action: 'set-role', role: 'app', grants: { read: ['config/'], write: ['app/'], manage: [] } },
       { action: 'set-user', user: 'ada', roles: ['admin'], password: passwordHash('secret') },

@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto';
 import { KvraftError } from '../../base/errors.ts';
 import { rangeOf, type Permissions } from '../../kv/access/permissions.ts';
-import { denied } from './caller.ts';
-import type { Principal } from './principal.ts';
+import { authenticationRequired, denied, type Principal } from './principal.ts';
 
 const NOT_YET = 0;
 const ALL = 1;
@@ -45,9 +44,9 @@ export class ReadScope {
 
   /** Why the client cannot be told any more; null: it can. */
   refusal(): KvraftError | null {
-    const refusal = this.#principal.refusalOfAny('read');
+    if (!this.#principal.isAuthenticated) return authenticationRequired();
     const { rights } = this.#principal;
-    if (refusal !== null || rights === this.#rights) return refusal;
+    if (rights === this.#rights) return null;
     const number = numberOf(rights, this.#prefixes);
     const prefix = this.#prefixes.map((prefix) => JSON.stringify(prefix)).join(' or ');
     if (number === NOTHING) return denied(this.#principal.user, `read keys that begin with ${prefix}`);

@@ -31,9 +31,3 @@ export function readableRange(
   }
   return { entries, next: null };
 }
-
-/** Whether somebody may read every key that can be in the range. */
-export const seesAllOf = (
-  rights: Permissions | null,
-  { start, end }: Pick<RangeQuery, 'start' | 'end'>,
-): boolean => rights === null || rights.mayRange('read', start, end);

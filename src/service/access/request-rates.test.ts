@@ -5,12 +5,13 @@ import { AccessScript } from '../../kv/access/access-script.test-support.ts';
 import { KvStateMachine } from '../../kv/machine.ts';
 import { MemoryStorage } from '../../kv/memory-storage.ts';
 import { ManualClock } from '../../protocols/text/connection.test-support.ts';
-import { gateTo } from './gate.test-support.ts';
+import { TestService } from '../service.test-support.ts';
 
 class Bench {
   readonly clock = new ManualClock();
   readonly machine = new KvStateMachine(new MemoryStorage());
-  readonly #principal = gateTo(this.clock, this.machine).principal();
+  readonly #service = new TestService(this.clock, this.machine);
+  readonly #principal = this.#service.gate.principal();
   readonly #script: AccessScript;
 
   constructor() {
@@ -24,8 +25,9 @@ class Bench {
 
   /** How many of so many requests go through at once, each for these keys. */
   ask(times: number, ...keys: readonly string[]): number {
-    return Array.from({ length: times }, () => this.#principal.rateRefusal(keys)).filter((no) => no === null)
-      .length;
+    return Array.from({ length: times }, () =>
+      this.#service.check(this.#principal, { type: 'keys', keys }),
+    ).filter((no) => no === null).length;
   }
 }
 
@@ -38,8 +40,7 @@ test('requests for the keys of a quota are held to so many a second, and to be t
   assert.equal(bench.ask(30, 'a/2'), 5);
   bench.clock.advance(60_000);
   assert.equal(bench.ask(30, 'a/2'), 10, 'nobody saves up');
-  const refusal = gateTo(bench.clock, bench.machine).principal().rateRefusal(['b']);
-  assert.equal(refusal, null);
+  assert.equal(bench.ask(1, 'b'), 1);
 });
 
 test('what brings more at once than a second allows is let through, and paid for later', () => {

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { HeldQuota, QuotaView } from '../../kv/quotas.ts';
+import type { KeyRange } from '../../kv/access/access-change.ts';
 
 const MS_PER_S = 1_000;
 
@@ -23,13 +24,14 @@ export class RequestRates {
     this.#clock = clock;
   }
 
-  /** Counts a request for each of these keys. Why they have to wait; null: they do not, and are counted. */
-  refusal(keys: Iterable<string>): KvraftError | null {
+  /** Counts one request for each key, and one for each list of ranges. If a quota is exhausted, counts nothing and returns the error. */
+  refusal(targets: Iterable<string | readonly KeyRange[]>): KvraftError | null {
     const quotas = this.#quotas();
-    if (quotas.isEmpty) return null;
     const taken = new Map<Bucket, number>();
-    for (const key of keys) {
-      for (const quota of quotas.matching(key)) {
+    for (const target of targets) {
+      for (const quota of typeof target === 'string'
+        ? quotas.matching(target)
+        : overlapping(quotas, target)) {
         const perSecond = quota.limits.requests;
         if (perSecond === undefined) continue;
         const bucket = this.#bucketOf(quota, perSecond);
@@ -49,6 +51,18 @@ export class RequestRates {
     bucket.atMs = nowMs;
     return bucket;
   }
+}
+
+/** The quotas whose prefix has keys in one of the ranges. */
+function overlapping(quotas: QuotaView, ranges: readonly KeyRange[]): Set<HeldQuota> {
+  const found = new Set<HeldQuota>();
+  for (const { start, end } of ranges) {
+    if (end !== null && end <= start) continue;
+    const within = [...quotas].filter(({ prefix }) => prefix > start && (end === null || prefix < end));
+    for (const key of [start, ...within.map(({ prefix }) => prefix)])
+      for (const quota of quotas.matching(key)) found.add(quota);
+  }
+  return found;
 }
 
 function tooMany(prefix: string, perSecond: number): KvraftError {

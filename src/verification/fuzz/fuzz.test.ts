@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Principal } from '../../service/access/principal.ts';
+import { Policy } from '../../service/access/policy.ts';
 import { MemcachedLine } from '../../protocols/memcached/wire/memcached-line.ts';
 import { TextLine } from '../../protocols/text/wire/text-line.ts';
 import { TextReplies } from '../../protocols/text/wire/text-replies.ts';
@@ -91,10 +91,10 @@ test('data that are taken for requests are found, in the memcached protocol, too
 test('a right that nobody asks for is found', async () => {
   const found = await foundBy(usersProtocol, () => {
     // oxlint-disable-next-line typescript/unbound-method -- put back as it was
-    const { refusal } = Principal.prototype;
-    Principal.prototype.refusal = () => null;
+    const { isIdle } = Policy.prototype;
+    Policy.prototype.isIdle = () => true;
     return () => {
-      Principal.prototype.refusal = refusal;
+      Policy.prototype.isIdle = isIdle;
     };
   });
   assert.notEqual(found, undefined);

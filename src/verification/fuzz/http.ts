@@ -147,14 +147,13 @@ class Bench {
 
   constructor() {
     const { store } = this;
-    const { reads } = store;
+    const { reads } = store.service;
     store.machine.upgrade(2, store.logTimeMs);
     const hub = new WatchHub(reads, nodeClock);
     this.listener = new HttpListener({
-      ...{ service: store.session, gate: store.gate, reads, hub, clock: nodeClock, logger: silentLogger },
+      ...{ service: store.service, reads, hub, clock: nodeClock, logger: silentLogger },
       cookie: new LoginCookie(() => 'a1b2c3d4e5f60718'),
       turns: new KeyTurns({ reads, clock: nodeClock, hub }),
-      logTimeMs: () => store.logTimeMs,
       admission: new Admission({ clock: nodeClock }),
       ...{ port: 0, host: '127.0.0.1', requestTimeoutMs: patienceMs, routes: [] },
       ...{ keyBytesMax: limits.keyBytesMax, valueBytesMax: 1_000, hosts: new HttpHosts(() => []) },
@@ -167,7 +166,7 @@ class Bench {
       ([key, value]) =>
         ({ op: 'set', key, value: Buffer.from(value), flags: 0, ttlMs: 0, when: 'always' }) as const,
     );
-    await new Promise<void>((resolve) => this.store.session.write(ops, Infinity, () => resolve()));
+    await new Promise<void>((resolve) => this.store.service.write(ops, Infinity, () => resolve()));
   }
 }
 
@@ -220,7 +219,7 @@ export const httpProtocol: FuzzProtocol = {
     assert(!received.includes(seeds['secrets/a']), `what nobody may see was told to ${told}`);
     for (const [key, value] of Object.entries(seeds))
       assert(store.valueOf(key) === value, `${key} was changed by ${told}`);
-    const { entries } = store.reads.range({ start: '', end: null, limit: 1_000, bytesMax: Infinity });
+    const { entries } = store.service.reads.range({ start: '', end: null, limit: 1_000, bytesMax: Infinity });
     const others = entries.filter(({ key }) => !key.startsWith('app/') && !Object.hasOwn(seeds, key));
     assert(others.length === 0, `${others[0]?.key} was made by ${told}`);
   },

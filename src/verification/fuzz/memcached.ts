@@ -1,9 +1,7 @@
-import { gateTo } from '../../service/access/gate.test-support.ts';
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ClientConnection } from '../../listeners/client-connection.ts';
-import { KvReader } from '../../service/kv-reader.ts';
 import {
   connectMemcached,
   type MemcachedConnectionSetup,
@@ -43,8 +41,6 @@ class Stage {
     this.#admission = new Admission({ clock, inFlightBytesMax: 3_000 });
     this.#setup = {
       service: this.service,
-      reads: new KvReader(this.service.machine, clock),
-      gate: gateTo(clock, this.service.machine),
       clock,
       admission: this.#admission,
       requestTimeoutMs: 30_000,

@@ -1,4 +1,3 @@
-import { gateTo } from '../../service/access/gate.test-support.ts';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { limits } from '../../base/limits.ts';
@@ -31,7 +30,6 @@ class Bench {
     service.onRead = () => nodeClock.defer(() => service.finishRead());
     this.listener = textListener({
       service,
-      gate: gateTo(nodeClock),
       clock: nodeClock,
       logger: silentLogger,
       admission: new Admission({ clock: nodeClock }),

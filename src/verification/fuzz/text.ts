@@ -55,7 +55,7 @@ function happen(prng: Prng, { server }: Stage, { stream, connection }: TestClien
   const { service } = server;
   pickWeighted(prng, [
     [3, () => service.writes.length > 0 && service.finishWrite()],
-    [3, () => service.reads.length > 0 && service.finishRead()],
+    [3, () => service.barriers.length > 0 && service.finishRead()],
     [
       1,
       () => {
@@ -75,7 +75,7 @@ function settle({ server }: Stage, { stream, connection }: TestClient): void {
     server.service.finishAll();
     server.clock.advance(20);
   } while (
-    server.service.writes.length + server.service.reads.length > 0 ||
+    server.service.writes.length + server.service.barriers.length > 0 ||
     stream.unsentBytes > 0 ||
     server.clock.isBusy
   );

@@ -63,11 +63,11 @@ class Stage {
       ([key, value]) =>
         ({ op: 'set', key, value: Buffer.from(value), flags: 0, ttlMs: 0, when: 'always' }) as const,
     );
-    store.session.write(ops, Infinity, () => undefined);
+    store.service.write(ops, Infinity, () => undefined);
     this.pass();
     const admission = new Admission({ clock });
     const setup = {
-      ...{ service: store.session, gate: store.gate, reads: store.reads, clock, admission },
+      ...{ service: store.service, clock, admission },
       ...{ requestTimeoutMs: Infinity, inFlightBytesMax: 100_000, unsentBytesMax: 10_000 },
     };
     this.connection =
@@ -122,7 +122,7 @@ function play(prng: Prng): void {
   for (const key of kept) assert(store.valueOf(key) === seeds[key], `${key} was changed by ${told}`);
   assert(!seen.includes(seeds.c), `what nobody may see was told to ${told}`);
   assert(isKnown || !seen.includes(seeds.b), `a stranger was told something: ${told}`);
-  const { entries } = store.reads.range({ start: '', end: null, limit: 100, bytesMax: Infinity });
+  const { entries } = store.machine.range({ start: '', end: null, limit: 100, bytesMax: Infinity });
   const others = entries.filter(({ key }) => !key.startsWith('a') && !Object.hasOwn(seeds, key));
   assert(others.length === 0, `${others[0]?.key} was made by ${told}`);
 }

@@ -38,7 +38,7 @@ export function callServer<Answer>(
   scheduler.schedule(delayMs(), () => {
     const { process } = server;
     if (isOver) return;
-    if (process === null || server.session === null) return reply('failed');
+    if (process === null || server.service === null) return reply('failed');
     forget = server.onEnd(() => reply('unknown'));
     process.after(0, () =>
       ask(process, (ending) => {

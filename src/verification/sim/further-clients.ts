@@ -1,5 +1,4 @@
 import { createPrng, type Prng } from '../../base/prng.ts';
-import { insider } from '../../service/access/caller.ts';
 import type { WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
 import { callServer, type Ending } from './call-server.ts';
 import { CounterLog } from './counter-log.ts';
@@ -155,7 +154,8 @@ export class FurtherClients {
           if (outcome.ok) reply(outcome.results.map(copyOf));
           else reply(outcome.error.outcome === 'not-applied' ? 'failed' : 'unknown');
         };
-        server.session?.write(ops, process.clock.monotonicMs() + requestTimeoutMs, answer, insider);
+        const { service } = server;
+        service?.write(ops, process.clock.monotonicMs() + requestTimeoutMs, answer, service.self);
       },
       (outcome) => {
         this.#pending--;

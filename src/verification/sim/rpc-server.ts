@@ -1,24 +1,23 @@
-import { plainPasswords } from './access/plain-passwords.ts';
-import { Gate } from '../../service/access/gate.ts';
+import type { Gate } from '../../service/access/gate.ts';
 import { limits } from '../../base/limits.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
-import { KvReader, type KvReads } from '../../service/kv-reader.ts';
-import {
-  RpcService,
-  type AcceptedConnection,
-  type RpcServiceOptions,
-} from '../../protocols/rpc/rpc-service.ts';
+import { RpcService, type AcceptedConnection } from '../../protocols/rpc/rpc-service.ts';
 import type { PipeServer } from './pipe-server-end.ts';
 import type { SimProcess } from './process.ts';
 import type { SimNetwork } from './network.ts';
 import type { WorkloadServer } from './workload-request.ts';
+import type { KvStateMachine } from '../../kv/machine.ts';
+import type { RpcServiceOptions } from '../../protocols/rpc/rpc-call.ts';
+import type { ServiceSetup } from '../../service/service.ts';
 
 /** A server of either engine, as clients with needs of their own see it. */
 export type ClientServer = WorkloadServer & {
   /** Null while it is down. */
-  readonly open:
-    (Pick<RpcServiceOptions, 'machine'> & { readonly replica: RpcServiceOptions['replicator'] }) | null;
+  readonly open: {
+    readonly machine: KvStateMachine;
+    readonly replica: ServiceSetup['replica'] & RpcServiceOptions['engine'];
+  } | null;
 };
 
 /** What such clients need of a cluster. */
@@ -29,13 +28,6 @@ export interface ClientCluster {
   leader(): ClientServer | null;
 }
 
-/** What one process of a server takes its clients' requests with. */
-export interface Entrance {
-  readonly service: RpcService;
-  readonly gate: Gate;
-  readonly reads: KvReads;
-}
-
 /**
  * The RPC port of a simulated server: the service of production, one for each of the server's processes. A password is what its hash
  * says.
@@ -43,7 +35,7 @@ export interface Entrance {
 export class SimRpcServer implements PipeServer {
   readonly server: ClientServer;
   readonly #requestTimeoutMs: number;
-  readonly #entrances = new WeakMap<SimProcess, Entrance>();
+  readonly #ports = new WeakMap<SimProcess, RpcService>();
 
   constructor(server: ClientServer, requestTimeoutMs: number) {
     this.server = server;
@@ -63,34 +55,24 @@ export class SimRpcServer implements PipeServer {
   }
 
   accept(stream: ConnectionStream): AcceptedConnection | null {
-    return this.entrance?.service.accept(stream) ?? null;
+    return this.#port?.accept(stream) ?? null;
   }
 
   /** Where the server finds out who its clients are; null while it is down. */
   get gate(): Gate | null {
-    return this.entrance?.gate ?? null;
+    return this.server.service?.gate ?? null;
   }
 
   /** Null while it is down. */
-  get entrance(): Entrance | null {
-    const { open, process, id } = this.server;
-    if (process === null || open === null) return null;
-    const known = this.#entrances.get(process);
+  get #port(): RpcService | null {
+    const { open, process, id, service } = this.server;
+    if (process === null || open === null || service === null) return null;
+    const known = this.#ports.get(process);
     if (known !== undefined) return known;
     const { clock } = process;
-    const { replica, machine } = open;
-    const gate = new Gate({
-      machine,
-      clock,
-      readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
-      passwords: plainPasswords(clock),
-    });
-    const reads = new KvReader(machine, clock);
-    const service = new RpcService({
-      replicator: replica,
-      machine,
-      reads,
-      gate,
+    const port = new RpcService({
+      service,
+      engine: open.replica,
       clock,
       admission: new Admission({ clock }),
       serverId: id,
@@ -99,8 +81,7 @@ export class SimRpcServer implements PipeServer {
       valueBytesMax: limits.valueBytesCeiling,
       requestTimeoutMs: this.#requestTimeoutMs,
     });
-    const entrance = { service, gate, reads };
-    this.#entrances.set(process, entrance);
-    return entrance;
+    this.#ports.set(process, port);
+    return port;
   }
 }

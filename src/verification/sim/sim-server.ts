@@ -1,15 +1,12 @@
-import type { Replicator } from '../../replica/replicator.ts';
 import { plainPasswords } from './access/plain-passwords.ts';
-import { Gate } from '../../service/access/gate.ts';
 import type { Clock } from '../../base/clock.ts';
 import { limits } from '../../base/limits.ts';
 import { createPrng } from '../../base/prng.ts';
 import { KvStateMachine } from '../../kv/machine.ts';
 import { Admission } from '../../listeners/admission.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
-import { KvReader } from '../../service/kv-reader.ts';
 import { RpcService, type AcceptedConnection } from '../../protocols/rpc/rpc-service.ts';
-import { ServerSession } from '../../service/server-session.ts';
+import { Service } from '../../service/service.ts';
 import { memberId, NO_MEMBER, type ConfState, type MemberId } from '../../raft/types.ts';
 import { Identity } from '../../replica/members/identity.ts';
 import { openReplica, type OpenReplica } from '../../replica/open-replica.ts';
@@ -36,7 +33,7 @@ export interface SimServerOptions extends MachineOptions<SimServer> {
  */
 export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
   readonly #options: SimServerOptions;
-  #session: ServerSession | null = null;
+  #service: Service | null = null;
   #rpc: RpcService | null = null;
   /** The member that it is, or was when it last ran. */
   member: MemberId;
@@ -130,8 +127,8 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     return [node.confState(), node.confStateAt(Math.max(node.commitIndex, node.firstIndex - 1))];
   }
 
-  get session(): ServerSession | null {
-    return this.open === null ? null : this.#session;
+  get service(): Service | null {
+    return this.open === null ? null : this.#service;
   }
 
   /** Serves a client's connection; null while the server serves none. Runs in the server's process. */
@@ -210,19 +207,15 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     });
     transport.finds = (server, host) => open.places.addressesOf(server).some((place) => place.host === host);
     this.member = open.replica.node.id;
-    this.#rpc = this.#rpcService(open, clock);
-    this.#session = new ServerSession(open.replica, open.machine, clock);
+    this.#service = new Service({ ...open, clock, passwords: plainPasswords(clock) });
+    this.#rpc = this.#rpcService(open, this.#service, clock);
     return open;
   }
 
-  #rpcService({ replica, machine }: OpenReplica<KvStateMachine>, clock: Clock): RpcService {
-    const readBarrier: Replicator<unknown>['readBarrier'] = (deadlineMs, done) =>
-      replica.readBarrier(deadlineMs, done);
+  #rpcService({ replica }: OpenReplica<KvStateMachine>, service: Service, clock: Clock): RpcService {
     return new RpcService({
-      replicator: replica,
-      machine,
-      reads: new KvReader(machine, clock),
-      gate: new Gate({ machine, clock, readBarrier, passwords: plainPasswords(clock) }),
+      service,
+      engine: replica,
       clock,
       admission: new Admission({ clock }),
       serverId: this.serverId,

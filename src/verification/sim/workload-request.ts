@@ -1,15 +1,15 @@
 import type { Timer } from '../../base/clock.ts';
 import type { Invocation, ModelName, OperationResult, RecordedCall } from '../linearizability/index.ts';
-import { insider } from '../../service/access/caller.ts';
-import type { KvService, WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
+import type { WriteOp, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
 import { readResult, writeOp, writeResult } from './operations.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { OpenParts, SimMachine } from './machine.ts';
+import type { Service } from '../../service/service.ts';
 
 /** A server that clients talk to. */
 export type WorkloadServer = Pick<SimMachine<OpenParts>, 'id' | 'process' | 'onEnd'> & {
   /** Null while it does not take requests. */
-  readonly session: KvService | null;
+  readonly service: Service | null;
 };
 
 /** An operation that a client wants done, and the history that it belongs to. */
@@ -66,27 +66,27 @@ export class Request {
     const { process } = server;
     if (this.#isOver) return;
     // A connection that nobody takes: the request surely reached no server.
-    if (process === null || server.session === null) return this.#reply('fail');
+    if (process === null || server.service === null) return this.#reply('fail');
     this.#forget = server.onEnd(() => this.#reply('unknown'));
     process.after(0, () => {
-      if (server.session === null) return;
+      if (server.service === null) return;
       const deadlineMs = process.clock.monotonicMs() + this.#requestTimeoutMs;
-      this.#execute(server.session, deadlineMs, () => process.alive);
+      this.#execute(server.service, deadlineMs, () => process.alive);
     });
   }
 
-  #execute(session: KvService, deadlineMs: number, isAlive: () => boolean): void {
+  #execute(service: Service, deadlineMs: number, isAlive: () => boolean): void {
     const { planned } = this.#options;
     const ops = planned
       .map(({ invocation }) => writeOp(invocation))
       .filter((op): op is WriteOp => op !== null);
     if (ops.length === 0) {
-      session.readBarrier(deadlineMs, (outcome) => {
+      service.read(service.self, deadlineMs, (outcome) => {
         if (!isAlive()) return;
         if (!outcome.ok) return this.#reply('unknown');
         this.#reply(
           planned.map(({ model, invocation }) =>
-            readResult(model, invocation, session.get(invocation.key), outcome.stampMs),
+            readResult(model, invocation, outcome.get(invocation.key), outcome.stampMs),
           ),
         );
       });
@@ -101,7 +101,7 @@ export class Request {
         ),
       );
     };
-    session.write(ops, deadlineMs, answer, insider);
+    service.write(ops, deadlineMs, answer, service.self);
   }
 
   #reply(outcome: RequestOutcome): void {

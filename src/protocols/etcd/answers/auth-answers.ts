@@ -3,13 +3,13 @@ import type { PasswordHash } from '../../../base/password-hash.ts';
 import { isAccessName, type Grants, type UserChange } from '../../../kv/access/access-change.ts';
 import { ADMIN, ADMIN_GRANTS, type User } from '../../../kv/access/access.ts';
 import type { OpStatus } from '../../../kv/replies.ts';
-import { insider } from '../../../service/access/caller.ts';
 import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend, Header } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
-import { type Asked, read, within, write } from './calling.ts';
+import { type Asked, ifAllowed, read, within, write } from './calling.ts';
 import { Logins } from './logins.ts';
 import { keysOf, permissionsOf, withoutPermission, withPermission, type Permission } from './permissions.ts';
+import { AUTHENTICATED } from '../../../service/kv-service.ts';
 
 /** etcd's name for the user, and for the role, that may do everything. */
 const ROOT = 'root';
@@ -18,12 +18,14 @@ const EVERYTHING: Permission = {
   key: new Uint8Array(0),
   range_end: Uint8Array.of(0),
 };
+const MANAGE_USERS = { type: 'admin', action: 'manage-users', isStep: true } as const;
 const NOTHING: Grants = { read: [], write: [], manage: [] };
 
 /** The users and roles of kvraft, as etcd's clients know them. */
 export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> {
-  const { machine, gate, header } = backend;
-  const { access } = machine;
+  const { header } = backend;
+  const { gate } = backend.service;
+  const { access } = gate;
   const logins = new Logins(backend);
 
   const grantsOf = (role: string): Grants | undefined =>
@@ -52,13 +54,9 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
         wanted = { ...make(), version: access.version };
       } catch (error) {
         if (!(error instanceof EtcdError)) throw error;
-        if (isNewest) return call.fail(call.principal.refusal('manage', '') ?? error);
-        return read(
-          backend,
-          call,
-          () => null,
-          () => attempt(true),
-        );
+        // Only administrators learn which users and roles exist.
+        if (isNewest) return ifAllowed(backend, MANAGE_USERS, call, () => call.fail(error));
+        return read(backend, call, () => attempt(true));
       }
       write(backend, { op: 'access', change: wanted }, call, ({ status }) => {
         if (status === 'version-mismatch') return attempt(true);
@@ -71,20 +69,10 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
 
   /** Reads for who may manage users, or is the one whom it is about. */
   function show(call: Asked, isAllowed: () => boolean, answer: () => void): void {
-    read(
-      backend,
-      call,
-      () => (isAllowed() ? null : call.principal.refusal('manage', '')),
-      () => {
-        try {
-          answer();
-        } catch (error) {
-          if (!(error instanceof EtcdError)) throw error;
-          call.fail(error);
-        }
-      },
-    );
+    read(backend, call, () => (isAllowed() ? answer() : ifAllowed(backend, MANAGE_USERS, call, answer)));
   }
+  const readAuthenticated = (call: Asked, answer: () => void): void =>
+    read(backend, call, () => ifAllowed(backend, AUTHENTICATED, call, answer));
   const nobody = (): boolean => false;
 
   /** Whether somebody who may manage everything has a password, or a token. */
@@ -111,46 +99,34 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       gate.hashPassword(principal, password, (outcome) =>
         outcome instanceof KvraftError ? call.fail(outcome) : done(outcome),
       );
-    if (principal.refusalOf(ops) === null) return hash();
-    // This server may be behind.
-    const denial = (): KvraftError | null => {
-      const reason = principal.refusalOf(ops);
-      if (reason !== null) principal.auditor?.sawOps(ops, reason);
-      return reason;
-    };
-    read(backend, call, denial, hash);
+    ifAllowed(backend, { type: 'write', ops, isStep: true }, call, hash);
   }
 
   return {
     AuthEnable(_request, call) {
-      read(
-        backend,
-        call,
-        () => call.principal.refusalOfAny(),
-        () => {
-          if (access.isOn) return call.answer({ header: header() });
-          const root = access.users.get(ROOT);
-          if (root === undefined) return call.fail(refusal('rootUserNotExist'));
-          if (!access.permissionsOf(ROOT).mayAll('manage')) return call.fail(refusal('rootRoleNotExist'));
-          // Where clients show certificates, names are enough.
-          if (call.principal.peer.certificate === null && !canManagerLogIn()) return call.fail(LOCKED_OUT);
-          const op = {
-            op: 'access',
-            change: { action: 'switch', on: true, version: access.version },
-          } as const;
-          call.principal.auditor?.sawOps([op]);
-          // Whoever can enable it in etcd has not said who he is; root can disable it again.
-          write(
-            backend,
-            op,
-            { deadlineMs: call.deadlineMs, fail: (error) => call.fail(error), principal: insider },
-            ({ status }) => {
-              if (status === 'ok') call.answer({ header: header() });
-              else call.fail(refusal('oldAuthRevision'));
-            },
-          );
-        },
-      );
+      readAuthenticated(call, () => {
+        if (access.isOn) return call.answer({ header: header() });
+        const root = access.users.get(ROOT);
+        if (root === undefined) return call.fail(refusal('rootUserNotExist'));
+        if (!access.permissionsOf(ROOT).mayAll('manage')) return call.fail(refusal('rootRoleNotExist'));
+        // Where clients show certificates, names are enough.
+        if (call.principal.peer.certificate === null && !canManagerLogIn()) return call.fail(LOCKED_OUT);
+        const op = {
+          op: 'access',
+          change: { action: 'switch', on: true, version: access.version },
+        } as const;
+        // Whoever can enable it in etcd has not said who he is; root can disable it again.
+        write(
+          backend,
+          op,
+          call,
+          ({ status }) => {
+            if (status === 'ok') call.answer({ header: header() });
+            else call.fail(refusal('oldAuthRevision'));
+          },
+          { isGranted: true },
+        );
+      });
     },
 
     AuthDisable(_request, call) {
@@ -158,11 +134,8 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     },
 
     AuthStatus(_request, call) {
-      read(
-        backend,
-        call,
-        () => call.principal.refusalOfAny(),
-        () => call.answer({ header: header(), enabled: access.isOn, authRevision: access.version + 1 }),
+      readAuthenticated(call, () =>
+        call.answer({ header: header(), enabled: access.isOn, authRevision: access.version + 1 }),
       );
     },
 
@@ -177,7 +150,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
           // A token in place of the password is returned as it is, so that revoking it revokes the login.
           if (typeof by !== 'object' || 'token' in by)
             return call.answer({ header: header(), token: password });
-          logins.tokenFor(name, by.password.hash, (token) => {
+          logins.tokenFor(principal, by.password.hash, (token) => {
             if (typeof token === 'string') call.answer({ header: header(), token });
             else call.fail(token);
           });
@@ -185,7 +158,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       };
       if (access.isOn) return logIn();
       // It may have been enabled at another server a moment ago.
-      read(backend, call, () => null, logIn);
+      read(backend, call, logIn);
     },
 
     UserAdd({ name, password, options }, call) {

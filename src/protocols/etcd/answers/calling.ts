@@ -1,16 +1,25 @@
 import { KvraftError } from '../../../base/errors.ts';
-import type { Caller } from '../../../service/access/caller.ts';
 import type { Principal } from '../../../service/access/principal.ts';
-import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
+import type {
+  AccessRequest,
+  ReadOutcome,
+  ReadView,
+  WriteOp,
+  WriteResult,
+  WriteTerms,
+} from '../../../service/kv-service.ts';
 import type { Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
-import { EtcdError } from '../etcd-error.ts';
+import { EtcdError, refusal } from '../etcd-error.ts';
 import type { Draft, Message } from '../wire/message.ts';
+import { failureOf } from '../../../wire/op-failures.ts';
 
 /** What every call has, whatever it asks for. */
 export interface Asked {
   readonly principal: Principal;
   readonly deadlineMs: number;
+  /** As in `Call`. */
+  readonly isStep?: boolean;
   fail(error: EtcdError | KvraftError): void;
 }
 
@@ -18,54 +27,67 @@ export interface Asked {
 export function write(
   { service }: Pick<EtcdBackend, 'service'>,
   op: WriteOp,
-  call: Pick<Asked, 'deadlineMs' | 'fail'> & { readonly principal: Caller },
+  call: Asked,
   done: (result: WriteResult) => void,
+  terms?: WriteTerms,
 ): void {
   service.write(
     [op],
     call.deadlineMs,
     (outcome) => {
-      if (!outcome.ok) return call.fail(outcome.error);
-      const refusal = outcome.refusals?.get(0);
-      if (refusal === undefined) done(outcome.results[0] as WriteResult);
-      else call.fail(refusal);
+      if (outcome.ok) done(outcome.results[0] as WriteResult);
+      else call.fail(outcome.error);
     },
     call.principal,
+    terms,
   );
 }
 
-/**
- * Calls back when the local state has all that was acknowledged before, at the cluster's time in milliseconds, if `refusal` finds nothing
- * against it then; otherwise the call fails.
- */
+/** Calls back with a view of the store. The call fails if there is none, or with the error that `done` throws. */
 export function read(
   { service }: Pick<EtcdBackend, 'service'>,
   call: Asked,
-  refusal: () => KvraftError | null,
-  done: (stampMs: number) => void,
+  done: (view: ReadView) => void,
+  isStale = false,
 ): void {
-  service.readBarrier(call.deadlineMs, (outcome) => {
-    const error = outcome.ok ? refusal() : outcome.error;
-    if (error !== null) call.fail(error);
-    else if (outcome.ok) done(outcome.stampMs);
-  });
+  const answer = (outcome: ReadOutcome): void =>
+    outcome.ok ? attempt(call, () => done(outcome)) : call.fail(outcome.error);
+  service.read(call.principal, call.deadlineMs, answer, isStale);
 }
 
-/** Calls back if whoever asks may manage everything; otherwise the call fails, and so it does where that cannot be found out. */
-export function ifManager(
+/** Calls back if the policy admits the request; otherwise the call fails. */
+export function ifAllowed(
+  { service }: Pick<EtcdBackend, 'service'>,
+  request: AccessRequest,
+  call: Asked,
+  done: () => void,
+): void {
+  service.authorize(call.principal, request, call.deadlineMs, (error) =>
+    error === null ? attempt(call, done) : call.fail(error),
+  );
+}
+
+export const ifManager = (
   backend: Pick<EtcdBackend, 'service'>,
   action: string,
   call: Asked,
   done: () => void,
-): void {
-  const refusal = (): KvraftError | null => call.principal.refusal('manage', '');
-  const decide = (reason: KvraftError | null): void => {
-    call.principal.auditor?.sawManager(action, reason);
-    if (reason === null) done();
-    else call.fail(reason);
-  };
-  if (refusal() === null) return decide(null);
-  backend.service.readBarrier(call.deadlineMs, (outcome) => decide(outcome.ok ? refusal() : outcome.error));
+): void => ifAllowed(backend, { type: 'admin', action }, call, done);
+
+/** Fails the call with the `EtcdError` or `KvraftError` that the action throws. */
+export function attempt(call: Pick<Asked, 'fail'>, action: () => void): void {
+  try {
+    action();
+  } catch (error) {
+    if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
+    call.fail(error);
+  }
+}
+
+/** The error for an operation that ended with a status that its caller does not expect. */
+export function failure(op: WriteOp, result: WriteResult): EtcdError | KvraftError {
+  if (result.status === 'lease-not-found') return refusal('leaseNotFound');
+  return failureOf(op, result) ?? new KvraftError('INTERNAL', `${op.op} ended with ${result.status}`);
 }
 
 /** A request of which only so much is said. */
@@ -74,11 +96,12 @@ export const filled = <T>({ empty }: Message<T>, said: Partial<T>): T => ({ ...e
 /** A call of the server's own on behalf of another one, which fails with it. */
 export const within = <Response>(
   { clock, requestTimeoutMs }: Pick<EtcdBackend, 'clock' | 'requestTimeoutMs'>,
-  call: Pick<Asked, 'principal' | 'fail'>,
+  call: Pick<Asked, 'principal' | 'fail' | 'isStep'>,
   done: (response: Draft<Response>) => void,
 ): Call<Response> => ({
   principal: call.principal,
   deadlineMs: clock.monotonicMs() + requestTimeoutMs,
+  isStep: call.isStep ?? false,
   answer: done,
   whenCapacity: (callback) => callback(),
   produce(make) {

@@ -13,7 +13,7 @@ import {
   type RequestOp,
   type TxnResponse,
 } from '../wire/messages/kv.ts';
-import { type Asked, filled, within, write } from './calling.ts';
+import { type Asked, failure, filled, within, write } from './calling.ts';
 import type { KeyChanges } from './key-changes.ts';
 
 export type Kv = Draft<ValueOf<typeof KeyValue>>;
@@ -65,9 +65,11 @@ export class Candidacy {
   /** Calls back when nobody is before the candidate. If the call is abandoned until then, he is none any more. */
   enter(candidate: Candidate, call: Waiting, done: (standing: Standing) => void): void {
     if (candidate.lease !== 0n) return this.#enter(candidate, call, done);
-    write(this.#backend, { op: 'lease-grant', ttlMs: OWN_LEASE_MS }, call, ({ lease = 0 }) =>
-      this.#enter({ ...candidate, lease: BigInt(lease) }, call, done),
-    );
+    const op = { op: 'lease-grant', ttlMs: OWN_LEASE_MS } as const;
+    write(this.#backend, op, call, (result) => {
+      if (result.lease === undefined) call.fail(failure(op, result));
+      else this.#enter({ ...candidate, lease: BigInt(result.lease) }, call, done);
+    });
   }
 
   /** Gives the key another value; false: it is gone, or was made anew. */
@@ -129,7 +131,7 @@ export class Candidacy {
     };
     call.onAbandoned = leave;
     const asked: Asked = {
-      ...{ principal, deadlineMs },
+      ...{ principal, deadlineMs, isStep: true },
       fail(error) {
         leave();
         call.fail(error);

@@ -96,7 +96,7 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
       if (linearizable) {
         await new Promise((resolve, fail) => {
           const { principal, deadlineMs } = call;
-          read(backend, { principal, deadlineMs, fail }, () => null, resolve);
+          read(backend, { principal, deadlineMs, fail }, resolve);
         });
         status = await cluster.status(call);
       }

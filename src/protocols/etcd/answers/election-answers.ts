@@ -51,12 +51,14 @@ export function electionAnswers(
       let last: Kv = {};
       let stopWaiting = (): void => undefined;
       let isOver = false;
+      let looks = 0;
       const look = (): void => {
         if (isOver || name === null || !stream.hasCapacity) return;
         const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
         const call = {
           principal: stream.principal,
           deadlineMs,
+          isStep: looks++ > 0,
           fail: (error: EtcdError | KvraftError) => stream.fail(error),
         };
         const observed = name;

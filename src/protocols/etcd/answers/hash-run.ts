@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../../base/errors.ts';
 import type { Call } from '../calls.ts';
 import { revisionOf, type EtcdBackend, type Header } from '../etcd-backend.ts';
+import type { Scan } from '../../../service/kv-service.ts';
 
 interface HashAnswer {
   readonly header?: Header;
@@ -15,6 +16,7 @@ const PAGE = { limit: 1_000, bytesMax: 1024 * 1024 } as const;
 /** Computes a hash of all keys as they are at one moment: all servers have the same. */
 export class HashRun {
   readonly #backend: EtcdBackend;
+  readonly #scan: Scan;
   readonly #call: Call<HashAnswer>;
   readonly #version: number;
   readonly #header: Header;
@@ -22,18 +24,19 @@ export class HashRun {
   #start = '';
 
   /** `version`: at which the keys are looked at. */
-  constructor(backend: EtcdBackend, call: Call<HashAnswer>, version: number) {
+  constructor(backend: EtcdBackend, scan: Scan, call: Call<HashAnswer>, version: number) {
     this.#backend = backend;
+    this.#scan = scan;
     this.#call = call;
     this.#version = version;
     this.#header = backend.header();
   }
 
   next(): void {
-    const { reads, clock } = this.#backend;
+    const { service, clock } = this.#backend;
     try {
       const query = { start: this.#start, end: null, ...PAGE };
-      const { entries, next } = reads.range(query, { at: this.#version });
+      const { entries, next } = this.#scan.page(query, { at: this.#version });
       for (const { key, record } of entries) {
         const head = `${key.length} ${record.version} ${record.value.length} `;
         this.#hash = crc32(record.value, crc32(Buffer.from(head + key, 'latin1'), this.#hash));
@@ -45,7 +48,7 @@ export class HashRun {
       this.#call.answer({
         header: this.#header,
         hash: this.#hash,
-        compact_revision: revisionOf(reads.oldestVersion),
+        compact_revision: revisionOf(service.store.oldestVersion),
       });
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;

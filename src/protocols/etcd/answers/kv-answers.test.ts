@@ -94,12 +94,12 @@ test('a range is sorted, bounded, counted and cut as it is asked for', async (t)
 
 test('a long range is read in turns, and shows one moment', async (t) => {
   const bench = await open(t);
-  const { session } = bench.store;
+  const { service } = bench.store;
   const value = Buffer.alloc(100, 'x');
   const keys = Array.from({ length: 5_000 }, (_, i) => `k${String(i).padStart(5, '0')}`);
   await new Promise((resolve) => {
     const ops = keys.map((key) => ({ op: 'set', key, value, flags: 0, ttlMs: 0, when: 'always' }) as const);
-    session.write(ops, Infinity, resolve);
+    service.write(ops, Infinity, resolve);
   });
   const whole = bench.client.ask(KV, 'Range', { key: bytesOf('k'), range_end: bytesOf('l') });
   const cut = bench.client.ask(KV, 'Range', { key: bytesOf('k'), range_end: bytesOf('l'), limit: 3 });
@@ -115,7 +115,7 @@ test('a long range is read in turns, and shows one moment', async (t) => {
 test('long ranges are counted right, whatever comes and goes between two questions', async (t) => {
   const bench = await open(t);
   const write = (ops: readonly WriteOp[]): Promise<unknown> =>
-    new Promise((resolve) => bench.store.session.write(ops, Infinity, resolve));
+    new Promise((resolve) => bench.store.service.write(ops, Infinity, resolve));
   const nameOf = (i: number): string => `k${String(i).padStart(5, '0')}`;
   const set = (key: string): WriteOp => ({
     ...{ op: 'set', key, value: Buffer.from('v'), flags: 0, ttlMs: 0, when: 'always' },
@@ -297,16 +297,13 @@ test('what was compacted is not answered any more', async (t) => {
 
 test('who loses the right to write before the log has his compaction compacts nothing', async (t) => {
   const store = openStore();
-  const backend = backendOf(store);
-  const answers = etcdAnswers({
-    ...backend,
-    propose(...proposal) {
-      store.change({ action: 'switch', on: true });
-      backend.propose(...proposal);
-    },
-  });
-  const bench = new Bench(await serve(t, answers, store), store);
+  const bench = new Bench(await serve(t, etcdAnswers(backendOf(store)), store), store);
   for (const value of '123') await bench.put('a', value);
+  const propose = store.propose.bind(store);
+  store.propose = (...proposal) => {
+    store.change({ action: 'switch', on: true });
+    propose(...proposal);
+  };
   const { oldestVersion } = store.machine;
   await assert.rejects(bench.client.ask(KV, 'Compact', { revision: 3 }), /user name is empty/);
   assert.equal(store.machine.oldestVersion, oldestVersion);

@@ -1,7 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
-import { encodeCommand } from '../../../kv/commands.ts';
-import type { OpStatus } from '../../../kv/replies.ts';
 import {
   onlyKeyOf,
   type FoundKey,
@@ -9,42 +6,35 @@ import {
   type Transaction,
   type TransactionResult,
 } from '../../../kv/transactions/transaction.ts';
-import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
-import { RangeCounts } from '../../../service/range-counts.ts';
-import type { Answers, Call } from '../calls.ts';
+import type { ReadView, WriteOp, WriteResult } from '../../../service/kv-service.ts';
+import type { Answers } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { checkKeys, checkSize } from '../kv/check-transaction.ts';
 import { bytesOf, earlierRangesIn, kept, type EarlierRanges } from '../kv/earlier-ranges.ts';
-import { keyValueOf, wholeVersion } from '../kv/key-values.ts';
+import { keyValueOf } from '../kv/key-values.ts';
 import { leaseOf } from '../kv/lease-ids.ts';
 import { RangeReader, type Found } from '../kv/range-reader.ts';
 import { deleteOf, leasesIn, putOf, selectionOf, transactionOf, txnResponse } from '../kv/transactions.ts';
 import type { ValueOf } from '../wire/message.ts';
-import type { RangeRequest, RangeResponse, TxnRequest } from '../wire/messages/kv.ts';
-import { write, type Asked } from './calling.ts';
-
-/** What etcd says where an operation could not be done. */
-const refusals: Partial<Record<OpStatus, Parameters<typeof refusal>[0]>> = {
-  'lease-not-found': 'leaseNotFound',
-  'too-large': 'requestTooLarge',
-  'quota-exceeded': 'noSpace',
-};
+import type { RangeRequest, TxnRequest } from '../wire/messages/kv.ts';
+import { attempt, failure, ifAllowed, read, write, type Asked } from './calling.ts';
 
 /** Reads and writes of keys. */
 export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.KV'>> {
-  const { reads, service, header, machine, clock } = backend;
-  const counts = new RangeCounts(reads);
-  const tell = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, machine);
+  const { service, header, clock } = backend;
+  const { store } = service;
+  const tell = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, store);
 
   const carryOut = (op: WriteOp, call: Asked, done: (result: WriteResult) => void): void =>
     write(backend, op, call, (result) => {
       const { status } = result;
       // Others of its batch were answered with so much that there was no room.
       if (status === 'reply-too-large') return carryOut(op, call, done);
-      const name = refusals[status];
-      if (name === undefined) done(result);
-      else call.fail(refusal(name));
+      const isRejected = op.op === 'transaction' && status === 'not-applied';
+      const isAbsent = op.op !== 'set' && status === 'not-found';
+      if (status === 'ok' || status === 'deleted' || isAbsent || isRejected) done(result);
+      else call.fail(failure(op, result));
     });
 
   const transact = (
@@ -59,30 +49,28 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     });
   };
 
-  const versionAt = (revision: number): number => {
-    const { version, oldestVersion } = reads;
+  const versionAt = (revision: number, view: ReadView): number => {
+    const { version, oldestVersion } = store;
     if (revision <= 0) return version;
     const wanted = versionOf(revision);
     if (wanted > version) throw refusal('futureRevision');
-    const at = wholeVersion(reads, wanted);
+    const at = view.wholeVersion(wanted);
     if (at < oldestVersion && at !== version) throw refusal('compacted');
     return at;
   };
 
   const readRange = (
+    view: ReadView,
     selection: Selection,
     revision: number,
-    call: Call<ValueOf<typeof RangeResponse>>,
+    call: Asked,
+    done: (found: Found) => void,
   ): void => {
-    const refused = call.principal.refusalOfRange('read', selection.range);
-    if (refused !== null) return call.fail(refused);
-    const own = header();
-    new RangeReader({ reads, clock, counts }, selection, versionAt(revision)).read(
-      ({ found, isMore, count }) => call.answer({ header: own, kvs: found.map(tell), more: isMore, count }),
-      (error) =>
-        attempt(call, () => {
-          throw error;
-        }),
+    const scan = view.scan(selection.range, call.isStep === true ? { isStep: true } : undefined);
+    new RangeReader(scan, clock, selection, versionAt(revision, view)).read(done, (error) =>
+      attempt(call, () => {
+        throw error;
+      }),
     );
   };
 
@@ -91,31 +79,20 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     const ranges = [...earlierRangesIn(request)];
     const earlier = new Map<ValueOf<typeof RangeRequest>, Found>();
     let bytesLeft: number = limits.sessionReplyBytesMax;
-    const next = (): void => {
+    const next = (view: ReadView): void => {
       const range = ranges.pop();
       if (range === undefined) return done(earlier);
-      const selection = selectionOf(range);
-      const refused = call.principal.refusalOfRange('read', selection.range);
-      if (refused !== null) throw refused;
-      new RangeReader({ reads, clock, counts }, selection, versionAt(range.revision)).read(
-        (found) =>
-          attempt(call, () => {
-            bytesLeft -= bytesOf(found);
-            if (bytesLeft < 0) throw refusal('requestTooLarge');
-            earlier.set(range, kept(found));
-            next();
-          }),
-        (error) =>
-          attempt(call, () => {
-            throw error;
-          }),
+      readRange(view, selectionOf(range), range.revision, call, (found) =>
+        attempt(call, () => {
+          bytesLeft -= bytesOf(found);
+          if (bytesLeft < 0) throw refusal('requestTooLarge');
+          earlier.set(range, kept(found));
+          next(view);
+        }),
       );
     };
-    if (ranges.length === 0) return done(earlier);
-    service.readBarrier(call.deadlineMs, (outcome) => {
-      if (outcome.ok) attempt(call, next);
-      else call.fail(outcome.error);
-    });
+    if (ranges.length === 0) done(earlier);
+    else read(backend, call, next);
   };
 
   /** Another server may have granted a lease that this one has not heard of. */
@@ -124,12 +101,9 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     answer: (request: Request, call: C) => void,
   ): ((request: Request, call: C) => void) =>
     guarded((request, call) => {
-      const isKnown = [...named(request)].every((lease) => lease === 0n || leaseOf(machine, lease) !== 0);
-      if (isKnown) return answer(request, call);
-      service.readBarrier(call.deadlineMs, (outcome) => {
-        if (outcome.ok) attempt(call, () => answer(request, call));
-        else call.fail(outcome.error);
-      });
+      const isKnown = [...named(request)].every((lease) => lease === 0n || leaseOf(store, lease) !== 0);
+      if (isKnown) answer(request, call);
+      else read(backend, call, () => answer(request, call));
     });
 
   return {
@@ -137,19 +111,19 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
       // What is wrong in itself is refused without the others.
       const selection = selectionOf(request);
       const { revision, serializable } = request;
-      const read = (): void =>
-        call.whenCapacity(() => attempt(call, () => readRange(selection, revision, call)));
-      if (serializable) return read();
-      service.readBarrier(call.deadlineMs, (outcome) => {
-        if (outcome.ok) read();
-        else call.fail(outcome.error);
-      });
+      const answer = (view: ReadView): void => {
+        const own = header();
+        readRange(view, selection, revision, call, ({ found, isMore, count }) =>
+          call.answer({ header: own, kvs: found.map(tell), more: isMore, count }),
+        );
+      };
+      read(backend, call, (view) => call.whenCapacity(() => attempt(call, () => answer(view))), serializable);
     }),
 
     Put: withLeases(
       ({ lease }) => [lease],
       (request, call) => {
-        const put = putOf(request, machine);
+        const put = putOf(request, store);
         const { key, value, lease, withPrevious } = put;
         if (value !== null && lease !== null && !withPrevious) {
           // Most of them: the same as a write by any other protocol.
@@ -187,52 +161,36 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
 
     Txn: withLeases(leasesIn, (request, call) => {
       checkSize(request);
-      const transaction = transactionOf(request, machine);
+      const transaction = transactionOf(request, store);
       checkKeys(transaction);
       readEarlier(request, call, (earlier) =>
         transact(transaction, call, (result, version) =>
           call.answer({
             header: header(revisionOf(version)),
-            ...txnResponse(request, result, { version, names: machine, earlier }),
+            ...txnResponse(request, result, { version, names: store, earlier }),
           }),
         ),
       );
     }),
 
-    Compact: guarded(({ revision }, call) => {
+    Compact({ revision }, call) {
       const compact = (): void => {
-        const refused = call.principal.refusalOfAny('write');
-        if (refused !== null) throw refused;
         const version = versionOf(revision);
-        const { oldestVersion } = reads;
-        if (version > reads.version) throw refusal('futureRevision');
+        const { oldestVersion } = store;
+        if (version > store.version) throw refusal('futureRevision');
         // All of a new store is known: to ask for its first revision is to ask for nothing.
         if (version < oldestVersion || (version === oldestVersion && version > 1)) throw refusal('compacted');
         if (!backend.compacts) return call.answer({ header: header() });
-        const access = machine.access.version;
-        const command = encodeCommand({ command: 'compact', version, ...(access > 0 && { access }) });
-        backend.propose(command, call.deadlineMs, (outcome) => {
+        service.submit(call.principal, { command: 'compact', version }, call.deadlineMs, (outcome) => {
           if (!outcome.ok) call.fail(outcome.error);
-          else if (outcome.result.status === 'access-changed') attempt(call, compact);
-          else call.answer({ header: header() });
+          else if (outcome.result.status === 'compacted') call.answer({ header: header() });
+          else call.fail(refusal('notCapable'));
         });
       };
-      service.readBarrier(call.deadlineMs, (outcome) => {
-        if (outcome.ok) attempt(call, compact);
-        else call.fail(outcome.error);
-      });
-    }),
+      const request = { type: 'admin', action: 'compact', isStep: true } as const;
+      read(backend, call, () => ifAllowed(backend, request, call, compact));
+    },
   };
-}
-
-/** What cannot be done is thrown, and is the answer. */
-function attempt(call: Asked, action: () => void): void {
-  try {
-    action();
-  } catch (error) {
-    if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
-    call.fail(error);
-  }
 }
 
 const guarded =

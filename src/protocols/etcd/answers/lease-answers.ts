@@ -3,7 +3,7 @@ import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
 import { idOfLease, leaseOf, nameOf } from '../kv/lease-ids.ts';
-import { type Asked, read, write } from './calling.ts';
+import { type Asked, failure, ifAllowed, read, write } from './calling.ts';
 
 /** What etcd makes of a shorter time, and the longest that it takes. */
 const TTL_S_MIN = 2;
@@ -11,7 +11,8 @@ const TTL_S_MAX = 9_000_000_000;
 const MS_PER_S = 1_000;
 
 export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'> {
-  const { machine, header } = backend;
+  const { service, header } = backend;
+  const { store } = service;
 
   /** Does something to the lease of this id. This server may not know yet that it is there, or that another one has its name now. */
   function change(
@@ -23,18 +24,15 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
     const go = (lease: number): void => {
       if (lease === 0) return done('lease-not-found');
       write(backend, op(lease), call, ({ status }) => {
-        const now = leaseOf(machine, ID);
+        const now = leaseOf(store, ID);
         if (status === 'lease-not-found' && now !== 0 && now !== lease) go(now);
         else done(status);
       });
     };
-    const known = leaseOf(machine, ID);
+    const known = leaseOf(store, ID);
     if (known !== 0) return go(known);
-    read(
-      backend,
-      call,
-      () => call.principal.refusalOfAny('write'),
-      () => go(leaseOf(machine, ID)),
+    read(backend, call, () =>
+      ifAllowed(backend, { type: 'any', right: 'write' }, call, () => go(leaseOf(store, ID))),
     );
   }
 
@@ -45,9 +43,10 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
       const ttlMs = seconds * MS_PER_S;
       const op: WriteOp =
         ID === 0n ? { op: 'lease-grant', ttlMs } : { op: 'lease-open', ttlMs, name: nameOf(ID) };
-      write(backend, op, call, ({ status, lease }) => {
+      write(backend, op, call, (result) => {
+        const { status, lease } = result;
         if (status === 'exists') call.fail(refusal('leaseExists'));
-        else if (lease === undefined) call.fail(refusal('tooManyRequests'));
+        else if (lease === undefined) call.fail(failure(op, result));
         else call.answer({ header: header(), ID: ID === 0n ? BigInt(lease) : ID, TTL: seconds });
       });
     },
@@ -77,7 +76,7 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
           change(
             ID,
             (lease) => {
-              ttlMs = machine.lease(lease)?.ttlMs ?? 0;
+              ttlMs = service.leaseTtlMs(lease);
               return { op: 'lease-keep-alive', lease };
             },
             call,
@@ -104,21 +103,16 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
     },
 
     LeaseTimeToLive({ ID, keys: wantsKeys }, call) {
-      const mayRead = () => call.principal.refusalOfAny('read');
-      read(backend, call, mayRead, (stampMs) => {
-        const id = leaseOf(machine, ID);
-        const lease = machine.lease(id);
+      read(backend, call, (view) => {
+        const id = leaseOf(store, ID);
+        const lease = view.lease(id);
         if (lease === undefined) return call.answer({ header: header(), ID, TTL: -1 });
         call.produce(() => {
-          const keys = wantsKeys ? [...machine.leaseKeys(id)] : [];
-          for (const key of keys) {
-            const reason = call.principal.refusal('read', key);
-            if (reason !== null) throw reason;
-          }
+          const keys = wantsKeys ? view.leaseKeys(id) : [];
           return {
             header: header(),
             ID,
-            TTL: Math.max(0, Math.floor((lease.expiresAtMs - stampMs) / MS_PER_S)),
+            TTL: Math.max(0, Math.floor((lease.expiresAtMs - view.stampMs) / MS_PER_S)),
             grantedTTL: Math.ceil(lease.ttlMs / MS_PER_S),
             keys: keys.map((key) => Buffer.from(key, 'latin1')),
           };
@@ -127,9 +121,8 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
     },
 
     LeaseLeases(_request, call) {
-      const mayRead = () => call.principal.refusalOfAny('read');
-      read(backend, call, mayRead, () => {
-        const leases = machine.leases().map(([id]) => ({ ID: idOfLease(machine, id) }));
+      read(backend, call, (view) => {
+        const leases = view.leaseIds().map((id) => ({ ID: idOfLease(store, id) }));
         call.answer({ header: header(), leases });
       });
     },

@@ -1,7 +1,7 @@
 import { KvraftError } from '../../../base/errors.ts';
-import { insider } from '../../../service/access/caller.ts';
 import { makeLoginToken } from '../../../service/access/login-tokens.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
+import type { Principal } from '../../../service/access/principal.ts';
 
 /** A client logs in again when its token has expired. */
 const TOKEN_MS = 60 * 60_000;
@@ -28,13 +28,14 @@ export class Logins {
   }
 
   /** For a client that has just provided the password with this hash. */
-  tokenFor(user: string, passwordHash: string, done: Done): void {
-    const { clock, machine, service, requestTimeoutMs } = this.#backend;
+  tokenFor(principal: Principal, passwordHash: string, done: Done): void {
+    const { user } = principal;
+    const { clock, service, requestTimeoutMs } = this.#backend;
     const nowMs = clock.monotonicMs();
     const known = this.#issued.get(user);
     if (known?.passwordHash === passwordHash && known.untilMs > nowMs) {
       if (known.waiting !== null) return void known.waiting.push(done);
-      if (machine.access.ownerOf(known.id) === user) return done(known.text);
+      if (service.gate.access.ownerOf(known.id) === user) return done(known.text);
     }
     const { text, change } = makeLoginToken(user, passwordHash, TOKEN_MS);
     const waiting = [done];
@@ -53,7 +54,8 @@ export class Logins {
         if (outcome.results[0]?.status === 'ok') return finish(text);
         finish(new KvraftError('OVERLOADED', `user ${JSON.stringify(user)} has too many tokens`));
       },
-      insider,
+      principal,
+      { isGranted: true },
     );
   }
 }

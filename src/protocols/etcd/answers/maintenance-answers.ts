@@ -10,7 +10,8 @@ import { SnapshotStream } from './snapshot-stream.ts';
 export const API_VERSION = '3.5.16';
 
 export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Maintenance'> {
-  const { cluster, header, machine } = backend;
+  const { cluster, header } = backend;
+  const { store } = backend.service;
 
   return {
     Alarm: asyncMethod(async ({ action }, call) => {
@@ -55,23 +56,16 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
     /** Of the whole state, as `kvraft status` shows it: servers have the same when they have executed the same log entries. */
     Hash(_request, call) {
       ifManager(backend, 'hash', call, () =>
-        call.answer({ header: header(), hash: Number.parseInt(machine.stateHash().slice(0, 8), 16) }),
+        call.answer({ header: header(), hash: Number.parseInt(store.stateHash().slice(0, 8), 16) }),
       );
     },
 
     HashKV({ revision }, call) {
-      ifManager(backend, 'hash', call, () =>
-        read(
-          backend,
-          call,
-          () => null,
-          () => {
-            const now = revisionOf(machine.version);
-            if (revision > now) return call.fail(refusal('futureRevision'));
-            new HashRun(backend, call, revision === 0 ? machine.version : versionOf(revision)).next();
-          },
-        ),
-      );
+      read(backend, call, (view) => {
+        const scan = view.scanAll('hash');
+        if (revision > revisionOf(store.version)) return call.fail(refusal('futureRevision'));
+        new HashRun(backend, scan, call, revision === 0 ? store.version : versionOf(revision)).next();
+      });
     },
 
     Snapshot(stream) {

@@ -15,7 +15,7 @@ for (const isRevoked of [false, true]) {
     store.machine.upgrade(2, 1_000);
     const token = store.addToken('ada');
     const backend = backendOf(store);
-    backend.cluster.holdState = (_stale, _deadlineMs, done) => {
+    store.holdState = (_stale, _deadlineMs, done) => {
       if (isRevoked) token.end();
       done({ ok: true, state: heldAt(open(), 1_000) });
     };

@@ -2,8 +2,6 @@ import { createHash, randomBytes } from 'node:crypto';
 import { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { oneAtATime } from '../../../base/one-at-a-time.ts';
-import { StateBackup } from '../../../kv/backup.ts';
-import type { HoldOutcome } from '../../../replica/replicator.ts';
 import { compress } from '../../../wire/backup/format.ts';
 import { sealOf } from '../../../wire/backup/seal.ts';
 import { BackupWriter } from '../../../wire/backup/writer.ts';
@@ -11,7 +9,7 @@ import type { Receiver, Stream } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { SnapshotResponse } from '../wire/messages/maintenance.ts';
-import { type Asked, ifManager } from './calling.ts';
+import type { StateBackup } from '../../../service/kv-service.ts';
 
 /** All snapshots together use one thread of the libuv pool, which also syncs the log. */
 const compressSerially = oneAtATime(compress);
@@ -34,14 +32,10 @@ export class SnapshotStream implements Receiver<unknown> {
   received(): void {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
-    const { clock, cluster } = this.#backend;
+    const { clock, service } = this.#backend;
     // What is in memory has to be written to the disk before.
     const deadlineMs = clock.monotonicMs() + limits.pinMsMax;
-    const { principal } = this.#stream;
-    const call: Asked = { principal, deadlineMs, fail: (error) => this.#stream.fail(error) };
-    ifManager(this.#backend, 'backup', call, () =>
-      cluster.holdState(false, deadlineMs, (outcome) => void this.#send(outcome)),
-    );
+    service.backup(this.#stream.principal, false, deadlineMs, (backup) => void this.#send(backup));
   }
 
   ended(): void {
@@ -57,11 +51,10 @@ export class SnapshotStream implements Receiver<unknown> {
     this.#goOn();
   }
 
-  async #send(outcome: HoldOutcome): Promise<void> {
-    if (!outcome.ok) return this.#stream.fail(outcome.error);
-    const { clock, cluster } = this.#backend;
+  async #send(backup: StateBackup | KvraftError): Promise<void> {
+    if (backup instanceof KvraftError) return this.#stream.fail(backup);
+    const { clock, cluster, service } = this.#backend;
     try {
-      const backup = new StateBackup(outcome.state);
       const { version, logTimeMs } = backup.facts;
       const writer = new BackupWriter((bytes) => this.#write(bytes), compressSerially);
       await writer.begin({
@@ -72,7 +65,11 @@ export class SnapshotStream implements Receiver<unknown> {
         ...{ version, logTimeMs, program: cluster.program },
       });
       for (;;) {
-        const refusal = this.#stream.principal.refusal('manage', '');
+        const refusal = service.check(this.#stream.principal, {
+          type: 'admin',
+          action: 'backup',
+          isStep: true,
+        });
         if (refusal !== null) throw refusal;
         const block = this.#isOver ? null : backup.next(limits.snapshotChunkBytes);
         if (block === null) break;
@@ -85,7 +82,7 @@ export class SnapshotStream implements Receiver<unknown> {
       if (!(error instanceof KvraftError)) throw error;
       this.#stream.fail(error);
     } finally {
-      outcome.state.close();
+      backup.close();
     }
   }
 

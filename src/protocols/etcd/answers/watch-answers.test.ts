@@ -123,6 +123,6 @@ test('the removal of all keys at once is a change of each', async (t) => {
   await put(client, 'a', '1');
   await put(client, 'b', '2');
   await create(watch, 'a', 'c', { prev_kv: true });
-  await new Promise((resolve) => store.session.write([{ op: 'flush' }], Infinity, resolve));
+  await new Promise((resolve) => store.service.write([{ op: 'flush' }], Infinity, resolve));
   assert.deepEqual(await events(watch, 0, 2), ['-a@4|1 -b@4|2']);
 });

@@ -1,4 +1,4 @@
-import type { Principal } from '../../../service/access/principal.ts';
+import { authenticationRequired, type Principal } from '../../../service/access/principal.ts';
 import type { HttpHead } from '../../../listeners/http1/http1-request.ts';
 import { isFromOtherSite } from '../../http/http-credentials.ts';
 import type { HttpHosts } from '../../http/http-hosts.ts';
@@ -77,7 +77,7 @@ export class Gateway {
 }
 
 const refusalOf = (principal: Principal | Error): Error | null =>
-  principal instanceof Error ? principal : principal.refusalOfAny();
+  principal instanceof Error ? principal : principal.isAuthenticated ? null : authenticationRequired();
 
 const answerFault = (reply: HttpReply, status: number, code: number, message: string): void =>
   answerJson(reply, status, { error: message, code, message });

@@ -1,7 +1,7 @@
 /** Leases as etcd's clients name them: by any number but 0, which may be negative. In the store, names have no sign. */
-import type { KvStateMachine } from '../../../kv/machine.ts';
+import type { KvService } from '../../../service/kv-service.ts';
 
-export type LeaseNames = Pick<KvStateMachine, 'leaseId' | 'leaseName'>;
+export type LeaseNames = Pick<KvService['store'], 'leaseId' | 'leaseName'>;
 
 /** The lease of the store; 0: there is none of this id. */
 export const leaseOf = (names: Pick<LeaseNames, 'leaseId'>, id: bigint): number =>

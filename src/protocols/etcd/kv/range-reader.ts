@@ -1,6 +1,4 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { KvReads, RangePage } from '../../../service/kv-reader.ts';
-import type { RangeCounts } from '../../../service/range-counts.ts';
 import {
   onlyKeyOf,
   type FoundKey,
@@ -9,6 +7,8 @@ import {
 } from '../../../kv/transactions/transaction.ts';
 import { isPlain, selectKeys } from '../../../kv/transactions/select-keys.ts';
 import { foundKeyOf } from './key-values.ts';
+import type { RangePage } from '../../../kv/range.ts';
+import type { Scan } from '../../../service/kv-service.ts';
 
 /** After so long in one turn of the event loop, others go first. */
 const TURN_MS_MAX = 5;
@@ -22,20 +22,13 @@ const withoutValue = (found: FoundKey): FoundKey => ({ ...found, value: NOTHING 
 
 export type Found = Omit<Extract<StepResult, { step: 'get' }>, 'step'>;
 
-interface RangeReaderParts {
-  readonly reads: KvReads;
-  readonly clock: Clock;
-  readonly counts: RangeCounts;
-}
-
 /**
  * Reads what a selection takes of the keys as they were at one version. A long range takes more than a turn, so that nobody has to wait
  * for all of it.
  */
 export class RangeReader {
-  readonly #reads: KvReads;
+  readonly #scan: Scan;
   readonly #clock: Clock;
-  readonly #counts: RangeCounts;
   readonly #selection: Selection;
   readonly #at: number;
   readonly #isPlain: boolean;
@@ -45,10 +38,9 @@ export class RangeReader {
   #start: string;
   #count = 0;
 
-  constructor({ reads, clock, counts }: RangeReaderParts, selection: Selection, at: number) {
-    this.#reads = reads;
+  constructor(scan: Scan, clock: Clock, selection: Selection, at: number) {
+    this.#scan = scan;
     this.#clock = clock;
-    this.#counts = counts;
     this.#selection = selection;
     this.#at = at;
     this.#isPlain = isPlain(selection);
@@ -71,7 +63,7 @@ export class RangeReader {
   /** Most reads are of one key, and take no walk. */
   #one(key: string): Found {
     const { what } = this.#selection;
-    const record = this.#reads.get(key, { ...this.#moment, withHistory: true });
+    const record = this.#scan.get(key, { ...this.#moment, withHistory: true });
     const all = record === undefined ? [] : [foundKeyOf(key, record)];
     const { found, isMore } = selectKeys(what === 'count' ? [] : all, this.#selection);
     return { found: what === 'keys' ? found.map(withoutValue) : found, isMore, count: all.length };
@@ -79,7 +71,7 @@ export class RangeReader {
 
   /** As the keys are now, there is nothing to take back. */
   get #moment(): { readonly at?: number } {
-    return this.#at === this.#reads.version ? {} : { at: this.#at };
+    return this.#at === this.#scan.version ? {} : { at: this.#at };
   }
 
   /** Null: it takes another one. */
@@ -87,7 +79,7 @@ export class RangeReader {
     const endMs = this.#clock.monotonicMs() + TURN_MS_MAX;
     for (;;) {
       if (this.#isCounting) {
-        const count = this.#counts.find(this.#selection.range, this.#at);
+        const count = this.#scan.knownCount(this.#at);
         if (count !== null) return this.#result(count);
       }
       const { next } = this.#page();
@@ -112,7 +104,7 @@ export class RangeReader {
     const { range, what, sortedBy, limit } = this.#selection;
     const left = limit === 0 || !this.#isPlain ? Infinity : limit - this.#count;
     const isCounted = this.#isCounting;
-    const page = this.#reads.range(
+    const page = this.#scan.page(
       {
         ...{ start: this.#start, end: range.end, bytesMax: PAGE_BYTES, withHistory: !isCounted },
         limit: isCounted ? COUNTED_KEYS : Math.min(left, PAGE_KEYS),
@@ -127,12 +119,12 @@ export class RangeReader {
 
   /** `count`: of all keys of the range. */
   #result(count: number): Found {
-    const { limit, what, range } = this.#selection;
-    this.#counts.learn(range, this.#at, count);
+    const { limit, what } = this.#selection;
+    this.#scan.cacheCount(this.#at, count);
     const last = this.#found.at(-1);
     // The next page begins there.
     if (this.#isPlain && last !== undefined)
-      this.#counts.learn({ start: `${last.key}\0`, end: range.end }, this.#at, count - this.#found.length);
+      this.#scan.cacheCount(this.#at, count - this.#found.length, `${last.key}\0`);
     if (this.#isPlain)
       return { found: this.#found, isMore: what !== 'count' && limit > 0 && count > limit, count };
     const { found, isMore } = selectKeys(this.#found, this.#selection);

@@ -5,7 +5,7 @@ import type { Receiver, Stream } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
 import { rangeOf } from '../kv/key-ranges.ts';
-import { firstOfTransaction } from '../kv/key-values.ts';
+import { firstOfTransaction } from '../../../service/revisions.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages/watch.ts';
 import { KeyWatch, type KeyWatchHost } from './key-watch.ts';
@@ -83,7 +83,14 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>>, KeyW
   }
 
   isRefused(range: KeyRange): boolean {
-    return this.#stream.principal.refusalOfRange('read', range) !== null;
+    return (
+      this.#backend.service.check(this.#stream.principal, {
+        type: 'range',
+        action: 'watch',
+        range,
+        isStep: true,
+      }) !== null
+    );
   }
 
   refused(watch: KeyWatch): void {
@@ -91,7 +98,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>>, KeyW
   }
 
   lost(watch: KeyWatch): void {
-    this.#end(watch, { compact_revision: revisionOf(this.#backend.reads.oldestVersion) });
+    this.#end(watch, { compact_revision: revisionOf(this.#backend.service.reads.oldestVersion) });
   }
 
   send(watch: KeyWatch, events: NonNullable<Response['events']>, version: number): void {
@@ -120,7 +127,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>>, KeyW
   }
 
   #create(request: ValueOf<typeof WatchCreateRequest>): void {
-    const { reads } = this.#backend;
+    const { reads } = this.#backend.service;
     const key = request.key.length === 0 ? Buffer.of(0) : request.key;
     const range = rangeOf({ key, range_end: request.range_end });
     const reason = this.#faultOf(request, range);
@@ -146,7 +153,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>>, KeyW
       range,
       next,
       request,
-      { reads, hub: this.#hub, names: this.#backend.machine },
+      { reads, hub: this.#hub, names: this.#backend.service.store },
       this,
     );
     this.#watches.set(id, watch);
@@ -183,7 +190,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>>, KeyW
   }
 
   #seenThrough(): number {
-    return this.#watches.size === 0 ? this.#backend.reads.version : this.#hub.toldThrough;
+    return this.#watches.size === 0 ? this.#backend.service.reads.version : this.#hub.toldThrough;
   }
 
   #tellProgressLater(): void {

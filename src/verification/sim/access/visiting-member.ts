@@ -122,7 +122,7 @@ export class VisitingMember {
       this.#setting.ended(outcome.ok ? 'ok' : outcome.error.outcome);
       done();
     };
-    server.session?.write(keys.map(making), this.#deadlineMs(entry.process), answer, entry.principal);
+    server.service?.write(keys.map(making), this.#deadlineMs(entry.process), answer, entry.principal);
   }
 
   #written(key: string, at: number, outcome: WriteOutcome, call: Call): void {
@@ -141,12 +141,14 @@ export class VisitingMember {
   /** As all those protocols read: under a barrier, by what he may then. */
   #read(server: ClientServer, entry: Entry, done: () => void): void {
     const { badge, name } = this.#seat;
-    const { session } = server;
+    const { service } = server;
     const key = this.#seat.anyKey(this.#setting.members.length);
     const spanOf = this.#setting.log.begin();
-    session?.readBarrier(this.#deadlineMs(entry.process), (outcome) => {
+    service?.read(entry.principal, this.#deadlineMs(entry.process), (outcome) => {
       if (!entry.process.alive) return;
-      const refusal = outcome.ok ? entry.principal.refusal('read', key) : outcome.error;
+      const refusal = outcome.ok
+        ? service.check(entry.principal, { type: 'keys', keys: [key] })
+        : outcome.error;
       if (refusal !== null) this.#claimRefusal(refusal, key, 'read', { ...entry, spanOf });
       else
         this.#setting.log.claim(`${name} was shown ${key}`, spanOf(), (rights) =>

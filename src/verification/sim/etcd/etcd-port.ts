@@ -38,21 +38,18 @@ export class SimEtcdPort {
 
   /** Null while the server is down. */
   get entrance(): EtcdEntrance | null {
-    const { entrance } = this.rpc;
-    const { open, process, id, session: service } = this.rpc.server;
-    if (entrance === null || open === null || process === null || service === null) return null;
+    const { open, process, id, service } = this.rpc.server;
+    if (open === null || process === null || service === null) return null;
     const known = this.#entrances.get(process);
     if (known !== undefined) return known;
-    const { gate, reads } = entrance;
-    const { machine, replica } = open;
+    const { gate } = service;
+    const { machine } = open;
     const backend: EtcdBackend = {
-      ...{ clock: process.clock, gate, machine, reads, service },
+      ...{ clock: process.clock, service },
       ...{ requestTimeoutMs: this.#requestTimeoutMs, compacts: true },
       get cluster(): EtcdCluster {
         throw new SimFailure('nobody asks for the members here');
       },
-      propose: (command, deadlineMs, done) => replica.propose(command, deadlineMs, done),
-      logTimeMs: () => machine.stampMs,
       header: (revision = revisionOf(machine.version)) => ({
         ...{ cluster_id: 1, member_id: id, revision, raft_term: 1 },
       }),

@@ -1,5 +1,5 @@
 import { KvStateMachine } from '../../../kv/machine.ts';
-import { ServerSession } from '../../../service/server-session.ts';
+import { Service } from '../../../service/service.ts';
 import { openViewServer, type OpenViewServer } from '../../../replica/open-view-server.ts';
 import {
   openPrimaryBackup,
@@ -9,6 +9,7 @@ import {
 import { SimMachine, type MachineOptions, type OpenParts, type Surroundings } from '../machine.ts';
 import type { SimProcess } from '../process.ts';
 import { HISTORY_LIMITS, machineOptions } from '../world-options.ts';
+import { plainPasswords } from '../access/plain-passwords.ts';
 
 const FOLDER = 'data';
 
@@ -22,15 +23,15 @@ export interface PrimaryBackupMachineOptions extends MachineOptions<SimMachine<O
 /** One server of the primary/backup engine. */
 export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMachine>> {
   readonly #options: PrimaryBackupMachineOptions;
-  #session: ServerSession | null = null;
+  #service: Service | null = null;
 
   constructor(options: PrimaryBackupMachineOptions) {
     super(options);
     this.#options = options;
   }
 
-  get session(): ServerSession | null {
-    return this.open === null ? null : this.#session;
+  get service(): Service | null {
+    return this.open === null ? null : this.#service;
   }
 
   /** Whether it believes to be the primary. */
@@ -54,7 +55,7 @@ export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMa
       segmentBytes: world.segmentBytes,
       timings,
     });
-    this.#session = new ServerSession(open.replica, open.machine, clock);
+    this.#service = new Service({ ...open, clock, passwords: plainPasswords(clock) });
     return open;
   }
 

@@ -39,12 +39,12 @@ export function putHashChain(stage: PrimaryBackupStage): void {
 }
 
 /** Not as a client whose history is checked: that would not know of the calls. */
-function read(stage: PrimaryBackupStage, { session, process }: PrimaryBackupMachine): string {
-  if (session === null || process === null) throw new SimFailure('the server of the clients stays');
+function read(stage: PrimaryBackupStage, { service, process }: PrimaryBackupMachine): string {
+  if (service === null || process === null) throw new SimFailure('the server of the clients stays');
   let value: string | null = null;
   process.run(() =>
-    session.readBarrier(process.clock.monotonicMs() + stage.world.requestTimeoutMs, ({ ok }) => {
-      if (ok) value = Buffer.from(session.get(KEY)?.value ?? []).toString();
+    service.read(service.self, process.clock.monotonicMs() + stage.world.requestTimeoutMs, (view) => {
+      if (view.ok) value = Buffer.from(view.get(KEY)?.value ?? []).toString();
     }),
   );
   stage.until('the last value is read', () => value !== null);
@@ -57,19 +57,24 @@ function callOn(
   calls: Call[],
   { client, number }: { readonly client: number; readonly number: number },
 ): void {
-  const { session, process } = server;
-  if (session === null || process === null) throw new SimFailure('the server of the clients stays');
+  const { service, process } = server;
+  if (service === null || process === null) throw new SimFailure('the server of the clients stays');
   const value = `${client}.${number};`;
   const deadlineMs = process.clock.monotonicMs() + stage.world.requestTimeoutMs;
   process.run(() =>
-    session.write([{ op: 'put-hash', key: KEY, value: Buffer.from(value) }], deadlineMs, (outcome) => {
-      if (!outcome.ok) throw new SimFailure(`put-hash ${value} failed: ${outcome.error.message}`);
-      calls.push({ value, old: Buffer.from(outcome.results[0]?.value ?? []).toString() });
-      if (number === CALLS) return;
-      stage.scheduler.schedule(stage.prng.float() * THINK_MS_MAX, () =>
-        callOn(stage, server, calls, { client, number: number + 1 }),
-      );
-    }),
+    service.write(
+      [{ op: 'put-hash', key: KEY, value: Buffer.from(value) }],
+      deadlineMs,
+      (outcome) => {
+        if (!outcome.ok) throw new SimFailure(`put-hash ${value} failed: ${outcome.error.message}`);
+        calls.push({ value, old: Buffer.from(outcome.results[0]?.value ?? []).toString() });
+        if (number === CALLS) return;
+        stage.scheduler.schedule(stage.prng.float() * THINK_MS_MAX, () =>
+          callOn(stage, server, calls, { client, number: number + 1 }),
+        );
+      },
+      service.self,
+    ),
   );
 }
 

@@ -4,7 +4,7 @@ import { decodeCommand, encodeCommand } from '../../../kv/commands.ts';
 import { KvStateMachine } from '../../../kv/machine.ts';
 import { Quotas } from '../../../kv/quotas.ts';
 import { Sessions } from '../../../kv/sessions.ts';
-import { ServerSession } from '../../../service/server-session.ts';
+import { Service } from '../../../service/service.ts';
 import { patch } from './patch.test-support.ts';
 import type { Sabotage } from './sabotage.test-support.ts';
 import { roughWorld } from './world.test-support.ts';
@@ -73,9 +73,9 @@ export const accessSabotages: readonly Sabotage[] = [
     // Who waits for long at a server that is cut off asks nothing else there.
     world: { ...world, clientTimeoutMs: 50 },
     apply: () =>
-      patch(ServerSession.prototype, 'readBarrier', () => {
-        return function (this: ServerSession, _deadlineMs, done) {
-          done({ ok: true, stampMs: this.machine.stampMs });
+      patch(Service.prototype, 'readBarrier', () => {
+        return function (this: Service, _deadlineMs, done) {
+          done({ ok: true, stampMs: this.logTimeMs });
         };
       }),
   },

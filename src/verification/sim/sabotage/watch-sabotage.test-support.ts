@@ -1,6 +1,6 @@
 import { History } from '../../../kv/history/history.ts';
 import { KvStateMachine } from '../../../kv/machine.ts';
-import { KvReader } from '../../../service/kv-reader.ts';
+import { Scan } from '../../../service/read-view.ts';
 import { WatchHub } from '../../../service/watch-hub.ts';
 import { patch, patchGetter } from './patch.test-support.ts';
 import type { Sabotage } from './sabotage.test-support.ts';
@@ -39,9 +39,12 @@ export const watchSabotages: readonly Sabotage[] = [
     seedsMax: 2,
     world,
     apply: () =>
-      patch(KvReader.prototype, 'openSnapshot', (openSnapshot) => {
-        return function (this: KvReader) {
-          return { ...openSnapshot.call(this), range: (query) => this.range(query) };
+      patch(Scan.prototype, 'page', (page) => {
+        return function (this: Scan, ...read) {
+          const { version } = this;
+          this.unpin();
+          Object.defineProperty(this, 'version', { value: version, configurable: true });
+          return page.apply(this, read);
         };
       }),
   },

@@ -40,11 +40,11 @@ export function handOver(stage: Stage, times: number, fenced: boolean): LockHold
 
 /** Has a server execute one operation, and waits for its result. */
 function execute(stage: Stage, server: SimServer, op: WriteOp): WriteResult {
-  const { session, process } = server;
-  if (session === null || process === null) throw new SimFailure(`server ${server.id} is down`);
+  const { service, process } = server;
+  if (service === null || process === null) throw new SimFailure(`server ${server.id} is down`);
   let outcome: WriteOutcome | null = null;
   const deadlineMs = process.clock.monotonicMs() + stage.world.requestTimeoutMs;
-  process.after(0, () => session.write([op], deadlineMs, (given) => (outcome = given)));
+  process.after(0, () => service.write([op], deadlineMs, (given) => (outcome = given), service.self));
   stage.until(op.op, () => outcome !== null);
   const given = outcome as unknown as WriteOutcome;
   if (!given.ok) throw given.error;
@@ -60,12 +60,12 @@ const LATE_MS_MAX = 150;
 function leaseOverLeaders(stage: Stage): void {
   const { scheduler, prng } = stage;
   const isThere = (): boolean => {
-    const { session, process } = stage.leader();
+    const { service, process } = stage.leader();
     let seen: boolean | null = null;
     const deadlineMs = (process?.clock.monotonicMs() ?? 0) + stage.world.requestTimeoutMs;
-    session?.readBarrier(deadlineMs, (outcome) => {
+    service?.read(service.self, deadlineMs, (outcome) => {
       if (!outcome.ok) throw outcome.error;
-      seen = session.get(KEY) !== undefined;
+      seen = outcome.get(KEY) !== undefined;
     });
     stage.until('a read', () => seen !== null);
     return seen === true;

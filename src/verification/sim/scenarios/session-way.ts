@@ -1,5 +1,4 @@
 import type { Prng } from '../../../base/prng.ts';
-import { insider } from '../../../service/access/caller.ts';
 import type { WriteOutcome, WriteResult } from '../../../service/kv-service.ts';
 import { readResult, writeOp, writeResult } from '../workload.ts';
 import type { Answer, ClientWay, Request } from './client-way.ts';
@@ -34,7 +33,7 @@ export class SessionWay<Server extends StageServer> implements ClientWay<Server>
     let forget: () => unknown = () => undefined;
     const timer = scheduler.schedule(world.clientTimeoutMs, () => lose('NO_ANSWER'));
     scheduler.schedule(this.#delayMs(), () => {
-      if (server.session === null) return finish({ ok: false, outcome: 'not-applied', code: 'REFUSED' });
+      if (server.service === null) return finish({ ok: false, outcome: 'not-applied', code: 'REFUSED' });
       forget = server.onEnd(() => scheduler.schedule(this.#delayMs(), () => lose('CONNECTION_LOST')));
       const { process } = server;
       process?.after(0, () => this.#execute(server, request, (answer) => process.alive && reply(answer)));
@@ -42,15 +41,15 @@ export class SessionWay<Server extends StageServer> implements ClientWay<Server>
   }
 
   #execute(server: Server, { invocation, model }: Request<Server>, done: (answer: Answer) => unknown): void {
-    const { session, process } = server;
-    if (session === null || process === null) return;
+    const { service, process } = server;
+    if (service === null || process === null) return;
     const deadlineMs = process.clock.monotonicMs() + this.#stage.world.requestTimeoutMs;
     const op = writeOp(invocation);
     if (op === null) {
-      session.readBarrier(deadlineMs, (outcome) => {
+      service.read(service.self, deadlineMs, (outcome) => {
         if (!outcome.ok) done({ ok: false, outcome: 'not-applied', code: outcome.error.code });
         else {
-          const record = session.get(invocation.key);
+          const record = outcome.get(invocation.key);
           done({ ok: true, result: readResult(model, invocation, record, outcome.stampMs) });
         }
       });
@@ -61,7 +60,7 @@ export class SessionWay<Server extends StageServer> implements ClientWay<Server>
       if (outcome.ok) done({ ok: true, result: writeResult(model, invocation, result as WriteResult) });
       else done({ ok: false, outcome: outcome.error.outcome, code: outcome.error.code });
     };
-    session.write([op], deadlineMs, answer, insider);
+    service.write([op], deadlineMs, answer, service.self);
   }
 
   #pick(servers: readonly Server[]): Server {

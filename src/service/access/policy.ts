@@ -1,0 +1,181 @@
+import type { KvraftError } from '../../base/errors.ts';
+import { isQuotaChange, type KeyRange } from '../../kv/access/access-change.ts';
+import type { Permissions } from '../../kv/access/permissions.ts';
+import type { KvStateMachine } from '../../kv/machine.ts';
+import { readsBack, rowOf, tooNew } from '../../kv/operations.ts';
+import { isKeyOp, type Op, type StateOp } from '../../kv/ops.ts';
+import { onlyKeyOf, touchedBy } from '../../kv/transactions/transaction.ts';
+import type { AccessRequest } from '../requests.ts';
+import type { Auditor } from './auditor.ts';
+import { authenticationRequired, denied, unauthenticated, type Principal } from './principal.ts';
+import type { RequestRates } from './request-rates.ts';
+
+type WriteRequest = Extract<AccessRequest, { readonly type: 'write' }>;
+
+export interface PolicySetup {
+  readonly machine: Pick<KvStateMachine, 'access' | 'quotas' | 'release' | 'lease'>;
+  readonly rates: RequestRates;
+  /** Null without an audit log. */
+  readonly auditor: Auditor | null;
+  /** The server itself, which is exempt from permissions, rate quotas and auditing. */
+  readonly self: Principal;
+}
+
+/**
+ * Admits or refuses every request of every protocol, by the state that this server has applied: first authentication and permissions,
+ * then rate quotas, then the audit log. Denied requests consume no rate quota. The state machine enforces storage quotas, because
+ * they depend on the order of the log.
+ */
+export class Policy {
+  readonly #setup: PolicySetup;
+
+  constructor(setup: PolicySetup) {
+    this.#setup = setup;
+  }
+
+  /** Whether `decide` would admit any read of the principal and have no effect: there are no users, quotas or audit log. */
+  isIdle(principal: Principal): boolean {
+    const { machine, auditor } = this.#setup;
+    return auditor === null && principal.isCounted && !machine.access.isOn && machine.quotas.isEmpty;
+  }
+
+  /**
+   * Returns null if the request is admitted, and then counts and audits it. Without `isFinal` a refusal has no effect, because the
+   * caller will ask again behind a read barrier.
+   */
+  decide(principal: Principal, request: AccessRequest, isFinal: boolean): KvraftError | null {
+    const { machine, rates, auditor, self } = this.#setup;
+    const denial = this.denial(principal, request);
+    if (principal === self) return denial;
+    if (denial !== null) {
+      if (isFinal && isAccessError(denial)) auditor?.record(principal, request, false);
+      return denial;
+    }
+    if ('isStep' in request && request.isStep) return null;
+    const tooMany = machine.quotas.isEmpty ? null : rates.refusal(countedBy(request, principal.rights));
+    if (tooMany === null) auditor?.record(principal, request, true);
+    return tooMany;
+  }
+
+  /** Why the request is not allowed, regardless of rate quotas; null if it is. Counts and audits nothing. */
+  denial(principal: Principal, request: AccessRequest): KvraftError | null {
+    const { machine, self } = this.#setup;
+    if (request.type === 'write') {
+      const unsupported = tooNew(request.ops, machine.release);
+      if (unsupported !== null || request.terms?.isGranted === true) return unsupported;
+    }
+    if (principal === self) return null;
+    if (!machine.access.isOn) {
+      principal.count();
+      return request.type === 'write' ? switchDenial(principal, request.ops) : null;
+    }
+    const rights = principal.permissions;
+    if (rights === null) return authenticationRequired();
+    if (request.type === 'write') return this.#writeDenial(principal, rights, request);
+    const missing = missingFor(request, rights);
+    return missing === null ? null : denied(principal.user, missing);
+  }
+
+  #writeDenial(principal: Principal, rights: Permissions, { ops, terms }: WriteRequest): KvraftError | null {
+    for (const [index, op] of ops.entries()) {
+      const missing = this.#missingFor(op, principal, rights);
+      if (missing !== null) return denied(principal.user, missing, index);
+    }
+    const lock = terms?.fence?.lock;
+    return lock === undefined || rights.may('read', lock)
+      ? null
+      : denied(principal.user, onKey('read', lock));
+  }
+
+  /** What the operation does that the permissions do not allow; null if they allow it. */
+  #missingFor(op: Op, principal: Principal, rights: Permissions): string | null {
+    if (!isKeyOp(op)) return this.#allows(op, principal, rights) ? null : actionOf(op);
+    const { right } = rowOf(op);
+    if (!rights.may(right, op.key)) return onKey(right, op.key);
+    // A range that was granted through the etcd API can be write-only.
+    const returnsValue = readsBack(op) || op.op === 'increment';
+    return returnsValue && !rights.may('read', op.key) ? onKey('read', op.key) : null;
+  }
+
+  #allows(op: StateOp, principal: Principal, rights: Permissions): boolean {
+    if (rights.mayAll('manage')) return true;
+    switch (op.op) {
+      case 'flush':
+        return false;
+      case 'lease-grant':
+      case 'lease-open':
+        return rights.mayAny('write');
+      case 'transaction':
+        for (const { right, range } of op.transaction === null ? [] : touchedBy(op.transaction))
+          if (!rights.mayRange(right, range.start, range.end)) return false;
+        return true;
+      case 'lease-keep-alive':
+      case 'lease-revoke': {
+        const owner = this.#setup.machine.lease(op.lease)?.owner ?? 0;
+        return rights.mayAny('write') && (owner === 0 || owner === principal.userId);
+      }
+      case 'access': {
+        // Users are allowed to change their own password.
+        const { change } = op;
+        return change?.action === 'set-user' && change.user === principal.user && change.roles === undefined;
+      }
+    }
+  }
+}
+
+/** What the request does that the permissions do not allow; null if they allow it. */
+function missingFor(request: Exclude<AccessRequest, WriteRequest>, rights: Permissions): string | null {
+  if (request.type === 'admin')
+    return rights.mayAll('manage') ? null : `${request.action}: only administrators can`;
+  if (request.type === 'any' || (request.type === 'range' && request.isPartial === true))
+    return request.right === undefined || rights.mayAny(request.right) ? null : request.right;
+  const { right = 'read' } = request;
+  if (request.type === 'keys') {
+    const key = request.keys.find((key) => !rights.may(right, key));
+    return key === undefined ? null : onKey(right, key);
+  }
+  const { start, end } = request.range;
+  return rights.mayRange(right, start, end) ? null : `${right} all keys from ${JSON.stringify(start)} on`;
+}
+
+/** Only a user who could disable authentication again is allowed to enable it. */
+function switchDenial(principal: Principal, ops: readonly Op[]): KvraftError | null {
+  if (!ops.some(enablesAuthentication)) return null;
+  const rights = principal.permissions;
+  if (rights === null) return unauthenticated(ADMINISTRATOR_REQUIRED);
+  return rights.mayAll('manage') ? null : denied(principal.user, 'manage users');
+}
+
+const enablesAuthentication = (op: Op): boolean =>
+  op.op === 'access' && op.change?.action === 'switch' && op.change.on;
+
+/** The keys and ranges of a request that each count as one request against rate quotas. */
+function* countedBy(
+  request: AccessRequest,
+  rights: Permissions | null,
+): Generator<string | readonly KeyRange[]> {
+  if (request.type === 'keys') yield* request.keys;
+  else if (request.type === 'range') {
+    const { range, isPartial = false } = request;
+    yield onlyKeyOf(range) ?? (isPartial && rights !== null ? rights.partsOf('read', range) : [range]);
+  } else if (request.type === 'write') {
+    for (const op of request.ops) {
+      if (isKeyOp(op) && op.op !== 'check') yield op.key;
+      else if (op.op === 'transaction' && op.transaction !== null)
+        for (const { range } of touchedBy(op.transaction)) yield onlyKeyOf(range) ?? [range];
+    }
+  }
+}
+
+const isAccessError = ({ code }: KvraftError): boolean =>
+  code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED';
+
+const onKey = (right: string, key: string): string => `${right} ${JSON.stringify(key)}`;
+
+function actionOf(op: StateOp): string {
+  if (op.op !== 'access') return op.op.replaceAll('-', ' ');
+  return op.change !== null && isQuotaChange(op.change) ? 'change quotas' : 'manage users';
+}
+
+const ADMINISTRATOR_REQUIRED =
+  'only an administrator can switch users on: give the name and the password of one, or a token';

@@ -1,0 +1,219 @@
+import { assert } from '../base/assert.ts';
+import type { Clock } from '../base/clock.ts';
+import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
+import type { KeyRange } from '../kv/access/access-change.ts';
+import type { KeyChange } from '../kv/history/changes.ts';
+import type { KvStateMachine } from '../kv/machine.ts';
+import type { RangePage, RangeQuery, ReadOptions } from '../kv/range.ts';
+import type { RecordView } from '../kv/records.ts';
+import type { AccessPage } from '../wire/access-page.ts';
+import { accessPage } from './access/access-pages.ts';
+import type { Gate } from './access/gate.ts';
+import type { Policy } from './access/policy.ts';
+import type { Principal } from './access/principal.ts';
+import { readableRange } from './access/readable-range.ts';
+import type { RangeCounts } from './range-counts.ts';
+import { AUTHENTICATED, type AccessOptions, type AccessRequest, type RangeOptions } from './requests.ts';
+import { wholeVersion } from './revisions.ts';
+
+/** What the reads of one server share. */
+export interface ReadSource {
+  readonly machine: KvStateMachine;
+  readonly policy: Policy;
+  readonly gate: Gate;
+  readonly counts: RangeCounts;
+  readonly clock: Clock;
+}
+
+export type ReadOutcome = ReadView | { readonly ok: false; readonly error: KvraftError };
+
+const MAY_READ: AccessRequest = { type: 'any', right: 'read' };
+
+/**
+ * The local state, as one principal is allowed to read it. Many requests can share a view, and with it one read barrier. Each method
+ * that returns data is one request: it runs the policy first and throws the refusal. Reads within one turn see one state.
+ */
+export class ReadView {
+  readonly ok = true;
+  /** The log time that remaining lifetimes are counted from. */
+  readonly stampMs: number;
+  readonly #source: ReadSource;
+  readonly #principal: Principal;
+
+  constructor(source: ReadSource, principal: Principal, stampMs: number) {
+    this.#source = source;
+    this.#principal = principal;
+    this.stampMs = stampMs;
+  }
+
+  /** The current record of a key. Its `expiresAtMs` takes its lease into account. */
+  get(key: string, options?: AccessOptions): RecordView | undefined {
+    if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ ...options, type: 'keys', keys: [key] });
+    return this.#current(key);
+  }
+
+  /** Admits all keys or none, and maps their records. Throws `COMPACTED` if `at` is no longer in the history. */
+  getAll<T>(keys: readonly string[], at: number | null, map: (record: RecordView | undefined) => T): T[] {
+    if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ type: 'keys', keys });
+    return keys.map((key) => map(at === null ? this.#current(key) : this.#source.machine.get(key, { at })));
+  }
+
+  /** What a protocol needs to choose between a read and a write. A key that the principal cannot read appears absent. */
+  metadata(key: string): Pick<RecordView, 'expiresAtMs' | 'marks'> | undefined {
+    const record = this.#principal.can('read', key) ? this.#current(key) : undefined;
+    return record && { expiresAtMs: record.expiresAtMs, marks: record.marks ?? 0 };
+  }
+
+  /** The last changes of a key below version `before`, newest first. */
+  history(key: string, before: number, limit: number): KeyChange[] {
+    this.#admit({ type: 'keys', keys: [key] });
+    return this.#source.machine.changesOf(key, before, limit);
+  }
+
+  /** Admits a scan, which can continue in later turns. */
+  scan(range: KeyRange, options: RangeOptions = {}): Scan {
+    if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ ...options, type: 'range', range });
+    return new Scan(this.#source, range, options.isPartial === true ? this.#principal : null);
+  }
+
+  /** Admits an administrator's scan of all keys. */
+  scanAll(action: string): Scan {
+    this.#admit({ type: 'admin', action });
+    return new Scan(this.#source, { start: '', end: null }, null);
+  }
+
+  lease(id: number): ReturnType<KvStateMachine['lease']> {
+    this.#admit(MAY_READ);
+    return this.#source.machine.lease(id);
+  }
+
+  leaseIds(): number[] {
+    this.#admit(MAY_READ);
+    return this.#source.machine.leases().map(([id]) => id);
+  }
+
+  /** The keys of a lease. The principal must be allowed to read all of them. */
+  leaseKeys(id: number): string[] {
+    const keys = [...this.#source.machine.leaseKeys(id)];
+    this.#admit({ type: 'keys', keys, action: 'lease-keys' });
+    return keys;
+  }
+
+  /** The users, roles and quotas that the principal is allowed to see, starting after a cursor. */
+  accessPage(after: string): AccessPage {
+    const { gate } = this.#source;
+    // The page lists the clients without a name, and must not count its own reader among them.
+    if (gate.access.isOn) this.#admit(AUTHENTICATED);
+    return accessPage(gate, this.#principal, after, Math.floor(this.stampMs));
+  }
+
+  /** The version of the store at a log time; null if that is no longer in the history. */
+  versionAt(logTimeMs: number): number | null {
+    return this.#source.machine.versionAt(logTimeMs);
+  }
+
+  /** The last version up to this one that is not in the middle of a transaction. */
+  wholeVersion(version: number): number {
+    return wholeVersion(this.#source.machine, version);
+  }
+
+  #current(key: string): RecordView | undefined {
+    const { machine } = this.#source;
+    const record = machine.get(key);
+    if (record === undefined || record.lease === 0) return record;
+    return { ...record, expiresAtMs: machine.endsAtMs(record) };
+  }
+
+  #admit(request: AccessRequest): void {
+    const refusal = this.#source.policy.decide(this.#principal, request, true);
+    if (refusal !== null) throw refusal;
+  }
+}
+
+/** An admitted read of one range. It cannot return keys outside that range. */
+export class Scan {
+  readonly #source: ReadSource;
+  readonly #range: KeyRange;
+  /** In a partial scan, each page is filtered by this principal's permissions at that time. */
+  readonly #reader: Principal | null;
+  #pinned: { readonly pin: ReturnType<KvStateMachine['pin']>; readonly timer: { cancel(): void } } | null =
+    null;
+
+  constructor(source: ReadSource, range: KeyRange, reader: Principal | null) {
+    this.#source = source;
+    this.#range = range;
+    this.#reader = reader;
+  }
+
+  /** The version that reads without `at` see. */
+  get version(): number {
+    return (this.#pinned?.pin ?? this.#source.machine).version;
+  }
+
+  /** Whether no key of the range is left out. */
+  get isComplete(): boolean {
+    return this.#reader?.rights?.mayRange('read', this.#range.start, this.#range.end) !== false;
+  }
+
+  /**
+   * Holds the current state for reads until `unpin`. Throws `OVERLOADED` if too many states are held. Later reads throw
+   * `SNAPSHOT_EXPIRED` after `pinMsMax`, after too many changes, or after the server has installed a snapshot.
+   */
+  pin(): void {
+    const { machine, clock } = this.#source;
+    const { pinsMax, pinMsMax } = limits;
+    if (machine.pinned.count >= pinsMax) {
+      const message = `${pinsMax} ranges are being read at this server already`;
+      throw new KvraftError('OVERLOADED', message, { retryable: true });
+    }
+    const pin = machine.pin();
+    const timer = clock.setTimer(pinMsMax, () => pin.end(`it was held for ${pinMsMax / 1_000} s`));
+    this.#pinned = { pin, timer };
+  }
+
+  /** Idempotent. */
+  unpin(): void {
+    this.#pinned?.timer.cancel();
+    this.#pinned?.pin.end('it was closed');
+    this.#pinned = null;
+  }
+
+  /** Throws `COMPACTED` if `at` is no longer in the history. */
+  page(query: RangeQuery, options?: Pick<ReadOptions, 'at'>): RangePage {
+    assert(this.#contains(query), 'a scan stays within the admitted range');
+    const read = (part: RangeQuery): RangePage =>
+      this.#pinned?.pin.range(part) ?? this.#source.machine.range(part, options);
+    return readableRange(this.#reader?.rights ?? null, query, read);
+  }
+
+  get(key: string, options?: ReadOptions): RecordView | undefined {
+    const { start, end } = this.#range;
+    assert(key >= start && (end === null || key < end), 'a scan stays within the admitted range');
+    if (this.#reader?.can('read', key) === false) return undefined;
+    return this.#pinned === null ? this.#source.machine.get(key, options) : this.#pinned.pin.get(key);
+  }
+
+  /** The log time at which the key of a record or its lease expires; 0 if neither does. */
+  endsAtMs(record: RecordView): number {
+    return this.#source.machine.endsAtMs(record);
+  }
+
+  /** The number of keys in the range at a version; null if they have to be counted. */
+  knownCount(at: number): number | null {
+    const { machine, counts } = this.#source;
+    if (!this.isComplete) return null;
+    const isAll = this.#range.start === '' && this.#range.end === null && at === machine.version;
+    return (isAll ? machine.readableCount : null) ?? counts.find(this.#range, at);
+  }
+
+  /** Caches the number of keys from `start` to the end of the range, as counted after `knownCount` returned null. */
+  cacheCount(at: number, count: number, start = this.#range.start): void {
+    if (this.isComplete) this.#source.counts.learn({ start, end: this.#range.end }, at, count);
+  }
+
+  #contains({ start, end }: KeyRange): boolean {
+    const own = this.#range;
+    return start >= own.start && (own.end === null || (end !== null && end <= own.end));
+  }
+}

@@ -1,0 +1,80 @@
+/** The requests that protocols pass to the service, and their results. */
+import type { KvraftError } from '../base/errors.ts';
+import type { KeyRange } from '../kv/access/access-change.ts';
+import type { Right } from '../kv/access/permissions.ts';
+import type { Fence, Op } from '../kv/ops.ts';
+import type { OpResult } from '../kv/replies.ts';
+
+export type WriteOp = Op;
+
+export interface WriteResult extends OpResult {
+  /** Of a `visit`: the key as the batch left it, even if it has expired. Absent if there is no such key. */
+  readonly record?: ReadRecord | undefined;
+}
+
+/** One result for each operation, at log time `stampMs`; or an error, which says whether the writes may have been applied. */
+export type WriteOutcome =
+  | {
+      readonly ok: true;
+      readonly results: readonly WriteResult[];
+      /** The operations that the policy refused, by index. Their results are `not-applied`. */
+      readonly refusals?: ReadonlyMap<number, KvraftError>;
+      readonly stampMs: number;
+    }
+  | { readonly ok: false; readonly error: KvraftError };
+
+/** Conditions for all operations of a write. With terms, the policy admits or refuses the operations together. */
+export interface WriteTerms {
+  /** All operations are applied, or none. They must be operations on keys. */
+  readonly isAtomic?: boolean;
+  /** Nothing is applied unless this lock is held under this token. */
+  readonly fence?: Fence | undefined;
+  /** The server writes on behalf of the principal, such as the token of a login. The write is audited, but needs no permission. */
+  readonly isGranted?: true;
+}
+
+export interface ReadRecord {
+  /** Belongs to the store: valid until the end of the turn, and read-only. */
+  readonly value: Uint8Array;
+  readonly version: number;
+  readonly flags: number;
+  /** The log time at which the key or its lease expires; 0 if it does not expire. */
+  readonly expiresAtMs: number;
+  /** Bits of `mark`. */
+  readonly marks?: number;
+}
+
+/** How a request for keys or a range is checked and recorded. */
+export interface AccessOptions {
+  /** The permission that is required. The default is `read`. */
+  readonly right?: 'read' | 'write';
+  /** The action in the audit log. The default is `get` for a key and `range` for a range. */
+  readonly action?: string;
+  /**
+   * The access is a step of a request that is counted and audited elsewhere, such as a later page of a scan. Permissions are checked
+   * and a denial is audited.
+   */
+  readonly isStep?: boolean;
+}
+
+export interface RangeOptions extends AccessOptions {
+  /** Leave out the keys that the principal cannot read, instead of denying the request. `right` is then required on any one key. */
+  readonly isPartial?: boolean;
+}
+
+/** A request, as far as the policy is concerned. */
+export type AccessRequest =
+  | {
+      readonly type: 'write';
+      readonly ops: readonly Op[];
+      readonly terms?: WriteTerms | undefined;
+      readonly isStep?: boolean;
+    }
+  | ({ readonly type: 'keys'; readonly keys: readonly string[] } & AccessOptions)
+  | ({ readonly type: 'range'; readonly range: KeyRange } & RangeOptions)
+  /** Requires an administrator, and is always audited. */
+  | { readonly type: 'admin'; readonly action: string; readonly target?: string; readonly isStep?: boolean }
+  /** Requires authentication, and `right` on at least one key. */
+  | { readonly type: 'any'; readonly right?: Right | undefined };
+
+export const AUTHENTICATED: AccessRequest = { type: 'any' };

@@ -1,0 +1,48 @@
+import type { Clock } from '../base/clock.ts';
+import { KvraftError } from '../base/errors.ts';
+import type { KvStateMachine } from '../kv/machine.ts';
+import type { Op } from '../kv/ops.ts';
+import { plainPasswords } from '../verification/sim/access/plain-passwords.ts';
+import type { WriteOutcome, WriteTerms } from './requests.ts';
+import { Service, type ServiceSetup } from './service.ts';
+
+/** A service over a replica of which a test supplies only the methods that it needs. */
+export class TestService extends Service {
+  constructor(
+    clock: Clock,
+    machine: KvStateMachine,
+    replica: Partial<ServiceSetup['replica']> = {},
+    setup: Partial<ServiceSetup> = {},
+  ) {
+    const error = new KvraftError('OVERLOADED', 'this test has no such replica');
+    const refuse = (done: (outcome: { ok: false; error: KvraftError }) => void): void =>
+      clock.defer(() => done({ ok: false, error }));
+    super({
+      ...{ clock, machine, passwords: plainPasswords(clock), ...setup },
+      replica: {
+        propose: (...proposal) =>
+          replica.propose === undefined ? refuse(proposal[2]) : replica.propose(...proposal),
+        holdState: (...hold) =>
+          replica.holdState === undefined ? refuse(hold[2]) : replica.holdState(...hold),
+        readBarrier(...barrier) {
+          if (replica.readBarrier !== undefined) return replica.readBarrier(...barrier);
+          clock.defer(() => barrier[1]({ ok: true, stampMs: machine.stampMs }));
+        },
+        get logTimeMs() {
+          return replica.logTimeMs ?? machine.stampMs;
+        },
+      },
+    });
+  }
+
+  /** Without a principal, the server itself writes. */
+  override write(
+    ops: readonly Op[],
+    deadlineMs: number,
+    done: (outcome: WriteOutcome) => void,
+    principal = this.self,
+    terms?: WriteTerms,
+  ): void {
+    super.write(ops, deadlineMs, done, principal, terms);
+  }
+}

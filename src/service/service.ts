@@ -1,0 +1,397 @@
+import type { Clock } from '../base/clock.ts';
+import { KvraftError } from '../base/errors.ts';
+import { StateBackup } from '../kv/backup.ts';
+import { encodeCommand, type Command, type ExpireCommand } from '../kv/commands.ts';
+import type { KvStateMachine } from '../kv/machine.ts';
+import { isKeyOp, type BatchCommand, type Op } from '../kv/ops.ts';
+import type { OpResult, Reply } from '../kv/replies.ts';
+import { halfRestored } from '../kv/restore.ts';
+import type {
+  ProposeOutcome,
+  ReadOutcome as BarrierOutcome,
+  Replicator,
+  StateHolder,
+} from '../replica/replicator.ts';
+import { Gate, type GateSetup } from './access/gate.ts';
+import { Policy } from './access/policy.ts';
+import type { Principal } from './access/principal.ts';
+import { RequestRates } from './access/request-rates.ts';
+import { callOf, fail, type Call } from './calls.ts';
+import { KvReader } from './kv-reader.ts';
+import { RangeCounts } from './range-counts.ts';
+import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
+import {
+  AUTHENTICATED,
+  type AccessRequest,
+  type WriteOutcome,
+  type WriteResult,
+  type WriteTerms,
+} from './requests.ts';
+import { ServerSession } from './server-session.ts';
+
+export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passwords'> {
+  readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
+    StateHolder & { readonly logTimeMs: number };
+  readonly machine: KvStateMachine;
+}
+
+/** A command that a client can have proposed. The service adds the user and the version of the permissions that it checked. */
+export type ClientCommand = Exclude<Command, ExpireCommand>;
+
+export type CommandOutcome = ProposeOutcome<Reply> & {
+  /** Of an executed batch: reads its results from the session again; null once the client has acknowledged them. */
+  readonly recorded?: () => readonly OpResult[] | null;
+};
+
+const NOT_APPLIED: WriteResult = { status: 'not-applied', version: 0 };
+
+/** The actions in the audit log that are not named after their command. */
+const actions: { readonly [Name in Command['command']]?: string } = { 'note-backup': 'backup-taken' };
+
+/**
+ * The one way from all protocols to the store. Every request passes the policy (authentication, permissions, rate quotas, audit log),
+ * is refused while a restore is incomplete, and reaches the replica through `#propose` or `readBarrier`, where it is measured and traced.
+ *
+ * Deadlines are on the monotonic clock. Each callback is called exactly once, at the deadline at the latest, and not inside the call
+ * unless the method says so. An exception in a later callback closes the principal's connection, and no other.
+ */
+export class Service {
+  /** Authenticates clients. */
+  readonly gate: Gate;
+  readonly reads: KvReader;
+  /** The server itself, for simulators and tests. The policy admits all its requests. Protocols do not see this field. */
+  readonly self: Principal;
+  readonly #replica: ServiceSetup['replica'];
+  readonly #machine: KvStateMachine;
+  readonly #clock: Clock;
+  readonly #policy: Policy;
+  readonly #source: ReadSource;
+  readonly #session: ServerSession;
+
+  constructor(setup: ServiceSetup) {
+    const { replica, machine, clock } = setup;
+    this.#replica = replica;
+    this.#machine = machine;
+    this.#clock = clock;
+    const gate = new Gate({
+      ...setup,
+      readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
+    });
+    this.gate = gate;
+    this.reads = new KvReader(machine, clock);
+    this.self = gate.principal({ address: '', certificate: null, isOwner: true });
+    const rates = new RequestRates(() => machine.quotas, clock);
+    const policy = new Policy({ machine, rates, auditor: gate.auditor, self: this.self });
+    this.#policy = policy;
+    this.#source = { machine, policy, gate, clock, counts: new RangeCounts(machine) };
+    this.#session = new ServerSession(machine, clock, {
+      propose: (...proposal) => this.#propose(...proposal),
+      recheck: (call) => {
+        const isAllowed = policy.denial(call.principal, call) === null;
+        if (!isAllowed) this.#admit(call);
+        return isAllowed;
+      },
+    });
+  }
+
+  /** Runs the policy on the local state, and returns null if the request is admitted. A lagging server can be wrong to refuse. */
+  check(principal: Principal, request: AccessRequest): KvraftError | null {
+    return this.#policy.decide(principal, request, true);
+  }
+
+  /** Runs the policy. Calls back at once if the request is admitted, and confirms a denial behind a read barrier. */
+  authorize(
+    principal: Principal,
+    request: AccessRequest,
+    deadlineMs: number,
+    done: (refusal: KvraftError | null) => void,
+  ): void {
+    const refusal = this.#policy.decide(principal, request, false);
+    if (refusal === null) return done(null);
+    this.#confirm(refusal, deadlineMs, (error) =>
+      principal.guard.run(done, error ?? this.check(principal, request)),
+    );
+  }
+
+  /**
+   * Calls back with a view of a state that contains every write acknowledged before this call. With `isStale`, calls back at once with
+   * a view of whatever this server has applied.
+   */
+  read(
+    principal: Principal,
+    deadlineMs: number,
+    done: (outcome: ReadOutcome) => void,
+    isStale = false,
+  ): void {
+    if (isStale) {
+      const error = this.#incompleteRestore();
+      return done(
+        error === null ? new ReadView(this.#source, principal, this.logTimeMs) : { ok: false, error },
+      );
+    }
+    this.readBarrier(deadlineMs, (outcome) =>
+      principal.guard.run(
+        done,
+        outcome.ok ? new ReadView(this.#source, principal, outcome.stampMs) : outcome,
+      ),
+    );
+  }
+
+  /** Calls back when this server has applied every write that was acknowledged before this call. */
+  readBarrier(deadlineMs: number, done: (outcome: BarrierOutcome) => void): void {
+    this.#replica.readBarrier(deadlineMs, done, this.#incompleteRestore);
+  }
+
+  /** Executes at least one operation, in order, in the server's own session. For clients that have no session. */
+  write(
+    ops: readonly Op[],
+    deadlineMs: number,
+    done: (outcome: WriteOutcome) => void,
+    principal: Principal,
+    terms?: WriteTerms,
+  ): void {
+    // Most writes change keys and need nothing else.
+    const isPlain = ops.every(isPlainWrite);
+    const answer = isPlain ? done : (outcome: WriteOutcome) => done(this.#completed(ops, outcome, principal));
+    const checkedAt = this.#machine.access.version;
+    const origin = { principal, checkedAt, beganMs: this.#clock.monotonicMs(), terms };
+    this.#admit(callOf(isPlain ? ops : withOwner(ops, principal), deadlineMs, answer, origin));
+  }
+
+  /**
+   * Proposes a command of a client: a batch in the client's own session, a change of that session, or an administrator's command. Calls
+   * back at once if the session has too many unacknowledged replies.
+   */
+  submit(
+    principal: Principal,
+    command: ClientCommand,
+    deadlineMs: number,
+    done: (outcome: CommandOutcome) => void,
+  ): void {
+    const request = requestOf(command);
+    const propose = (refusal: KvraftError | null): void => {
+      if (refusal !== null) return done({ ok: false, error: refusal });
+      if (command.command === 'batch' && this.#isWindowFull(command))
+        return done({ ok: true, result: { status: 'window-full' } });
+      this.#propose(this.#signed(command, principal), deadlineMs, (outcome) => {
+        const { guard } = principal;
+        if (!outcome.ok) return guard.run(done, outcome);
+        const { result } = outcome;
+        if (result.status === 'access-changed') {
+          // The command was not executed. It was counted and audited, so only its permissions are checked again.
+          if (this.#policy.denial(principal, request) === null) guard.run(propose, null);
+          else this.authorize(principal, request, deadlineMs, propose);
+        } else if (result.status === 'ok' && command.command === 'batch') {
+          if (!command.ops.every(isKeyOp)) this.gate.leaseHolders.saw(command.ops, result.results, principal);
+          guard.run(done, { ok: true, result, recorded: this.#recorded(command.session, command.number) });
+        } else guard.run(done, outcome);
+      });
+    };
+    this.authorize(principal, request, deadlineMs, propose);
+  }
+
+  /** Opens a backup for an administrator, who has to close it. */
+  backup(
+    principal: Principal,
+    isStale: boolean,
+    deadlineMs: number,
+    done: (backup: StateBackup | KvraftError) => void,
+  ): void {
+    this.authorize(principal, { type: 'admin', action: 'backup' }, deadlineMs, (refusal) => {
+      if (refusal !== null) return done(refusal);
+      this.#replica.holdState(isStale, deadlineMs, (outcome) => {
+        if (!outcome.ok) return principal.guard.run(done, outcome.error);
+        let backup: StateBackup | KvraftError;
+        try {
+          backup = new StateBackup(outcome.state);
+        } catch (error) {
+          if (!(error instanceof KvraftError)) throw error;
+          outcome.state.close();
+          // Not retryable: a restore can take arbitrarily long.
+          backup = new KvraftError(error.code, error.message, { cause: error });
+        }
+        principal.guard.run(done, backup);
+      });
+    });
+  }
+
+  /** Counters of the whole store, which reveal nothing about a key. */
+  get store(): Readonly<
+    Pick<
+      KvStateMachine,
+      | 'version'
+      | 'oldestVersion'
+      | 'hasHistory'
+      | 'keyCount'
+      | 'release'
+      | 'sessionTtlMs'
+      | 'stateHash'
+      | 'leaseId'
+      | 'leaseName'
+    >
+  > {
+    return this.#machine;
+  }
+
+  /** The cluster's time, as far as this server knows it. */
+  get logTimeMs(): number {
+    return Math.floor(this.#replica.logTimeMs);
+  }
+
+  /** The time to live that a lease was granted; 0 if it has ended. */
+  leaseTtlMs(lease: number): number {
+    return this.#machine.lease(lease)?.ttlMs ?? 0;
+  }
+
+  /** The size of a key's value, for flow control. It must not be sent to a client. */
+  valueBytes(key: string): number {
+    return this.#machine.stored(key)?.value.length ?? 0;
+  }
+
+  /** Queues an admitted write for the next batch. */
+  protected enqueue(call: Call): void {
+    this.#session.enqueue(call);
+  }
+
+  #admit(call: Call): void {
+    const refusal = this.#policy.decide(call.principal, call, false);
+    if (refusal === null) return this.enqueue(call);
+    this.#confirm(refusal, call.deadlineMs, (error) => {
+      if (error !== null) return fail(call, error);
+      const { ops, principal, terms } = call;
+      const denial = this.#policy.denial(principal, call);
+      const isDivisible = ops.length > 1 && terms === undefined;
+      if (isDivisible && (denial === null || denial.code === 'PERMISSION_DENIED'))
+        return this.#admitEach(call);
+      const confirmed = this.check(principal, call);
+      if (confirmed === null) this.enqueue({ ...call, checkedAt: this.#machine.access.version });
+      else fail(call, confirmed);
+    });
+  }
+
+  /** The pipelined requests of a connection form one call, and one refusal is no reason to refuse the others. */
+  #admitEach({ ops, results: earlier, deadlineMs, done, principal, beganMs }: Call): void {
+    const refusals = new Map<number, KvraftError>();
+    const admitted = ops.filter((op, at) => {
+      const refusal = this.check(principal, { type: 'write', ops: [op] });
+      if (refusal !== null) refusals.set(earlier.length + at, refusal);
+      return refusal === null;
+    });
+    const answer = (outcome: WriteOutcome): void => {
+      if (!outcome.ok) return done(outcome);
+      let next = 0;
+      const results = ops.map((_op, at) => {
+        if (refusals.has(earlier.length + at)) return NOT_APPLIED;
+        // The principal may have lost more permissions while the call waited.
+        const refusal = outcome.refusals?.get(next);
+        if (refusal !== undefined) refusals.set(earlier.length + at, refusal);
+        return outcome.results[next++] as WriteResult;
+      });
+      done({ ...outcome, results: [...earlier, ...results], refusals });
+    };
+    const { stampMs, access } = this.#machine;
+    if (admitted.length === 0) return principal.guard.run(answer, { ok: true, results: [], stampMs });
+    this.enqueue(callOf(admitted, deadlineMs, answer, { principal, checkedAt: access.version, beganMs }));
+  }
+
+  /** Calls back once a refusal can be made final: a lagging server may not know a new user, permission or release yet. */
+  #confirm(refusal: KvraftError, deadlineMs: number, done: (error: KvraftError | null) => void): void {
+    if (refusal.code === 'QUOTA_EXCEEDED') this.#clock.defer(() => done(null));
+    else this.#replica.readBarrier(deadlineMs, (outcome) => done(outcome.ok ? null : outcome.error));
+  }
+
+  /** Notes who holds the leases of a write, and adds the records that its visits read back. */
+  #completed(ops: readonly Op[], outcome: WriteOutcome, principal: Principal): WriteOutcome {
+    if (!outcome.ok) return outcome;
+    if (principal !== this.self) this.gate.leaseHolders.saw(ops, outcome.results, principal);
+    const results = outcome.results.map((result, at) => {
+      const op = ops[at];
+      const isVisited = op?.op === 'visit' && (result.status === 'ok' || result.status === 'won');
+      return isVisited ? { ...result, record: this.#machine.stored(op.key) } : result;
+    });
+    return { ...outcome, results };
+  }
+
+  /** Adds what the state machine needs to detect a change of permissions. Release 1 has no users and cannot decode these fields. */
+  #signed(command: ClientCommand, principal: Principal): Command {
+    const { version } = this.#machine.access;
+    const user = principal.userId;
+    switch (command.command) {
+      case 'batch': {
+        principal.session = command.session;
+        const ops = withOwner(command.ops, principal);
+        if (version > 0) return { ...command, ops, access: { user, version } };
+        return ops === command.ops ? command : { ...command, ops };
+      }
+      case 'register':
+      case 'keep-alive':
+      case 'end-session':
+        return user === 0 ? command : { ...command, user };
+      default:
+        return version === 0 ? command : { ...command, access: version };
+    }
+  }
+
+  #isWindowFull({ session, number, lowest }: BatchCommand): boolean {
+    return this.#machine.preview(session, number, lowest) === 'window-full';
+  }
+
+  /** A method of its own, so that the function does not keep the operations of the batch in memory. */
+  #recorded(session: number, number: number): () => readonly OpResult[] | null {
+    return () => this.#machine.recordedResults(session, number);
+  }
+
+  /** Every write of every client is encoded and proposed here. */
+  #propose(
+    command: Command,
+    deadlineMs: number,
+    done: (outcome: ProposeOutcome<Reply>) => void,
+    beganMs?: number,
+  ): void {
+    const answer: typeof done = (outcome) =>
+      done(
+        outcome.ok && outcome.result.status === 'half-restored'
+          ? { ok: false, error: halfRestored() }
+          : outcome,
+      );
+    this.#replica.propose(encodeCommand(command), deadlineMs, answer, beganMs);
+  }
+
+  readonly #incompleteRestore = (): KvraftError | null =>
+    this.#machine.isHalfRestored ? halfRestored() : null;
+}
+
+function requestOf(command: ClientCommand): AccessRequest {
+  switch (command.command) {
+    case 'batch': {
+      const { ops, fence } = command;
+      return { type: 'write', ops, terms: fence && { fence } };
+    }
+    case 'register':
+    case 'keep-alive':
+    case 'end-session':
+      return AUTHENTICATED;
+    default: {
+      const name = command.command;
+      const target = name === 'compact' ? String(command.version) : '';
+      const isStep = name === 'restore-block' || name === 'note-backup';
+      return { type: 'admin', action: actions[name] ?? name, target, isStep };
+    }
+  }
+}
+
+const isPlainWrite = ({ op }: Op): boolean =>
+  op !== 'visit' && op !== 'lease-grant' && op !== 'lease-open' && op !== 'lease-keep-alive';
+
+/** A lease belongs to the user who creates it, whatever owner the request names. */
+function withOwner(ops: readonly Op[], { userId }: Principal): readonly Op[] {
+  if (!ops.some(createsLease)) return ops;
+  return ops.map((op) => {
+    if (!createsLease(op)) return op;
+    const { owner: _named, ...grant } = op;
+    return userId === 0 ? grant : { ...grant, owner: userId };
+  });
+}
+
+const createsLease = (op: Op): op is Extract<Op, { readonly op: 'lease-grant' | 'lease-open' }> =>
+  op.op === 'lease-grant' || op.op === 'lease-open';
