@@ -6,6 +6,7 @@ import { exitCodes } from './exit-codes.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
 import { leaderOf, placesOf, type MonitorRow, type StatusRow } from './status-rows.ts';
+import { tableOf } from './table.ts';
 import { programOf, releaseLine } from './upgrade-check.ts';
 import { unnamedLeader, unnamedVoters } from './unnamed-voters.ts';
 
@@ -27,12 +28,16 @@ export function registerStatus(program: Command): void {
           [
             formatStatus(rows),
             ...formatReasons('server', rows),
-            ...formatRefusals(rows),
+            ...formatField(rows, 'refusal', 'takes no changes'),
             ...releaseLine(rows),
             // Under the engine primary-backup the monitors say what is waited for.
             ...(monitors.length > 0
               ? []
-              : [...formatWaits(rows), ...formatLeaderless(rows), ...unnamedVoters(rows)]),
+              : [
+                  ...formatField(rows, 'waiting', 'waits'),
+                  ...formatLeaderless(rows),
+                  ...unnamedVoters(rows),
+                ]),
             ...formatClusters(rows),
             ...formatDifferences(rows),
             ...formatMonitors(monitors),
@@ -84,19 +89,9 @@ const formatReasons = (what: string, rows: readonly (StatusRow | MonitorRow)[]):
     !row.up && row.reason !== undefined ? [`${what} ${row.id} does not answer: ${row.reason}`] : [],
   );
 
-/** What keeps disks from taking changes. */
-function formatRefusals(rows: readonly StatusRow[]): string[] {
-  return rows.flatMap((row) =>
-    row.up && row.refusal !== '' ? [`server ${row.id} takes no changes: ${row.refusal}`] : [],
-  );
-}
-
-/** What keeps servers from serving. */
-function formatWaits(rows: readonly StatusRow[]): string[] {
-  return rows.flatMap((row) =>
-    row.up && row.waiting !== '' ? [`server ${row.id} waits: ${row.waiting}`] : [],
-  );
-}
+/** A line for each server whose field is not empty. */
+const formatField = (rows: readonly StatusRow[], field: 'refusal' | 'waiting', verb: string): string[] =>
+  rows.flatMap((row) => (row.up && row[field] !== '' ? [`server ${row.id} ${verb}: ${row[field]}`] : []));
 
 /** A warning when the servers do not all belong together. */
 function formatClusters(rows: readonly StatusRow[]): string[] {
@@ -141,21 +136,12 @@ function formatMonitors(rows: readonly MonitorRow[]): string[] {
 }
 
 function formatTable(rows: readonly (readonly unknown[])[]): string {
-  const table = rows.map((row) => row.map(String));
-  const widths = (table[0] ?? []).map((_, column) =>
-    Math.max(...table.map((row) => (row[column] ?? '').length)),
+  const table = tableOf(
+    rows.map((row) => row.map(String)),
+    (column) => !textColumns.has(column),
   );
-  const lineOf = (row: readonly string[]): string =>
-    row
-      .map((cell, column) => {
-        const width = widths[column] ?? 0;
-        return textColumns.has(column) ? cell.padEnd(width) : cell.padStart(width);
-      })
-      .join('  ')
-      .trimEnd();
-  return table
-    .map((row, at) => (at === 0 ? coloured(process.stdout, 'bold', lineOf(row)) : withRole(lineOf(row))))
-    .join('\n');
+  const [head, ...lines] = table.trimEnd().split('\n');
+  return [head, ...lines.map(withRole)].join('\n');
 }
 
 /** The colours of a line's role: one that leads, or that is down, is to be seen at a glance. */

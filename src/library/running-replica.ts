@@ -71,20 +71,11 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     this.#guard.log(wal);
     replica.onLeaderChange = (leader) => queueMicrotask(() => this.emit('leader', leader));
     // A new replica is told to join, by `rebuild`.
-    const watched: WatchedMember = {
-      status: () => this.#ownStatus(),
-      isBlank: false,
-      get hearsLeader() {
-        return replica.leaderServer() !== null;
-      },
-    };
     const others = config.servers.filter((server) => server.id !== config.id);
+    const status = (): ReturnType<WatchedMember['status']> => this.#ownStatus();
     this.#endWatch = watchMembership(
-      watched,
-      () => others,
-      ({ kind }) => {
-        this.#waiting = kind === 'removed' ? REMOVED : '';
-      },
+      () => ({ status, others, isBlank: false, hearsLeader: replica.leaderServer() !== null }),
+      ({ kind }) => void (this.#waiting = kind === 'removed' ? REMOVED : ''),
     );
     this.#isOpen = true;
     this.#guard.run(() => replica.start(), undefined);

@@ -140,3 +140,21 @@ test('members are changed over HTTP, after it was said what that costs, by those
   assert.equal((await change(wanted, as('ada', 'secret')))[0], 403);
   assert.equal((await change(wanted, as('root', 'secret')))[0], 200);
 });
+
+test('a server that is asked over HTTP to remove itself reports the outcome', async () => {
+  const ports = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
+  cluster.startAll();
+  const leader = await cluster.leader();
+  await cluster.converged();
+  const [follower = 0, last = 0] = cluster.ids.filter((id) => id !== leader);
+  for (const id of [follower, leader]) {
+    const response = await fetch(`http://127.0.0.1:${ports[id]}/v1/cluster/members`, {
+      method: 'POST',
+      headers: { 'Content-Type': 'application/json' },
+      body: JSON.stringify({ change: 'remove', id }),
+    });
+    assert.match(await response.text(), new RegExp(`server ${id} is no member of the cluster`));
+  }
+  assert.deepEqual((await cluster.status(last))?.voters, [last]);
+});

@@ -68,7 +68,7 @@ export class LoneMember implements EtcdCluster {
     return { id: 0, leaderId: 0, ...indexes, refusal, places, learners: [] };
   }
 
-  /** The permissions are tested against a real server, in test/access/admin-requests.test.ts. */
+  /** The permissions are tested against a real server, in test/access/admin-requests.slow.test.ts. */
   async authorize(): Promise<void> {}
 
   async change(change: MemberChange): Promise<void> {

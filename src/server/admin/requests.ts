@@ -22,6 +22,7 @@ import { kindsOfHolding } from '../cluster/holders.ts';
 import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';
 import { pointsSince } from '../cluster/series.ts';
 import { visibleRequests } from '../cluster/slow-requests.ts';
+import { SERVER_ID_MAX } from '../config.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import { planChange } from '../members/plan.ts';
 import { visibleStatus, type ServerStatus } from '../status.ts';
@@ -60,7 +61,7 @@ function fields<F extends Parameters<typeof record>[0]>(shapes: F): ReturnType<t
 
 const none = fields({});
 const integer = whole(Number.MIN_SAFE_INTEGER);
-export const serverId = whole(0, 65_535);
+export const serverId = whole(0, SERVER_ID_MAX);
 
 const endpoints = made(
   fields({ host: text, logPort: integer, clients: list(text, CLIENT_PORTS_MAX) }),

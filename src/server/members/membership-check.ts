@@ -50,22 +50,20 @@ export interface WatchedMember {
   readonly hearsLeader: boolean;
   /** Whether it never took part in anything. */
   readonly isBlank: boolean;
+  readonly others: readonly Address[];
 }
 
-/**
- * Finds out again and again where a member stands, and goes on once `onState` has done what is to be done. Returns how to
- * end that.
- */
+/** Checks the membership of the current member periodically, awaiting `onState` each time. Returns a function that stops it. */
 export function watchMembership(
-  member: WatchedMember,
-  others: () => readonly Address[],
-  onState: (standing: MembershipState) => Promise<void> | void,
+  current: () => WatchedMember,
+  onState: (state: MembershipState) => Promise<void> | void,
 ): () => void {
   let timer: Timer;
   let isOver = false;
   const look = async (): Promise<void> => {
+    const member = current();
     const { hearsLeader } = member;
-    const answers = hearsLeader ? [] : await statusesOf<ServerStatus>(others());
+    const answers = hearsLeader ? [] : await statusesOf<ServerStatus>(member.others);
     if (isOver) return;
     await onState(hearsLeader ? UNCLEAR : membershipOf(member.status(), member.isBlank, answers));
     if (!isOver) wait(hearsLeader ? LOOK_EVERY_MS : ASK_EVERY_MS);
