@@ -2,10 +2,11 @@ import { createPrng } from '#dist/base/prng.js';
 import { limits } from '#dist/base/limits.js';
 import { defaultKvOptions } from '#dist/kv/options.js';
 import { Admission } from '#dist/listeners/admission.js';
-import { KvReader, type KvReads } from '#dist/service/kv-reader.js';
+import { KvraftError } from '#dist/base/errors.js';
+import { rangeOf } from '#dist/kv/access/permissions.js';
+import { readChanges } from '#dist/service/watch/pages.js';
 import type { KvService } from '#dist/service/kv-service.js';
 import { defaultInFlightBytesMax, defaultUnsentBytesMax } from '#dist/listeners/request-connection.js';
-import { WatchHub } from '#dist/service/watch-hub.js';
 import { TextConnection, type TextConnectionSetup } from '#dist/protocols/text/text-connection.js';
 import { defaultReplicaOptions } from '#dist/replica/options.js';
 import type { MachineWorld } from '#dist/verification/sim/machine.js';
@@ -19,7 +20,8 @@ import { textDialects } from '#dist/protocols/text/wire/text-dialects.js';
 import { textRequestLimits } from '#dist/protocols/text/wire/text-requests.js';
 import { countingVfs, type LogWork } from './counting-vfs.ts';
 import { GuardClient } from './guard-client.ts';
-import { IdleWatch } from './idle-watch.ts';
+
+export type KeyChanged = (version: number, key: string) => void;
 
 /** What a fault of the code under guard would do; put in by tests, to see that it is found. */
 export interface Sabotage {
@@ -27,8 +29,8 @@ export interface Sabotage {
   readonly service?: (service: KvService) => KvService;
   /** Stands between a server and its disk. */
   readonly vfs?: (vfs: Vfs) => Vfs;
-  /** Stands between the watches and the state. */
-  readonly reads?: (reads: KvReads) => KvReads;
+  /** Stands between the state machine and the watches. */
+  readonly onKeyChange?: (notify: KeyChanged) => KeyChanged;
 }
 
 /** A sync takes what a good disk needs, a message what a switch does; every one the same, so that counts repeat. */
@@ -88,9 +90,7 @@ export class GuardCluster {
   readonly #servers: readonly SimServer[];
   readonly #logs: readonly LogWork[];
   readonly #leader: SimServer;
-  readonly #reads: KvReads;
-  readonly #hub: WatchHub;
-  readonly #watches: IdleWatch[] = [];
+  #watchLooks = 0;
   readonly #clientSetup: TextConnectionSetup;
   readonly #process: SimProcess;
   readonly #clients: GuardClient[] = [];
@@ -127,9 +127,8 @@ export class GuardCluster {
     const { process, service, open } = this.#leader;
     if (process === null || service === null || open === null) throw new Error('the leader does not run');
     this.#process = process;
-    const reads = new KvReader(open.machine, process.clock);
-    this.#reads = sabotage.reads?.(reads) ?? reads;
-    this.#hub = new WatchHub(this.#reads, process.clock);
+    if (sabotage.onKeyChange !== undefined)
+      open.machine.onKeyChange = sabotage.onKeyChange(open.machine.onKeyChange);
     this.#clientSetup = {
       service: sabotage.service?.(service) ?? service,
       clock: process.clock,
@@ -183,21 +182,32 @@ export class GuardCluster {
 
   /** A watch of keys that nobody changes. */
   addWatch(prefix: string): void {
-    this.#watches.push(new IdleWatch(prefix, this.#reads, this.#hub));
+    const { service } = this.#leader;
+    const unexpected = (): never => {
+      throw new Error('an idle watch got a page or an error');
+    };
+    const watch = service?.watch.open(
+      { principal: service.self, ranges: [rangeOf(prefix)], from: 0, wantsProgress: true },
+      {
+        read: (cursor) => {
+          this.#watchLooks++;
+          return readChanges(cursor, { changesMax: 1, bytesMax: 0 });
+        },
+        ...{ hasCapacity: () => true, blocked: unexpected, deliver: unexpected, fail: unexpected },
+      },
+    );
+    if (watch instanceof KvraftError) throw watch;
   }
 
   /** Milliseconds from the end of a write until somebody hears of it who waits for changes at a follower. */
   hearingMs(): number {
-    const { open, process } = this.#servers.find((server) => server !== this.#leader) ?? {};
-    if (open == null || process == null) throw new Error('no follower runs');
+    const service = this.#servers.find((server) => server !== this.#leader)?.service;
+    if (service == null) throw new Error('no follower runs');
     let heardMs: number | null = null;
-    const end = new KvReader(open.machine, process.clock).feed.subscribe(
-      () => (heardMs ??= this.#scheduler.nowMs),
-    );
+    service.watch.onNextChange(service.self, rangeOf('watched'), 0, () => (heardMs = this.#scheduler.nowMs));
     this.seed(['watched'], Buffer.of(1));
     const doneMs = this.#scheduler.nowMs;
     this.#scheduler.runUntil(() => heardMs !== null, doneMs + ELECTION_MS_MAX);
-    end();
     return (heardMs ?? Infinity) - doneMs;
   }
 
@@ -235,7 +245,7 @@ export class GuardCluster {
       messages: this.#network.counts.sent,
       messageBytes: this.#network.counts.bytes,
       replyWrites: this.#clients.reduce((writes, client) => writes + client.writes, 0),
-      watchLooks: this.#watches.reduce((looks, watch) => looks + watch.looks, 0),
+      watchLooks: this.#watchLooks,
     };
   }
 }

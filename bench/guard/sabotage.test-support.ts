@@ -1,7 +1,7 @@
 import { RingQueue } from '#dist/base/ring-queue.js';
-import type { KvReads } from '#dist/service/kv-reader.js';
 import type { KvService } from '#dist/service/kv-service.js';
 import type { Vfs, VfsFile } from '#dist/wal/vfs.js';
+import type { KeyChanged } from './guard-cluster.ts';
 
 /** No group commit: a write of a connection begins when that of the one before is done. */
 export function oneAtATime(service: KvService): KvService {
@@ -38,15 +38,8 @@ export function readTwice(service: KvService): KvService {
   return service;
 }
 
-/** Nobody says which keys were changed. */
-export const withoutKeys = (reads: KvReads): KvReads =>
-  new Proxy(reads, {
-    get: (_, name) => {
-      if (name === 'feed') return Object.assign(reads.feed, { changedKeys: () => 'compacted' });
-      const value: unknown = Reflect.get(reads, name, reads);
-      return typeof value === 'function' ? (value.bind(reads) as unknown) : value;
-    },
-  });
+/** The state machine does not report which keys changed. */
+export const withoutKeys = (): KeyChanged => () => undefined;
 
 const wrapped = (vfs: Vfs, wrap: (file: VfsFile) => VfsFile): Vfs => ({
   ...vfs,

@@ -111,7 +111,7 @@ test('a confirmation too many breaks the guard', () => {
 });
 
 test('watches that all look whenever something changes break the guard', () => {
-  const found = kinds(exceeded(writesBesideWatches, { reads: withoutKeys }));
+  const found = kinds(exceeded(writesBesideWatches, { onKeyChange: withoutKeys }));
   assert.deepEqual(found, ['watchLooks']);
 });
 

@@ -44,6 +44,8 @@ export const limits = {
   sessionsMax: 10_000,
   sessionRepliesMax: 4_096,
   sessionReplyBytesMax: 8 * MIB,
+  /** Watches, and clients that wait for a lock or an election, of one server over all protocols. */
+  watchesMax: 32_768,
   /** Leases of one cluster, which are held in memory. */
   leasesMax: 100_000,
   /** History that watches can resume from; a few long values may take several times that. */

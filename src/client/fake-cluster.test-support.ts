@@ -5,7 +5,6 @@ import { MemoryStorage } from '../kv/memory-storage.ts';
 import type { KvOptions } from '../kv/options.ts';
 import type { Reply } from '../kv/replies.ts';
 import { Admission } from '../listeners/admission.ts';
-import { KvReader } from '../service/kv-reader.ts';
 import { RpcService } from '../protocols/rpc/rpc-service.ts';
 import type { EngineStatus } from '../protocols/rpc/rpc-call.ts';
 import { TestService } from '../service/service.test-support.ts';
@@ -54,9 +53,21 @@ export class FakeCluster {
   constructor(seed: number, size = 3, options: Partial<KvOptions> = {}) {
     this.prng = createPrng(seed);
     this.machine = new KvStateMachine(new MemoryStorage(), options);
-    const reads = new KvReader(this.machine, this.process.clock);
     this.places = Array.from({ length: size }, (_, id) => ({ id, host: 'fake', port: FIRST_PORT + id }));
-    this.servers = this.places.map(({ id }) => new FakeServer(this, id, reads));
+    // Each server takes over the callbacks of the state machine, which they share here.
+    const { machine } = this;
+    const callbacks: Pick<KvStateMachine, 'onChange' | 'onKeyChange'>[] = [];
+    this.servers = this.places.map(({ id }) => {
+      const server = new FakeServer(this, id);
+      callbacks.push({ onChange: machine.onChange, onKeyChange: machine.onKeyChange });
+      return server;
+    });
+    machine.onChange = () => {
+      for (const { onChange } of callbacks) onChange();
+    };
+    machine.onKeyChange = (version, key) => {
+      for (const { onKeyChange } of callbacks) onKeyChange(version, key);
+    };
   }
 
   get addresses(): ServerAddress[] {
@@ -129,14 +140,13 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
   readonly #service: RpcService;
   readonly #admission: Admission;
 
-  constructor(cluster: FakeCluster, id: number, reads: KvReader) {
+  constructor(cluster: FakeCluster, id: number) {
     const { clock } = cluster.process;
     this.id = id;
     this.#cluster = cluster;
     this.#admission = new Admission({ clock });
     this.#service = new RpcService({
-      // The servers share one state machine, which notifies only one reader.
-      service: Object.assign(new TestService(clock, cluster.machine, this), { reads }),
+      service: new TestService(clock, cluster.machine, this),
       engine: this,
       clock,
       admission: this.#admission,

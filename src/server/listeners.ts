@@ -92,7 +92,6 @@ const makers: { readonly [P in Protocol]: Maker<P> } = {
     return new HttpListener({
       service,
       cookie: new LoginCookie(() => replicator.status().clusterId),
-      reads: service.reads,
       clock,
       logger,
       admission,
@@ -102,7 +101,6 @@ const makers: { readonly [P in Protocol]: Maker<P> } = {
       threads,
       hosts: tls === null ? new HttpHosts(() => namesOf(config, directory)) : null,
       routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],
-      ...context.rpc.waiting,
       keyBytesMax,
       valueBytesMax,
       requestTimeoutMs,

@@ -288,7 +288,7 @@ class Server implements OpenServer {
       admission: this.#admission,
       service,
       leaseHolders: service.gate.leaseHolders,
-      rpc: this.#rpc,
+      watches: service.watch,
       status: () => this.status(),
     });
     this.#listeners = new Listeners({

@@ -15,7 +15,6 @@ import type { Principal } from './access/principal.ts';
 import { readableRange } from './access/readable-range.ts';
 import type { RangeCounts } from './range-counts.ts';
 import { AUTHENTICATED, type AccessOptions, type AccessRequest, type RangeOptions } from './requests.ts';
-import { wholeVersion } from './revisions.ts';
 
 /** What the reads of one server share. */
 export interface ReadSource {
@@ -115,7 +114,10 @@ export class ReadView {
 
   /** The last version up to this one that is not in the middle of a transaction. */
   wholeVersion(version: number): number {
-    return wholeVersion(this.#source.machine, version);
+    const { machine } = this.#source;
+    if (version < machine.oldestVersion || version >= machine.version) return version;
+    const { first, last } = machine.transactionOf(version);
+    return last === version ? version : (first ?? machine.oldestVersion) - 1;
   }
 
   #current(key: string): RecordView | undefined {

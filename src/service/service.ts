@@ -17,7 +17,6 @@ import { Policy } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
 import { RequestRates } from './access/request-rates.ts';
 import { callOf, fail, type Call } from './calls.ts';
-import { KvReader } from './kv-reader.ts';
 import { RangeCounts } from './range-counts.ts';
 import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
 import {
@@ -28,6 +27,7 @@ import {
   type WriteTerms,
 } from './requests.ts';
 import { ServerSession } from './server-session.ts';
+import { Watches } from './watch/watches.ts';
 
 export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passwords'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
@@ -58,7 +58,8 @@ const actions: { readonly [Name in Command['command']]?: string } = { 'note-back
 export class Service {
   /** Authenticates clients. */
   readonly gate: Gate;
-  readonly reads: KvReader;
+  /** Watches, and waits for locks. */
+  readonly watch: Watches;
   /** The server itself, for simulators and tests. The policy admits all its requests. Protocols do not see this field. */
   readonly self: Principal;
   readonly #replica: ServiceSetup['replica'];
@@ -78,7 +79,7 @@ export class Service {
       readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
     });
     this.gate = gate;
-    this.reads = new KvReader(machine, clock);
+    this.watch = new Watches(machine, this, clock);
     this.self = gate.principal({ address: '', certificate: null, isOwner: true });
     const rates = new RequestRates(() => machine.quotas, clock);
     const policy = new Policy({ machine, rates, auditor: gate.auditor, self: this.self });
@@ -228,6 +229,7 @@ export class Service {
       | 'stateHash'
       | 'leaseId'
       | 'leaseName'
+      | 'endsAtMs'
     >
   > {
     return this.#machine;

@@ -2,22 +2,21 @@ import { authAnswers } from './answers/auth-answers.ts';
 import { Candidacy } from './answers/candidacy.ts';
 import { clusterAnswers } from './answers/cluster-answers.ts';
 import { electionAnswers } from './answers/election-answers.ts';
-import { KeyChanges } from './answers/key-changes.ts';
 import { kvAnswers } from './answers/kv-answers.ts';
 import { leaseAnswers } from './answers/lease-answers.ts';
 import { lockAnswers } from './answers/lock-answers.ts';
 import { maintenanceAnswers } from './answers/maintenance-answers.ts';
-import { watchAnswers } from './answers/watch-answers.ts';
 import type { AllAnswers } from './calls.ts';
 import type { EtcdBackend } from './etcd-backend.ts';
+import { WatchStream } from './watch/watch-stream.ts';
 
 /** What answers each service; methods that are left out are answered with UNIMPLEMENTED. */
 export function etcdAnswers(backend: EtcdBackend): AllAnswers {
   const kv = kvAnswers(backend);
-  const candidacy = new Candidacy(kv, backend, new KeyChanges(backend.service.reads));
+  const candidacy = new Candidacy(kv, backend);
   return {
     'etcdserverpb.KV': kv,
-    'etcdserverpb.Watch': watchAnswers(backend),
+    'etcdserverpb.Watch': { Watch: (stream) => new WatchStream(backend, stream) },
     'etcdserverpb.Lease': leaseAnswers(backend),
     'etcdserverpb.Cluster': clusterAnswers(backend),
     'etcdserverpb.Maintenance': maintenanceAnswers(backend),

@@ -1,81 +1,80 @@
-import type { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { KeyRange } from '../../kv/access/access-change.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import { Watching, type Find, type Found, type WatchingParts } from '../../service/watching.ts';
-import { idLine, type StreamPlace } from './change-events.ts';
+import type { KvService } from '../../service/kv-service.ts';
+import type { Cursor, Page } from '../../service/watch/pages.ts';
+import type { Watch, WatchRequest, WatchSink } from '../../service/watch/watch.ts';
+import { idLine } from './change-events.ts';
 import type { HttpStream, HttpStreamHost } from './http-stream.ts';
 import type { ValueStyle } from './http-values.ts';
 
-/** The last event for a client that does not read. It has no id: what comes next is told when he connects again. */
+/** The delay before a stream reopens a watch that failed for a temporary reason. */
+const RETRY_MS = 1_000;
+
+/** The last event for a client that does not read. It has no id, so the client resumes after the last change that it got. */
 const SLOW = `event: slow\ndata: ${JSON.stringify({
   code: 'TIMEOUT',
   message:
     'nothing was read for 15 seconds: connect again with the id of the last event, and nothing is missing',
 })}\n\n`;
 
-/** What a client wants to follow. */
 export interface StreamQuery {
   readonly principal: Principal;
-  readonly prefixes: readonly string[];
+  readonly ranges: readonly KeyRange[];
   readonly values: ValueStyle | undefined;
-  /** Whether he is told what was there before. */
   readonly previous: boolean;
-  /** He wants summaries with so many changes each; undefined: every change. */
+  /** The number of changes listed in a summary; undefined: send every change. */
   readonly newest: number | undefined;
-  /** Whether changes in summaries say how long ago they were made. */
+  /** Whether the changes in a summary include their age. */
   readonly ago: boolean;
-  /** How long he rests when he was told something. */
+  /** The pause after each page. */
   readonly everyMs: number;
 }
 
-/** What a client is told at once. */
-export interface News extends Found {
-  /** As events. */
+export interface EventPage extends Page {
   readonly text: Buffer;
-  /** More has happened that belongs to it: he does not rest. */
-  readonly isPart: boolean;
+  /** The next page follows without a pause. */
+  readonly isPartial: boolean;
 }
 
-/** What the streams of a server share. */
+/** What the streams of a listener share. */
 export interface StreamsHost {
-  readonly parts: WatchingParts;
-  deadlineMs(): number;
-  /** Calls back after so long, together with other streams. */
-  rest(forMs: number, goOn: () => void): void;
-  /** Calls back when what has failed may work again. */
-  tryLater(again: () => void): void;
-  /** What looks for the changes that a client wants to know. */
-  finderFor(query: StreamQuery): Find<News>;
+  readonly service: KvService;
+  /** Calls back after at most this delay, together with other streams. */
+  after(delayMs: number, callback: () => void): void;
+  read(cursor: Cursor, query: StreamQuery): EventPage | 'compacted';
 }
 
-/** The changes of some keys as server-sent events, to one client. */
-export class ChangeStream implements HttpStreamHost {
+type Start = Pick<WatchRequest, 'from' | 'scope' | 'isResumed'>;
+
+/** Sends one watch to a client as server-sent events. */
+export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
   readonly #host: StreamsHost;
   readonly #query: StreamQuery;
   #stream: HttpStream | null = null;
-  #watching: Watching | null = null;
-  /** Changes wait until the client has taken others. */
-  #isPostponed = false;
-  /** As of the last sign of life. */
+  #watch: Watch<EventPage>;
+  #isBlocked = false;
+  /** The stream's count of written chunks at the last heartbeat. */
   #taken = -1;
   #isOver = false;
 
-  constructor(host: StreamsHost, query: StreamQuery) {
+  /** Throws if the service refuses the watch. */
+  constructor(host: StreamsHost, query: StreamQuery, start: Start) {
     this.#host = host;
     this.#query = query;
+    const watch = this.#open(start);
+    if (watch instanceof KvraftError) throw watch;
+    this.#watch = watch;
   }
 
-  start(stream: HttpStream, place: StreamPlace): void {
+  /** `sendsId`: the client does not know its position, and needs it in case the connection breaks before the first event. */
+  attach(stream: HttpStream, sendsId: boolean): void {
     this.#stream = stream;
-    this.#follow(place);
-    // Where to go on if the connection breaks before anything happens. Without data, nobody is told of an event.
-    if (place.from === 0) this.#write(`${idLine(this.#host.parts.reads.version, null)}\n`);
+    if (sendsId) this.#write(`${idLine(this.#watch.start - 1)}\n`);
   }
 
-  /**
-   * To be called now and then: proxies end connections that say nothing, and clients that do not read are not waited for. Who reads again
-   * soon finds the reason behind what he was sent, and goes on there.
-   */
-  giveSign(): void {
+  /** Keeps proxies from closing an idle connection. Ends the stream of a client that does not read, and cuts it at the next heartbeat. */
+  heartbeat(): void {
     const stream = this.#stream;
     if (stream === null) return;
     const isStuck = stream.isWaiting && stream.taken === this.#taken;
@@ -89,9 +88,9 @@ export class ChangeStream implements HttpStreamHost {
   }
 
   onCapacity(): void {
-    if (!this.#isPostponed) return;
-    this.#isPostponed = false;
-    this.#watching?.tryAgain();
+    if (!this.#isBlocked) return;
+    this.#isBlocked = false;
+    this.#watch.resume();
   }
 
   stopping(): void {
@@ -101,50 +100,63 @@ export class ChangeStream implements HttpStreamHost {
 
   ended(): void {
     this.#isOver = true;
-    this.#watching?.end();
+    this.#watch.close();
   }
 
-  #follow({ from, scope }: StreamPlace): void {
-    if (this.#isOver) return;
-    const { parts } = this.#host;
-    const { principal, prefixes, previous: withPrevious, everyMs } = this.#query;
-    const first = from === 0 ? parts.reads.version + 1 : from;
-    const watching: Watching<News> = new Watching(
-      { ...parts, withPrevious },
-      { principal, prefixes, from: first, scope },
-      this.#host.finderFor(this.#query),
-      {
-        deadlineMs: () => this.#host.deadlineMs(),
-        hasCapacity: () => this.#stream?.hasCapacity === true,
-        postponed: () => {
-          this.#isPostponed = this.#stream?.isFull === true;
-          if (!this.#isPostponed) this.#host.rest(everyMs, () => watching.tryAgain());
-        },
-        tell: ({ isEmpty, isPart, text, next }) => {
-          const { seesAll, scope } = watching;
-          if (isEmpty) this.#write(`${idLine(next - 1, seesAll ? null : scope)}\n`);
-          else this.#stream?.write(text);
-          this.#host.rest(isPart ? 0 : everyMs, () => watching.goOn());
-        },
-        fail: (error) => this.#failed(error, { from: watching.next, scope: watching.scope || scope }),
-      },
+  read(cursor: Cursor): EventPage | 'compacted' {
+    return this.#host.read(cursor, this.#query);
+  }
+
+  hasCapacity(): boolean {
+    return this.#stream?.hasCapacity === true;
+  }
+
+  blocked(): void {
+    this.#isBlocked = this.#stream?.isFull === true;
+    // There is no notification when the server's memory budget frees up.
+    if (!this.#isBlocked) this.#resumeAfter(this.#query.everyMs);
+  }
+
+  deliver({ isEmpty, isPartial, text, next }: EventPage): void {
+    // An id without data moves the client's position, and raises no event.
+    if (isEmpty) this.#write(`${idLine(next - 1, this.#watch.scope)}\n`);
+    else this.#stream?.write(text);
+    this.#resumeAfter(isEmpty || isPartial ? 0 : this.#query.everyMs);
+  }
+
+  fail({ code, message }: KvraftError): void {
+    const { next, scope, isAdmitted: isResumed } = this.#watch;
+    const isDenied = code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED';
+    if (code !== 'COMPACTED' && !isDenied)
+      return this.#reopenLater({ from: next, scope: scope.number, isResumed });
+    const { version } = this.#host.service.store;
+    this.#write(`${idLine(version)}event: lost\ndata: ${JSON.stringify({ code, message })}\n\n`);
+    if (isDenied) this.stopping();
+    else this.#reopen({ from: version + 1, isResumed });
+  }
+
+  #open(start: Start): Watch<EventPage> | KvraftError {
+    const { principal, ranges, previous: withPrevious } = this.#query;
+    return this.#host.service.watch.open(
+      { principal, ranges, withPrevious, wantsProgress: true, ...start },
+      this,
     );
-    this.#watching = watching;
-    watching.start();
   }
 
-  #failed(error: KvraftError, place: StreamPlace): void {
-    const { code, message } = error;
-    const isRefused = code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED';
-    if (code !== 'COMPACTED' && !isRefused) {
-      // There is no majority just now: what happens is told once there is one.
-      return this.#host.tryLater(() => this.#follow(place));
-    }
-    const { version } = this.#host.parts.reads;
-    // The client goes on from here, now and when it connects anew, and not from where it cannot.
-    this.#write(`${idLine(version, null)}event: lost\ndata: ${JSON.stringify({ code, message })}\n\n`);
-    if (isRefused) this.stopping();
-    else this.#follow({ from: version + 1 });
+  #reopen(start: Start): void {
+    if (this.#isOver) return;
+    const watch = this.#open(start);
+    if (watch instanceof KvraftError) this.#reopenLater(start);
+    else this.#watch = watch;
+  }
+
+  #reopenLater(start: Start): void {
+    this.#host.after(RETRY_MS, () => this.#reopen(start));
+  }
+
+  #resumeAfter(delayMs: number): void {
+    const watch = this.#watch;
+    this.#host.after(delayMs, () => watch.resume());
   }
 
   #write(text: string): void {

@@ -1,27 +1,35 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ReadScope } from '../../service/access/read-scope.ts';
-import { KvReader } from '../../service/kv-reader.ts';
+import { rangeOf } from '../../kv/access/permissions.ts';
 import { MachineService } from '../../service/machine-service.test-support.ts';
+import type { Cursor } from '../../service/watch/pages.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
 import { ChangeSummaries } from './change-summaries.ts';
 import { fill } from './http.test-support.ts';
 
-test('streams that want to know the same at about the same time share a summary', () => {
-  const service = new MachineService();
+test('streams with the same query at about the same time share a summary', () => {
   const clock = new ManualClock();
-  const summaries = new ChangeSummaries(new KvReader(service.machine, clock), clock, () => service.stampMs);
-  const all = { number: 1, isWhole: true, has: () => true } as unknown as ReadScope;
-  const some = { number: 7, isWhole: false, has: (key: string) => key !== 'secret' } as unknown as ReadScope;
-  const query = { prefixes: [''], values: undefined, newest: 5, ago: false };
+  const service = new MachineService(clock);
+  const summaries = new ChangeSummaries(clock, () => service.stampMs);
+  const all = { number: 1, isWhole: true, has: (_key: string) => true };
+  const some = { number: 7, isWhole: false, has: (key: string) => key !== 'secret' };
+  const read = (prefix = '', scope = all) => {
+    const cursor = { hub: { machine: service.machine }, ranges: [rangeOf(prefix)], scope, next: 1 };
+    const page = summaries.read(cursor as unknown as Cursor, { values: undefined, newest: 5, ago: false });
+    assert(page !== 'compacted');
+    return page;
+  };
+  assert(read().isEmpty);
   fill(service, ['secret', 'open']);
-  const first = summaries.since(1, query, all);
-  fill(service, ['later']);
-  assert.equal(summaries.since(1, query, all), first);
-  assert.notEqual(summaries.since(1, { ...query, prefixes: ['o'] }, all), first);
-  const part = summaries.since(1, query, some);
-  assert.ok(part !== 'compacted' && !part.text.toString().includes('secret'));
-  assert.match(part.text.toString(), /^id: 3-7\nevent: summary\ndata: \{"prefix":"","changes":2,/);
+  assert.equal(read().next, 3, 'a page from before the first change is not reused');
   clock.advance(50);
-  assert.match(String((summaries.since(1, query, all) as { text: Buffer }).text), /"changes":3,/);
+  const first = read();
+  fill(service, ['later']);
+  assert.equal(read(), first);
+  assert.notEqual(read('o'), first);
+  const part = read('', some).text.toString();
+  assert(!part.includes('secret'));
+  assert.match(part, /^id: 3-7\nevent: summary\ndata: \{"prefix":"","changes":2,/);
+  clock.advance(50);
+  assert.match(read().text.toString(), /"changes":3,/);
 });

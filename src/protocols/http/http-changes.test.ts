@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
+import { limits } from '../../base/limits.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { rangeOf } from '../../kv/access/permissions.ts';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { bothWays as test } from '../../listeners/threads/both-ways.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
@@ -270,7 +272,6 @@ test('no stream is kept for a client who has left before it was known who he is'
   const asked = new Promise<Parameters<typeof enter>>((resolve) => {
     store.gate.enter = (...call) => resolve(call);
   });
-  const subscribe = t.mock.method(store.service.reads.feed, 'subscribe');
   const client = new RawClient(listener.port);
   client.send(head('GET', '/v1/changes', `Authorization: Basic ${btoa('ada:secret')}`));
   const [principal, credentials, deadlineMs, done] = await asked;
@@ -278,7 +279,7 @@ test('no stream is kept for a client who has left before it was known who he is'
   while (admission.connections > 0) await new Promise(setImmediate);
   done(await new Promise((resolve) => enter(principal, credentials, deadlineMs, resolve)));
   await new Promise((resolve) => store.service.readBarrier(deadlineMs, resolve));
-  assert.equal(subscribe.mock.callCount(), 0);
+  assert.equal(store.service.watch.count, 0);
 });
 
 test('a client that does not read holds little, and is cut off', async (t) => {
@@ -369,4 +370,28 @@ test('idle streams hear that the server lives, and end when it stops', async (t)
   const stopped = new Promise<void>((resolve) => listener.stop(resolve));
   await Promise.all(clients.map(({ closed }) => closed));
   await stopped;
+});
+
+test('an idle stream gets a new id after many other changes', async (t) => {
+  const { listener, service } = await start(t);
+  const client = new RawClient(listener.port);
+  t.after(() => client.socket.destroy());
+  client.send(head('GET', '/v1/changes?prefix=idle'));
+  await client.expect(/id: 0\n\n/);
+  fill(
+    service,
+    Array.from({ length: 5_000 }, (_, i) => `other/${i}`),
+  );
+  await client.expect(/id: 5000\n\n/);
+});
+
+test('each prefix of a stream counts toward the limit of the server', async (t) => {
+  const { ask, follow, service } = await open(t);
+  for (let i = 2; i < limits.watchesMax; i++)
+    service.watch.onNextChange(service.self, rangeOf('idle'), 0, () => undefined);
+  const refused = await ask('GET', '/v1/changes?prefix=a&prefix=b&prefix=c');
+  assert.deepEqual([refused.status, /too many watches/.test(await refused.text())], [503, true]);
+  assert.equal((await ask('HEAD', '/v1/changes')).status, 200);
+  await follow('?prefix=a&prefix=b');
+  assert.equal(service.watch.count, limits.watchesMax);
 });

@@ -1,6 +1,6 @@
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KeyChange } from '../../kv/history/changes.ts';
-import { noHistory } from '../../service/watching.ts';
+import { noHistory } from '../../service/watch/watch.ts';
 import { valuesField } from './http-fields.ts';
 import { checkKey, type HttpKeys, type HttpKeysOptions } from './http-keys.ts';
 import { invalid, limitOf } from './http-key-requests.ts';

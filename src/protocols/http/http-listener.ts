@@ -11,20 +11,14 @@ import type { HttpRoute } from './http-route.ts';
 import { HttpRouter } from './http-router.ts';
 import { lockRoutes } from './http-lock-routes.ts';
 import { loginRoutes } from './http-login-routes.ts';
-import type { KeyTurns } from '../../service/key-turns.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import type { ClientPort, ClientStream } from '../../listeners/client-port.ts';
 import type { Http1Request } from '../../listeners/http1/http1-request.ts';
 import { clientPort, deaf, stoppingMsMax } from '../../listeners/socket-listener.ts';
-import type { WatchHub } from '../../service/watch-hub.ts';
 import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
 import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
 
 export interface HttpListenerOptions extends HttpKeysOptions, HttpConnectionSetup {
-  readonly reads: KvReads;
-  readonly hub: WatchHub;
-  readonly turns: KeyTurns;
   readonly logger: Logger;
   /** 0: any free one. */
   readonly port: number;

@@ -1,7 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type { KeyTurns, Waiter } from '../../service/key-turns.ts';
 import type {
   KvService,
   ReadOutcome,
@@ -10,14 +9,11 @@ import type {
   WriteResult,
   WriteTerms,
 } from '../../service/kv-service.ts';
-import type { WatchHub } from '../../service/watch-hub.ts';
 import { failureOf } from '../../wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
 export interface HttpLocksOptions {
   readonly service: KvService;
-  readonly hub: WatchHub;
-  readonly turns: KeyTurns;
   readonly clock: Clock;
   readonly keyBytesMax: number;
   readonly requestTimeoutMs: number;
@@ -163,7 +159,8 @@ class Acquiring {
   readonly #query: LockQuery;
   readonly #exchange: HttpExchange;
   readonly #endMs: number;
-  readonly #waiter: Waiter;
+  readonly #sinceMs: number;
+  #cancelWait: (() => void) | null = null;
   #patience: Timer | null = null;
 
   constructor(locks: HttpLocks, options: HttpLocksOptions, query: LockQuery, exchange: HttpExchange) {
@@ -171,16 +168,8 @@ class Acquiring {
     this.#options = options;
     this.#query = query;
     this.#exchange = exchange;
-    this.#endMs = options.clock.monotonicMs() + query.waitMs;
-    this.#waiter = {
-      key: query.key,
-      who: exchange.principal,
-      sinceMs: options.clock.monotonicMs(),
-      tell: () => {
-        this.#patience?.cancel();
-        this.#grant();
-      },
-    };
+    this.#sinceMs = options.clock.monotonicMs();
+    this.#endMs = this.#sinceMs + query.waitMs;
   }
 
   begin(): void {
@@ -229,27 +218,30 @@ class Acquiring {
 
   /** Waits until the key is gone, and those who came before have had their turn. */
   #wait(): void {
-    const { service, hub, turns, clock } = this.#options;
+    const { service, clock } = this.#options;
     const { principal } = this.#exchange;
     const leftMs = this.#endMs - clock.monotonicMs();
     if (this.#exchange.isOver) return;
     if (leftMs <= 0) return this.#fail(held());
     this.#exchange.takesLong();
     this.#patience = clock.setTimer(leftMs, () => this.#fail(held()));
-    service.readBarrier(this.#endMs, (outcome) => {
-      if (this.#exchange.isOver) return;
-      const refusal = outcome.ok
-        ? (service.check(principal, { ...BEFORE_WRITE, type: 'keys', keys: [this.#query.key] }) ??
-          hub.refusal())
-        : outcome.error;
-      if (refusal === null) turns.add(this.#waiter);
-      else this.#fail(refusal);
+    const request = {
+      principal,
+      key: this.#query.key,
+      access: BEFORE_WRITE,
+      sinceMs: this.#sinceMs,
+      deadlineMs: this.#endMs,
+    };
+    this.#cancelWait = service.watch.waitForLock(request, (refusal) => {
+      this.#patience?.cancel();
+      if (refusal !== null) this.#fail(refusal);
+      else if (!this.#exchange.isOver) this.#grant();
     });
   }
 
   #stopWaiting(): void {
     this.#patience?.cancel();
-    this.#options.turns.remove(this.#waiter);
+    this.#cancelWait?.();
   }
 
   #fail(error: KvraftError): void {

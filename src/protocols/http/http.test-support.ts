@@ -12,8 +12,6 @@ import { HttpHosts } from './http-hosts.ts';
 import { HttpListener } from './http-listener.ts';
 import { LoginCookie } from './http-login-cookie.ts';
 import { route } from './http-route.ts';
-import { KeyTurns } from '../../service/key-turns.ts';
-import { WatchHub } from '../../service/watch-hub.ts';
 import { threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
 import { MachineService } from '../../service/machine-service.test-support.ts';
 import { ManualClock } from '../text/connection.test-support.ts';
@@ -55,13 +53,8 @@ export async function start(t: TestContext, options: Options = {}): Promise<Runn
     connectionsMax,
     ...(inFlightBytesMax === undefined ? {} : { inFlightBytesMax }),
   });
-  const { reads } = store?.service ?? service;
-  const hub = new WatchHub(reads, clock);
   const listener = new HttpListener({
     service: store?.service ?? service,
-    reads,
-    hub,
-    turns: new KeyTurns({ reads, clock, hub }),
     cookie: new LoginCookie(() => clusterId),
     clock,
     logger: silentLogger,

@@ -19,11 +19,11 @@ import { decodeRequest } from './wire/rpc-requests.ts';
 import { longAnswerBytes, type ConnectedClient } from '../../listeners/admission.ts';
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
-import { RpcExecution, type RpcExecutionSetup } from './rpc-execution.ts';
-import type { RpcExecutionHost } from './rpc-call.ts';
+import { RpcExecution } from './rpc-execution.ts';
+import type { RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 
 /** What the RPC connections of one server have in common. */
-export interface RpcConnectionSetup extends RpcExecutionSetup {
+export interface RpcConnectionSetup extends RpcServiceOptions {
   /** Connections whose clients are to be told where the servers are. */
   readonly followers: Set<RpcConnection>;
 }

@@ -13,8 +13,6 @@ import { RpcBackups } from './rpc-backups.ts';
 import { RpcReads } from './rpc-reads.ts';
 import { restore } from './rpc-restores.ts';
 import { RpcResults } from './rpc-results.ts';
-import type { KeyTurns } from '../../service/key-turns.ts';
-import type { WatchHub } from '../../service/watch-hub.ts';
 import { RpcWatches } from './rpc-watches.ts';
 import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../service/kv-service.ts';
 
@@ -23,11 +21,6 @@ import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../se
  * has under way for no longer has an exact outcome.
  */
 const SPARED_PART = 1 / 30;
-
-export interface RpcExecutionSetup extends RpcServiceOptions {
-  readonly watchHub: WatchHub;
-  readonly turns: KeyTurns;
-}
 
 /**
  * Whether a request is answered whoever sends it. What others need beside a name is looked at where they are executed: batches by the
@@ -68,7 +61,7 @@ export const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
  * between requests under way at once there is no order. The order of writes is their session's business.
  */
 export class RpcExecution {
-  readonly #setup: RpcExecutionSetup;
+  readonly #setup: RpcServiceOptions;
   readonly #host: RpcExecutionHost;
   readonly principal: Principal;
   readonly #reads: RpcReads;
@@ -77,7 +70,7 @@ export class RpcExecution {
   readonly #results: RpcResults;
   #underWay = 0;
 
-  constructor(setup: RpcExecutionSetup, host: RpcExecutionHost, peer?: Peer) {
+  constructor(setup: RpcServiceOptions, host: RpcExecutionHost, peer?: Peer) {
     this.#setup = setup;
     this.#host = host;
     this.principal = setup.service.gate.principal(peer);

@@ -1,7 +1,5 @@
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
 import { RpcConnection, type RpcConnectionSetup } from './rpc-connection.ts';
-import { KeyTurns } from '../../service/key-turns.ts';
-import { WatchHub } from '../../service/watch-hub.ts';
 import type { RpcServiceOptions } from './rpc-call.ts';
 
 /** A connection that counts until it is released. */
@@ -18,33 +16,12 @@ export class RpcService {
   readonly #followers = new Set<RpcConnection>();
 
   constructor(options: RpcServiceOptions) {
-    const {
-      service: { reads },
-      clock,
-    } = options;
-    const hub = new WatchHub(reads, clock);
-    this.#setup = {
-      ...options,
-      watchHub: hub,
-      turns: new KeyTurns({ reads, clock, hub }),
-      followers: this.#followers,
-    };
-  }
-
-  /** Who waits for changes, and for locks, whatever protocol he speaks. */
-  get waiting(): { readonly hub: WatchHub; readonly turns: KeyTurns } {
-    const { watchHub: hub, turns } = this.#setup;
-    return { hub, turns };
+    this.#setup = { ...options, followers: this.#followers };
   }
 
   /** Servers have come, gone or moved: clients are told that are connected. */
   serversChanged(): void {
     for (const connection of this.#followers) connection.tellServers();
-  }
-
-  /** Clients of this server that wait for a lock. */
-  waitersFor(key: string): ReturnType<KeyTurns['waitersFor']> {
-    return this.#setup.turns.waitersFor(key);
   }
 
   /** Serves a connection that comes through no listener; null when there is no room for it. */

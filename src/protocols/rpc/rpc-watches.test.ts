@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
+import { AccessScript } from '../../kv/access/access-script.test-support.ts';
 import { decodeReply, parseReply, type RpcWatchPage } from './wire/rpc-replies.ts';
 import { encodeRequest, type Op } from './wire/rpc-requests.ts';
 import { MIB, RpcBench, set, type RpcTestClient } from './connection.test-support.ts';
@@ -25,8 +26,13 @@ test('however many watches begin at versions of their own, a turn reads few chan
     write(bench, client, ops);
   }
   const { machine } = bench.replicator;
-  const changes = machine.changes.bind(machine);
+  const [changes, changedKeys] = [machine.changes.bind(machine), machine.changedKeys.bind(machine)];
   let read = 0;
+  machine.changedKeys = (...query) => {
+    const keys = changedKeys(...query);
+    read += keys.length;
+    return keys;
+  };
   machine.changes = (...query) => {
     const events = changes(...query);
     read += events.length;
@@ -43,9 +49,15 @@ test('however many watches begin at versions of their own, a turn reads few chan
     readBefore = read;
     bench.clock.advance(0);
   }
-  assert(read < 6 * machine.version, `${read} changes were read`);
+  assert(read < 2 * machine.version, `${read} changes were read`);
   bench.clock.monotonicMs = () => 0;
-  assert.equal(client.stream.payloads.length, 0);
+  const pages = client.stream.payloads.splice(0).map(pageOf);
+  assert.deepEqual(
+    pages,
+    Array.from({ length: watches }, () => ({ next: machine.version + 1, events: [] })),
+    'all got progress',
+  );
+  for (const { next } of pages) client.ask({ type: 'watch', prefix: 'other', from: next });
   client.batch([set('other')]);
   for (let turn = 0; turn < 20; turn++) bench.answer();
   assert.equal(client.stream.payloads.length, 1 + watches, 'all have seen the rest');
@@ -311,6 +323,29 @@ test('a server that is behind what a watch has seen elsewhere finds out before i
   write(bench, writer, [set('k')]);
   const { next, events } = pageOf(client.take());
   assert.deepEqual([next, events.map(({ version }) => version)], [5, [4]]);
+});
+
+test('a watch counts against a rate quota when it starts, and not for each page', () => {
+  const bench = new RpcBench();
+  const [writer, client] = [bench.welcomed(), bench.welcomed()];
+  new AccessScript(bench.replicator.machine).change({ action: 'set-quota', prefix: 'a/', requests: 1 });
+  client.ask({ type: 'watch', prefix: '', from: 0 });
+  bench.answer();
+  let { next } = pageOf(client.take());
+  for (let i = 0; i < 3; i++) {
+    client.ask({ type: 'watch', prefix: '', from: next });
+    write(bench, writer, [set('b')]);
+    ({ next } = pageOf(client.take()));
+  }
+  for (const request of [
+    { prefix: '', from: next - 1 },
+    { prefix: 'a/', from: next },
+    { prefix: 'a/', from: 0 },
+  ]) {
+    client.ask({ type: 'watch', ...request });
+    bench.answer();
+    assert.equal(client.takeCode(), 'QUOTA_EXCEEDED');
+  }
 });
 
 test('a prefix that no key can have is refused, and takes nothing', () => {

@@ -1,191 +1,160 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
+import { rangeOf } from '../../kv/access/permissions.ts';
 import type { ChangeEvent } from '../../kv/change-event.ts';
-import { rpcLimits } from './wire/rpc-limits.ts';
-import { encodeReply, type RpcEvent } from './wire/rpc-replies.ts';
-import type { WatchRequest } from './wire/rpc-requests.ts';
-import { bytesOf, everyChange } from '../../service/every-change.ts';
-import { ReadScope } from '../../service/access/read-scope.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import type { KvReads } from '../../service/kv-reader.ts';
+import type { KvService } from '../../service/kv-service.ts';
+import { bytesOf, readChanges, type ChangePage } from '../../service/watch/pages.ts';
+import type { Watch } from '../../service/watch/watch.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import { oldRecordOf, recordOf } from './rpc-records.ts';
-import type { KeyTurns, Waiter } from '../../service/key-turns.ts';
-import type { WatchHub } from '../../service/watch-hub.ts';
-import { Watching, type WatchingParts } from '../../service/watching.ts';
-import type { KvService } from '../../service/kv-service.ts';
+import { rpcLimits } from './wire/rpc-limits.ts';
+import { encodeReply, type RpcEvent, type RpcWatchPage } from './wire/rpc-replies.ts';
+import type { WatchRequest } from './wire/rpc-requests.ts';
 
-/** Of one answer: more would hold up everybody else while they are encoded. */
-const EVENTS_MAX = 1_024;
+/** Encoding more events at once would delay other requests. */
+const PAGE_LIMITS = { changesMax: 1_024, bytesMax: rpcLimits.pageBytesMax };
 
-/** What the connections of a server have in common. */
-interface WatchesSetup {
-  readonly service: KvService;
-  readonly watchHub: WatchHub;
-  readonly turns: KeyTurns;
-  readonly clock: Clock;
-}
-
-/**
- * What one connection waits for. Each watch is answered once there is something to tell, and none while the client does not take
- * the answers that it has; who waits for a lock is answered when it is his turn.
- */
+/** The `watch` and `turn` requests of one connection. Each is a long poll with one reply. */
 export class RpcWatches {
-  readonly #backend: KvService;
+  readonly #service: KvService;
   readonly #clock: Clock;
-  readonly #parts: WatchingParts;
-  readonly #turns: KeyTurns;
   readonly #host: RpcExecutionHost;
   readonly #principal: Principal;
-  readonly #waiting = new Map<number, { fail(error: KvraftError): void }>();
-  /** For want of room, they were not told of changes. */
-  readonly #behind = new Set<Watching>();
+  /** By request id. */
+  readonly #waiting = new Map<number, { readonly call: RpcCall; close(): void }>();
+  readonly #blocked = new Set<Watch<ChangePage>>();
+  /** How many replies named each position that no request has continued from yet. Such a request is not a new watch. */
+  readonly #positions = new Map<string, number>();
 
   constructor(
-    { service: backend, clock, watchHub, turns }: WatchesSetup,
+    { service, clock }: { service: KvService; clock: Clock },
     host: RpcExecutionHost,
     principal: Principal,
   ) {
-    this.#backend = backend;
+    this.#service = service;
     this.#clock = clock;
-    this.#parts = {
-      reads: backend.reads,
-      hub: watchHub,
-      check: (principal, request) => backend.check(principal, request),
-      readBarrier: (deadlineMs, done) => backend.readBarrier(deadlineMs, done),
-    };
-    this.#turns = turns;
     this.#host = host;
     this.#principal = principal;
   }
 
   start(call: RpcCall, request: WatchRequest): void {
-    if (request.from === 0) return this.#startNow(call, request);
-    if (!this.#hasPlaceFor(call)) return;
-    const end = (): void => {
-      watching.end();
-      this.#waiting.delete(call.id);
-      this.#behind.delete(watching);
-    };
-    const fail = (error: KvraftError): void => {
-      end();
-      call.fail(error);
-    };
     const { prefix, from, scope, previous: withPrevious = false } = request;
-    const limits = { changesMax: EVENTS_MAX, bytesMax: rpcLimits.pageBytesMax };
-    const watched = { principal: this.#principal, prefixes: [prefix], from, scope };
-    const parts = { ...this.#parts, withPrevious };
-    const watching = new Watching(parts, watched, everyChange(parts, watched, limits), {
-      deadlineMs: () => call.deadlineMs,
-      hasCapacity: () => this.#host.hasCapacity(),
-      postponed: () => this.#behind.add(watching),
-      tell: ({ changes }) => {
-        const [first] = changes;
-        if (first !== undefined && bytesOf(first) > rpcLimits.readBytesMax) return fail(tooLong(first));
-        end();
-        const { reads } = this.#backend;
-        const logTimeMs = this.#backend.logTimeMs;
-        const events = changes.map((change) => eventOf(change, logTimeMs, reads));
-        const page = { next: watching.next, events, ...sightFor(request, watching.scope) };
-        call.answer(encodeReply.watch(call.id, page));
-      },
-      fail,
-    });
-    this.#waiting.set(call.id, { fail });
-    watching.start();
-  }
-
-  /** Answers once there is no such key, and those who came before have been told. */
-  startTurn(call: RpcCall, key: string): void {
-    if (!this.#hasPlaceFor(call)) return;
-    const end = (): void => {
-      this.#waiting.delete(call.id);
-      this.#turns.remove(waiter);
-    };
-    const fail = (error: KvraftError): void => {
-      end();
-      call.fail(error);
-    };
-    const waiter: Waiter = {
-      key,
-      who: this.#principal,
-      sinceMs: this.#clock.monotonicMs(),
-      tell: () => {
-        end();
-        call.answer(encodeReply.done(call.id));
-      },
-    };
-    const waiting = { fail };
-    this.#waiting.set(call.id, waiting);
-    this.#backend.readBarrier(call.deadlineMs, (outcome) => {
-      if (this.#waiting.get(call.id) !== waiting) return;
-      const refusal = outcome.ok
-        ? this.#backend.check(this.#principal, { type: 'keys', keys: [key], isStep: true })
-        : outcome.error;
-      if (refusal === null) this.#turns.add(waiter);
-      else fail(refusal);
-    });
-  }
-
-  /** If not, the call was refused. */
-  #hasPlaceFor(call: RpcCall): boolean {
-    if (this.#waiting.size >= rpcLimits.watchesMax || this.#waiting.has(call.id)) {
-      // Not retryable: those that wait may do so for ever.
-      const message = `this client waits for ${this.#waiting.size} watches, locks and elections already: share them, or open another client`;
-      call.fail(new KvraftError('OVERLOADED', message));
-      return false;
+    const principal = this.#principal;
+    if (from === 0) {
+      return this.#service.watch.position(principal, rangeOf(prefix), call.deadlineMs, (position) =>
+        position instanceof KvraftError
+          ? call.fail(position)
+          : this.#answer(call, request, { ...position, events: [] }),
+      );
     }
-    const refusal = this.#parts.hub.refusal();
-    if (refusal !== null) call.fail(refusal);
-    return refusal === null;
+    if (!this.#accepts(call)) return;
+    const isResumed = this.#takePosition(prefix, from);
+    const opened = this.#service.watch.open<ChangePage>(
+      { principal, ranges: [rangeOf(prefix)], from, scope, isResumed, withPrevious, wantsProgress: true },
+      {
+        read: (cursor) => readChanges(cursor, PAGE_LIMITS),
+        hasCapacity: () => this.#host.hasCapacity(),
+        blocked: () => this.#blocked.add(watch),
+        deliver: ({ changes, next }) => {
+          const [first] = changes;
+          if (first !== undefined && bytesOf(first) > rpcLimits.readBytesMax)
+            return this.#fail(call.id, tooLarge(first));
+          this.#end(call.id);
+          const events = changes.map((change) => eventOf(change, this.#service));
+          this.#answer(call, request, { next, events, scope: watch.scope.number });
+        },
+        fail: (error) => this.#fail(call.id, error),
+      },
+    );
+    if (opened instanceof KvraftError) return call.fail(opened);
+    const watch: Watch<ChangePage> = opened;
+    const close = (): void => {
+      watch.close();
+      this.#blocked.delete(watch);
+    };
+    this.#waiting.set(call.id, { call, close });
+  }
+
+  startTurn(call: RpcCall, key: string): void {
+    if (!this.#accepts(call)) return;
+    const { id, deadlineMs } = call;
+    const request = { principal: this.#principal, key, sinceMs: this.#clock.monotonicMs(), deadlineMs };
+    const close = this.#service.watch.waitForLock(request, (refusal) => {
+      if (refusal !== null) return this.#fail(id, refusal);
+      this.#end(id);
+      call.answer(encodeReply.done(id));
+    });
+    this.#waiting.set(id, { call, close });
   }
 
   onCapacity(): void {
-    for (const watching of this.#behind) watching.tryAgain();
-    this.#behind.clear();
+    for (const watch of this.#blocked) watch.resume();
+    this.#blocked.clear();
   }
 
   cancel(id: number): void {
-    this.#waiting.get(id)?.fail(new KvraftError('ABORTED', 'the client does not want to know any more'));
+    this.#fail(id, new KvraftError('ABORTED', 'the client cancelled the request'));
   }
 
   stop(): void {
-    for (const waiting of this.#waiting.values()) {
-      waiting.fail(new KvraftError('STOPPED', 'the connection is about to end', { retryable: true }));
-    }
+    for (const id of this.#waiting.keys())
+      this.#fail(id, new KvraftError('STOPPED', 'the connection is closing', { retryable: true }));
   }
 
-  /** Answers at once, from which version on changes are to come. */
-  #startNow(call: RpcCall, request: WatchRequest): void {
-    this.#backend.readBarrier(call.deadlineMs, (outcome) => {
-      const scope = new ReadScope(this.#principal, [request.prefix]);
-      const refusal = outcome.ok ? scope.refusal() : outcome.error;
-      if (refusal !== null) return call.fail(refusal);
-      const next = this.#backend.reads.version + 1;
-      call.answer(encodeReply.watch(call.id, { next, events: [], ...sightFor(request, scope.number) }));
-    });
+  /** Fails the call if the connection is at its limit. */
+  #accepts(call: RpcCall): boolean {
+    if (this.#waiting.size < rpcLimits.watchesMax && !this.#waiting.has(call.id)) return true;
+    // Not retryable: the other requests can wait indefinitely.
+    const message = `this client already waits for ${this.#waiting.size} watches, locks and elections: share them, or open another client`;
+    call.fail(new KvraftError('OVERLOADED', message));
+    return false;
+  }
+
+  #answer(call: RpcCall, request: WatchRequest, { scope, ...page }: Required<RpcWatchPage>): void {
+    const name = this.#nameOf(request.prefix, page.next);
+    this.#positions.set(name, (this.#positions.get(name) ?? 0) + 1);
+    // A client does not report that it has closed a watch between two requests.
+    const [oldest = ''] = this.#positions.size > rpcLimits.watchesMax ? this.#positions.keys() : [];
+    this.#positions.delete(oldest);
+    // Clients of release 1 cannot decode `scope`.
+    call.answer(encodeReply.watch(call.id, request.scope === undefined ? page : { ...page, scope }));
+  }
+
+  #takePosition(prefix: string, from: number): boolean {
+    const name = this.#nameOf(prefix, from);
+    const count = this.#positions.get(name) ?? 0;
+    if (count > 1) this.#positions.set(name, count - 1);
+    else this.#positions.delete(name);
+    return count > 0;
+  }
+
+  #nameOf(prefix: string, version: number): string {
+    return `${this.#principal.userId}/${version}/${prefix}`;
+  }
+
+  #end(id: number): void {
+    this.#waiting.get(id)?.close();
+    this.#waiting.delete(id);
+  }
+
+  #fail(id: number, error: KvraftError): void {
+    const call = this.#waiting.get(id)?.call;
+    this.#end(id);
+    call?.fail(error);
   }
 }
 
-/** Clients of the first release cannot read it. */
-const sightFor = (request: WatchRequest, scope: number): { readonly scope?: number } =>
-  request.scope === undefined ? {} : { scope };
-
-const eventOf = (
-  { version, type, key, record, previous }: ChangeEvent,
-  logTimeMs: number,
-  reads: KvReads,
-): RpcEvent => ({
+const eventOf = ({ version, type, key, record, previous }: ChangeEvent, service: KvService): RpcEvent => ({
   version,
   type,
   key,
-  record: record === null ? null : recordOf(record, logTimeMs, reads),
+  record: record === null ? null : recordOf(record, service.logTimeMs, service.store),
   ...(previous !== undefined && type !== 'flush' && { previous: previous && oldRecordOf(previous) }),
 });
 
-/** Two of the longest values have no place in one frame. */
-const tooLong = ({ version, key }: ChangeEvent): KvraftError =>
+const tooLarge = ({ version, key }: ChangeEvent): KvraftError =>
   new KvraftError(
     'TOO_LARGE',
-    `change ${version} of ${JSON.stringify(key)} and what was there before are too long to be told together: watch on from version ${version + 1}`,
+    `change ${version} of ${JSON.stringify(key)} and the previous value do not fit in one reply: continue the watch from version ${version + 1}`,
   );

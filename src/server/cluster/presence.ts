@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { LeaseHolders } from '../../service/access/lease-holders.ts';
 import type { Admission } from '../../listeners/admission.ts';
-import type { RpcService } from '../../protocols/rpc/rpc-service.ts';
+import type { Watches } from '../../service/watch/watches.ts';
 
 /** Asks a server which of its clients wait for these keys, and which hold these leases and sessions. */
 export interface PresenceQuestion {
@@ -34,7 +34,7 @@ export interface PresenceParts {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly admission: Pick<Admission, 'clients'>;
   readonly leaseHolders: Pick<LeaseHolders, 'get'>;
-  readonly rpc: Pick<RpcService, 'waitersFor'>;
+  readonly watches: Pick<Watches, 'waitersFor'>;
 }
 
 /** The connections of this server with a number above `after`, in order. */
@@ -60,7 +60,7 @@ export function clientsOf(
 }
 
 export function presenceOf(
-  { clock, admission, leaseHolders, rpc }: PresenceParts,
+  { clock, admission, leaseHolders, watches }: PresenceParts,
   question: PresenceQuestion,
 ): Presence {
   const nowMs = clock.monotonicMs();
@@ -68,8 +68,8 @@ export function presenceOf(
   const sessions = new Set(question.sessions);
   return {
     waiting: question.keys.flatMap((key) =>
-      rpc.waitersFor(key).map(({ who, sinceMs }) => {
-        return { key, user: who.user, address: who.peer.address, agoMs: agoMs(sinceMs) };
+      watches.waitersFor(key).map(({ principal, sinceMs }) => {
+        return { key, user: principal.user, address: principal.peer.address, agoMs: agoMs(sinceMs) };
       }),
     ),
     leases: question.leases.flatMap((lease) => {

@@ -7,8 +7,6 @@ import { nodeClock } from '../../base/node-clock.ts';
 import type { Prng } from '../../base/prng.ts';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { Admission } from '../../listeners/admission.ts';
-import { KeyTurns } from '../../service/key-turns.ts';
-import { WatchHub } from '../../service/watch-hub.ts';
 import { HttpHosts } from '../../protocols/http/http-hosts.ts';
 import { HttpListener } from '../../protocols/http/http-listener.ts';
 import { LoginCookie } from '../../protocols/http/http-login-cookie.ts';
@@ -147,13 +145,10 @@ class Bench {
 
   constructor() {
     const { store } = this;
-    const { reads } = store.service;
     store.machine.upgrade(2, store.logTimeMs);
-    const hub = new WatchHub(reads, nodeClock);
     this.listener = new HttpListener({
-      ...{ service: store.service, reads, hub, clock: nodeClock, logger: silentLogger },
+      ...{ service: store.service, clock: nodeClock, logger: silentLogger },
       cookie: new LoginCookie(() => 'a1b2c3d4e5f60718'),
-      turns: new KeyTurns({ reads, clock: nodeClock, hub }),
       admission: new Admission({ clock: nodeClock }),
       ...{ port: 0, host: '127.0.0.1', requestTimeoutMs: patienceMs, routes: [] },
       ...{ keyBytesMax: limits.keyBytesMax, valueBytesMax: 1_000, hosts: new HttpHosts(() => []) },
@@ -219,7 +214,7 @@ export const httpProtocol: FuzzProtocol = {
     assert(!received.includes(seeds['secrets/a']), `what nobody may see was told to ${told}`);
     for (const [key, value] of Object.entries(seeds))
       assert(store.valueOf(key) === value, `${key} was changed by ${told}`);
-    const { entries } = store.service.reads.range({ start: '', end: null, limit: 1_000, bytesMax: Infinity });
+    const { entries } = store.machine.range({ start: '', end: null, limit: 1_000, bytesMax: Infinity });
     const others = entries.filter(({ key }) => !key.startsWith('app/') && !Object.hasOwn(seeds, key));
     assert(others.length === 0, `${others[0]?.key} was made by ${told}`);
   },

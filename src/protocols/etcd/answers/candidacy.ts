@@ -1,4 +1,6 @@
+import { KvraftError } from '../../../base/errors.ts';
 import { prefixEnd } from '../../../kv/range.ts';
+import { oneKey, type KeyRange } from '../../../kv/transactions/transaction.ts';
 import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';
@@ -14,7 +16,6 @@ import {
   type TxnResponse,
 } from '../wire/messages/kv.ts';
 import { type Asked, failure, filled, within, write } from './calling.ts';
-import type { KeyChanges } from './key-changes.ts';
 
 export type Kv = Draft<ValueOf<typeof KeyValue>>;
 type RangeOptions = Partial<ValueOf<typeof RangeRequest>>;
@@ -54,12 +55,10 @@ const below = (name: string): RangeOptions => ({
 export class Candidacy {
   readonly #kv: Required<Answers<'etcdserverpb.KV'>>;
   readonly #backend: EtcdBackend;
-  readonly #changes: KeyChanges;
 
-  constructor(kv: Required<Answers<'etcdserverpb.KV'>>, backend: EtcdBackend, changes: KeyChanges) {
+  constructor(kv: Required<Answers<'etcdserverpb.KV'>>, backend: EtcdBackend) {
     this.#kv = kv;
     this.#backend = backend;
-    this.#changes = changes;
   }
 
   /** Calls back when nobody is before the candidate. If the call is abandoned until then, he is none any more. */
@@ -95,9 +94,12 @@ export class Candidacy {
     this.#range({ ...below(name), ...order, serializable: isLocal }, call, done);
   }
 
-  /** Calls back once when a key below the name has changed; the returned function ends it. */
-  onceChanged(name: string, changed: () => void): () => void {
-    return this.#changes.once(`${name}/`, changed);
+  /** Calls back once when the range has changed after a version, or fails the call. Returns a function that cancels the wait. */
+  onceChanged(range: KeyRange, version: number, call: Asked, changed: () => void): () => void {
+    const watch = this.#backend.service.watch.onNextChange(call.principal, range, version + 1, changed);
+    if (!(watch instanceof KvraftError)) return () => watch.close();
+    call.fail(watch);
+    return () => undefined;
   }
 
   #enter({ name, lease, value }: Candidate, call: Waiting, done: (standing: Standing) => void): void {
@@ -141,10 +143,11 @@ export class Candidacy {
     const before = { ...below(name), ...order, max_create_revision: standing.revision - 1 };
     const own = { key: bytesOf(standing.key), serializable: true };
     const look = (): void => {
+      const { version } = this.#backend.service.store;
       this.#range(before, asked, (last) => {
         if (isOver) return;
         if (last?.key === undefined) this.#range(own, asked, enter);
-        else stopWaiting = this.#changes.once(textOf(last.key), look);
+        else stopWaiting = this.onceChanged(oneKey(textOf(last.key)), version, asked, look);
       });
     };
     const enter = (own: Kv | undefined): void => {

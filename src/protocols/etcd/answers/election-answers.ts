@@ -1,4 +1,5 @@
 import type { KvraftError } from '../../../base/errors.ts';
+import { rangeOf } from '../../../kv/access/permissions.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';
@@ -14,7 +15,7 @@ const standingOf = ({ key, lease, rev }: ValueOf<typeof LeaderKey>): Standing =>
 });
 
 export function electionAnswers(
-  { header, clock, requestTimeoutMs }: EtcdBackend,
+  { header, service, clock, requestTimeoutMs }: EtcdBackend,
   candidacy: Candidacy,
 ): Answers<'v3electionpb.Election'> {
   return {
@@ -62,6 +63,7 @@ export function electionAnswers(
           fail: (error: EtcdError | KvraftError) => stream.fail(error),
         };
         const observed = name;
+        const { version } = service.store;
         stopWaiting();
         candidacy.first(observed, true, call, (kv) => {
           if (isOver) return;
@@ -69,7 +71,7 @@ export function electionAnswers(
           if (isNew) stream.send({ header: header(), kv });
           last = kv ?? {};
           stopWaiting();
-          stopWaiting = candidacy.onceChanged(observed, look);
+          stopWaiting = candidacy.onceChanged(rangeOf(`${observed}/`), version, call, look);
         });
       };
       const end = (): void => {

@@ -1,208 +1,212 @@
 import type { Timer } from '../../../base/clock.ts';
+import { KvraftError } from '../../../base/errors.ts';
+import type { ChangeEvent, ChangeType } from '../../../kv/change-event.ts';
 import type { KeyRange } from '../../../kv/transactions/transaction.ts';
-import type { WatchHub } from '../../../service/watch-hub.ts';
+import { readTransactions, type ChangePage } from '../../../service/watch/pages.ts';
+import type { Watch } from '../../../service/watch/watch.ts';
 import type { Receiver, Stream } from '../calls.ts';
 import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
-import { refusal } from '../etcd-error.ts';
-import { rangeOf } from '../kv/key-ranges.ts';
-import { firstOfTransaction } from '../../../service/revisions.ts';
+import { etcdErrorOf, refusal } from '../etcd-error.ts';
+import { bytesOf, rangeOf } from '../kv/key-ranges.ts';
+import { foundKeyOf, keyValueOf } from '../kv/key-values.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages/watch.ts';
-import { KeyWatch, type KeyWatchHost } from './key-watch.ts';
 
+type CreateRequest = ValueOf<typeof WatchCreateRequest>;
 type Response = Draft<ValueOf<typeof WatchResponse>>;
+type Event = NonNullable<Response['events']>[number];
 
-/** Stands for no watch, or for all of a stream. */
+/** The watch id of a response about no watch, or about all watches of the stream. */
 const NO_WATCH = -1;
-/** How often watches that have nothing to tell say how far they are, where their client wants to know. */
+/** The interval of progress notifications for idle watches with `progress_notify`. */
 const PROGRESS_MS = 5_000;
-/** Of one stream, and what an answer takes at most where the client can put it together. */
-const WATCHES_MAX = 100_000;
+const PAGE_LIMITS = { changesMax: 1_000, bytesMax: 1024 * 1024 };
+/** Of one response, if the client accepts fragments. */
 const FRAGMENT_EVENTS = 500;
 const FRAGMENT_BYTES = 1024 * 1024;
 
-/** All watches of one client's stream. */
-export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>>, KeyWatchHost {
+/** One stream of etcd's Watch service, which multiplexes watches. */
+export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
   readonly #backend: EtcdBackend;
-  readonly #hub: WatchHub;
   readonly #stream: Stream<ValueOf<typeof WatchResponse>>;
-  readonly #watches = new Map<number, KeyWatch>();
-  /** For want of room, they were not told of changes. */
-  readonly #behind = new Set<KeyWatch>();
+  readonly #watches = new Map<number, Watch<ChangePage>>();
+  readonly #blocked = new Set<Watch<ChangePage>>();
+  /** The ids of the watches with `progress_notify`, and whether each has sent a response in the current interval. */
+  readonly #hasSent = new Map<number, boolean>();
   #nextId = 0;
   #timer: Timer | null = null;
-  /** The client wants to know how far all of them are. */
-  #isAsked = false;
+  #isProgressRequested = false;
+  #isProgressScheduled = false;
 
-  constructor(backend: EtcdBackend, hub: WatchHub, stream: Stream<ValueOf<typeof WatchResponse>>) {
+  constructor(backend: EtcdBackend, stream: Stream<ValueOf<typeof WatchResponse>>) {
     this.#backend = backend;
-    this.#hub = hub;
     this.#stream = stream;
   }
 
-  // Of the client.
-
-  received({
-    create_request: create,
-    cancel_request: cancel,
-    progress_request: progress,
-  }: ValueOf<typeof WatchRequest>): void {
+  received(request: ValueOf<typeof WatchRequest>): void {
+    const { create_request: create, cancel_request: cancel, progress_request: progress } = request;
     if (create !== undefined) this.#create(create);
-    else if (cancel !== undefined) this.#cancel(cancel.watch_id);
-    else if (progress !== undefined) {
-      this.#isAsked = true;
-      this.looked();
+    else if (cancel !== undefined) {
+      if (this.#watches.has(cancel.watch_id)) this.#cancel(cancel.watch_id, {});
+    } else if (progress !== undefined) {
+      this.#isProgressRequested = true;
+      this.#answerProgress();
     }
   }
 
   ended(): void {
-    // The client has no more watches to make, and wants to be told of changes until it leaves.
+    // The watches continue after the client has closed its side.
   }
 
   abandoned(): void {
-    for (const watch of this.#watches.values()) this.#hub.remove(watch);
-    this.#watches.clear();
-    this.#behind.clear();
+    for (const id of this.#watches.keys()) this.#close(id);
+    this.#isProgressRequested = false;
     this.#timer?.cancel();
-    this.#timer = null;
   }
 
   onCapacity(): void {
-    for (const watch of this.#behind) this.#hub.add(watch);
-    this.#behind.clear();
+    for (const watch of this.#blocked) watch.resume();
+    this.#blocked.clear();
   }
 
-  // Of its watches.
-
-  get hasCapacity(): boolean {
-    return this.#stream.hasCapacity;
-  }
-
-  postponed(watch: KeyWatch): void {
-    this.#behind.add(watch);
-  }
-
-  isRefused(range: KeyRange): boolean {
-    return (
-      this.#backend.service.check(this.#stream.principal, {
-        type: 'range',
-        action: 'watch',
-        range,
-        isStep: true,
-      }) !== null
-    );
-  }
-
-  refused(watch: KeyWatch): void {
-    this.#end(watch, { cancel_reason: refusal('permissionDenied').message });
-  }
-
-  lost(watch: KeyWatch): void {
-    this.#end(watch, { compact_revision: revisionOf(this.#backend.service.reads.oldestVersion) });
-  }
-
-  send(watch: KeyWatch, events: NonNullable<Response['events']>, version: number): void {
-    const common = { header: this.#backend.header(revisionOf(version)), watch_id: watch.id };
-    if (!watch.isFragmented) return this.#stream.send({ ...common, events });
-    let part: NonNullable<Response['events']>[number][] = [];
-    let bytes = 0;
-    for (const event of events) {
-      if (part.length >= FRAGMENT_EVENTS || bytes >= FRAGMENT_BYTES) {
-        this.#stream.send({ ...common, events: part, fragment: true });
-        part = [];
-        bytes = 0;
-      }
-      part.push(event);
-      bytes += (event.kv?.value?.length ?? 0) + (event.prev_kv?.value?.length ?? 0);
-    }
-    this.#stream.send({ ...common, events: part });
-  }
-
-  /** Tells how far all watches are, if that is wanted, as soon as each has told of all that it has to: what follows has a higher revision. */
-  looked(): void {
-    if (!this.#isAsked) return;
-    for (const watch of this.#watches.values()) if (!this.#hub.isResting(watch)) return;
-    this.#isAsked = false;
-    this.#stream.send({ header: this.#backend.header(revisionOf(this.#seenThrough())), watch_id: NO_WATCH });
-  }
-
-  #create(request: ValueOf<typeof WatchCreateRequest>): void {
-    const { reads } = this.#backend.service;
+  #create(request: CreateRequest): void {
     const key = request.key.length === 0 ? Buffer.of(0) : request.key;
     const range = rangeOf({ key, range_end: request.range_end });
-    const reason = this.#faultOf(request, range);
-    if (reason !== null) {
-      this.#answer({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason: reason });
-      return;
+    while (this.#watches.has(this.#nextId)) this.#nextId++;
+    const id = request.watch_id === 0 ? this.#nextId : request.watch_id;
+    const watch = this.#invalid(request, range) ?? this.#open(id, range, request);
+    if (typeof watch === 'string' || (watch instanceof KvraftError && watch.code !== 'COMPACTED')) {
+      const reason = typeof watch === 'string' ? watch : reasonOf(watch);
+      return this.#answer({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason: reason });
     }
-    let id = request.watch_id;
-    if (id === 0) {
-      while (this.#watches.has(this.#nextId)) this.#nextId++;
-      id = this.#nextId++;
-    }
-    const { version } = reads;
-    const wanted = Math.max(1, versionOf(request.start_revision));
-    const next =
-      request.start_revision === 0
-        ? version + 1
-        : wanted > version
-          ? wanted
-          : firstOfTransaction(reads, wanted);
-    const watch = new KeyWatch(
-      id,
-      range,
-      next,
-      request,
-      { reads, hub: this.#hub, names: this.#backend.service.store },
-      this,
-    );
-    this.#watches.set(id, watch);
+    if (request.watch_id === 0) this.#nextId++;
+    if (!(watch instanceof KvraftError)) this.#watches.set(id, watch);
+    if (request.progress_notify) this.#hasSent.set(id, false);
     this.#answer({ watch_id: id, created: true });
-    if (next <= version && next < reads.oldestVersion) return this.lost(watch);
-    this.#hub.add(watch);
-    if (watch.wantsProgress) this.#tellProgressLater();
+    if (watch instanceof KvraftError) this.#failed(id, watch);
+    this.#notifyProgressLater();
   }
 
-  /** Why there can be no such watch; null: there can. */
-  #faultOf(request: ValueOf<typeof WatchCreateRequest>, range: KeyRange): string | null {
+  #invalid(request: CreateRequest, range: KeyRange): string | null {
     if (request.start_revision < 0) return refusal('compacted').message;
     if (range.end !== null && range.end <= range.start) return 'mvcc: watcher range is empty';
-    if (this.#watches.has(request.watch_id) && request.watch_id !== 0)
-      return 'mvcc: duplicate watch ID provided on the WatchStream';
-    if (this.#watches.size >= WATCHES_MAX) return refusal('tooManyRequests').message;
-    return this.isRefused(range) ? refusal('permissionDenied').message : null;
+    const isDuplicate = request.watch_id !== 0 && this.#watches.has(request.watch_id);
+    return isDuplicate ? 'mvcc: duplicate watch ID provided on the WatchStream' : null;
   }
 
-  #cancel(id: number): void {
+  #open(id: number, range: KeyRange, request: CreateRequest): Watch<ChangePage> | KvraftError {
+    const {
+      start_revision: revision,
+      filters,
+      progress_notify: wantsProgress,
+      prev_kv: withPrevKv,
+      fragment,
+    } = request;
+    const from = revision === 0 ? 0 : Math.max(1, versionOf(revision));
+    const isWanted = (type: ChangeType): boolean => !filters.includes(type === 'put' ? 'NOPUT' : 'NODELETE');
+    const semantics = { needsFullAccess: true, withPrevious: true, byTransaction: true };
+    return this.#backend.service.watch.open<ChangePage>(
+      { principal: this.#stream.principal, ranges: [range], from, wantsProgress, ...semantics },
+      {
+        read: (cursor) => readTransactions(cursor, PAGE_LIMITS, isWanted),
+        hasCapacity: () => this.#stream.hasCapacity,
+        blocked: () => this.#blocked.add(this.#watches.get(id) as Watch<ChangePage>),
+        deliver: ({ changes, next }) => {
+          if (wantsProgress) this.#hasSent.set(id, true);
+          const events = changes.map((change) => this.#eventOf(change, withPrevKv));
+          this.#send(id, events, next - 1, fragment);
+          this.#watches.get(id)?.resume();
+        },
+        fail: (error) => this.#failed(id, error),
+        waiting: () => this.#answerProgressSoon(),
+      },
+    );
+  }
+
+  #eventOf(
+    { key, record, previous, version, transaction = version }: ChangeEvent,
+    withPrevKv: boolean,
+  ): Event {
+    const names = this.#backend.service.store;
+    const before =
+      withPrevKv && previous ? { prev_kv: keyValueOf(foundKeyOf(key, previous), names) } : undefined;
+    if (record !== null) return { type: 'PUT', kv: keyValueOf(foundKeyOf(key, record), names), ...before };
+    return { type: 'DELETE', kv: { key: bytesOf(key), mod_revision: revisionOf(transaction) }, ...before };
+  }
+
+  #send(id: number, events: readonly Event[], version: number, isFragmented = false): void {
+    const common = { header: this.#backend.header(revisionOf(version)), watch_id: id };
+    let first = 0;
+    let bytes = 0;
+    for (const [i, { kv, prev_kv: before }] of isFragmented ? events.entries() : []) {
+      if (i - first >= FRAGMENT_EVENTS || bytes >= FRAGMENT_BYTES) {
+        this.#stream.send({ ...common, events: events.slice(first, i), fragment: true });
+        first = i;
+        bytes = 0;
+      }
+      bytes += (kv?.value?.length ?? 0) + (before?.value?.length ?? 0);
+    }
+    this.#stream.send({ ...common, events: events.slice(first) });
+  }
+
+  #failed(id: number, error: KvraftError): void {
+    if (error.code !== 'COMPACTED') return this.#cancel(id, { cancel_reason: reasonOf(error) });
+    this.#cancel(id, { compact_revision: revisionOf(this.#backend.service.watch.oldestTransaction) });
+  }
+
+  #cancel(id: number, response: Response): void {
+    this.#close(id);
+    this.#answer({ watch_id: id, canceled: true, ...response });
+    this.#answerProgressSoon();
+  }
+
+  #close(id: number): void {
     const watch = this.#watches.get(id);
-    if (watch !== undefined) this.#end(watch, {});
-  }
-
-  #end(watch: KeyWatch, response: Response): void {
-    this.#hub.remove(watch);
-    this.#behind.delete(watch);
-    this.#watches.delete(watch.id);
-    this.#answer({ watch_id: watch.id, canceled: true, ...response });
+    watch?.close();
+    if (watch !== undefined) this.#blocked.delete(watch);
+    this.#watches.delete(id);
+    this.#hasSent.delete(id);
   }
 
   #answer(response: Response): void {
     this.#stream.send({ header: this.#backend.header(), ...response });
   }
 
-  #seenThrough(): number {
-    return this.#watches.size === 0 ? this.#backend.service.reads.version : this.#hub.toldThrough;
+  /** Answers a progress request once every watch has sent all its events up to the current revision. */
+  #answerProgress(): void {
+    if (!this.#isProgressRequested) return;
+    for (const watch of this.#watches.values()) if (watch.progress === null) return;
+    this.#isProgressRequested = false;
+    this.#answer({ watch_id: NO_WATCH });
   }
 
-  #tellProgressLater(): void {
-    this.#timer ??= this.#backend.clock.setTimer(PROGRESS_MS, () => {
-      this.#timer = null;
-      const header = this.#backend.header(revisionOf(this.#seenThrough()));
-      for (const watch of this.#watches.values()) {
-        if (!watch.wantsProgress) continue;
-        this.#tellProgressLater();
-        if (!watch.hasSent && this.#hub.isResting(watch)) this.#stream.send({ header, watch_id: watch.id });
-        watch.hasSent = false;
-      }
+  /** Checks once for all watches that run in this turn. */
+  #answerProgressSoon(): void {
+    if (!this.#isProgressRequested || this.#isProgressScheduled) return;
+    this.#isProgressScheduled = true;
+    this.#backend.clock.defer(() => {
+      this.#isProgressScheduled = false;
+      this.#answerProgress();
     });
   }
+
+  #notifyProgressLater(): void {
+    if (this.#hasSent.size === 0) return;
+    this.#timer ??= this.#backend.clock.setTimer(PROGRESS_MS, () => {
+      this.#timer = null;
+      for (const [id, hasSent] of this.#hasSent) {
+        this.#hasSent.set(id, false);
+        const version =
+          hasSent || !this.#stream.hasCapacity ? null : (this.#watches.get(id)?.progress ?? null);
+        if (version !== null) this.#send(id, [], version);
+      }
+      this.#notifyProgressLater();
+    });
+  }
+}
+
+function reasonOf(error: KvraftError): string {
+  // etcd has no limit on watches, so it has no text for this.
+  if (error.code === 'OVERLOADED') return `kvraft: ${error.message}`;
+  return (error.code === 'UNAUTHENTICATED' ? refusal('permissionDenied') : etcdErrorOf(error)).message;
 }

@@ -4,7 +4,6 @@ import type { EtcdCluster } from '../../../protocols/etcd/etcd-cluster.ts';
 import type { Answers, Call } from '../../../protocols/etcd/calls.ts';
 import { within } from '../../../protocols/etcd/answers/calling.ts';
 import { kvAnswers } from '../../../protocols/etcd/answers/kv-answers.ts';
-import { watchAnswers } from '../../../protocols/etcd/answers/watch-answers.ts';
 import type { Draft } from '../../../protocols/etcd/wire/message.ts';
 import type { KvraftError } from '../../../base/errors.ts';
 import type { Prng } from '../../../base/prng.ts';
@@ -20,7 +19,6 @@ import type { WorldOptions } from '../world-options.ts';
 /** What answers the clients of etcd in one process of a server. */
 export interface EtcdEntrance {
   readonly kv: Required<Answers<'etcdserverpb.KV'>>;
-  readonly watch: Required<Answers<'etcdserverpb.Watch'>>;
   readonly backend: EtcdBackend;
   readonly principal: Principal;
 }
@@ -55,7 +53,7 @@ export class SimEtcdPort {
       }),
     };
     const principal = gate.principal({ address: 'etcd', certificate: TYPED_USER }, 'etcd');
-    const made = { kv: kvAnswers(backend), watch: watchAnswers(backend), backend, principal };
+    const made = { kv: kvAnswers(backend), backend, principal };
     this.#entrances.set(process, made);
     return made;
   }

@@ -8,6 +8,7 @@ import {
   WatchRequest,
   type WatchResponse,
 } from '../../../protocols/etcd/wire/messages/watch.ts';
+import { WatchStream } from '../../../protocols/etcd/watch/watch-stream.ts';
 import { SimFailure } from '../failure.ts';
 import type { PastLog } from '../past-log.ts';
 import type { SimProcess } from '../process.ts';
@@ -148,7 +149,10 @@ export class EtcdWatcher {
       },
     });
     process.after(0, () => {
-      stream.open(entrance.watch.Watch(stream), filled(WatchRequest, { create_request: create }));
+      stream.open(
+        new WatchStream(entrance.backend, stream),
+        filled(WatchRequest, { create_request: create }),
+      );
       this.#askLater(process, stream, end);
     });
   }
@@ -178,9 +182,12 @@ export class EtcdWatcher {
       return end(() => this.#begin());
     }
     if (created === true) return;
+    if (revision < this.log.through)
+      throw new SimFailure(
+        `a watch that has seen revision ${this.log.through} got a response at revision ${revision}`,
+      );
     this.#events.push(...events.map((event) => this.#changeOf(event)));
-    // A server that is behind says so: that takes nothing back.
-    if (fragment !== true) this.log.changed(this.#events.splice(0), Math.max(revision, this.log.through));
+    if (fragment !== true) this.log.changed(this.#events.splice(0), revision);
   }
 
   #changeOf({ type, kv, prev_kv: previous }: Event): SeenChange {

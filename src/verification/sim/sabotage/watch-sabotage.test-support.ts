@@ -1,7 +1,7 @@
 import { History } from '../../../kv/history/history.ts';
 import { KvStateMachine } from '../../../kv/machine.ts';
 import { Scan } from '../../../service/read-view.ts';
-import { WatchHub } from '../../../service/watch-hub.ts';
+import { WatchHub } from '../../../service/watch/hub.ts';
 import { patch, patchGetter } from './patch.test-support.ts';
 import type { Sabotage } from './sabotage.test-support.ts';
 import { roughWorld } from './world.test-support.ts';
@@ -52,7 +52,7 @@ export const watchSabotages: readonly Sabotage[] = [
     name: 'say how far watches are before they have told what there is',
     seedsMax: 5,
     world: etcdWorld,
-    apply: () => patch(WatchHub.prototype, 'isResting', () => () => true),
+    apply: () => patch(WatchHub.prototype, 'isIdle', () => () => true),
   },
   {
     name: 'read the keys at a version that was compacted',

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { limits } from '../../../base/limits.ts';
+import { rangeOf } from '../../../kv/access/permissions.ts';
 import type { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
 import {
@@ -125,4 +127,64 @@ test('the removal of all keys at once is a change of each', async (t) => {
   await create(watch, 'a', 'c', { prev_kv: true });
   await new Promise((resolve) => store.service.write([{ op: 'flush' }], Infinity, resolve));
   assert.deepEqual(await events(watch, 0, 2), ['-a@4|1 -b@4|2']);
+});
+
+const transaction = (client: EtcdClient): Promise<unknown> =>
+  client.ask('etcdserverpb.KV', 'Txn', {
+    success: ['a', 'b'].map((key) => ({ request_put: { key: bytesOf(key), value: bytesOf('1') } })),
+  });
+
+test('a watch from a future revision, or from the compaction revision, gets the whole transaction', async (t) => {
+  const { client, watch } = await open(t);
+  await create(watch, 'a', 'c', { start_revision: 5 });
+  await transaction(client);
+  await transaction(client);
+  assert.deepEqual(await events(watch, 0, 2), ['+a=1@5 +b=1@5']);
+  await client.ask('etcdserverpb.KV', 'Compact', { revision: 5 });
+  await create(watch, 'a', 'c', { start_revision: 5 });
+  assert.deepEqual(await events(watch, 1, 2), ['+a=1@5 +b=1@5']);
+});
+
+test('a progress request is not answered with a revision below the start of a watch', async (t) => {
+  const { client, watch } = await open(t);
+  await create(watch, 'a', '', { start_revision: 3 });
+  watch.send({ progress_request: {} });
+  await create(watch, 'b', '');
+  await put(client, 'b', '1');
+  const all = await watch.until((all) => all.some(({ watch_id: id }) => id === -1));
+  assert.deepEqual(
+    all.filter(({ watch_id: id }) => id === -1).map(({ header }) => header?.revision),
+    [2],
+  );
+});
+
+test('watches and locks count toward the limit of the server, and a closed stream releases its watches', async (t) => {
+  const { client, store, watch } = await open(t);
+  const { service } = store;
+  await client.ask('v3lockpb.Lock', 'Lock', { name: bytesOf('lock') });
+  for (let i = 1; i < limits.watchesMax; i++)
+    service.watch.onNextChange(service.self, rangeOf('idle'), 0, () => undefined);
+  await create(watch, 'a', '');
+  await create(watch, 'a', '');
+  const [accepted, refused] = watch.answered.responses;
+  assert.deepEqual([accepted?.canceled, refused?.canceled], [false, true]);
+  assert.match(refused?.cancel_reason ?? '', /^kvraft: too many watches: a server accepts 32768/);
+  await assert.rejects(client.ask('v3lockpb.Lock', 'Lock', { name: bytesOf('lock') }), /too many requests/);
+  watch.stream.close();
+  while (service.watch.count === limits.watchesMax) await new Promise(setImmediate);
+});
+
+test('a watch is audited once, and so is the loss of its permission', async (t) => {
+  const { client, store, watch } = await open(t);
+  await create(watch, 'a', '');
+  for (const value of '12') await put(client, 'a', value);
+  await events(watch, 0, 2);
+  store.change({ action: 'switch', on: true });
+  store.service.write([{ op: 'flush' }], Infinity, () => undefined);
+  const all = await watch.until((all) => all.some(({ canceled }) => canceled));
+  assert.equal(all.at(-1)?.cancel_reason, 'etcdserver: permission denied');
+  assert.deepEqual(
+    store.witnessed.filter((line) => line.includes(' watch ')),
+    ['nobody did watch a', 'nobody may not watch a'],
+  );
 });

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { limits } from '../base/limits.ts';
+import { Client, open, set } from '../kv/kv.test-support.ts';
+import { ManualClock } from '../protocols/text/connection.test-support.ts';
+import type { Scan } from './read-view.ts';
+import { TestService } from './service.test-support.ts';
+
+const all = { start: '', end: null, limit: 10, bytesMax: 1e6 };
+
+function start() {
+  const clock = new ManualClock();
+  const { machine } = open();
+  const service = new TestService(clock, machine);
+  const pinnedScan = (): Scan => {
+    let scan: Scan | undefined;
+    service.read(service.self, Infinity, (view) => (scan = view.ok ? view.scan(all) : undefined), true);
+    assert(scan !== undefined);
+    scan.pin();
+    return scan;
+  };
+  return { clock, machine, client: new Client(machine), pinnedScan };
+}
+
+test('a pinned scan expires after its time, and releases its pin', () => {
+  const { clock, machine, client, pinnedScan } = start();
+  client.do(0, set('a', 'v'));
+  const scan = pinnedScan();
+  client.do(0, set('b', 'v'));
+  clock.advance(limits.pinMsMax - 1);
+  assert.equal(scan.page(all).entries.length, 1);
+  clock.advance(1);
+  assert.throws(() => scan.page(all), { code: 'SNAPSHOT_EXPIRED', message: /60 s/ });
+  assert.throws(() => scan.get('a'), { code: 'SNAPSHOT_EXPIRED' });
+  assert.equal(machine.pinned.count, 0);
+});
+
+test('the number of pinned scans is limited, and unpinning one makes room', () => {
+  const { pinnedScan } = start();
+  const scans = Array.from({ length: limits.pinsMax }, pinnedScan);
+  assert.throws(pinnedScan, { code: 'OVERLOADED', retryable: true });
+  scans[0]?.unpin();
+  pinnedScan();
+});

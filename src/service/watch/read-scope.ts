@@ -1,0 +1,77 @@
+import { createHash } from 'node:crypto';
+import { KvraftError } from '../../base/errors.ts';
+import type { KeyRange } from '../../kv/access/access-change.ts';
+import type { Permissions } from '../../kv/access/permissions.ts';
+import { denied, unauthenticated, type Principal } from '../access/principal.ts';
+
+const UNSET = 0;
+export const ALL_KEYS = 1;
+const NO_KEYS = 2;
+/** Higher numbers are hashes of the readable ranges. */
+const SOME_KEYS = 3;
+
+/**
+ * The part of a watch's ranges that its user is allowed to read. It must not change while the watch lasts: a client that missed the
+ * changes of a key, and later gains access to it, would take stale data for current.
+ */
+export class ReadScope {
+  /** Identifies the scope on every server. A client sends it when it resumes. */
+  number: number;
+  readonly #principal: Principal;
+  readonly #ranges: readonly KeyRange[];
+  /** The permissions at the last successful check. */
+  #rights: Permissions | null | undefined = undefined;
+
+  /** Without `number`, the first successful check sets the scope. */
+  constructor(principal: Principal, ranges: readonly KeyRange[], number = UNSET) {
+    this.#principal = principal;
+    this.#ranges = ranges;
+    this.number = number;
+  }
+
+  get isWhole(): boolean {
+    return this.number === ALL_KEYS;
+  }
+
+  get allowsAny(): boolean {
+    return numberOf(this.#principal.rights, this.#ranges) !== NO_KEYS;
+  }
+
+  /** The scope must not be set from the permissions that a lagging server knows. */
+  get needsBarrier(): boolean {
+    return this.number === UNSET && this.#principal.rights !== null;
+  }
+
+  /** Checks the current permissions against the scope. Returns null if the watch can continue. */
+  refusal(): KvraftError | null {
+    const { isAuthenticated, rights, user } = this.#principal;
+    if (!isAuthenticated) return unauthenticated('the credentials of this watch are no longer valid');
+    if (rights === this.#rights) return null;
+    const number = numberOf(rights, this.#ranges);
+    if (number !== NO_KEYS && (this.number === UNSET || this.number === number)) {
+      this.number = number;
+      this.#rights = rights;
+      return null;
+    }
+    const keys = `keys with the prefix ${this.#ranges.map(({ start }) => JSON.stringify(start)).join(' or ')}`;
+    if (number === NO_KEYS) return denied(user, `read ${keys}`);
+    if (this.isWhole) return denied(user, `read all ${keys} any more`);
+    return new KvraftError(
+      'COMPACTED',
+      `the permissions on ${keys} have changed: read the keys again, and watch from there`,
+    );
+  }
+
+  /** As of the last successful check. */
+  has(key: string): boolean {
+    return this.isWhole || this.#rights?.may('read', key) !== false;
+  }
+}
+
+function numberOf(rights: Permissions | null, ranges: readonly KeyRange[]): number {
+  if (rights === null || ranges.every(({ start, end }) => rights.mayRange('read', start, end)))
+    return ALL_KEYS;
+  const parts = ranges.flatMap((range) => rights.partsOf('read', range));
+  if (parts.length === 0) return NO_KEYS;
+  return SOME_KEYS + createHash('sha256').update(JSON.stringify(parts)).digest().readUIntBE(0, 6);
+}

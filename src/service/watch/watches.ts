@@ -1,0 +1,140 @@
+import type { Clock } from '../../base/clock.ts';
+import { KvraftError } from '../../base/errors.ts';
+import type { KeyRange } from '../../kv/access/access-change.ts';
+import type { KvStateMachine } from '../../kv/machine.ts';
+import type { Principal } from '../access/principal.ts';
+import type { AccessOptions } from '../requests.ts';
+import { WatchHub } from './hub.ts';
+import { LockQueue, type LockWaiter } from './lock-queue.ts';
+import { readChanges, type Page } from './pages.ts';
+import { ReadScope } from './read-scope.ts';
+import { Watch, type WatchPolicy, type WatchRequest, type WatchSink } from './watch.ts';
+
+export interface LockRequest extends Omit<LockWaiter, 'wake'> {
+  readonly key: string;
+  /** The default is a watch of the key. */
+  readonly access?: AccessOptions;
+  /** For the read barrier; the wait itself has no deadline. */
+  readonly deadlineMs: number;
+}
+
+/** Everything on one server that waits for changes, of all protocols: watches, locks and elections. */
+export class Watches {
+  readonly #hub: WatchHub;
+  readonly #policy: WatchPolicy;
+  readonly #clock: Clock;
+  readonly #locks = new Map<string, LockQueue>();
+
+  constructor(machine: KvStateMachine, policy: WatchPolicy, clock: Clock) {
+    this.#hub = new WatchHub(machine, clock);
+    this.#policy = policy;
+    this.#clock = clock;
+  }
+
+  /** What counts toward `limits.watchesMax`. */
+  get count(): number {
+    return this.#hub.count;
+  }
+
+  /** The oldest version from which a watch with `byTransaction` can start. */
+  get oldestTransaction(): number {
+    const { machine } = this.#hub;
+    const { oldestVersion } = machine;
+    if (oldestVersion > machine.version) return oldestVersion;
+    const { first, last } = machine.transactionOf(oldestVersion);
+    return first === null ? last + 1 : oldestVersion;
+  }
+
+  /** Returns a watch, which the caller must close, or the reason to refuse it. A refusal that needs a read barrier goes to the sink. */
+  open<P extends Page>(request: WatchRequest, sink: WatchSink<P>): Watch<P> | KvraftError {
+    const watch = new Watch(this.#hub, this.#policy, this.#clock, request, sink);
+    return watch.open() ?? watch;
+  }
+
+  /** Admits a watch that starts after every write acknowledged so far, and returns its position for a later `open` with `isResumed`. */
+  position(
+    principal: Principal,
+    range: KeyRange,
+    deadlineMs: number,
+    done: (position: { readonly next: number; readonly scope: number } | KvraftError) => void,
+  ): void {
+    this.#policy.readBarrier(deadlineMs, (outcome) => {
+      if (!outcome.ok) return principal.guard.run(done, outcome.error);
+      const scope = new ReadScope(principal, [range]);
+      const denial = scope.refusal();
+      const refusal = this.#policy.check(principal, {
+        type: 'range',
+        action: 'watch',
+        range,
+        isPartial: denial === null,
+      });
+      principal.guard.run(
+        done,
+        denial ?? refusal ?? { next: this.#hub.machine.version + 1, scope: scope.number },
+      );
+    });
+  }
+
+  /**
+   * Continues a request that has read a range at a version below `from`. Calls back once, not inside this call, when the request should
+   * read it again: after a change in the range, or the loss of a permission.
+   */
+  onNextChange(
+    principal: Principal,
+    range: KeyRange,
+    from: number,
+    changed: () => void,
+  ): Watch | KvraftError {
+    const done = (): void => {
+      if (!(watch instanceof KvraftError)) watch.close();
+      changed();
+    };
+    const watch = this.open<Page>(
+      { principal, ranges: [range], from, isResumed: true, needsFullAccess: true, wantsProgress: false },
+      {
+        read: (cursor) => readChanges(cursor, { changesMax: 1, bytesMax: 0 }),
+        ...{ hasCapacity: () => true, blocked: done, deliver: done, fail: done },
+      },
+    );
+    return watch;
+  }
+
+  /** Calls back once, when the key does not exist and earlier waiters have had their turn. Returns a function that cancels the wait. */
+  waitForLock(request: LockRequest, callback: (refusal: KvraftError | null) => void): () => void {
+    const { principal, key, access, sinceMs } = request;
+    const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
+    let isCancelled = false;
+    const cancel = (): void => {
+      isCancelled = true;
+      const queue = this.#locks.get(key);
+      if (queue?.waiters.delete(waiter) !== true) return;
+      this.#hub.release(1);
+      if (queue.waiters.size > 0) return;
+      queue.close();
+      this.#locks.delete(key);
+    };
+    const wake = (): void => {
+      cancel();
+      done(null);
+    };
+    const waiter = { principal, sinceMs, wake };
+    this.#policy.readBarrier(request.deadlineMs, (outcome) => {
+      if (isCancelled) return;
+      if (!outcome.ok) return done(outcome.error);
+      const denial = this.#policy.check(principal, { type: 'keys', keys: [key], action: 'watch', ...access });
+      if (denial !== null || (!this.#locks.has(key) && this.#hub.machine.get(key) === undefined))
+        return done(denial);
+      const overloaded = this.#hub.reserve(1);
+      if (overloaded !== null) return done(overloaded);
+      const queue = this.#locks.get(key) ?? new LockQueue(this.#hub, this.#clock, key);
+      this.#locks.set(key, queue);
+      queue.waiters.add(waiter);
+    });
+    return cancel;
+  }
+
+  /** The clients that wait for this lock, longest first. */
+  waitersFor(key: string): readonly Omit<LockWaiter, 'wake'>[] {
+    return [...(this.#locks.get(key)?.waiters ?? [])];
+  }
+}
