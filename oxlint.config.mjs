@@ -19,8 +19,8 @@ const uses = {
   wire: ['base', 'kv'],
   'protocols/*/wire': ['base', 'kv', 'wire'],
   service: ['base', 'kv', 'replica', 'wire'],
-  listeners: ['base', 'tls', 'kv', 'replica', 'wire', 'service'],
-  protocols: ['base', 'tls', 'kv', 'replica', 'wire', 'service', 'listeners'],
+  listeners: ['base', 'tls', 'kv', 'wire', 'service'],
+  protocols: ['base', 'tls', 'kv', 'wire', 'service', 'listeners'],
   client: ['base', 'tls', 'wire', 'protocols/rpc/wire'],
   server: [
     'base',
@@ -77,6 +77,41 @@ const alsoRefused = {
   ],
 };
 
+/**
+ * The only modules of `kv/` and `service/` that protocols and listeners can import. None of them holds the state of the store, so every
+ * request has to go through the service and its policy. A new module is refused until it is listed here.
+ */
+const openToProtocols = {
+  kv: [
+    ...['ops', 'operations', 'op-codec', 'fields', 'commands', 'replies', 'records', 'range', 'change-event'],
+    ...['counting', 'expiry', 'history/changes', 'transactions/transaction', 'transactions/select-keys'],
+    ...['access/access', 'access/access-change', 'access/permissions'],
+  ],
+  service: [
+    ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],
+    ...['watch/watch', 'watch/pages', 'watch/read-scope'],
+  ],
+};
+
+const serviceBoundary = {
+  group: [
+    ...['replica', 'store', ...Object.keys(openToProtocols)].map((name) => `**/${name}/**`),
+    ...Object.entries(openToProtocols).flatMap(([name, files]) =>
+      files.map((file) => `!**/${name}/${file}.ts`),
+    ),
+  ],
+  message:
+    'Protocols and listeners reach the store only through service/kv-service.ts (see oxlint.config.mjs).',
+};
+
+/** The etcd protocol has a `kv/` directory of its own. */
+const boundaryOf = (folder) =>
+  folder === 'protocols/etcd'
+    ? { ...serviceBoundary, group: [...serviceBoundary.group, '!../kv/*', '!./kv/*'] }
+    : serviceBoundary;
+
+const isProtocol = (path) => /^(src\/)?(protocols|listeners)\b/.test(path);
+
 /** Modules of Node that only some files may wrap. */
 const wrapped = {
   'node:timers': 'Take a Clock.',
@@ -96,7 +131,8 @@ const mayUse = {
 
 const folders = [...new Set(Object.keys(uses).map((name) => name.replace('/*/wire', ''))), 'cli'];
 
-function imports(folder) {
+function imports(path) {
+  const folder = path === 'protocols/etcd' ? 'protocols' : path;
   const allowed = (uses[folder] ?? folders).filter((name) => !name.startsWith('('));
   const types = (uses[folder] ?? []).filter((name) => name.startsWith('(')).map((name) => name.slice(1, -1));
   const self = folder.replace('/*/wire', '');
@@ -110,7 +146,7 @@ function imports(folder) {
   const message = `Imports go one way: ${folder} may not use this (see oxlint.config.mjs).`;
   const paths = Object.entries(wrapped).filter(([name]) => !(mayUse[folder] ?? []).includes(name));
   return {
-    files: [`src/${folder}/**/*.ts`, `src/${folder}/**/*.tsx`],
+    files: [`src/${path}/**/*.ts`, `src/${path}/**/*.tsx`],
     rules: {
       'no-restricted-imports': [
         'error',
@@ -118,6 +154,7 @@ function imports(folder) {
           paths: paths.map(([name, message]) => ({ name, message })),
           patterns: [
             ...(group.length > 0 ? [{ group, message }] : []),
+            ...(isProtocol(path) ? [boundaryOf(path)] : []),
             ...types.map((name) => ({
               group: [`**/${name}/**`],
               allowTypeImports: true,
@@ -200,8 +237,12 @@ export default {
   },
   overrides: [
     // Shorter names first: the last rule that fits a file counts.
-    ...[...Object.keys(uses), 'cli'].sort((a, b) => a.length - b.length).map(imports),
+    ...[...Object.keys(uses), 'protocols/etcd', 'cli'].sort((a, b) => a.length - b.length).map(imports),
     { files: wrappers.imports, rules: { 'no-restricted-imports': 'off' } },
+    {
+      files: wrappers.imports.filter(isProtocol),
+      rules: { 'no-restricted-imports': ['error', { patterns: [serviceBoundary] }] },
+    },
     { files: wrappers.time, rules: { 'no-restricted-imports': 'off', 'no-restricted-globals': 'off' } },
     {
       files: tests,

@@ -342,7 +342,7 @@ test('a full server keeps a client who takes a long answer slowly, and cuts off 
   const clock = new ManualClock();
   const { listener, service, admission } = await start(t, { clock, inFlightBytesMax: 40 * MIB });
   const value = Buffer.alloc(16 * MIB, 'v');
-  service.get = () => ({ value, version: 1, flags: 0, expiresAtMs: 0 });
+  service.machine.get = () => ({ value, version: 1, flags: 0, expiresAtMs: 0, lease: 0, marks: 0 });
   const asking = async (): Promise<Socket> => {
     const before = admission.inFlightBytes;
     const socket = connect({ port: listener.port, host: '127.0.0.1' }).on('error', () => undefined);

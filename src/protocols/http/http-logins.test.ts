@@ -51,7 +51,7 @@ test('a login gives the browser a cookie that stands for the user until he logs 
   assert.equal((await put({ cookie })).status, 401, 'the token has ended, and not only in this browser');
   assert.deepEqual(await me({ cookie }), nobody);
   assert.equal((await ask('POST', '/v1/logout', { headers: { cookie } })).status, 204);
-  assert.ok(store.witnessed.some((line) => line === 'app did add-token app'));
+  assert.ok(store.witnessed.some((line) => line.startsWith('app did add-token app {"token":"web')));
   assert.ok(store.witnessed.some((line) => line.startsWith('app did remove-token web')));
 });
 

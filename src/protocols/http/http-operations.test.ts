@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
 import { start } from './http.test-support.ts';
 
 /** What a server says to a `PATCH` of the key `k`, and the `Kvraft-Ttl` that the key has then. */
@@ -81,10 +80,7 @@ test('what has no meaning is refused, says why, and does nothing', async (t) => 
 });
 
 test('what the cluster does not know yet is not implemented, and it is no use to try again', async (t) => {
-  const { ask, service } = await start(t, { silent: true });
-  const asked = ask('PATCH', '/v1/keys/k?op=getset', { body: 'v' });
-  while (service.isIdle) await new Promise(setImmediate);
-  service.failOne(new KvraftError('UNSUPPORTED_VERSION', 'finish the upgrade'));
-  const { status, headers } = await asked;
+  const { ask } = await start(t);
+  const { status, headers } = await ask('PATCH', '/v1/keys/k?op=getset', { body: 'v' });
   assert.deepEqual([status, headers.get('retry-after')], [501, null]);
 });

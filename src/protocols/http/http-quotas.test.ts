@@ -28,3 +28,30 @@ test('507 says that a quota leaves no room, and 429 that there are too many requ
   }
   assert.deepEqual(answers, ['201', '507', '204', '201', '429 1', '429 1']);
 });
+
+test('lists and counts consume rate quota', async (t) => {
+  const store = new GuardedStore({ ...nodeClock, monotonicMs: () => 0 });
+  store.change({ action: 'switch', on: false }, { action: 'set-quota', prefix: 'b/', requests: 1 });
+  const { ask } = await start(t, { store });
+  const statuses: number[] = [];
+  for (const query of ['prefix=b/', 'prefix=b/', 'prefix=b/&count=true', 'delimiter=/', 'prefix=c/']) {
+    const response = await ask('GET', `/v1/keys?${query}`);
+    await response.arrayBuffer();
+    statuses.push(response.status);
+  }
+  assert.deepEqual(statuses, [200, 429, 429, 429, 200]);
+});
+
+test('a lease or lock above the limit of leases gets 503', async (t) => {
+  const store = new GuardedStore(nodeClock, { leasesMax: 0 });
+  store.change({ action: 'switch', on: false });
+  const { ask } = await start(t, { store });
+  for (const path of ['/v1/leases', '/v1/locks/job']) {
+    const response = await ask('POST', path, {
+      headers: { 'Content-Type': 'application/json' },
+      body: '{"ttl":2}',
+    });
+    assert.match(`${response.status} ${await response.text()}`, /^503 .*OVERLOADED/);
+  }
+  assert.equal(store.machine.keyCount, 0);
+});

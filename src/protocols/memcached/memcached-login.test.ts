@@ -105,6 +105,7 @@ test('who is known does what he may, and what is refused is not done', () => {
     ['app%2F1', 'app%2F2', 'config%2Fa'],
   );
   assert.match(dump, /END\r\n$/);
+  assert.equal(guarded.store.witnessed.at(-1), 'app did metadump');
   assert.match(guarded.ask(client, 'stats\r\n'), /STAT pid/);
 });
 

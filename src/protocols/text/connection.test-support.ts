@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { textDialects } from './wire/text-dialects.ts';
 import { textRequestLimits } from './wire/text-requests.ts';
 import { Admission } from '../../listeners/admission.ts';
@@ -76,7 +77,7 @@ export class FakeService extends TestService {
   stampMs = 1_000;
   #version = 0;
 
-  constructor() {
+  constructor(clock: Clock = nodeClock) {
     const records = new Map<string, ReadRecord>();
     const machine = new KvStateMachine(new MemoryStorage());
     machine.load();
@@ -84,7 +85,7 @@ export class FakeService extends TestService {
       const record = records.get(key);
       return record && { ...record, lease: 0 };
     };
-    super(new ManualClock(), machine);
+    super(clock, machine);
     this.records = records;
   }
 
@@ -231,7 +232,7 @@ export function makeServer(
   inFlightBytesMax?: number,
 ): TestServer {
   const clock = new ManualClock();
-  const service = new FakeService();
+  const service = new FakeService(clock);
   const admission = new Admission({ clock, ...(inFlightBytesMax === undefined ? {} : { inFlightBytesMax }) });
   const setup: TextConnectionSetup = {
     service,

@@ -48,7 +48,7 @@ test('what somebody does, and what he may not do, is known once, with his name',
     'app may not set other',
     'app may not flush',
     'app may not remove-user ada',
-    'ada did set-user bob',
+    'ada did set-user bob {"roles":[]}',
     'ada did remove-quota app/',
     'ada did users-off',
   ]);

@@ -5,6 +5,7 @@ import type { AccessChange } from '../../kv/access/access-change.ts';
 import { AccessScript } from '../../kv/access/access-script.test-support.ts';
 import { KvStateMachine } from '../../kv/machine.ts';
 import { MemoryStorage } from '../../kv/memory-storage.ts';
+import type { KvOptions } from '../../kv/options.ts';
 import type { Reply } from '../../kv/replies.ts';
 import type { ProposeOutcome, ReadOutcome, Replicator, StateHolder } from '../../replica/replicator.ts';
 import { TestService } from '../service.test-support.ts';
@@ -24,7 +25,7 @@ export const passwordHash = (password: string): PasswordHash => ({
  * `pässword` may read below `config/` and write below `app/`.
  */
 export class GuardedStore implements Replicator<Reply> {
-  readonly machine = new KvStateMachine(new MemoryStorage());
+  readonly machine: KvStateMachine;
   readonly service: TestService;
   readonly gate: Gate;
   /** Set by the tests that take a backup. */
@@ -38,7 +39,8 @@ export class GuardedStore implements Replicator<Reply> {
   #stampMs = 1_000;
   #held: (() => void)[] | null = null;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, options: Partial<KvOptions> = {}) {
+    this.machine = new KvStateMachine(new MemoryStorage(), options);
     this.#clock = clock;
     this.machine.load();
     this.#script = new AccessScript(this.machine);

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { nodeClock } from '../../../base/node-clock.ts';
+import { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
+import { etcdAnswers } from '../etcd-answers.ts';
+import { backendOf, bytesOf, put, serve } from '../etcd.test-support.ts';
+
+const KV = 'etcdserverpb.KV';
+const TOO_MANY = /^Error: 8: etcdserver: too many requests$/;
+
+/** The clock of the service stands still, so rate quotas do not refill. */
+async function open(t: TestContext, leasesMax = 10) {
+  const store = new GuardedStore({ ...nodeClock, monotonicMs: () => 0 }, { leasesMax });
+  const [ada, app] = [{ token: store.addToken('ada').text }, { token: store.addToken('app').text }];
+  const client = await serve(t, etcdAnswers(backendOf(store)), store);
+  for (const value of '123') await put(store, 'app/k', value);
+  return { store, client, ada, app };
+}
+
+test('ranges and election leaders are audited', async (t) => {
+  const { store, client, app } = await open(t);
+  await client.ask(KV, 'Range', { key: bytesOf('app/k'), serializable: true }, app);
+  await client.ask(KV, 'Range', { key: bytesOf('app/'), range_end: bytesOf('app0') }, app);
+  await client.ask('v3electionpb.Election', 'Leader', { name: bytesOf('app') }, app);
+  await assert.rejects(client.ask(KV, 'Range', { key: bytesOf('secret') }, app), /permission denied/);
+  assert.deepEqual(store.witnessed, [
+    'app did get app/k',
+    'app did range app/',
+    'app did range app/',
+    'app may not get secret',
+  ]);
+});
+
+test('reads and writes above a rate quota get "too many requests"', async (t) => {
+  const { store, client, app } = await open(t);
+  store.change({ action: 'set-quota', prefix: 'app/k', requests: 1 });
+  const key = bytesOf('app/k');
+  await client.ask(KV, 'Range', { key }, app);
+  await assert.rejects(client.ask(KV, 'Range', { key }, app), TOO_MANY);
+  await assert.rejects(
+    client.ask(KV, 'Range', { key: bytesOf('app/'), range_end: bytesOf('app0') }, app),
+    TOO_MANY,
+  );
+  await assert.rejects(client.ask(KV, 'Put', { key }, app), TOO_MANY);
+});
+
+test('a lock that was admitted is not lost to a rate quota', async (t) => {
+  const { store, client, app } = await open(t);
+  store.change({ action: 'set-quota', prefix: 'app/lock', requests: 1 });
+  const { key } = await client.ask('v3lockpb.Lock', 'Lock', { name: bytesOf('app/lock') }, app);
+  assert.equal(store.valueOf(String(key)), '');
+});
+
+test('only an administrator can compact, and both outcomes are audited', async (t) => {
+  const { store, client, ada, app } = await open(t);
+  const { oldestVersion } = store.machine;
+  await assert.rejects(client.ask(KV, 'Compact', { revision: 4 }, app), /permission denied/);
+  assert.equal(store.machine.oldestVersion, oldestVersion);
+  await client.ask(KV, 'Compact', { revision: 4 }, ada);
+  assert.deepEqual(store.witnessed, ['app may not compact', 'ada did compact 3']);
+});
+
+test('a lock fails if the cluster has no capacity for its lease', async (t) => {
+  const { store, client, app } = await open(t, 0);
+  await assert.rejects(client.ask('v3lockpb.Lock', 'Lock', { name: bytesOf('app/lock') }, app), TOO_MANY);
+  assert.equal(store.machine.keyCount, 1);
+});

@@ -1,0 +1,226 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { KvraftError } from '../base/errors.ts';
+import { nodeClock } from '../base/node-clock.ts';
+import { rangeOf } from '../kv/access/permissions.ts';
+import { set } from '../kv/kv.test-support.ts';
+import type { Op } from '../kv/ops.ts';
+import { ManualClock } from '../protocols/text/connection.test-support.ts';
+import { GuardedStore, passwordHash } from './access/guarded-store.test-support.ts';
+import type { Principal } from './access/principal.ts';
+import { ReadView, type ReadOutcome } from './read-view.ts';
+import type { ClientCommand } from './service.ts';
+
+const ALL = { start: '', end: null };
+const PAGE = { limit: 100, bytesMax: Infinity };
+
+/** A store with the keys `app/1`, `config/1` and `secret/1`. Its clock stands still, so rate quotas do not refill. */
+class Bench {
+  readonly clock = new ManualClock();
+  readonly store = new GuardedStore(this.clock);
+  readonly service = this.store.service;
+
+  constructor() {
+    this.write(this.service.self, set('app/1', 'a'), set('config/1', 'c'), set('secret/1', 's'));
+  }
+
+  as(certificate: string | null): Principal {
+    return this.store.gate.principal({ address: '10.0.0.1', certificate });
+  }
+
+  await<T>(start: (done: (outcome: T) => void) => void): T {
+    const outcomes: T[] = [];
+    start((outcome) => outcomes.push(outcome));
+    for (let turn = 0; outcomes.length === 0; turn++) {
+      assert.ok(turn < 100, 'the service calls back');
+      this.clock.advance(0);
+    }
+    return outcomes[0] as T;
+  }
+
+  view(principal: Principal): ReadView {
+    const outcome = this.await<ReadOutcome>((done) => this.service.read(principal, Infinity, done));
+    assert.ok(outcome.ok);
+    return outcome;
+  }
+
+  /** Writes in the server's session. Returns the error code, or `ok`. */
+  write(principal: Principal, ...ops: Op[]): string {
+    return this.await((done) =>
+      this.service.write(ops, Infinity, (outcome) => done(outcome.ok ? 'ok' : outcome.error.code), principal),
+    );
+  }
+
+  /** Writes in a new session of the client. */
+  batch(principal: Principal, ...ops: Op[]): string {
+    const session = this.submit(principal, { command: 'register' });
+    if (typeof session === 'string') return session;
+    return String(
+      this.submit(principal, { command: 'batch', session, number: 1, lowest: 1, atomic: false, ops }),
+    );
+  }
+
+  submit(principal: Principal, command: ClientCommand): string | number {
+    return this.await((done) =>
+      this.service.submit(principal, command, Infinity, (outcome) => {
+        if (!outcome.ok) return done(outcome.error.code);
+        done(outcome.result.status === 'registered' ? outcome.result.session : outcome.result.status);
+      }),
+    );
+  }
+}
+
+function codeOf(read: () => unknown): string {
+  try {
+    read();
+    return 'ok';
+  } catch (error) {
+    if (!(error instanceof KvraftError)) throw error;
+    return error.code;
+  }
+}
+
+/** The methods of a view that read the key `secret/1`. */
+const keyReads: Readonly<Record<string, (view: ReadView) => unknown>> = {
+  get: (view) => view.get('secret/1'),
+  getAll: (view) => view.getAll(['app/1', 'secret/1'], null, (record) => record),
+  history: (view) => view.history('secret/1', Infinity, 1),
+  scan: (view) => view.scan(rangeOf('sec')),
+};
+
+test('every method of a view that returns data requires authentication', () => {
+  const reads: typeof keyReads = {
+    ...keyReads,
+    scanAll: (view) => view.scanAll('hash'),
+    lease: (view) => view.lease(1),
+    leaseIds: (view) => view.leaseIds(),
+    leaseKeys: (view) => view.leaseKeys(1),
+    accessPage: (view) => view.accessPage(''),
+  };
+  const withoutData = ['constructor', 'metadata', 'versionAt', 'wholeVersion'];
+  assert.deepEqual(
+    Object.getOwnPropertyNames(ReadView.prototype).toSorted(),
+    [...Object.keys(reads), ...withoutData].toSorted(),
+  );
+  const bench = new Bench();
+  const view = bench.view(bench.as(null));
+  for (const [name, read] of Object.entries(reads))
+    assert.equal(
+      codeOf(() => read(view)),
+      'UNAUTHENTICATED',
+      name,
+    );
+  assert.equal(view.metadata('secret/1'), undefined);
+});
+
+for (const [name, read] of Object.entries(keyReads)) {
+  test(`${name} is checked, counted and audited, and a denial consumes no rate quota`, () => {
+    const bench = new Bench();
+    bench.store.change({ action: 'set-quota', prefix: 'secret/', requests: 1 });
+    const codes = ['app', 'ada', 'ada'].map((user) => codeOf(() => read(bench.view(bench.as(user)))));
+    assert.deepEqual(codes, ['PERMISSION_DENIED', 'ok', 'QUOTA_EXCEEDED']);
+    const entries = bench.store.witnessed.filter((entry) => entry.includes(' sec'));
+    assert.deepEqual(
+      entries.map((entry) => entry.replace(/ \S+ \S+$/, '')),
+      ['app may not', 'ada did'],
+    );
+  });
+}
+
+for (const path of ['write', 'batch'] as const) {
+  test(`${path} is checked, counted and audited, and a denial consumes no rate quota`, () => {
+    const bench = new Bench();
+    bench.store.change({ action: 'set-quota', prefix: 'secret/', requests: 1 });
+    const codes = [null, 'app', 'ada', 'ada'].map((user) =>
+      bench[path](bench.as(user), set('secret/1', 'new')),
+    );
+    assert.deepEqual(codes, ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'ok', 'QUOTA_EXCEEDED']);
+    assert.deepEqual(bench.store.witnessed.slice(-2), ['app may not set secret/1', 'ada did set secret/1']);
+  });
+
+  test(`${path} is admitted by a lagging server that learns of the permission behind the barrier`, () => {
+    const bench = new Bench();
+    const readBarrier = bench.store.readBarrier.bind(bench.store);
+    bench.store.readBarrier = (deadlineMs, done) => {
+      bench.store.change({ action: 'set-user', user: 'app', roles: ['admin'] });
+      readBarrier(deadlineMs, done);
+    };
+    assert.equal(bench[path](bench.as('app'), set('secret/1', 'new')), 'ok');
+    assert.deepEqual(bench.store.witnessed, ['app did set secret/1']);
+  });
+
+  test(`${path} does not return the value of a write-only key`, () => {
+    const bench = new Bench();
+    const ranges = [{ right: 'write', ...rangeOf('secret/') } as const];
+    bench.store.change({
+      action: 'set-role',
+      role: 'app',
+      grants: { read: [], write: [], manage: [], ranges },
+    });
+    const key = 'secret/1';
+    const ops: Op[] = [
+      { op: 'getset', key, value: Buffer.of(1) },
+      { op: 'touch', key, ttlMs: 0 },
+      { op: 'increment', key, by: 0n, down: false, initial: null, ttlMs: 0 },
+    ];
+    for (const op of ops) assert.equal(bench[path](bench.as('app'), op), 'PERMISSION_DENIED', op.op);
+    assert.equal(bench[path](bench.as('app'), set(key, 'new')), 'ok');
+  });
+}
+
+test('a scan stays within its range, and a partial one within the current permissions', () => {
+  const bench = new Bench();
+  const view = bench.view(bench.as('app'));
+  const whole = view.scan(rangeOf('app/'));
+  assert.throws(() => whole.page({ ...ALL, ...PAGE }), /admitted range/);
+  assert.throws(() => whole.get('secret/1'), /admitted range/);
+  const partial = view.scan(ALL, { isPartial: true });
+  const keys = (): string[] => partial.page({ ...ALL, ...PAGE }).entries.map(({ key }) => key);
+  assert.deepEqual(keys(), ['app/1', 'config/1']);
+  assert.deepEqual([partial.get('secret/1'), partial.knownCount(partial.version)], [undefined, null]);
+  bench.store.change({
+    action: 'set-role',
+    role: 'app',
+    grants: { read: ['config/'], write: [], manage: [] },
+  });
+  assert.deepEqual(keys(), ['config/1']);
+});
+
+test('a partial scan consumes no rate quota of keys that it leaves out', () => {
+  const bench = new Bench();
+  bench.store.change({ action: 'set-quota', prefix: 'secret/', requests: 1 });
+  const codes = ['app', 'app', 'ada', 'ada', 'app'].map((user) =>
+    codeOf(() => bench.view(bench.as(user)).scan(ALL, { isPartial: true })),
+  );
+  assert.deepEqual(codes, ['ok', 'ok', 'ok', 'QUOTA_EXCEEDED', 'ok']);
+});
+
+test('a stale read is refused while a restore is incomplete', () => {
+  const store = new GuardedStore(nodeClock);
+  Object.defineProperty(store.machine, 'isHalfRestored', { value: true });
+  const outcomes: ReadOutcome[] = [];
+  store.service.read(store.service.self, Infinity, (outcome) => outcomes.push(outcome), true);
+  assert.deepEqual(
+    outcomes.map((outcome) => outcome.ok || outcome.error.code),
+    ['RESTORING'],
+  );
+});
+
+test('the audit log records what a change grants, and no hash', () => {
+  const bench = new Bench();
+  const grants = { read: [Buffer.from('é/').toString('latin1')], write: ['w/'], manage: [] };
+  bench.write(
+    bench.as('ada'),
+    { op: 'access', change: { action: 'set-role', role: 'r', grants } },
+    {
+      op: 'access',
+      change: { action: 'set-user', user: 'bob', roles: ['r'], password: passwordHash('word') },
+    },
+    { op: 'access', change: { action: 'add-token', user: 'bob', token: 't1', hash: 'c2VjcmV0', ttlMs: 5 } },
+  );
+  assert.deepEqual(bench.store.witnessed, [
+    'ada did set-role r {"read":["é/"],"write":["w/"],"manage":[]}',
+    'ada did set-user bob {"roles":["r"],"password":"set"}',
+    'ada did add-token bob {"token":"t1","ttlMs":5}',
+  ]);
+});
