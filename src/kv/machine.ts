@@ -22,16 +22,15 @@ import type { KeyPin } from './pinned-keys.ts';
 import { Quotas, type QuotaView } from './quotas.ts';
 import type { RangePage, RangeQuery, ReadOptions } from './range.ts';
 import type { RecordView } from './records.ts';
-import { decodeRecord, decodeWithHistory, passingRecords } from './records.ts';
+import { decodeRecord, decodeWithHistory } from './records.ts';
 import { Removal } from './removal.ts';
 import { Restore } from './restore.ts';
 import type { OpResult, Reply } from './replies.ts';
 import { runBatch } from './batch.ts';
-import { RewriteBudget } from './rewrite-budget.ts';
 import { type SessionVerdict, Sessions } from './sessions.ts';
 import { StateHash } from './state-hash.ts';
 import { withOutcomes } from './transactions/transaction-codec.ts';
-import { Txn, type TxnState } from './txn.ts';
+import { Txn } from './txn.ts';
 import { Upkeep } from './upkeep.ts';
 
 /**
@@ -55,7 +54,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly #access: Access;
   readonly #quotas: Quotas;
   readonly #upkeep: Upkeep;
-  readonly #txnState: TxnState;
+  readonly #txn: Txn;
   /** Of the last entry since `load`. */
   #stampMs = 0;
   #release = 1;
@@ -103,16 +102,10 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.holdings = new Holdings(storage, this.#leases, this.#sessions);
     this.#access = new Access(storage, this.#hash);
     this.access = this.#access;
-    this.#txnState = {
-      options: this.#options,
-      keys: this.#keys,
-      quotas: this.#quotas,
-      leases: this.#leases,
-      removal: this.#removal,
-      access: this.#access,
-      budgets: { plain: new RewriteBudget(this.#options), atomic: new RewriteBudget(this.#options) },
-      passingRecord: passingRecords(),
-    };
+    this.#txn = new Txn({
+      ...{ options: this.#options, keys: this.#keys, quotas: this.#quotas },
+      ...{ leases: this.#leases, removal: this.#removal, access: this.#access },
+    });
     this.#upkeep = new Upkeep({
       ...{ storage, options: this.#options, keys: this.#keys, history: this.#history, known: this.#known },
       ...{ removal: this.#removal, migration: this.#migration, quotas: this.#quotas },
@@ -136,10 +129,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     assert(stampMs >= this.#stampMs, 'stamps never fall along the log');
     this.#stampMs = stampMs;
     this.#history.stampMs = stampMs;
-    if (beginsEntry) {
-      this.#txnState.budgets.plain.renew();
-      this.#txnState.budgets.atomic.renew();
-    }
+    if (beginsEntry) this.#txn.renewBudgets();
     const { version } = this;
     if (this.#removal.flushAtMs <= stampMs) this.#removal.flush(stampMs);
     const command = decodeCommand(bytes, this.#release);
@@ -441,9 +431,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (admission.verdict === 'repeated')
       return { status: 'ok', results: withOutcomes(batch.ops, admission.results) };
     if (admission.verdict !== 'execute') return { status: admission.verdict };
-    const txn = new Txn(this.#txnState, batch, stampMs, this.#release);
-    if (!txn.isAuthorized) return { status: 'access-changed' };
-    const results = runBatch(txn, batch);
+    if (!this.#txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
+    const results = runBatch(this.#txn, batch);
     this.#sessions.record(session, number, results);
     return { status: 'ok', results };
   }

@@ -18,7 +18,6 @@ export class RewriteBudget {
     return this.#bytes === 0;
   }
 
-  /** Called at the start of each entry. */
   renew(): void {
     this.#bytes = 0;
   }

@@ -1,9 +1,9 @@
 /**
  * The transaction through which every operation reads and changes the state. See docs/adr/0030-one-transaction-object.md.
  *
- * One object serves one batch. Its caller calls `begin` or `beginSingle`, runs operations, and ends with `commit` or `abort`; it
- * may then begin again. Writes are buffered until `commit`, and reads see them. Results and limits here are replicated behaviour:
- * a change needs a new release.
+ * The state machine has one such object and calls `open` for each batch. The batch calls `begin` or `beginSingle`, runs operations,
+ * and ends with `commit` or `abort`; it may then begin again. Writes are buffered until `commit`, and reads see them. Results and
+ * limits here are replicated behaviour: a change needs a new release.
  */
 import type { Access } from './access/access.ts';
 import type { KeySpace } from './key-space.ts';
@@ -11,27 +11,23 @@ import type { Leases } from './leases.ts';
 import type { BatchCommand, KeyOp } from './ops.ts';
 import type { KvOptions } from './options.ts';
 import type { Quotas, RecordChange } from './quotas.ts';
-import { lastingRecord, type RecordAllocator, type RecordMaking } from './records.ts';
+import { lastingRecord, passingRecords, type RecordMaking } from './records.ts';
 import type { Removal } from './removal.ts';
 import { failed, type OpResult } from './replies.ts';
-import type { RewriteBudget } from './rewrite-budget.ts';
+import { RewriteBudget } from './rewrite-budget.ts';
 import { isInRange, type KeyRange } from './transactions/transaction.ts';
 
 /** Stored keys that the scans of one transaction may visit. More would stall all other requests. */
 const SCANNED_KEYS_MAX = 100_000;
 
 /** The parts of the state machine that transactions work on. */
-export interface TxnState {
+interface TxnState {
   readonly options: KvOptions;
   readonly keys: KeySpace;
   readonly quotas: Quotas;
   readonly leases: Leases;
   readonly removal: Removal;
   readonly access: Access;
-  /** Atomic batches have a budget of their own: a large one would never fit beside other writes. */
-  readonly budgets: { readonly plain: RewriteBudget; readonly atomic: RewriteBudget };
-  /** Reuses its memory for each record. */
-  readonly passingRecord: RecordAllocator;
 }
 
 /**
@@ -53,20 +49,23 @@ interface Write extends RecordChange {
 }
 
 export class Txn {
-  /** The log time of the entry. */
-  readonly stampMs: number;
   readonly options: KvOptions;
-  /** How operations must encode the records that they write. */
-  making: RecordMaking;
   readonly #state: TxnState;
   readonly #keys: KeySpace;
-  readonly #batch: BatchCommand;
-  readonly #release: number;
-  readonly #budget: RewriteBudget;
-  readonly #singleMaking: RecordMaking;
+  readonly #plainBudget: RewriteBudget;
+  /** Atomic batches have a budget of their own: a large one would never fit beside other writes. */
+  readonly #atomicBudget: RewriteBudget;
+  #singleMaking: RecordMaking = { hasHistory: false, isAtomic: false, allocate: passingRecords() };
+
+  /** The log time of the batch. */
+  stampMs = 0;
+  #release = 1;
+  #budget: RewriteBudget;
   /** Bytes of the values in the batch's results so far. */
   #replyBytes = 0;
 
+  /** How operations must encode the records that they write. */
+  making = this.#singleMaking;
   #mode: Mode = 'single';
   /** Whether earlier batches of the entry have used the budget, so that a later entry would have more. */
   #mayDefer = false;
@@ -80,21 +79,28 @@ export class Txn {
   #readKey: string | null = null;
   #readRecord: Uint8Array | undefined = undefined;
 
-  constructor(state: TxnState, batch: BatchCommand, stampMs: number, release: number) {
-    this.stampMs = stampMs;
+  constructor(state: TxnState) {
     this.options = state.options;
     this.#state = state;
     this.#keys = state.keys;
-    this.#batch = batch;
-    this.#release = release;
-    this.#budget = batch.atomic ? state.budgets.atomic : state.budgets.plain;
-    this.#singleMaking = { hasHistory: release >= 2, isAtomic: false, allocate: state.passingRecord };
-    this.making = this.#singleMaking;
+    this.#budget = this.#plainBudget = new RewriteBudget(state.options);
+    this.#atomicBudget = new RewriteBudget(state.options);
   }
 
-  /** Whether the permission check that preceded the proposal still holds: users and roles have not changed since. */
-  get isAuthorized(): boolean {
-    return (this.#batch.access?.version ?? 0) === this.#state.access.version;
+  /** Called at the start of each log entry. */
+  renewBudgets(): void {
+    this.#plainBudget.renew();
+    this.#atomicBudget.renew();
+  }
+
+  /** Prepares for a batch. Returns false if users or roles have changed since its permissions were checked: it must not run. */
+  open({ atomic, access }: BatchCommand, stampMs: number, release: number): boolean {
+    if (release !== this.#release) this.#singleMaking = { ...this.#singleMaking, hasHistory: release >= 2 };
+    this.stampMs = stampMs;
+    this.#release = release;
+    this.#budget = atomic ? this.#atomicBudget : this.#plainBudget;
+    this.#replyBytes = 0;
+    return (access?.version ?? 0) === this.#state.access.version;
   }
 
   /** The store's version before the buffered writes. */
@@ -310,5 +316,6 @@ export class Txn {
     this.#steps = 0;
     this.#scannedKeys = 0;
     this.#readKey = null;
+    this.#readRecord = undefined;
   }
 }
