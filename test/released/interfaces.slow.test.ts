@@ -29,11 +29,13 @@ for (const release of releases) {
   describe(`what was written for release ${release} works`, () => {
     test('types', () => assertNone(incompatibleTypes(release), 'programs in TypeScript'));
 
-    for (const file of readdirSync(recordOf(release)).filter((name) => name.endsWith('.json'))) {
-      const name = file.replace('.json', '');
+    const recorded = readdirSync(recordOf(release)).flatMap((file) => /^(.*)\.json$/.exec(file)?.[1] ?? []);
+    // Replay in the order of the recording: some metrics exist only after earlier requests.
+    const positionOf = (name: string): number => interfaces.findIndex((each) => each.name === name);
+    for (const name of recorded.toSorted((a, b) => positionOf(a) - positionOf(b))) {
       test(name, async () => {
-        const asked = interfaces.find((each) => each.name === name);
-        assert.ok(asked, `nothing answers the requests of ${file} any more`);
+        const asked = interfaces[positionOf(name)];
+        assert.ok(asked, `no interface replays the requests of ${name}.json`);
         const answered = answersOf(release, name);
         const requests = answered.map(({ request }) => request);
         const answers = await answersTo(asked, requests, subject);

@@ -6,6 +6,7 @@ import { after, test } from 'node:test';
 import { openReplica } from 'kvraft/raft';
 import { unpack } from './stored/archive.ts';
 import { checkKeys, checkLocks, checkSessions, checkWatch } from './stored/checks.ts';
+import { checkBackup, checkFeatures } from './stored/features.ts';
 import { describeEntries, describeHistories } from './stored/files.ts';
 import { readFolders } from './stored/folders.ts';
 import type { KeyState } from './stored/keys.ts';
@@ -35,6 +36,8 @@ for (const release of readdirSync(RELEASED)) {
     test(`release ${release}, ${name}: ${saved.about}`, async () => {
       if ('entries' in saved) await checkExport(unpacked(), saved.entries);
       else if ('histories' in saved) assert.deepEqual(describeHistories(unpacked()), saved.histories);
+      else if ('restored' in saved) await checkBackup(unpacked(), saved);
+      else if ('observed' in saved) await checkFeatures(unpacked, saved);
       else await checkFolders(unpacked, saved);
     });
   }

@@ -3,6 +3,7 @@ import { commandLine } from './command-line.ts';
 import { commands } from './commands.ts';
 import { configuration } from './configuration.ts';
 import { environment } from './environment.ts';
+import { etcdGateway, etcdGrpc } from './etcd.ts';
 import { exitCodes } from './exit-codes.ts';
 import { exportedNames } from './exports.ts';
 import { http } from './http.ts';
@@ -11,10 +12,12 @@ import { checkedHistories } from './histories.ts';
 import { log } from './log.ts';
 import { memcachedProtocol } from './memcached-protocol.ts';
 import { monitorStatus } from './monitor-status.ts';
+import { openApi } from './openapi.ts';
 import { peerMessages } from './peer-messages.ts';
 import { rpc } from './rpc.ts';
 import { textProtocol } from './text-protocol.ts';
 import { typedClient } from './typed-client.ts';
+import { users } from './users.ts';
 
 /** All that others rely on, but for types. */
 export const interfaces = [
@@ -27,9 +30,13 @@ export const interfaces = [
   textProtocol,
   memcachedProtocol,
   http,
+  openApi,
   rpc,
+  etcdGateway,
+  etcdGrpc,
   typedClient,
   commands,
+  users,
   administration,
   monitorStatus,
   checkedHistories,

@@ -4,13 +4,19 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { executableOf } from '../../support/processes.ts';
-import { shapeOf, type Interface } from './interface.ts';
+import { fieldsOf, shapeOf, type Interface } from './interface.ts';
 import { roundTime, Versions } from './versions.ts';
 
-interface Call {
+export interface Call {
   readonly arguments: readonly string[];
   /** What stands on standard input, and in the file `input`. */
   readonly input?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+  /**
+   * By default the output is compared exactly. `json`: the lines of JSON on standard output and standard error, without their
+   * messages. `fields`: the names of the JSON fields. `code`: only the exit code, because the output is for people.
+   */
+  readonly compare?: 'json' | 'fields' | 'code';
 }
 
 /** The shell has the commands of clients, and needs one process for all of them. */
@@ -57,6 +63,27 @@ const calls: readonly Call[] = [
   { arguments: ['--version'] },
   { arguments: ['status', '--json', '--config', 'config.json'] },
   { arguments: ['status', '--json'] },
+  { arguments: ['cas', 'new', '#1', 'a', '--json'], compare: 'json' },
+  {
+    arguments: ['shell'],
+    input: 'history user --limit 2 --json\nget user --at #1 --json\nundo user --json\nls --json\n',
+    compare: 'json',
+  },
+  {
+    arguments: [
+      ...['watch', 'user', '--from-version', '#2', '--count', '1', '--previous', '--exec'],
+      'echo "$KVRAFT_EVENT $KVRAFT_EVENT_KEY $KVRAFT_EVENT_VALUE ${KVRAFT_EVENT_VERSION:+version} $KVRAFT_EVENT_PREVIOUS"',
+    ],
+  },
+  { arguments: ['backup', 'backup.kvb', '--json'], compare: 'fields' },
+  { arguments: ['backup', '--verify', 'backup.kvb', '--json'], compare: 'fields' },
+  { arguments: ['backup', '--verify', 'input'], input: 'not a backup', compare: 'code' },
+  { arguments: ['restore', 'backup.kvb'], compare: 'code' },
+  { arguments: ['member', 'list', '--json', '--config', 'config.json'], compare: 'fields' },
+  { arguments: ['explain', '--json', '--config', 'config.json'], compare: 'code' },
+  { arguments: ['probe', '0', '--config', 'config.json'], compare: 'code' },
+  { arguments: ['upgrade', '--check', '--config', 'config.json'], compare: 'code' },
+  { arguments: ['upgrade', '--finish', '--config', 'config.json'], compare: 'code' },
 ];
 
 export const commands: Interface<Call> = {
@@ -68,20 +95,24 @@ export const commands: Interface<Call> = {
     const named = (version: string): string => versions.nameOf(Number(version));
     return {
       async answer(call) {
-        const { arguments: words, input = '' } = versions.fill(call);
+        const { arguments: words, input = '', environment, compare } = versions.fill(call);
         writeFileSync(join(subject.cluster.folder, 'input'), input);
         const child = spawn(process.execPath, [executableOf(subject.build), ...words], {
           cwd: subject.cluster.folder,
-          env: { ...process.env, KVRAFT_SERVERS: `127.0.0.1:${subject.port('kvraft')}` },
-          stdio: ['pipe', 'pipe', 'ignore'],
+          env: { ...process.env, KVRAFT_SERVERS: `127.0.0.1:${subject.port('kvraft')}`, ...environment },
+          stdio: ['pipe', 'pipe', 'pipe'],
         });
         child.stdin.end(input);
         const exit = once(child, 'close');
-        const output = await text(child.stdout);
+        const [output, errors] = await Promise.all([text(child.stdout), text(child.stderr)]);
         const [code] = (await exit) as [number];
         if (words[0] === 'status') return { code, output: shapeOf(JSON.parse(output)) };
-        // This one is for people.
-        if (words[0] === 'load') return { code };
+        if (compare === 'code' || words[0] === 'load') return { code };
+        if (compare === 'fields') return { code, output: fieldsOf(jsonLines(output)) };
+        if (compare === 'json') {
+          const failures = jsonLines(errors).filter((line) => 'error' in line);
+          return { code, output: versions.mask(jsonLines(output)), errors: versions.mask(failures) };
+        }
         return {
           code,
           output: output
@@ -94,3 +125,6 @@ export const commands: Interface<Call> = {
     };
   },
 };
+
+const jsonLines = (output: string): object[] =>
+  (output.match(/^[[{].*$/gm) ?? []).map((line) => JSON.parse(line) as object);

@@ -14,33 +14,54 @@ const everyName = {
     {
       id: 3,
       hostname: 'a.example',
+      bind: '127.0.0.3',
       clientPort: 8000,
       logPort: 9000,
       rpcPort: 8100,
       memcachedPort: 11211,
       httpPort: 8080,
+      etcdPort: 2379,
       dialect: 'redirect-legacy',
-      listen: ['kvraft:8200', 'raft-golang:8201', 'redirect:8202', 'rpc:8203', 'memcached:8204', 'http:8205'],
+      listen: ['kvraft:8200', 'raft-golang:8201', 'redirect:8202', 'rpc:8203', 'memcached:8204', 'http:8205', 'etcd:8206'],
     },
   ],
   engine: 'primary-backup',
-  monitors: [{ id: 1, hostname: 'm.example', port: 9100 }],
+  monitors: [{ id: 1, hostname: 'm.example', bind: '127.0.0.4', port: 9100 }],
   pingIntervalMs: 70,
   deadPings: 7,
+  bind: '127.0.0.5',
+  httpHosts: ['kv.example'],
+  publicMetrics: true,
   dialect: 'redirect',
   requestTimeoutMs: 20_000,
   keyBytesMax: 300,
   valueBytesMax: 2_000_000,
   connectionsMax: 500,
+  clientThreads: 3,
   heartbeatIntervalMs: 60,
   electionTimeoutMs: 700,
   diskStallMsMax: 3_000,
   logBytesMax: 100_000_000,
   unflushedBytesMax: 90_000_000,
   uncommittedBytesMax: 80_000_000,
+  historyMsMax: 600_000,
+  historyBytesMax: 70_000_000,
+  etcdCompacts: false,
   founding: 'all',
+  finishUpgrade: 'manual',
   tls: { cert: 'cert.pem', key: '/keys/key.pem', ca: 'ca.pem', clientCertAuth: true },
+  clusterSecretFile: 'secret',
+  clusterSecretRequired: false,
+  auditLog: { file: 'audit.log', reads: ['secrets/'], writes: ['config/'] },
 } satisfies ConfigInput;
+
+/** Settings that exclude one of the above, and durations as text. */
+const alternatives = {
+  servers: [{ id: 0, clientPort: 8000, logPort: 9000 }],
+  clusterSecret: '0123456789abcdef0123456789abcdef',
+  requestTimeoutMs: '20s',
+  historyMsMax: '2h',
+};
 
 /** As people write it: only what has to be there, and with what JSON does not allow. */
 const byHand = `// Servers of a test.
@@ -55,10 +76,11 @@ const byHand = `// Servers of a test.
 function missingNames(build: string): string[] {
   const [server, monitor] = [everyName.servers[0], everyName.monitors[0]];
   const objects = {
-    ConfigInput: everyName,
+    ConfigInput: { ...everyName, ...alternatives },
     ServerInput: server,
     MonitorInput: monitor,
     TlsInput: everyName.tls,
+    AuditInput: everyName.auditLog,
   };
   const file = join(build, 'dist', 'server', 'config-input.d.ts');
   const files = new DeclarationFiles();
@@ -77,18 +99,41 @@ export const configuration: Interface<string | object> = {
   requests({ build }) {
     const missing = missingNames(build);
     if (missing.length > 0) throw new Error(`give these a value in \`everyName\`: ${missing.join(', ')}`);
-    return [everyName, byHand];
+    return [everyName, alternatives, byHand];
   },
   async open({ build }) {
     const { parseConfig } = await moduleOf<typeof Config>(build, 'server/config.js');
     return {
       answer(config) {
         const text = typeof config === 'string' ? config : JSON.stringify(config);
-        const { replica, timings, segmentBytes: _, ...others } = parseConfig(text, FILE);
-        const { tickMs: __, foundingWaitMs, dirtyBytesMax: unflushedBytesMax, ...ofReplica } = replica;
-        const founding = foundingWaitMs === Infinity ? 'all' : 'majority';
-        return { ...others, ...timings, ...ofReplica, unflushedBytesMax, founding };
+        const parsed = parseConfig(text, FILE);
+        // The default depends on the machine.
+        const threads = text.includes('clientThreads') && { clientThreads: parsed.clientThreads };
+        return { ...settingsOf(parsed), ...threads };
       },
     };
   },
 };
+
+/** Leaves out the fields that are internal to the server. */
+function settingsOf(config: Config.ClusterConfig): object {
+  const { replica, history, secret, audit } = config;
+  return {
+    ...pick(config, 'path', 'engine', 'requestTimeoutMs', 'keyBytesMax', 'valueBytesMax', 'connectionsMax'),
+    ...pick(config, 'httpHosts', 'publicMetrics', 'etcdCompacts', 'tls'),
+    servers: config.servers.map((server) => pick(server, 'id', 'hostname', 'bind', 'clientPort', 'logPort', 'listeners')),
+    monitors: config.monitors.map((monitor) => pick(monitor, 'id', 'hostname', 'bind', 'port')),
+    ...pick(config.timings, 'pingIntervalMs', 'deadPings'),
+    ...pick(replica, 'heartbeatIntervalMs', 'electionTimeoutMs', 'diskStallMsMax', 'logBytesMax', 'uncommittedBytesMax'),
+    unflushedBytesMax: replica.dirtyBytesMax,
+    founding: replica.foundingWaitMs === Infinity ? 'all' : 'majority',
+    finishUpgrade: replica.finishUpgradeMs === Infinity ? 'manual' : 'automatic',
+    historyMsMax: history.msMax,
+    historyBytesMax: history.bytesMax,
+    ...(secret && { clusterSecret: secret.text, clusterSecretFile: secret.file, clusterSecretRequired: secret.isRequired }),
+    auditLog: audit && pick(audit, 'file', 'reads', 'writes'),
+  };
+}
+
+const pick = <T extends object>(object: T, ...names: readonly (keyof T)[]): object =>
+  Object.fromEntries(names.map((name) => [name, object[name]]));

@@ -1,13 +1,17 @@
 import { request as httpRequest } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { setOf, shapeOf, type Interface } from './interface.ts';
+import { fieldsOf, setOf, shapeOf, type Interface } from './interface.ts';
 import { roundTime, Versions } from './versions.ts';
 
-interface Asked {
+export interface Asked {
   readonly method?: string;
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
+  /** Compare only the names of the JSON fields, or only the status and content type. */
+  readonly compare?: 'fields' | 'status';
+  /** For a stream: disconnect after this many server-sent events. */
+  readonly events?: number;
 }
 
 interface Reply {
@@ -19,17 +23,41 @@ interface Reply {
 /** Of HTTP itself, and different from reply to reply. */
 const PLAIN_HEADERS = ['date', 'connection', 'keep-alive', 'content-length', 'transfer-encoding'];
 
-async function ask(port: number, { path, body, ...options }: Asked): Promise<Reply> {
-  const request = httpRequest({ host: '127.0.0.1', port, path, ...options, agent: false });
+/** Browser policies, which may become stricter. Programs do not read them. */
+const POLICY_HEADERS = ['content-security-policy', 'cross-origin-resource-policy', 'x-content-type-options'];
+
+export async function ask(port: number, { method, path, headers, body, events }: Asked): Promise<Reply> {
+  const request = httpRequest({ host: '127.0.0.1', port, method, path, headers, agent: false });
   request.end(body);
   return new Promise((resolve, reject) => {
     request.on('error', reject);
     request.on('response', (response) => {
       const { statusCode: status = 0, headers } = response;
-      text(response).then((body) => resolve({ status, headers, body }), reject);
+      const read = events === undefined ? text(response) : firstEvents(response, events);
+      read.then((body) => resolve({ status, headers, body }), reject);
     });
   });
 }
+
+async function firstEvents(stream: AsyncIterable<Buffer>, count: number): Promise<string> {
+  let received = '';
+  for await (const chunk of stream) {
+    received += chunk.toString();
+    const events = received.match(/^id: .*\nevent: .*\ndata: .*\n\n/gm) ?? [];
+    if (events.length >= count) return events.slice(0, count).join('');
+  }
+  return received;
+}
+
+export const post = (path: string, body: object, headers: Asked['headers'] = {}): Asked => ({
+  method: 'POST',
+  path,
+  headers: { 'Content-Type': 'application/json', ...headers },
+  // Placeholders stand for numbers.
+  body: JSON.stringify(body).replaceAll(/"([#@]\d+)"/g, '$1'),
+});
+
+const batch = (...operations: readonly object[]): Asked => post('/v1/batch', { operations });
 
 const at = (key: string): string => `/v1/keys/${key}`;
 
@@ -68,6 +96,56 @@ const requests: readonly Asked[] = [
   { method: 'PATCH', path: at('greeting') },
   { method: 'PUT', path: `${at('greeting')}?ttl=soon`, body: 'a' },
   { method: 'PUT', path: at('k'.repeat(300)), body: 'a' },
+  // History and changes.
+  { path: '/v1/history/greeting?values=text&limit=1' },
+  { path: '/v1/history/greeting?values=base64&before=#2&limit=1' },
+  { path: '/v1/changes?prefix=greeting&from=#1&values=text&previous=true', events: 3 },
+  { path: '/v1/changes?prefix=greeting&prefix=jobs/', headers: { 'Last-Event-ID': '#1' }, events: 2 },
+  // Locks and leases.
+  post('/v1/locks/deploy', { ttl: '5m', value: 'holder' }),
+  post('/v1/locks/deploy', { wait: '50ms' }),
+  { method: 'PUT', path: '/v1/locks/deploy?token=$token' },
+  { method: 'PUT', path: at('fenced'), headers: { 'Kvraft-Fence': 'deploy;$token' }, body: 'a' },
+  post('/v1/leases', { ttl: 300 }),
+  { method: 'PUT', path: `${at('leased')}?lease=@2`, body: 'a' },
+  { method: 'PUT', path: '/v1/leases/@2' },
+  { path: '/v1/keys?prefix=leased&details=true' },
+  ...['locks', 'leases'].map(
+    (what): Asked => ({ path: `/v1/cluster/holders?what=${what}`, compare: 'fields' }),
+  ),
+  { method: 'DELETE', path: '/v1/locks/deploy?token=$token' },
+  { method: 'PUT', path: '/v1/locks/deploy?token=$token' },
+  { method: 'PUT', path: at('fenced'), headers: { 'Kvraft-Fence': 'deploy;$token' }, body: 'b' },
+  { method: 'DELETE', path: '/v1/leases/@2' },
+  { method: 'PUT', path: '/v1/leases/@2' },
+  { method: 'PUT', path: `${at('leased')}?lease=@2`, body: 'b' },
+  // Batches and lists.
+  batch(
+    { op: 'check', key: 'dir/a', version: null },
+    { op: 'put', key: 'dir/a', value: 'text', ifAbsent: true },
+    { op: 'put', key: 'dir/sub/b', base64: '/wA=', ttl: 300 },
+    { op: 'append', key: 'dir/a', value: '!' },
+    { op: 'delete', key: 'fenced' },
+  ),
+  batch({ op: 'put', key: 'dir/c', value: 'a' }, { op: 'put', key: 'dir/a', value: 'b', ifVersion: '#1' }),
+  batch({ op: 'unknown', key: 'a' }),
+  { method: 'POST', path: '/v1/batch', body: '{}' },
+  { path: '/v1/keys?prefix=dir/&values=text&details=true' },
+  { path: '/v1/keys?prefix=dir/&values=base64&delimiter=/' },
+  { path: '/v1/keys?prefix=dir/&count=true' },
+  { method: 'DELETE', path: '/v1/keys?prefix=dir/' },
+  // The cluster.
+  { path: '/v1/me' },
+  { path: '/v1/cluster', compare: 'fields' },
+  { path: '/v1/cluster/series', compare: 'status' },
+  { path: '/v1/cluster/slow', compare: 'status' },
+  { path: '/v1/cluster/holders?what=clients', compare: 'status' },
+  {
+    ...post('/v1/cluster/members', { change: 'add', id: 7, host: '127.0.0.7', isTrial: true }),
+    compare: 'fields',
+  },
+  { path: '/', compare: 'status' },
+  { path: '/lab', compare: 'status' },
 ];
 
 export const http: Interface<Asked> = {
@@ -75,36 +153,70 @@ export const http: Interface<Asked> = {
   users: 'programs, load balancers and Prometheus, which ask over HTTP',
   requests: () => requests,
   open(subject) {
-    const versions = new Versions();
+    const names = { versions: new Versions(), leases: new Versions('@') };
+    /** What the server sent last, for requests that contain `$token` or `$cookie`. */
+    const last = { token: '', cookie: '' };
     return {
       async answer(asked) {
-        const { status, headers, body } = await ask(subject.port('http'), versions.fill(asked));
-        const named = Object.entries(headers).filter(([name]) => !PLAIN_HEADERS.includes(name));
+        const filled = JSON.stringify(names.leases.fill(names.versions.fill(asked)))
+          .replace('$token', last.token)
+          .replace('$cookie', last.cookie);
+        const { status, headers, body } = await ask(subject.port('http'), JSON.parse(filled) as Asked);
+        last.token = /"token":(\d+)/.exec(body)?.[1] ?? last.token;
+        last.cookie = /^[^=]+=[^;]+/.exec((headers['set-cookie'] as string[] | undefined)?.[0] ?? '')?.[0] ?? last.cookie;
+        if (asked.compare === 'status') return { status, type: headers['content-type'] };
+        const named = Object.entries(headers).filter(
+          ([name]) => !PLAIN_HEADERS.includes(name) && !POLICY_HEADERS.includes(name),
+        );
         return {
           // That a key is new may be said, too.
           status: status === 201 ? 204 : status,
-          headers: Object.fromEntries(named.map(([name, value]) => [name, headerOf(name, value, versions)])),
-          body: bodyOf(asked.path, body, versions),
+          headers: Object.fromEntries(named.map(([name, value]) => [name, headerOf(name, value, names.versions)])),
+          body: bodyOf(asked, body, names),
         };
       },
     };
   },
 };
 
+interface Names {
+  readonly versions: Versions;
+  readonly leases: Versions;
+}
+
 function headerOf(name: string, value: unknown, versions: Versions): unknown {
   if (name === 'etag') return String(value).replace(/\d+/, (version) => versions.nameOf(Number(version)));
+  if (name === 'set-cookie') return true;
   return name === 'kvraft-ttl' ? roundTime(Number(value), 100) : value;
 }
 
-function bodyOf(path: string, body: string, versions: Versions): unknown {
+function bodyOf({ path, compare, events }: Asked, body: string, names: Names): unknown {
   if (path === '/metrics') return metricsOf(body);
+  if (events !== undefined) {
+    return Array.from(body.matchAll(/^event: (.*)\ndata: (.*)$/gm), ([, event, data = '']) => ({
+      event,
+      data: maskJson(data, names),
+    }));
+  }
   if (!body.startsWith('{')) return body;
-  const value = JSON.parse(body) as unknown;
-  return path === '/status' ? shapeOf(value) : versions.mask(value);
+  if (compare === 'fields') return fieldsOf(JSON.parse(body));
+  return path === '/status' ? shapeOf(JSON.parse(body)) : maskJson(body, names);
+}
+
+/** Like `Versions.mask`, and also for the fields that only HTTP has. A `ttl` is in seconds here. */
+function maskJson(json: string, { versions, leases }: Names): unknown {
+  return versions.mask(
+    JSON.parse(json, (name, value: unknown) => {
+      if (typeof value !== 'number') return value;
+      if (['token', 'created', 'next'].includes(name)) return versions.nameOf(value);
+      if (name === 'lease') return leases.nameOf(value);
+      return name === 'ttl' ? `${roundTime(value, 100)} s` : value;
+    }),
+  );
 }
 
 /** The type of each metric, and its labels. */
-function metricsOf(text: string): object {
+export function metricsOf(text: string): object {
   return Object.fromEntries(
     Array.from(text.matchAll(/^# TYPE (\S+) (\S+)$/gm), ([, name = '', type]) => {
       const samples = text.matchAll(new RegExp(`^(${name}(?:_\\w+)?)(?:{(\\w+)=.*})? `, 'gm'));

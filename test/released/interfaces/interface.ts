@@ -41,6 +41,19 @@ export function shapeOf(value: unknown): unknown {
 export const setOf = (names: readonly unknown[]): object =>
   Object.fromEntries(names.map((name) => [String(name), true]));
 
+/** The paths of all fields in a JSON value, such as `servers[].id`. Use it where values and list lengths vary. */
+export function fieldsOf(value: unknown): object {
+  const pathsIn = (item: unknown, path: string): string[] => {
+    if (Array.isArray(item)) return item.flatMap((each) => pathsIn(each, `${path}[]`));
+    if (typeof item !== 'object' || item === null) return [];
+    return Object.entries(item).flatMap(([name, field]) => {
+      const own = path === '' ? name : `${path}.${name}`;
+      return [own, ...pathsIn(field, own)];
+    });
+  };
+  return setOf(pathsIn(value, ''));
+}
+
 /** Asks a running build one request after the other, with an empty store. An error stands for the answer that failed. */
 export async function answersTo<Request>(
   asked: Interface<Request>,

@@ -1,17 +1,34 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { until } from '../../support/processes.ts';
+import { exchange } from './exchange.ts';
 import { shapeOf, type Interface } from './interface.ts';
+import { auditLog, type Subject } from './subject.ts';
 
 /** The fields of a log: those that all of its lines have. */
-export const log: Interface<'server'> = {
+export const log: Interface<'server' | 'audit'> = {
   name: 'log',
   users: 'whoever collects the logs of servers',
-  requests: () => ['server'],
-  open: ({ cluster }) => ({
-    answer() {
+  requests: () => ['server', 'audit'],
+  open: (subject) => ({
+    answer(name) {
+      if (name === 'audit') return auditEntry(subject);
       // The first line may be cut off, and the last one be under way.
-      const lines = (cluster.logs.get(0) ?? '').match(/^\{.*\}$/gm) ?? [];
+      const lines = (subject.cluster.logs.get(0) ?? '').match(/^\{.*\}$/gm) ?? [];
       const [first = {}, ...others] = lines.map((line) => JSON.parse(line) as object);
       const common = Object.entries(first).filter(([name]) => others.every((other) => name in other));
       return shapeOf(Object.fromEntries(common));
     },
   }),
 };
+
+/** Writes an audited key, and returns the line that the audit log has for the write. */
+async function auditEntry(subject: Subject): Promise<object> {
+  await exchange(subject.port('memcached'), 'set audited/key 0 0 1\r\na\r\n');
+  const line = await until('the audit log has the write', async () => {
+    const text = readFileSync(join(subject.cluster.folder, auditLog.file), 'utf8');
+    return /^.*"audited\/key".*\n/m.exec(text)?.[0];
+  });
+  const { time, ...entry } = JSON.parse(line) as { time: unknown };
+  return { time: shapeOf(time), ...entry };
+}

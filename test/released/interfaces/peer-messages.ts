@@ -18,6 +18,8 @@ const identity: PeerIdentity = {
   release: 2,
   needs: { release: 2, version: '0.2.0' },
 };
+const place = { host: 'a.example', logPort: 9000, clients: ['kvraft:8000', 'http:8100'], isReplicated: true };
+const offer = { keys: ['00112233445566aa'], nonce: Buffer.alloc(32, 7) };
 
 /** What a frame between servers is read as, and what is sent for that: the same. */
 export const peerMessages: Interface<Frame> = {
@@ -34,6 +36,8 @@ export const peerMessages: Interface<Frame> = {
         hello: hex(encodeHello({ kind, identity, expectServer: 2 })),
       })),
       { hello: hex(encodeHello({ kind: 'admin' })) },
+      { hello: hex(encodeHello({ kind: 'control', identity: { ...identity, place }, expectServer: 2 }, 3, offer)) },
+      { hello: hex(encodeHello({ kind: 'admin' }, 3, offer)) },
       { answer: hex(encodeWelcome(identity)) },
       { answer: hex(encodeRefusal('a reason')) },
       ...messageTypes.map((type) => {

@@ -1,4 +1,4 @@
-import { shapeOf, type Interface } from './interface.ts';
+import { fieldsOf, shapeOf, type Interface } from './interface.ts';
 import { RpcConnection } from './rpc-connection.ts';
 import { roundTime, Versions } from './versions.ts';
 
@@ -6,13 +6,18 @@ type Row = readonly unknown[];
 
 /**
  * The type and the fields of a request, without its id. Texts stand for byte strings, but in a `hello`, which begins another
- * connection; `$session`, `$lease`, `$range` and `$next` for the numbers that the server gave last.
+ * connection; `$session`, `$lease`, `$range` and `$next` for the numbers that the server gave last. A
+ * `{ text }` is sent as a string.
  */
-type Message = readonly [type: number | 'hello', ...fields: Row];
+export type Message = readonly [type: number | 'hello', ...fields: Row];
 
 const BATCH = 4;
 const CANCEL = 12;
 const DESCRIBE = 13;
+const ACCESS = 16;
+const BACKUP = 17;
+const BACKUP_NEXT = 18;
+const HISTORY = 25;
 
 const batch = (number: number, ops: readonly Row[], atomic = false, fence: Row | null = null): Message => [
   BATCH,
@@ -98,6 +103,24 @@ const requests: readonly Message[] = [
   batch(12, [[10, null]]),
   [9, 'b', '#1'],
   [14, 'none'],
+  batch(13, [
+    [14, 'g', 'one'],
+    [14, 'g', 'two'],
+  ]),
+  [HISTORY, 'g', 0, 2],
+  [5, false, ['g', 'a'], '#14', false],
+  [6, false, 'g', 'h', false, 5, true],
+  [6, false, 'g', 'h', false, 5, false, '#14', false],
+  [9, 'g', '#14', 0, true],
+  [ACCESS, { text: '' }],
+  [BACKUP, false],
+  [BACKUP_NEXT, '$backup'],
+  [19, '$backup'],
+  [20, 1_700_000_000_000],
+  [21, { text: '0'.repeat(32) }, 1, 1, 1],
+  [23, { text: '0'.repeat(32) }, 0],
+  [24],
+  [26, 1],
   [10],
   [5, false, 'a'],
   [DESCRIBE],
@@ -117,6 +140,7 @@ export const rpc: Interface<Message> = {
     const given = new Map<unknown, unknown>();
     const filled = (value: unknown): unknown => {
       if (Array.isArray(value)) return value.map(filled);
+      if (typeof value === 'object' && value !== null && 'text' in value) return value.text;
       return typeof value === 'string' ? (given.get(value) ?? Buffer.from(value)) : value;
     };
     let id = 0;
@@ -153,6 +177,7 @@ function maskReply(type: number, fields: Row, versions: Versions, given: Map<unk
     roundTime(ttl as number, 100_000),
     ...others,
   ];
+  const recordIn = (field: unknown): unknown => (Array.isArray(field) ? record(field) : field);
   const give = (name: string, value: unknown): unknown => {
     if (value !== 0) given.set(name, value);
     return value === 0 ? 0 : name;
@@ -184,10 +209,25 @@ function maskReply(type: number, fields: Row, versions: Versions, given: Map<unk
         named(version),
         event,
         key,
-        ...(row.length > 0 ? record(row) : []),
+        ...(row.length > 0 ? record(row).map(recordIn) : []),
       ]);
-      return texts([give('$next', first), events]);
+      return texts([give('$next', first), events, ...fields.slice(2).map(shapeOf)]);
     }
+    case HISTORY:
+      return texts(
+        (first as readonly Row[]).map(([version, event, ago, ...records]) => [
+          named(version),
+          event,
+          shapeOf(ago),
+          ...records.map(recordIn),
+        ]),
+      );
+    case ACCESS:
+      return fieldsOf(JSON.parse(first as string));
+    case BACKUP:
+      return [give('$backup', first), ...fields.slice(1).map(shapeOf)];
+    case BACKUP_NEXT:
+      return first instanceof Uint8Array;
     case 10:
     case 11:
       return shapeOf(fields);

@@ -4,7 +4,10 @@ import { ProcessCluster, until } from '../../support/processes.ts';
 import { exchange } from './exchange.ts';
 
 /** What servers serve clients with, beside their ClientPorts. */
-const LISTENERS = ['raft-golang', 'redirect', 'redirect-legacy', 'rpc', 'memcached', 'http'];
+const LISTENERS = ['raft-golang', 'redirect', 'redirect-legacy', 'rpc', 'memcached', 'http', 'etcd'];
+
+/** Both servers append to this audit log, in the directory of the cluster. */
+export const auditLog = { file: 'audit.log', writes: ['audited/'] };
 
 /** A build of kvraft, and two servers of it that run: one leads, the other one does not. */
 export class Subject implements AsyncDisposable {
@@ -20,7 +23,7 @@ export class Subject implements AsyncDisposable {
   static async start(build: string): Promise<Subject> {
     const ports = await freePorts(2 * LISTENERS.length);
     // None of them is to lose its leadership while the machine has more to do.
-    const cluster = await ProcessCluster.create(2, { electionTimeoutMs: 1_000 }, () => ({
+    const cluster = await ProcessCluster.create(2, { electionTimeoutMs: 1_000, auditLog }, () => ({
       listen: LISTENERS.map((name) => `${name}:${ports.pop()}`),
     }));
     cluster.builds.set(0, build).set(1, build);

@@ -3,7 +3,7 @@ import type { Interface } from './interface.ts';
 import { roundTime, Versions } from './versions.ts';
 
 /** What a client says to a port that speaks a dialect: one of the leader, or of a server that does not lead. */
-interface Said {
+export interface Said {
   readonly dialect: string;
   readonly to: 'leader' | 'follower';
   readonly text: string;

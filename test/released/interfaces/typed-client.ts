@@ -3,10 +3,13 @@ import { moduleOf, shapeOf, type Interface } from './interface.ts';
 import { Versions } from './versions.ts';
 
 /** What a program calls, and with what. Of ranges and watches it takes so many items. */
-interface Call {
+export interface Call {
+  /** A method, or one of a property: `access.setUser`. */
   readonly call: string;
   readonly with?: readonly unknown[];
   readonly take?: number;
+  /** Makes the call through another client, which has these credentials. */
+  readonly as?: object;
 }
 
 const LONG = 'k'.repeat(300);
@@ -63,6 +66,13 @@ const calls: readonly Call[] = [
   { call: 'delete', with: ['log'] },
   { call: 'delete', with: ['log'] },
   { call: 'watch', with: [{ prefix: 'log', fromVersion: '#1' }], take: 3 },
+  { call: 'watch', with: [{ prefix: 'user', fromVersion: '#1', previous: true }], take: 2 },
+  { call: 'history', with: ['user', { limit: 2 }] },
+  { call: 'get', with: ['user', { at: '#1' }] },
+  { call: 'range', with: [{ prefix: 'us', at: '#1' }], take: 1 },
+  { call: 'keys', with: [{ prefix: 'ha' }], take: 1 },
+  { call: 'put', with: ['dir/a', 'a'] },
+  { call: 'deletePrefix', with: ['dir/'] },
   { call: 'delete', with: ['user'] },
   { call: 'delete', with: ['hash'] },
   { call: 'delete', with: ['claimed'] },
@@ -85,9 +95,10 @@ export const typedClient: Interface<Call> = {
     const again = (options: object): Promise<Library.Client> => connect({ servers, ...options });
     return {
       async answer(request) {
-        const { call, with: values = [], take } = versions.fill(request);
+        const { call, with: values = [], take, as } = versions.fill(request);
         try {
-          const result = call === 'connect' ? again(values[0] as object) : callOf(client, call, values);
+          await using other = as === undefined ? null : await again(as);
+          const result = call === 'connect' ? again(values[0] as object) : callOf(other ?? client, call, values);
           const value =
             take === undefined ? await result : await taken(result as AsyncIterable<unknown>, take);
           return { resolves: call === 'status' ? shapeOf(value) : versions.mask(value) };
@@ -101,8 +112,11 @@ export const typedClient: Interface<Call> = {
 };
 
 /** With values of whatever types: some calls are wrong on purpose. */
-const callOf = (client: Library.Client, name: string, values: readonly unknown[]): unknown =>
-  (client as unknown as Record<string, (...values: readonly unknown[]) => unknown>)[name]?.(...values);
+function callOf(target: unknown, path: string, values: readonly unknown[]): unknown {
+  const [name = '', ...rest] = path.split('.');
+  const member = (target as Record<string, unknown>)[name];
+  return rest.length > 0 ? callOf(member, rest.join('.'), values) : Reflect.apply(member as () => unknown, target, values);
+}
 
 async function taken(items: AsyncIterable<unknown>, count: number): Promise<unknown[]> {
   const all: unknown[] = [];

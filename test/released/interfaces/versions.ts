@@ -4,16 +4,22 @@
  */
 export class Versions {
   readonly #numbers: number[] = [];
+  readonly #sign: string;
+
+  /** Numbers of another kind, such as lease ids, use another sign than `#`. */
+  constructor(sign = '#') {
+    this.#sign = sign;
+  }
 
   nameOf(version: number): string {
     const at = this.#numbers.indexOf(version);
-    return `#${at < 0 ? this.#numbers.push(version) : at + 1}`;
+    return `${this.#sign}${at < 0 ? this.#numbers.push(version) : at + 1}`;
   }
 
   /** A request with the numbers in place of the names. */
   fill<T>(request: T): T {
     const filled = JSON.stringify(request).replaceAll(
-      /"#(\d+)"|#(\d+)/g,
+      new RegExp(`"${this.#sign}(\\d+)"|${this.#sign}(\\d+)`, 'g'),
       (_, alone?: string, within?: string) => String(this.#numbers[Number(alone ?? within) - 1]),
     );
     return JSON.parse(filled) as T;
@@ -31,6 +37,7 @@ export class Versions {
     return Object.fromEntries(
       fields.flatMap(([name, value]) => {
         if (name === 'message') return [];
+        if (name === 'ago') return [[name, typeof value]];
         if (name === 'ttl' && typeof value === 'number') return [[name, roundTime(value, 100_000)]];
         if (name === 'version' && typeof value === 'number') return [[name, this.nameOf(value)]];
         if (name === 'versions')

@@ -1,3 +1,4 @@
+import { promisify } from 'node:util';
 import { silentLogger } from '#dist/base/logger.js';
 import { limits } from '#dist/base/limits.js';
 import { nodeClock } from '#dist/base/node-clock.js';
@@ -12,9 +13,11 @@ import { foundingConf, Membership } from '#dist/replica/members/membership.js';
 import { openFolder } from '#dist/replica/open-folder.js';
 import { defaultReplicaOptions } from '#dist/replica/options.js';
 import type { StateMachine } from '#dist/base/state-machine.js';
+import { SlicedCommands } from '#dist/replica/sliced-commands.js';
 import { randomPrng } from '#dist/server/random-prng.js';
 import { openLmdbStore } from '#dist/store/lmdb-backend.js';
 import { namespaces, type StateStorage } from '#dist/store/store.js';
+import { VfsFiles } from '#dist/store/vfs-files.js';
 import { nodeVfs } from '#dist/wal/node-vfs.js';
 import { describeKeys, keyState, type KeyState } from './keys.ts';
 import { Ledger } from './ledger.ts';
@@ -67,7 +70,12 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
   try {
     const { hardState, baseIndex, entries, appliedIndex, appliedStampMs } = initial;
     const membership = new Membership(store);
-    for (const entry of entries.slice(appliedIndex - baseIndex)) execute(entry, machine, membership);
+    const sliced = new SlicedCommands(store);
+    for (const entry of entries.slice(appliedIndex - baseIndex)) execute(entry, machine, membership, sliced);
+    machine.save(Infinity);
+    // The history is written in the background, and the check of the state reads it from disk.
+    const { files } = store;
+    if (files instanceof VfsFiles) await promisify(files.settle.bind(files))();
     const timeMs = entries.at(-1)?.stampMs ?? appliedStampMs;
     const keys = machine instanceof KvStateMachine ? keyState(machine, store, timeMs) : null;
     return {
@@ -109,7 +117,7 @@ function machineOf({ kind }: DataFolder, storage: StateStorage, ledger: Ledger):
 }
 
 /** As a replica does with an entry that is committed. */
-function execute(entry: Entry, machine: StateMachine, membership: Membership): void {
+function execute(entry: Entry, machine: StateMachine, membership: Membership, sliced: SlicedCommands): void {
   if (entry.type === 'conf-change') {
     const change = decodeConfEntry(entry.data);
     if (change !== null) membership.saveConf(change.conf);
@@ -120,6 +128,8 @@ function execute(entry: Entry, machine: StateMachine, membership: Membership): v
     for (const [at, { command }] of content.proposals.entries())
       machine.apply(command, entry.stampMs, at === 0);
   }
+  const completed = content.kind === 'slice' ? sliced.take(content.slice) : null;
+  if (completed !== null) machine.apply(completed.command, entry.stampMs, true);
   if (content.kind !== 'record') return;
   const { record } = content;
   if (record.record === 'release') machine.upgrade?.(record.release, entry.stampMs);

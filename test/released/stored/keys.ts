@@ -35,9 +35,8 @@ interface StoredRecord extends RecordView {
   readonly isGone: boolean;
 }
 
-/** Throws where the state contradicts itself. */
+/** Reads a saved state, and throws if it is inconsistent. */
 export function keyState(machine: KvStateMachine, storage: StateStorage, timeMs: number): KeyState {
-  machine.save();
   const { stateHash, savedStateHash } = checkState(storage);
   if (stateHash !== savedStateHash)
     throw new Error(`the state hash is ${stateHash}, and was ${savedStateHash}`);

@@ -1,3 +1,4 @@
+import type { SavedBackup, SavedFeatures } from './features.ts';
 import type { ClusterContents } from './folders.ts';
 import type { SavedConfig } from './served.ts';
 
@@ -11,5 +12,5 @@ export interface SavedFolders extends ClusterContents, About {
   readonly config: SavedConfig;
 }
 
-/** The JSON file beside an archive, by what is in it: data folders, an export, or histories. */
-export type Saved = SavedFolders | (About & ({ readonly entries: object } | { readonly histories: object }));
+/** The JSON file beside an archive, by what is in it: data folders, a backup, an export, or histories. */
+export type Saved = SavedFolders | (About & (SavedFeatures | SavedBackup | { readonly entries: object } | { readonly histories: object }));

@@ -1,4 +1,5 @@
-import { connect, type Client } from 'kvraft';
+import { writeFileSync } from 'node:fs';
+import { connect, type Client, type Credentials } from 'kvraft';
 import { silentLogger } from '#dist/base/logger.js';
 import type { EngineName } from '#dist/replica/members/identity.js';
 import { parseConfig, type ClusterConfig } from '#dist/server/config.js';
@@ -32,17 +33,18 @@ export class ServedFolders implements AsyncDisposable {
   /** `ids` are the servers that have a folder in `root`; the others of the configuration stay down. */
   static async start(root: string, saved: SavedConfig, ids: readonly number[]): Promise<ServedFolders> {
     const { servers, monitors = [], ...more } = saved;
-    const ports = await freePorts(2 * servers.length + monitors.length);
+    const ports = await freePorts(4 * servers.length + monitors.length);
     const place = (name: string): object => ({ Hostname: '127.0.0.1', [name]: ports.pop() });
     const config = {
       ...more,
       path: root,
       heartbeatIntervalMs: 25,
       electionTimeoutMs: 250,
-      servers: servers.map(({ Id }) => ({ Id, ...place('ClientPort'), ...place('LogPort') })),
+      servers: servers.map(({ Id }) => ({ Id, ...place('ClientPort'), ...place('LogPort'), ...place('HttpPort'), ...place('EtcdPort') })),
       monitors: monitors.map(({ Id }) => ({ Id, ...place('Port') })),
     };
     const cluster = new ServedFolders(parseConfig(JSON.stringify(config), `${root}/config.json`), ids);
+    writeFileSync(cluster.configFile, JSON.stringify(config));
     await Promise.all([
       ...monitors.map(({ Id }) => cluster.#startViewServer(Id)),
       ...ids.map((id) => cluster.#startServer(id)),
@@ -56,9 +58,20 @@ export class ServedFolders implements AsyncDisposable {
     return own.map(({ clientPort }) => clientPort);
   }
 
+  /** The URL of the first server's HTTP or etcd port. */
+  url(protocol: 'http' | 'etcd'): string {
+    const listener = this.#config.servers[0]?.listeners.find((each) => each.protocol === protocol);
+    return `http://127.0.0.1:${listener?.port}`;
+  }
+
   /** A client of one server, so that it is that one whose state is seen. */
-  client(port: number): Promise<Client> {
-    return connect({ servers: `127.0.0.1:${port}`, learnServers: false, ...PATIENCE });
+  client(port: number, credentials: Credentials | null = null): Promise<Client> {
+    return connect({ servers: `127.0.0.1:${port}`, learnServers: false, ...PATIENCE, ...credentials });
+  }
+
+  /** For commands that need the configuration. */
+  get configFile(): string {
+    return `${this.#config.path}/config.json`;
   }
 
   /** One server after the other. */

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Client } from 'kvraft';
 import type { Op } from '#dist/kv/ops.js';
-import { ProcessCluster, until } from '../../../support/processes.ts';
+import { ProcessCluster } from '../../../support/processes.ts';
 import { NumberedBatches } from '../rpc.ts';
 import { transactionsIn } from './lmdb-file.ts';
 import { stateStored, LONG_MS, saveCluster } from './save.ts';
@@ -45,9 +45,10 @@ async function recordFlush(
   const before = transactionsIn(folder);
   await putMany(client);
   const status = await cluster.converged();
-  await until('the flush has come so far', async () => {
-    return existsSync(`${folder}/journal`) && transactionsIn(folder) === before + transactions;
-  });
+  // The checkpoint takes only milliseconds, so poll without pausing.
+  const deadlineMs = performance.now() + 30_000;
+  while (!existsSync(`${folder}/journal`) || transactionsIn(folder) < before + transactions)
+    assert.ok(performance.now() < deadlineMs, 'missed the checkpoint; record again');
   await cluster.kill('SIGKILL', 0);
   assert.equal(transactionsIn(folder), before + transactions, 'it went on before it was killed');
   const state = await saveCluster(file, about, cluster);

@@ -27,17 +27,21 @@ export async function saveCluster(
   about: string,
   { folder, configFile }: Pick<ProcessCluster, 'folder' | 'configFile'>,
 ): Promise<KeyState> {
-  const config = JSON.parse(readFileSync(configFile, 'utf8')) as SavedConfig & { path: string };
+  const keys = await saveFolders(file, about, join(folder, 'data'), savedConfig(configFile));
+  assert.ok(keys !== null);
+  return keys;
+}
+
+/** A cluster's configuration without its path, hosts and ports. */
+export function savedConfig(configFile: string): SavedConfig {
+  const config = JSON.parse(readFileSync(configFile, 'utf8')) as SavedConfig;
   const withoutPorts = ({ Id }: { readonly Id: number }): { Id: number } => ({ Id });
-  const { path, servers, monitors, ...more } = config;
-  const saved = {
+  const { path: _, servers, monitors, ...more } = config;
+  return {
     ...more,
     servers: servers.map(withoutPorts),
     ...(monitors !== undefined && { monitors: monitors.map(withoutPorts) }),
   };
-  const keys = await saveFolders(file, about, join(folder, path), saved);
-  assert.ok(keys !== null);
-  return keys;
 }
 
 /** The same for any folders; null where they hold no keys. */

@@ -1,0 +1,197 @@
+/** The etcd API. The JSON gateway shows the behavior of each method, and a few gRPC calls show the framing. */
+import { once } from 'node:events';
+import { connect, type IncomingHttpHeaders } from 'node:http2';
+import { buffer } from 'node:stream/consumers';
+import { ask, metricsOf } from './http.ts';
+import { fieldsOf, shapeOf, type Interface } from './interface.ts';
+import { roundTime, Versions } from './versions.ts';
+
+export interface GatewayCall {
+  readonly path: string;
+  /** The JSON request; without one, the call is a GET. */
+  readonly body?: object;
+  /** Send the token of the last login. */
+  readonly withToken?: true;
+  /** For a stream: disconnect after this many responses. */
+  readonly responses?: number;
+  /** Compare only the names of the JSON fields. */
+  readonly compare?: 'fields';
+}
+
+export const base64 = (text: string): string => Buffer.from(text).toString('base64');
+
+export const call = (method: string, body: object = {}, more: Partial<GatewayCall> = {}): GatewayCall => ({
+  path: `/v3/${method}`,
+  body,
+  ...more,
+});
+
+const [a, b, c, z] = ['a', 'b', 'c', 'z'].map(base64);
+const [one, two] = ['one', 'two'].map(base64);
+const all = { key: a, range_end: z };
+const fields = { compare: 'fields' } as const;
+const LEASE = 1_000;
+/** The key by which that lease holds a lock or leads an election: the name, a slash and the lease id in hexadecimal. */
+const ownerKey = (name: string): string => base64(`${name}/${LEASE.toString(16)}`);
+const leader = { name: base64('vote'), key: ownerKey('vote'), rev: '$rev', lease: LEASE };
+
+const calls: readonly GatewayCall[] = [
+  call('kv/put', { key: a, value: one }),
+  call('kv/range', { key: a }),
+  call('kv/put', { key: a, value: two, prev_kv: true }),
+  call('kv/put', { key: b, value: one }),
+  call('kv/range', { ...all, limit: 1, sort_order: 'DESCEND', sort_target: 'KEY' }),
+  call('kv/range', { ...all, keys_only: true, serializable: true }),
+  call('kv/range', { ...all, count_only: true }),
+  call('kv/range', { key: a, revision: '#1' }),
+  call('kv/range', { key: a, revision: 2 ** 50 }),
+  call('kv/put', { value: one }),
+  call('kv/txn', {
+    compare: [{ key: a, target: 'VALUE', result: 'EQUAL', value: two }],
+    success: [{ request_put: { key: c, value: one } }, { request_range: { key: c } }],
+  }),
+  call('kv/txn', {
+    compare: [{ key: a, target: 'MOD', result: 'EQUAL', mod_revision: '#1' }],
+    failure: [{ request_txn: { success: [{ request_delete_range: { key: c, prev_kv: true } }] } }],
+  }),
+  call('kv/txn', { success: [{ request_put: { key: c } }, { request_put: { key: c } }] }),
+  call('watch', { create_request: { key: a, start_revision: '#3', prev_kv: true } }, { responses: 2 }),
+  call('kv/deleterange', { ...all, prev_kv: true }),
+  call('lease/grant', { ID: LEASE, TTL: 300 }),
+  call('lease/grant', { ID: LEASE, TTL: 300 }),
+  call('kv/put', { key: a, value: one, lease: LEASE }),
+  call('kv/put', { key: a, value: one, lease: LEASE + 1 }),
+  call('kv/range', { key: a }),
+  call('lease/keepalive', { ID: LEASE }, { responses: 1 }),
+  call('lease/timetolive', { ID: LEASE, keys: true }),
+  call('lease/leases', {}, fields),
+  call('lock/lock', { name: base64('lock'), lease: LEASE }),
+  call('lock/unlock', { key: ownerKey('lock') }),
+  call('election/campaign', { name: leader.name, lease: LEASE, value: one }),
+  call('election/proclaim', { leader, value: two }),
+  call('election/leader', { name: leader.name }),
+  call('election/observe', { name: leader.name }, { responses: 1 }),
+  call('election/resign', { leader }),
+  call('election/leader', { name: leader.name }),
+  call('lease/revoke', { ID: LEASE }),
+  call('lease/revoke', { ID: LEASE }),
+  call('kv/range', { key: a }),
+  call('kv/compaction', { revision: '#3' }),
+  call('kv/range', { key: a, revision: '#1' }),
+  call('cluster/member/list', {}, fields),
+  ...['remove', 'promote'].map((change) => call(`cluster/member/${change}`, { ID: 99 })),
+  call('maintenance/status', {}, fields),
+  call('maintenance/alarm', { action: 'GET' }),
+  call('maintenance/hash', {}, fields),
+  call('maintenance/defragment'),
+  call('maintenance/snapshot', {}, { responses: 1, ...fields }),
+  call('maintenance/transfer-leadership', { targetID: 99 }),
+  { path: '/v3beta/kv/range', body: { key: a } },
+  { path: '/version', ...fields },
+  { path: '/health' },
+  { path: '/livez' },
+  { path: '/readyz' },
+  { path: '/metrics' },
+];
+
+export const etcdGateway: Interface<GatewayCall> = {
+  name: 'etcd-gateway',
+  users: 'etcd clients',
+  requests: () => calls,
+  open(subject) {
+    const revisions = new Versions();
+    /** What the server sent last. */
+    const last = { rev: '', token: '' };
+    return {
+      async answer(request) {
+        const { path, body, withToken, responses, compare } = revisions.fill(request);
+        const port = subject.port('etcd');
+        if (path === '/metrics') return metricsOf((await ask(port, { path })).body);
+        const response = await fetch(`http://127.0.0.1:${port}${path}`, {
+          ...(body && { method: 'POST', body: JSON.stringify(body).replace('$rev', last.rev) }),
+          headers: withToken ? { Authorization: last.token } : {},
+        });
+        const lines = await linesOf(response, responses);
+        last.rev = /"rev":"(\d+)"/.exec(lines.join())?.[1] ?? last.rev;
+        last.token = /"token":"([^"]+)"/.exec(lines.join())?.[1] ?? last.token;
+        const bodies = lines.map((line): unknown => {
+          if (!line.startsWith('{')) return line;
+          if (compare === 'fields') return fieldsOf(JSON.parse(line));
+          return JSON.parse(line, (name, value: unknown) => maskField(name, value, revisions));
+        });
+        return { status: response.status, bodies };
+      },
+    };
+  },
+};
+
+async function linesOf({ body }: Response, count = Infinity): Promise<string[]> {
+  let text = '';
+  for await (const chunk of body ?? []) {
+    text += Buffer.from(chunk as Uint8Array).toString();
+    if (text.split('\n').length > count) break;
+  }
+  return text.trimEnd().split('\n').slice(0, count);
+}
+
+/** etcd's own error texts are part of the protocol, because clients compare them. Other error texts are prose. */
+const isEtcdText = (text: unknown): boolean => /^(etcdserver|election): /.test(String(text));
+
+function maskField(name: string, value: unknown, revisions: Versions): unknown {
+  if (name === 'header' || name === 'token') return shapeOf(value);
+  if (['create_revision', 'mod_revision', 'rev'].includes(name)) return revisions.nameOf(Number(value));
+  if (name === 'TTL') return roundTime(Number(value), 100);
+  if ((name === 'error' || name === 'message') && typeof value === 'string') return isEtcdText(value) ? value : undefined;
+  return value;
+}
+
+interface GrpcCall {
+  readonly path: string;
+  /** The protobuf message, in hexadecimal. */
+  readonly message: string;
+}
+
+const GRPC_PREFIX_BYTES = 5;
+
+export const etcdGrpc: Interface<GrpcCall> = {
+  name: 'etcd-grpc',
+  users: 'etcd clients',
+  requests: () => [
+    // Put a = b, count the key, delete it, and put without a key.
+    { path: '/etcdserverpb.KV/Put', message: '0a0161120162' },
+    { path: '/etcdserverpb.KV/Range', message: '0a01614801' },
+    { path: '/etcdserverpb.KV/DeleteRange', message: '0a0161' },
+    { path: '/etcdserverpb.KV/Put', message: '' },
+    // Grant lease 7 for 100 seconds, renew it, and revoke it twice.
+    { path: '/etcdserverpb.Lease/LeaseGrant', message: '08641007' },
+    { path: '/etcdserverpb.Lease/LeaseKeepAlive', message: '0807' },
+    { path: '/etcdserverpb.Lease/LeaseRevoke', message: '0807' },
+    { path: '/etcdserverpb.Lease/LeaseRevoke', message: '0807' },
+    { path: '/etcdserverpb.Maintenance/Alarm', message: '' },
+    { path: '/v3electionpb.Election/Leader', message: '0a0161' },
+    { path: '/etcdserverpb.KV/Unknown', message: '' },
+  ],
+  open(subject) {
+    const session = connect(`http://127.0.0.1:${subject.port('etcd')}`);
+    return {
+      async answer({ path, message }) {
+        const prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
+        prefix.writeUInt32BE(message.length / 2, 1);
+        const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' });
+        const metadata: IncomingHttpHeaders = {};
+        for (const event of ['response', 'trailers']) stream.on(event, (headers: object) => Object.assign(metadata, headers));
+        stream.end(Buffer.concat([prefix, Buffer.from(message, 'hex')]));
+        const [body] = await Promise.all([buffer(stream), once(stream, 'close')]);
+        const error = decodeURIComponent(String(metadata['grpc-message']));
+        // Every response starts with field 1, a header of less than 128 bytes whose values vary.
+        const headerEnd = GRPC_PREFIX_BYTES + 2 + (body[GRPC_PREFIX_BYTES + 1] ?? 0);
+        return {
+          status: metadata['grpc-status'],
+          ...(isEtcdText(error) && { error }),
+          ...(body.length > 0 && { afterHeader: body.toString('hex', headerEnd) }),
+        };
+      },
+      close: () => session.close(),
+    };
+  },
+};

@@ -1,0 +1,150 @@
+import { commands, type Call as CommandCall } from './commands.ts';
+import { base64, call, etcdGateway, type GatewayCall } from './etcd.ts';
+import { http, post, type Asked } from './http.ts';
+import type { Answering, Interface } from './interface.ts';
+import { rpc, type Message } from './rpc.ts';
+import { textProtocol } from './text-protocol.ts';
+import { typedClient, type Call } from './typed-client.ts';
+
+/** A request of another interface, with the name of that interface. */
+interface Step {
+  readonly via: string;
+  readonly request: unknown;
+}
+
+const protocols = [typedClient, http, rpc, textProtocol, etcdGateway, commands] as readonly Interface<unknown>[];
+
+const via = <Request>({ name }: Interface<Request>, ...requests: readonly Request[]): Step[] =>
+  requests.map((request) => ({ via: name, request }));
+
+const root = { user: 'root', password: 'root-password' };
+const ada = { user: 'ada', password: 'ada-password' };
+const basic = ({ user, password }: typeof ada): Record<string, string> => ({
+  Authorization: `Basic ${base64(`${user}:${password}`)}`,
+});
+const text = (lines: string): Step[] => via(textProtocol, { dialect: 'kvraft', to: 'leader', text: lines });
+const command = (line: string, compare: 'json' | 'fields' | 'code', { user, password } = root): CommandCall => ({
+  arguments: line.split(' '),
+  environment: { KVRAFT_USER: user, KVRAFT_PASSWORD: password },
+  compare,
+});
+const withToken = { withToken: true } as const;
+const cookie = { Cookie: '$cookie' };
+const permission = { key: base64('etcd/'), range_end: base64('etcd0') };
+
+/** The last steps remove everything that the first ones create, because all interfaces share one cluster. */
+const steps: readonly Step[] = [
+  ...via<Call>(
+    typedClient,
+    { call: 'access.setRole', with: ['app', { read: ['app/', 'public/'], write: ['app/'] }] },
+    { call: 'access.setUser', with: [ada.user, { password: ada.password, roles: ['app'] }] },
+    { call: 'access.setUser', with: [ada.user, { ifAbsent: true }] },
+    { call: 'access.removeUser', with: ['none'] },
+    { call: 'quotas.set', with: ['app/', { keys: 1, bytes: 1_000, requests: 10_000 }] },
+    { call: 'put', with: ['app/a', 'a'] },
+    { call: 'put', with: ['app/b', 'b'] },
+    { call: 'quotas.list' },
+  ),
+  ...via<Asked>(http, { method: 'PUT', path: '/v1/keys/app/b', body: 'b' }, { path: '/metrics' }),
+  ...text('set app/b 0 1\r\nb\r\n'),
+  ...via<GatewayCall>(
+    etcdGateway,
+    call('auth/enable'),
+    call('auth/user/add', { name: root.user, password: root.password }),
+    call('auth/user/add', { name: root.user, password: root.password }),
+    call('auth/role/add', { name: 'root' }),
+    call('auth/user/grant', { user: root.user, role: 'root' }),
+    call('auth/role/add', { name: 'etcd' }),
+    call('auth/role/grant', { name: 'etcd', perm: { permType: 'READWRITE', ...permission } }),
+    call('auth/role/get', { role: 'etcd' }),
+    call('auth/user/grant', { user: ada.user, role: 'etcd' }),
+    call('auth/user/get', { name: ada.user }),
+    call('auth/user/list'),
+    call('auth/role/list'),
+    call('auth/user/revoke', { name: ada.user, role: 'etcd' }),
+    call('auth/role/revoke', { role: 'etcd', ...permission }),
+    call('auth/role/delete', { role: 'etcd' }),
+    call('auth/enable'),
+    call('kv/range', { key: base64('app/a') }),
+    call('auth/authenticate', { name: ada.user, password: ada.password }),
+    call('kv/range', { key: base64('app/a') }, withToken),
+    call('kv/put', { key: base64('public/a') }, withToken),
+  ),
+  ...via<Call>(
+    typedClient,
+    { call: 'get', with: ['app/a'] },
+    { call: 'get', with: ['app/a'], as: ada },
+    { call: 'put', with: ['public/a', 'a'], as: ada },
+    { call: 'access.disable', as: ada },
+  ),
+  ...via<Asked>(
+    http,
+    { path: '/v1/keys/app/a' },
+    { path: '/readyz' },
+    { path: '/v1/keys/app/a', headers: basic(ada) },
+    { path: '/v1/keys/secret', headers: basic(ada) },
+    post('/v1/login', ada),
+    { path: '/v1/me', headers: cookie },
+    post('/v1/logout', {}, cookie),
+    { path: '/v1/keys/app/a', headers: cookie },
+  ),
+  ...via<Message>(
+    rpc,
+    ['hello', 1, 0, ''],
+    [5, false, ['app/a']],
+    [15, { text: ada.user }, { text: ada.password }],
+    [5, false, ['app/a']],
+    [5, false, ['secret']],
+  ),
+  ...text('get app/a\r\n'),
+  ...text(`auth ${ada.user} ${ada.password}\r\nget app/a\r\nget secret\r\n`),
+  ...via<CommandCall>(
+    commands,
+    command('get secret --json', 'json', ada),
+    command('user may ada write public/a', 'code'),
+    command('token create ada --ttl 1h --json', 'fields'),
+    command('token list --json', 'fields'),
+    command('user list --json', 'fields'),
+    command('role list --json', 'json'),
+    command('quota list --json', 'json'),
+    command('auth status --json', 'fields'),
+  ),
+  ...via<GatewayCall>(
+    etcdGateway,
+    call('auth/authenticate', { name: root.user, password: root.password }),
+    call('auth/status', {}, { ...withToken, compare: 'fields' }),
+    call('auth/user/changepw', { name: ada.user, password: 'another-password' }, withToken),
+    call('auth/authenticate', { name: ada.user, password: ada.password }),
+    call('auth/disable', {}, withToken),
+    call('auth/user/delete', { name: root.user }),
+    call('auth/role/delete', { role: 'root' }),
+  ),
+  ...via<Call>(
+    typedClient,
+    { call: 'access.removeUser', with: [ada.user] },
+    { call: 'access.removeRole', with: ['app'] },
+    { call: 'quotas.remove', with: ['app/'] },
+  ),
+];
+
+/** Users, roles, logins and quotas, through every protocol. */
+export const users: Interface<Step> = {
+  name: 'users',
+  users: 'clusters with authentication or quotas',
+  requests: () => steps,
+  open(subject) {
+    const opened = new Map<string, Answering<unknown>>();
+    return {
+      async answer(step) {
+        const protocol = protocols.find(({ name }) => name === step.via);
+        if (protocol === undefined) throw new Error(`unknown interface ${step.via}`);
+        const answering = opened.get(step.via) ?? (await protocol.open(subject));
+        opened.set(step.via, answering);
+        return answering.answer(step.request);
+      },
+      async close() {
+        for (const answering of opened.values()) await answering.close?.();
+      },
+    };
+  },
+};
