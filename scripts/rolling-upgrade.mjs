@@ -1,4 +1,5 @@
-// `node scripts/rolling-upgrade.mjs [--keys 1000000] [--engine primary-backup]`: builds, and upgrades real servers of the released version under load.
+// `node scripts/rolling-upgrade.mjs [--keys 1000000] [--engine primary-backup] [--from 1]`: upgrades real servers under
+// load, from a release (by default the latest) to this checkout.
 import { join } from 'node:path';
 import { build, install, run } from './build.mjs';
 

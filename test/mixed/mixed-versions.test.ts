@@ -1,16 +1,15 @@
-/** Servers of the released version and of this one in one cluster, while clients of both use it. */
+/** Clusters that mix a released version with this build, under load from clients of both. `upgrade.slow.test.ts` is the part that CI runs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Load } from './load.ts';
 import { engines, MixedCluster, SHORT_LOG } from './mixed-cluster.ts';
-import { rollingUpgrade } from './rolling-upgrade.ts';
+import { fullPlan, rollingUpgrade } from './rolling-upgrade.ts';
 import { Program } from '../support/command.ts';
 import { full } from '../support/full.ts';
 import { executableOf } from '../support/processes.ts';
-import { RELEASE_1, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { releasedBuild, releasedVersions, whyNotBuildable } from '../support/released.ts';
 import { root } from '../support/root.ts';
 
-const skip = full ? whyNotBuildable(RELEASE_1) : 'only in the full tests';
 const today = root;
 /** How many answers each client is to have before the next thing happens. */
 const CALLS = 20;
@@ -45,12 +44,16 @@ async function stateHashes(build: string, cluster: MixedCluster): Promise<string
   );
 }
 
-for (const engine of engines) {
+for (const { from, engine } of releasedVersions.flatMap((from) =>
+  engines.map((engine) => ({ from, engine })),
+)) {
+  const skip = full ? whyNotBuildable(from.commit) : 'only in the full tests';
+  const pair = `${engine}, from release ${from.release}`;
   test(
-    `${engine}: servers are upgraded one by one, go back, and forward again, whoever leads and is lost`,
+    `${pair}: servers are upgraded one by one, go back, and forward again, whoever leads and is lost`,
     { skip },
     async () => {
-      const released = await releasedBuild(RELEASE_1);
+      const released = await releasedBuild(from.commit);
       await using cluster = await MixedCluster.start(engine, released);
       await using load = play(cluster, released);
       await load.progress(CALLS);
@@ -77,8 +80,8 @@ for (const engine of engines) {
     },
   );
 
-  test(`${engine}: a server takes over the state of a leader of the other version`, { skip }, async () => {
-    const released = await releasedBuild(RELEASE_1);
+  test(`${pair}: a server takes over the state of a leader of the other version`, { skip }, async () => {
+    const released = await releasedBuild(from.commit);
     await using cluster = await MixedCluster.start(engine, released, SHORT_LOG);
     await using load = play(cluster, released);
     await cluster.change(0, today);
@@ -98,12 +101,11 @@ for (const engine of engines) {
   });
 
   test(
-    `${engine}: an upgrade is finished under load, and survives the loss of all servers`,
+    `${pair}: an upgrade is finished under load, and survives the loss of all servers`,
     { skip },
     async (t) => {
-      for (const { name, longestPauseMs } of await rollingUpgrade(engine, 10_000, (line) =>
-        t.diagnostic(line),
-      ))
+      const upgrade = { engine, from, keys: 10_000, plan: fullPlan };
+      for (const { name, longestPauseMs } of await rollingUpgrade(upgrade, (line) => t.diagnostic(line)))
         t.diagnostic(`${name}: a writer waited for ${Math.round(longestPauseMs)} ms at most`);
     },
   );

@@ -1,25 +1,31 @@
 /** `node scripts/rolling-upgrade.mjs`: upgrades servers of the released version under load, and tells what their clients felt. */
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
-import { whyNotBuildable, RELEASE_1 } from '../support/released.ts';
+import { releasedVersions, whyNotBuildable } from '../support/released.ts';
 import { engines } from './mixed-cluster.ts';
-import { rollingUpgrade } from './rolling-upgrade.ts';
+import { fullPlan, rollingUpgrade } from './rolling-upgrade.ts';
 
 /** The goal for whoever waits for an answer while one server after the other is upgraded. */
 const PAUSE_MS_MAX = 1_000;
 
 const { values } = parseArgs({
-  options: { keys: { type: 'string', default: '10000' }, engine: { type: 'string', default: 'raft' } },
+  options: {
+    keys: { type: 'string', default: '10000' },
+    engine: { type: 'string', default: 'raft' },
+    from: { type: 'string', default: String(releasedVersions.length) },
+  },
 });
 const keys = Number(values.keys);
 const engine = engines.find((each) => each === values.engine);
 if (engine === undefined) throw new Error(`--engine is one of ${engines.join(', ')}`);
 if (!Number.isSafeInteger(keys) || keys < 1) throw new Error('--keys is a number of keys');
-const missing = whyNotBuildable(RELEASE_1);
+const from = releasedVersions.find(({ release }) => release === Number(values.from));
+if (from === undefined) throw new Error(`--from must be a release from 1 to ${releasedVersions.length}`);
+const missing = whyNotBuildable(from.commit);
 if (missing !== false) throw new Error(missing);
 
 const began = performance.now();
-const steps = await rollingUpgrade(engine, keys, (line) => {
+const steps = await rollingUpgrade({ engine, from, keys, plan: fullPlan }, (line) => {
   console.log(`${Math.round((performance.now() - began) / 1_000)} s: ${line}`);
 });
 console.table(

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
+import { readdirSync, statSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { join } from 'node:path';
+import { RELEASE, versionFor } from '#dist/base/releases.js';
 import { connect, type Client } from '#dist/client/index.js';
 import type { Operation } from '#dist/verification/linearizability/index.js';
-import { kvraft } from '../support/command.ts';
-import { until } from '../support/processes.ts';
-import { RELEASE_1, releasedBuild } from '../support/released.ts';
+import { kvraft, Program, type CommandResult } from '../support/command.ts';
+import { executableOf, until } from '../support/processes.ts';
+import { releasedBuild, type Released } from '../support/released.ts';
 import { checkFilled, fill } from './filled-keys.ts';
 import { Load } from './load.ts';
 import { MixedCluster, type Engine } from './mixed-cluster.ts';
@@ -14,15 +16,12 @@ import { nowMs } from './player.ts';
 const today = join(import.meta.dirname, '..', '..', '..');
 const WRITERS_EACH = 3;
 const NEW_KEY = 'getset';
-/** How many answers each writer has before and after each step. */
-const CALLS = 100;
-
-/** Much longer than the log waits between two pieces of a migration. */
-const REST_MS = 2_000;
-const REST_PATIENCE_MS = 10 * 60_000;
+const MIGRATION_MS_MAX = 10 * 60_000;
 
 interface Stage {
   readonly cluster: MixedCluster;
+  /** The release that the cluster starts at, and the directory of its build. */
+  readonly release: number;
   readonly released: string;
   readonly client: Client;
 }
@@ -34,18 +33,20 @@ interface Step {
   readonly isOutage?: true;
 }
 
+interface Plan {
+  readonly steps: readonly Step[];
+  /** The number of replies that each writer waits for between two steps. */
+  readonly calls: number;
+}
+
 const change = (id: number, to: 'today' | 'released'): Step => ({
   name: `server ${id} ${to === 'today' ? 'is upgraded' : 'goes back'}`,
   play: ({ cluster, released }) => cluster.change(id, to === 'today' ? today : released),
 });
 
-/** What an operator does to a cluster of the released version while it serves. */
-const steps: readonly Step[] = [
-  { name: 'the released version', play: refuseNew },
-  ...[0, 1, 2].map((id) => change(id, 'today')),
-  ...[2, 0, 1].map((id) => change(id, 'released')),
-  ...[1, 2, 0].map((id) => change(id, 'today')),
-  // The steps above need servers of the released version, those below have none.
+const start: Step = { name: 'the released version', play: assertNotFinished };
+
+const lastSteps: readonly Step[] = [
   { name: 'the upgrade is finished', play: finish },
   { name: 'server 1 cannot go back any more', play: (stage) => refuse(stage, 1) },
   {
@@ -58,32 +59,99 @@ const steps: readonly Step[] = [
   },
 ];
 
-/** An operation that came with this release does nothing, whatever the server runs that is asked. */
-async function refuseNew({ client }: Stage): Promise<void> {
+/** Upgrades all servers, rolls all of them back, and upgrades them again. */
+export const fullPlan: Plan = {
+  calls: 100,
+  steps: [
+    start,
+    ...[0, 1, 2].map((id) => change(id, 'today')),
+    ...[2, 0, 1].map((id) => change(id, 'released')),
+    ...[1, 2, 0].map((id) => change(id, 'today')),
+    ...lastSteps,
+  ],
+};
+
+/** Has each version lead the other, and rolls one server back, with few restarts. */
+export const shortPlan: Plan = {
+  calls: 10,
+  steps: [
+    start,
+    change(0, 'today'),
+    { name: 'the upgrade cannot be finished yet', play: finishTooEarly },
+    { name: 'the upgraded server leads', play: ({ cluster }) => cluster.lead(0) },
+    change(0, 'released'),
+    ...[1, 2, 0].map((id) => change(id, 'today')),
+    ...lastSteps,
+  ],
+};
+
+/** Waits until every server reports this cluster version. Servers of release 1 report none. */
+async function untilClusterVersion({ servers }: MixedCluster, release: number): Promise<void> {
+  await until(`the cluster version is ${release}`, async () => {
+    const rows = await Promise.all(servers.ids.map((id) => servers.status(id)));
+    return rows.every((row) => row !== null && (row.release ?? 1) === release);
+  });
+}
+
+/** The cluster is still at its old version, and refuses newer operations. */
+async function assertNotFinished({ cluster, release, client }: Stage): Promise<void> {
+  await untilClusterVersion(cluster, release);
+  if (release > 1) return;
   const refusal = { code: 'UNSUPPORTED_VERSION', outcome: 'not-applied', message: /kvraft upgrade --finish/ };
   await assert.rejects(client.getset(NEW_KEY, 'too early'), refusal);
 }
 
-/** From here on what is new is used, and records of before are migrated through the log. */
+const runFinish = ({ servers }: MixedCluster): Promise<CommandResult> =>
+  kvraft('upgrade', '--finish', '--config', servers.configFile);
+
+/** A leader of release 2 or later replies that it has nothing to finish. The command must not report that as success. */
+async function finishTooEarly(stage: Stage): Promise<void> {
+  // A leader of release 1 ignores the request, and the command would only time out.
+  if (stage.release > 1) assert.equal((await runFinish(stage.cluster)).code, 1);
+  await assertNotFinished(stage);
+}
+
+/** Enables the new features. Records of release 1 are then migrated through the log. */
 async function finish(stage: Stage): Promise<void> {
-  await refuseNew(stage);
-  const { configFile } = stage.cluster.servers;
-  const { code, stderr } = await kvraft('upgrade', '--finish', '--config', configFile);
+  await assertNotFinished(stage);
+  const { code, stderr } = await runFinish(stage.cluster);
   assert.equal(code, 0, stderr);
+  await untilClusterVersion(stage.cluster, RELEASE);
   const { previous } = await stage.client.getset(NEW_KEY, 'in time');
   assert.equal(previous, null);
 }
 
-/** The released version does not touch what it cannot read; today's goes on with it. */
-async function refuse({ cluster, released }: Stage, id: number): Promise<void> {
+/** The released version refuses an upgraded data directory, gives the reason, and changes no file. */
+async function refuse({ cluster, release, released }: Stage, id: number): Promise<void> {
   const { servers } = cluster;
   await servers.kill('SIGTERM', id);
-  servers.builds.set(id, released);
-  servers.start(id);
-  assert.notEqual(await servers.exitOf(id), 0);
-  servers.builds.set(id, today);
+  const directory = join(servers.folder, 'data', `server-${id}`);
+  const before = filesIn(directory);
+  const args = ['server', String(id), '--config', servers.configFile];
+  const { code, stderr } = await new Program(executableOf(released), args).ended();
+  assert.ok(code !== null && code !== 0, `exit code ${code}`);
+  const reason = release === 1 ? 'identity.json has format 2' : `run version ${versionFor(RELEASE)} or newer`;
+  assert.ok(stderr.includes(reason), stderr);
+  assert.deepEqual(filesIn(directory), before);
   servers.start(id);
   await cluster.whole();
+}
+
+/** The size and modification time of every regular file below a directory. */
+function filesIn(directory: string): object {
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
+  const stats = names.map((name) => [name, statSync(join(directory, name))] as const);
+  return Object.fromEntries(
+    stats.flatMap(([name, stat]) => (stat.isFile() ? [[name, [stat.size, stat.mtimeMs]]] : [])),
+  );
+}
+
+export interface Upgrade {
+  readonly engine: Engine;
+  readonly from: Released;
+  /** The number of keys that the cluster holds before the upgrade. */
+  readonly keys: number;
+  readonly plan: Plan;
 }
 
 export interface StepReport {
@@ -103,11 +171,10 @@ export interface StepReport {
  * use them, hold locks and watch. Fails if a client saw anything wrong.
  */
 export async function rollingUpgrade(
-  engine: Engine,
-  keys: number,
+  { engine, from: { release, commit }, keys, plan: { steps, calls } }: Upgrade,
   say: (line: string) => void,
 ): Promise<readonly StepReport[]> {
-  const released = await releasedBuild(RELEASE_1);
+  const released = await releasedBuild(commit);
   await using cluster = await MixedCluster.start(engine, released);
   const { folder, servers } = cluster.servers;
   const clientPorts = servers.map(({ ClientPort }) => ClientPort);
@@ -123,15 +190,15 @@ export async function rollingUpgrade(
     { ...common, name: 'released', build: released, seed: 1 },
     { ...common, name: 'today', build: today, seed: 2 },
   ]);
-  await load.progress(CALLS);
+  await load.progress(calls);
   const times: Omit<StepReport, 'calls' | 'longestPauseMs'>[] = [];
   const ends: number[] = [nowMs()];
   for (const { name, play, isOutage = false } of steps) {
     say(name);
     const delay = monitorEventLoopDelay({ resolution: 5 });
     delay.enable();
-    await play({ cluster, released, client });
-    await load.progress(CALLS);
+    await play({ cluster, release, released, client });
+    await load.progress(calls);
     delay.disable();
     ends.push(nowMs());
     const seconds = ((ends.at(-1) ?? 0) - (ends.at(-2) ?? 0)) / 1_000;
@@ -140,7 +207,9 @@ export async function rollingUpgrade(
   say('checking what the clients saw');
   const operations = await load.check();
   say('waiting until all records are migrated');
-  await atRest(cluster);
+  const isMigrated = async (): Promise<boolean> =>
+    (await cluster.servers.status(await cluster.leader()))?.migrating === false;
+  await until('all records are migrated', isMigrated, MIGRATION_MS_MAX);
   say('reading all keys');
   await checkFilled(client, keys);
   await cluster.servers.converged();
@@ -148,18 +217,6 @@ export async function rollingUpgrade(
     ...step,
     ...answersBetween(operations, ends[at] ?? 0, ends[at + 1] ?? 0),
   }));
-}
-
-/** Waits until nothing more is written to the log. */
-async function atRest(cluster: MixedCluster): Promise<void> {
-  const leader = await cluster.leader();
-  let last = { index: -1, sinceMs: 0 };
-  const isIdle = async (): Promise<boolean> => {
-    const index = (await cluster.servers.status(leader))?.commitIndex ?? -1;
-    if (index !== last.index) last = { index, sinceMs: nowMs() };
-    return nowMs() - last.sinceMs > REST_MS;
-  };
-  await until('the log stands still', isIdle, REST_PATIENCE_MS);
 }
 
 /** What was answered in a span of time. */

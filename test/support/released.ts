@@ -14,6 +14,17 @@ export const RELEASE_1 = '448f3f4818f74a3e16b02687ac76387d9e1a4696';
 /** The commit of release 2, version 0.2.0. */
 export const RELEASE_2 = '732ce51f6b10d89868b537ddefd59b17edee5931';
 
+export interface Released {
+  readonly release: number;
+  readonly commit: string;
+}
+
+/** Every final release, oldest first. */
+export const releasedVersions: readonly Released[] = [
+  { release: 1, commit: RELEASE_1 },
+  { release: 2, commit: RELEASE_2 },
+];
+
 const run = promisify(execFile);
 /** Outside of the sources, and kept: it is made once for all checkouts of this user. */
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'kvraft', 'releases');

@@ -51,8 +51,20 @@ function argumentCounts({ registeredArguments, options }: Command): number[] {
 }
 
 /** Under both of its names. */
-function optionOf({ short, long, required, optional, variadic, argChoices, envVar }: Option): [string, object][] {
+function optionOf({
+  short,
+  long,
+  required,
+  optional,
+  variadic,
+  argChoices,
+  envVar,
+}: Option): [string, object][] {
   const takes = required ? 'a value' : optional ? 'a value or none' : 'no value';
-  const option = { takes: variadic ? 'values' : takes, ...(argChoices && { choices: setOf(argChoices) }), ...(envVar !== undefined && { variable: envVar }) };
+  const option = {
+    takes: variadic ? 'values' : takes,
+    ...(argChoices && { choices: setOf(argChoices) }),
+    ...(envVar !== undefined && { variable: envVar }),
+  };
   return [short, long].flatMap((name) => (name === undefined ? [] : [[name, option]]));
 }

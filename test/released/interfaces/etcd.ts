@@ -141,7 +141,8 @@ function maskField(name: string, value: unknown, revisions: Versions): unknown {
   if (name === 'header' || name === 'token') return shapeOf(value);
   if (['create_revision', 'mod_revision', 'rev'].includes(name)) return revisions.nameOf(Number(value));
   if (name === 'TTL') return roundTime(Number(value), 100);
-  if ((name === 'error' || name === 'message') && typeof value === 'string') return isEtcdText(value) ? value : undefined;
+  if ((name === 'error' || name === 'message') && typeof value === 'string')
+    return isEtcdText(value) ? value : undefined;
   return value;
 }
 
@@ -177,9 +178,15 @@ export const etcdGrpc: Interface<GrpcCall> = {
       async answer({ path, message }) {
         const prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
         prefix.writeUInt32BE(message.length / 2, 1);
-        const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' });
+        const stream = session.request({
+          ':method': 'POST',
+          ':path': path,
+          'content-type': 'application/grpc',
+          te: 'trailers',
+        });
         const metadata: IncomingHttpHeaders = {};
-        for (const event of ['response', 'trailers']) stream.on(event, (headers: object) => Object.assign(metadata, headers));
+        for (const event of ['response', 'trailers'])
+          stream.on(event, (headers: object) => Object.assign(metadata, headers));
         stream.end(Buffer.concat([prefix, Buffer.from(message, 'hex')]));
         const [body] = await Promise.all([buffer(stream), once(stream, 'close')]);
         const error = decodeURIComponent(String(metadata['grpc-message']));

@@ -110,9 +110,10 @@ const requests: readonly Asked[] = [
   { method: 'PUT', path: `${at('leased')}?lease=@2`, body: 'a' },
   { method: 'PUT', path: '/v1/leases/@2' },
   { path: '/v1/keys?prefix=leased&details=true' },
-  ...['locks', 'leases'].map(
-    (what): Asked => ({ path: `/v1/cluster/holders?what=${what}`, compare: 'fields' }),
-  ),
+  ...['locks', 'leases'].map((what): Asked => ({
+    path: `/v1/cluster/holders?what=${what}`,
+    compare: 'fields',
+  })),
   { method: 'DELETE', path: '/v1/locks/deploy?token=$token' },
   { method: 'PUT', path: '/v1/locks/deploy?token=$token' },
   { method: 'PUT', path: at('fenced'), headers: { 'Kvraft-Fence': 'deploy;$token' }, body: 'b' },
@@ -163,7 +164,8 @@ export const http: Interface<Asked> = {
           .replace('$cookie', last.cookie);
         const { status, headers, body } = await ask(subject.port('http'), JSON.parse(filled) as Asked);
         last.token = /"token":(\d+)/.exec(body)?.[1] ?? last.token;
-        last.cookie = /^[^=]+=[^;]+/.exec((headers['set-cookie'] as string[] | undefined)?.[0] ?? '')?.[0] ?? last.cookie;
+        last.cookie =
+          /^[^=]+=[^;]+/.exec((headers['set-cookie'] as string[] | undefined)?.[0] ?? '')?.[0] ?? last.cookie;
         if (asked.compare === 'status') return { status, type: headers['content-type'] };
         const named = Object.entries(headers).filter(
           ([name]) => !PLAIN_HEADERS.includes(name) && !POLICY_HEADERS.includes(name),
@@ -171,7 +173,9 @@ export const http: Interface<Asked> = {
         return {
           // That a key is new may be said, too.
           status: status === 201 ? 204 : status,
-          headers: Object.fromEntries(named.map(([name, value]) => [name, headerOf(name, value, names.versions)])),
+          headers: Object.fromEntries(
+            named.map(([name, value]) => [name, headerOf(name, value, names.versions)]),
+          ),
           body: bodyOf(asked, body, names),
         };
       },

@@ -34,7 +34,9 @@ export const openApi: Interface<string> = {
   async requests(subject) {
     await subject.reset();
     const { paths } = await documentOf(subject);
-    return Object.entries(paths).flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
+    return Object.entries(paths).flatMap(([path, methods]) =>
+      Object.keys(methods).map((method) => `${method} ${path}`),
+    );
   },
   async open(subject) {
     const { paths, components } = await documentOf(subject);
@@ -43,12 +45,16 @@ export const openApi: Interface<string> = {
       const { $ref, properties = {}, items, oneOf = [], anyOf = [], allOf = [] } = schema;
       if ($ref !== undefined) return pathsIn(components.schemas[$ref.split('/').at(-1) ?? ''], path);
       return [
-        ...Object.entries(properties).flatMap(([name, field]) => [`${path}.${name}`, ...pathsIn(field, `${path}.${name}`)]),
+        ...Object.entries(properties).flatMap(([name, field]) => [
+          `${path}.${name}`,
+          ...pathsIn(field, `${path}.${name}`),
+        ]),
         ...pathsIn(items, `${path}[]`),
         ...[...oneOf, ...anyOf, ...allOf].flatMap((each) => pathsIn(each, path)),
       ];
     };
-    const fieldsIn = (body: Body | undefined): object => setOf(pathsIn(body?.content?.['application/json']?.schema, ''));
+    const fieldsIn = (body: Body | undefined): object =>
+      setOf(pathsIn(body?.content?.['application/json']?.schema, ''));
     return {
       answer(route) {
         const [method = '', path = ''] = route.split(' ');

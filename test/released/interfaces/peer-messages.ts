@@ -36,7 +36,11 @@ export const peerMessages: Interface<Frame> = {
         hello: hex(encodeHello({ kind, identity, expectServer: 2 })),
       })),
       { hello: hex(encodeHello({ kind: 'admin' })) },
-      { hello: hex(encodeHello({ kind: 'control', identity: { ...identity, place }, expectServer: 2 }, 3, offer)) },
+      {
+        hello: hex(
+          encodeHello({ kind: 'control', identity: { ...identity, place }, expectServer: 2 }, 3, offer),
+        ),
+      },
       { hello: hex(encodeHello({ kind: 'admin' }, 3, offer)) },
       { answer: hex(encodeWelcome(identity)) },
       { answer: hex(encodeRefusal('a reason')) },

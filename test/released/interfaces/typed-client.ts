@@ -98,7 +98,8 @@ export const typedClient: Interface<Call> = {
         const { call, with: values = [], take, as } = versions.fill(request);
         try {
           await using other = as === undefined ? null : await again(as);
-          const result = call === 'connect' ? again(values[0] as object) : callOf(other ?? client, call, values);
+          const result =
+            call === 'connect' ? again(values[0] as object) : callOf(other ?? client, call, values);
           const value =
             take === undefined ? await result : await taken(result as AsyncIterable<unknown>, take);
           return { resolves: call === 'status' ? shapeOf(value) : versions.mask(value) };
@@ -115,7 +116,9 @@ export const typedClient: Interface<Call> = {
 function callOf(target: unknown, path: string, values: readonly unknown[]): unknown {
   const [name = '', ...rest] = path.split('.');
   const member = (target as Record<string, unknown>)[name];
-  return rest.length > 0 ? callOf(member, rest.join('.'), values) : Reflect.apply(member as () => unknown, target, values);
+  return rest.length > 0
+    ? callOf(member, rest.join('.'), values)
+    : Reflect.apply(member as () => unknown, target, values);
 }
 
 async function taken(items: AsyncIterable<unknown>, count: number): Promise<unknown[]> {

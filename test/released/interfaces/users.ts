@@ -12,7 +12,14 @@ interface Step {
   readonly request: unknown;
 }
 
-const protocols = [typedClient, http, rpc, textProtocol, etcdGateway, commands] as readonly Interface<unknown>[];
+const protocols = [
+  typedClient,
+  http,
+  rpc,
+  textProtocol,
+  etcdGateway,
+  commands,
+] as readonly Interface<unknown>[];
 
 const via = <Request>({ name }: Interface<Request>, ...requests: readonly Request[]): Step[] =>
   requests.map((request) => ({ via: name, request }));
@@ -23,7 +30,11 @@ const basic = ({ user, password }: typeof ada): Record<string, string> => ({
   Authorization: `Basic ${base64(`${user}:${password}`)}`,
 });
 const text = (lines: string): Step[] => via(textProtocol, { dialect: 'kvraft', to: 'leader', text: lines });
-const command = (line: string, compare: 'json' | 'fields' | 'code', { user, password } = root): CommandCall => ({
+const command = (
+  line: string,
+  compare: 'json' | 'fields' | 'code',
+  { user, password } = root,
+): CommandCall => ({
   arguments: line.split(' '),
   environment: { KVRAFT_USER: user, KVRAFT_PASSWORD: password },
   compare,

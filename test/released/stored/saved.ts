@@ -13,4 +13,6 @@ export interface SavedFolders extends ClusterContents, About {
 }
 
 /** The JSON file beside an archive, by what is in it: data folders, a backup, an export, or histories. */
-export type Saved = SavedFolders | (About & (SavedFeatures | SavedBackup | { readonly entries: object } | { readonly histories: object }));
+export type Saved =
+  | SavedFolders
+  | (About & (SavedFeatures | SavedBackup | { readonly entries: object } | { readonly histories: object }));

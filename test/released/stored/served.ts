@@ -40,7 +40,13 @@ export class ServedFolders implements AsyncDisposable {
       path: root,
       heartbeatIntervalMs: 25,
       electionTimeoutMs: 250,
-      servers: servers.map(({ Id }) => ({ Id, ...place('ClientPort'), ...place('LogPort'), ...place('HttpPort'), ...place('EtcdPort') })),
+      servers: servers.map(({ Id }) => ({
+        Id,
+        ...place('ClientPort'),
+        ...place('LogPort'),
+        ...place('HttpPort'),
+        ...place('EtcdPort'),
+      })),
       monitors: monitors.map(({ Id }) => ({ Id, ...place('Port') })),
     };
     const cluster = new ServedFolders(parseConfig(JSON.stringify(config), `${root}/config.json`), ids);

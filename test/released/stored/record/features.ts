@@ -30,7 +30,12 @@ const directory = join(root, 'test', 'released', release, 'stored');
 const { connect } = await moduleOf<typeof Library>(build, 'client/index.js');
 
 /** Creates a user, and uses every feature on that user's keys. */
-async function addTenant(admin: Library.Client, servers: string, etcd: string, user: string): Promise<Tenant> {
+async function addTenant(
+  admin: Library.Client,
+  servers: string,
+  etcd: string,
+  user: string,
+): Promise<Tenant> {
   const key = (name: string): string => `${user}/${name}`;
   const password = `${user}-password`;
   await admin.access.setRole(`${user}-role`, { read: [key(''), 'public/'], write: [key('')] });
@@ -47,7 +52,8 @@ async function addTenant(admin: Library.Client, servers: string, etcd: string, u
   await client.delete(key('deleted'));
   await client.increment(key('counter'), 5, { ttl: LONG_MS });
   // The pattern's length does not divide the slice size, so slices in the wrong order give another value.
-  for (const pattern of ['earlier', 'current']) await client.put(key('sliced'), Buffer.alloc(SLICED_BYTES, pattern));
+  for (const pattern of ['earlier', 'current'])
+    await client.put(key('sliced'), Buffer.alloc(SLICED_BYTES, pattern));
   const lease = await client.lease({ ttl: LONG_MS });
   await client.put(key('leased'), 'a', { lease });
   const fencingToken = await new Promise<number>((resolve) => {
@@ -66,17 +72,26 @@ async function addTenant(admin: Library.Client, servers: string, etcd: string, u
   });
   const etcdLease = 1_000_000 + lease.id;
   await callEtcd('lease/grant', { ID: etcdLease, TTL: LONG_MS / 1_000 });
-  await callEtcd('kv/txn', { success: [put('etcd-leased', { lease: etcdLease }), put('txn/a'), put('txn/b')] });
+  await callEtcd('kv/txn', {
+    success: [put('etcd-leased', { lease: etcdLease }), put('txn/a'), put('txn/b')],
+  });
   await callEtcd('kv/txn', {
     compare: [{ key: base64(key('txn/a')), target: 'VERSION', result: 'GREATER', version: 1 }],
-    failure: [{ request_delete_range: { key: base64(key('txn/b')) } }, { request_txn: { success: [put('txn/c')] } }],
+    failure: [
+      { request_delete_range: { key: base64(key('txn/b')) } },
+      { request_txn: { success: [put('txn/c')] } },
+    ],
   });
   await client.put(key('last'), 'a');
   await assert.rejects(client.put(key('one too many'), 'a'), { code: 'QUOTA_EXCEEDED' });
   return { user, password, token, removedToken: removed.token, lease: lease.id, etcdLease, fencingToken };
 }
 
-async function recordBackup(cluster: ProcessCluster, admin: Library.Client, tenants: readonly Tenant[]): Promise<void> {
+async function recordBackup(
+  cluster: ProcessCluster,
+  admin: Library.Client,
+  tenants: readonly Tenant[],
+): Promise<void> {
   const target = join(cluster.folder, 'backup');
   mkdirSync(target);
   const args = ['backup', join(target, BACKUP_FILE), '--config', cluster.configFile];
@@ -89,7 +104,11 @@ async function recordBackup(cluster: ProcessCluster, admin: Library.Client, tena
 }
 
 /** The first tenant's data is in a checkpoint. The servers are killed before they checkpoint the second tenant's. */
-async function record(cluster: ProcessCluster, etcdPort: number, monitors: PrimaryBackupCluster | null): Promise<void> {
+async function record(
+  cluster: ProcessCluster,
+  etcdPort: number,
+  monitors: PrimaryBackupCluster | null,
+): Promise<void> {
   const servers = `127.0.0.1:${cluster.address(0).ClientPort}`;
   const etcd = `http://127.0.0.1:${etcdPort}`;
   const anonymous = await connect({ servers });
@@ -112,13 +131,24 @@ async function record(cluster: ProcessCluster, etcdPort: number, monitors: Prima
 
   const file = join(directory, `features-${monitors === null ? 'raft' : 'primary-backup'}`);
   pack(join(cluster.folder, 'data'), `${file}.tar.br`);
-  const { contents } = await readFolders(join(cluster.folder, 'data'), monitors === null ? 'raft' : 'primary-backup');
+  const { contents } = await readFolders(
+    join(cluster.folder, 'data'),
+    monitors === null ? 'raft' : 'primary-backup',
+  );
   for (const id of cluster.ids) {
     const { stateIndex } = contents.folders[`server-${id}`] as { stateIndex: number };
     assert.ok(stateIndex <= checkpointed, `server ${id} wrote a checkpoint too early; record again`);
   }
-  const about = 'Users, roles, tokens, quotas, leases, history and sliced values, both in a checkpoint and in the log.';
-  await saveJson(file, { about, config: savedConfig(cluster.configFile), tenants, stateHash, observed, history });
+  const about =
+    'Users, roles, tokens, quotas, leases, history and sliced values, both in a checkpoint and in the log.';
+  await saveJson(file, {
+    about,
+    config: savedConfig(cluster.configFile),
+    tenants,
+    stateHash,
+    observed,
+    history,
+  });
 }
 
 mkdirSync(directory, { recursive: true });
