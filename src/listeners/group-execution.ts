@@ -13,6 +13,7 @@ import {
 } from '../service/kv-service.ts';
 import type { AfterAnswer, RequestHandler } from './request-handler.ts';
 import { OpGroup, type Planner, type RequestGroup, type RequestQueue } from './request-queue.ts';
+import type { TextRoute } from './redirects.ts';
 
 const NO_OPS: readonly WriteOp[] = [];
 
@@ -38,15 +39,15 @@ export interface GroupExecutionHost {
  * Executes the requests of one connection group by group, one at a time: the order of their effects and of their
  * replies is the order in which they came.
  */
-export class GroupExecution<Request, Route> implements Planner<Request> {
+export class GroupExecution<Request> implements Planner<Request> {
   readonly #setup: GroupExecutionSetup;
   readonly #queue: RequestQueue<Request>;
-  readonly #handler: RequestHandler<Request, Route>;
+  readonly #handler: RequestHandler<Request>;
   readonly #host: GroupExecutionHost;
   readonly #principal: Principal;
   #group: RequestGroup<Request> | null = null;
   /** Of the group. */
-  #route: Route | null = null;
+  #route: TextRoute | null = null;
   #waitsForRoute = false;
   /** How many operations are under way, and up to which request they are. */
   #writes = 0;
@@ -66,7 +67,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   constructor(
     setup: GroupExecutionSetup,
     queue: RequestQueue<Request>,
-    handler: RequestHandler<Request, Route>,
+    handler: RequestHandler<Request>,
     host: GroupExecutionHost,
     principal: Principal,
   ) {
@@ -105,7 +106,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
     }
   }
 
-  plan(request: Request): ReturnType<RequestHandler<Request, Route>['plan']> {
+  plan(request: Request): ReturnType<RequestHandler<Request>['plan']> {
     return this.#handler.plan(request, this.#route);
   }
 
@@ -142,12 +143,13 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
   /** Whether a group can be taken now: where it is to be executed is known, or has not become known in time. */
   #findRoute(): boolean {
     if (this.#waitsForRoute) return false;
-    this.#route = this.#handler.route();
-    if (this.#route !== null) return true;
+    const { redirects = null } = this.#handler;
+    this.#route = redirects === null ? 'here' : redirects.route();
+    if (redirects === null || this.#route !== null) return true;
     const deadlineMs = this.#deadlineMs(this.#queue.oldestMs);
     if (deadlineMs <= this.#setup.clock.monotonicMs()) return true;
     this.#waitsForRoute = true;
-    this.#handler.whenRouted(deadlineMs, () => {
+    redirects.whenRouted(deadlineMs, () => {
       this.#waitsForRoute = false;
       this.#host.progressed();
     });
@@ -281,7 +283,7 @@ export class GroupExecution<Request, Route> implements Planner<Request> {
     const { requests, plans } = this.#current();
     let group: OpGroup | null = null;
     for (let at = this.#next; at < requests.length && plans[at] === 'read'; at++) {
-      const op = this.#handler.escalate(requests[at] as Request, view);
+      const op = this.#handler.escalate?.(requests[at] as Request, view) ?? null;
       if (op === null) break;
       group ??= new OpGroup();
       if (!group.add(op, this)) break;

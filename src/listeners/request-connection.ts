@@ -7,12 +7,19 @@ import type { Principal } from '../service/access/principal.ts';
 import { GroupExecution, type GroupExecutionHost, type GroupExecutionSetup } from './group-execution.ts';
 import type { RequestHandler } from './request-handler.ts';
 import { RequestQueue } from './request-queue.ts';
+import type { ListenerOptions } from './socket-listener.ts';
 
 /** What the connections of one listener have in common, whatever they speak. */
 export interface RequestConnectionSetup extends GroupExecutionSetup, FlowLimits {}
 
 export const defaultInFlightBytesMax: number = limits.connectionInFlightBytesMax;
 export const defaultUnsentBytesMax = 1_024 * 1_024;
+
+/** What the listener of a protocol with ordered requests is created with. */
+export interface RequestListenerOptions extends ListenerOptions, GroupExecutionSetup {
+  readonly keyBytesMax: number;
+  readonly valueBytesMax: number;
+}
 
 /** Turns the bytes of one connection into requests. */
 export interface RequestParser<Request> {
@@ -27,11 +34,11 @@ export interface RequestParser<Request> {
 }
 
 /** A protocol, as one connection speaks it. */
-export interface Speech<Request, Route> {
+export interface Speech<Request> {
   readonly parser: RequestParser<Request>;
   /** Where the handler puts its answers. */
   readonly replies: ReplyBuffer;
-  readonly handler: RequestHandler<Request, Route>;
+  readonly handler: RequestHandler<Request>;
   /** Who speaks. */
   readonly principal: Principal;
 }
@@ -43,7 +50,7 @@ const requestOverheadBytes = 128;
  * One client's connection: its input in, requests to the service, replies out, and never more in memory than the
  * limits say. Knows no socket. Its owner has joined it to the admission and tells it what happens.
  */
-export class RequestConnection<Request, Route> implements ClientConnection, GroupExecutionHost {
+export class RequestConnection<Request> implements ClientConnection, GroupExecutionHost {
   /** Who speaks. */
   readonly client: Principal;
   readonly #setup: RequestConnectionSetup;
@@ -51,14 +58,14 @@ export class RequestConnection<Request, Route> implements ClientConnection, Grou
   readonly #flow: FlowControl;
   readonly #queue = new RequestQueue<Request>();
   readonly #replies: ReplyBuffer;
-  readonly #execution: GroupExecution<Request, Route>;
+  readonly #execution: GroupExecution<Request>;
   /** Null once nothing more is taken from the client: what was received is answered, then the connection ends. */
   #parser: RequestParser<Request> | null;
 
   constructor(
     setup: RequestConnectionSetup,
     stream: ConnectionStream,
-    { parser, replies, handler, principal }: Speech<Request, Route>,
+    { parser, replies, handler, principal }: Speech<Request>,
   ) {
     this.client = principal;
     this.#setup = setup;

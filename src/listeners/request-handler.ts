@@ -1,6 +1,7 @@
 import type { Credentials } from '../wire/credentials.ts';
 import type { KvraftError } from '../base/errors.ts';
 import type { ReadOutcome, ReadView, WriteOp, WriteResult } from '../service/kv-service.ts';
+import type { Redirects, TextRoute } from './redirects.ts';
 
 /**
  * What is to become of a request: an operation for the store; an answer read under a barrier; for `login`, the client shows who he is;
@@ -16,22 +17,19 @@ export type AfterAnswer = 'go-on' | 'end' | 'again';
 
 /**
  * A client protocol, as the execution of its requests sees it: what each request asks for, and how it is answered.
- * Answers are made in the order of the requests. `Route` is where a group of requests is executed: the protocol's own
- * business.
+ * Answers are made in the order of the requests.
  */
-export interface RequestHandler<Request, Route = unknown> {
-  /** Where requests are executed now; null while that is not known. */
-  route(): Route | null;
-  /** Calls back when `route` may have become known: at the deadline (monotonic) at the latest, and never at once. */
-  whenRouted(deadlineMs: number, done: () => void): void;
+export interface RequestHandler<Request> {
+  /** Absent if this server executes all requests itself. */
+  readonly redirects?: Redirects | null;
   /** Asked when the turn of the request has come. The route is null when none became known in time. */
-  plan(request: Request, route: Route | null): Plan;
+  plan(request: Request, route: TextRoute | null): Plan;
   /**
    * Answers a request by the result of its operation, executed at log time `stampMs`, or by why there is none.
    */
   answerWrite(request: Request, result: WriteResult | KvraftError, stampMs: number): AfterAnswer;
   /** Asked where the request could be answered as a read: the operation that it takes after all, or null. */
-  escalate(request: Request, view: ReadView): WriteOp | null;
+  escalate?(request: Request, view: ReadView): WriteOp | null;
   /** If the view refuses the read, this is called again with the error, so it must read before it writes a reply. */
   answerRead(request: Request, outcome: ReadOutcome): AfterAnswer;
   /** The one key that a read returns, for flow control; null if it can return more. */
@@ -44,5 +42,5 @@ export interface RequestHandler<Request, Route = unknown> {
   answerLogin(request: Request, refusal: KvraftError | null): AfterAnswer;
   /** A request that is answered by itself, and needs what the client may not do. */
   answerRefused(request: Request, refusal: KvraftError): AfterAnswer;
-  answerOther(request: Request, route: Route | null): AfterAnswer;
+  answerOther(request: Request, route: TextRoute | null): AfterAnswer;
 }

@@ -10,7 +10,8 @@ import { SocketPort } from './socket-port.ts';
 import type { ClientThreads } from './threads/client-threads.ts';
 import type { TlsEntrance } from './tls-acceptor.ts';
 
-interface PortOptions extends ClientPortOptions {
+/** What the listener of every protocol is created with. */
+export interface ListenerOptions extends ClientPortOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Shared by all listeners of the server. */
@@ -22,7 +23,7 @@ interface PortOptions extends ClientPortOptions {
 }
 
 /** A port of the threads for clients, if there are any, or else of this thread. Its streams are guarded. */
-export function clientPort({ threads = null, tls = null, ...options }: PortOptions): ClientPort {
+export function clientPort({ threads = null, tls = null, ...options }: ListenerOptions): ClientPort {
   const port = threads === null ? new SocketPort({ ...options, tls }) : threads.port(options);
   const { onException } = options.admission;
   return {
@@ -34,7 +35,7 @@ export function clientPort({ threads = null, tls = null, ...options }: PortOptio
   };
 }
 
-export interface SocketListenerOptions extends PortOptions {
+export interface SocketListenerOptions extends ListenerOptions {
   /** Makes the logic of a connection. */
   readonly connect: (stream: ClientStream) => ClientConnection;
   /** What a client is told that the server has no room for; its connection ends with it. */

@@ -8,6 +8,7 @@ import { LazyListener } from '../listeners/lazy-listener.ts';
 import type { Listener } from '../listeners/listener.ts';
 import { memcachedListener } from '../protocols/memcached/memcached-listener.ts';
 import { Redirects } from '../listeners/redirects.ts';
+import type { RequestListenerOptions } from '../listeners/request-connection.ts';
 import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
 import { textListener } from '../protocols/text/text-listener.ts';
 import { ClientThreads } from '../listeners/threads/client-threads.ts';
@@ -30,85 +31,35 @@ import type { ListenerStatus } from './status.ts';
 /** What the makers get. */
 interface MakerContext extends ListenerContext {
   /** One for all listeners of the server. */
-  readonly entrance: TlsEntrance | null;
-  /** One for all listeners of the server; null: this thread holds the sockets of clients. */
-  readonly threads: ClientThreads | null;
-  /** One for all listeners of the server. */
   readonly watch: LeaderWatch;
 }
 
 type Maker<P extends Protocol> = (
   listener: Extract<ListenerConfig, { readonly protocol: P }>,
+  options: RequestListenerOptions,
   context: MakerContext,
 ) => Listener;
 
 /** How a listener of each protocol is made. */
 const makers: { readonly [P in Protocol]: Maker<P> } = {
-  text: ({ dialect: name, port }, context) => {
-    const { config, own, clock, logger, admission, service, rpc, entrance, threads } = context;
+  text: ({ dialect: name }, options, context) => {
     const dialect = textDialects[name];
-    return textListener({
-      service,
-      clock,
-      logger,
-      admission,
-      dialect,
-      redirects: redirectsOf(dialect, context),
-      port,
-      host: own.bind,
-      tls: entrance,
-      threads,
-      keyBytesMax: config.keyBytesMax,
-      valueBytesMax: config.valueBytesMax,
-      requestTimeoutMs: config.requestTimeoutMs,
-      rpc,
-    });
+    return textListener({ ...options, dialect, redirects: redirectsOf(dialect, context), rpc: context.rpc });
   },
-  rpc: ({ port }, { own, clock, logger, admission, rpc: service, entrance: tls, threads }) =>
-    rpcListener({ service, clock, logger, admission, port, host: own.bind, tls, threads }),
-  memcached: ({ port }, context) => {
-    const { config, own, clock, logger, admission, service, entrance: tls, threads } = context;
-    const { keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
-    const limits = { keyBytesMax, valueBytesMax, requestTimeoutMs };
-    const facts = memcachedFacts(port, context);
-    const host = own.bind;
-    const parts = { service, clock, logger, admission };
-    return memcachedListener({ ...parts, port, host, tls, threads, facts, ...limits });
-  },
-  http: ({ port }, context) => {
-    const {
-      config,
-      directory,
-      own,
-      clock,
-      logger,
-      admission,
-      service,
-      replicator,
-      entrance: tls,
-      threads,
-    } = context;
-    const { keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
+  rpc: (_listener, options, { rpc }) => rpcListener(options, rpc),
+  memcached: ({ port }, options, context) =>
+    memcachedListener({ ...options, facts: memcachedFacts(port, context) }),
+  http: (_listener, options, context) => {
+    const { config, directory, replicator, tls } = context;
     return new HttpListener({
-      service,
+      ...options,
       cookie: new LoginCookie(() => replicator.status().clusterId),
-      clock,
-      logger,
-      admission,
-      port,
-      host: own.bind,
-      tls,
-      threads,
       hosts: tls === null ? new HttpHosts(() => namesOf(config, directory)) : null,
       routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],
-      keyBytesMax,
-      valueBytesMax,
-      requestTimeoutMs,
     });
   },
-  etcd: ({ port }, context) => {
-    const { config, directory, own, logger, admission, entrance: tls, threads } = context;
-    const hosts = new HttpHosts(() => namesOf(config, directory));
+  etcd: (_listener, options, context) => {
+    const hosts = new HttpHosts(() => namesOf(context.config, context.directory));
     return new LazyListener(async () => {
       const [{ etcdListener }, { GrpcCounts }, { etcdPages }] = await Promise.all([
         import('../protocols/etcd/etcd-listener.ts'),
@@ -117,7 +68,7 @@ const makers: { readonly [P in Protocol]: Maker<P> } = {
       ]);
       const counts = new GrpcCounts();
       const served = { backend: etcdBackend(context), counts, pages: etcdPages(context, counts), hosts };
-      return etcdListener({ ...served, logger, admission, port, host: own.bind, tls, threads });
+      return etcdListener({ ...options, ...served });
     });
   },
 };
@@ -171,9 +122,22 @@ export class Listeners {
       leader: () => replicator.leaderServer(),
       isVain: () => replicator.isRefusing,
     });
+    const { keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
+    const shared = {
+      ...{
+        service: context.service,
+        clock,
+        logger,
+        admission,
+        host: context.own.bind,
+        tls: entrance,
+        threads,
+      },
+      ...{ keyBytesMax, valueBytesMax, requestTimeoutMs },
+    };
     this.#listeners = context.own.listeners.map((config) => {
       const make = makers[config.protocol] as Maker<Protocol>;
-      return { config, listener: make(config, { ...context, watch, entrance, threads }) };
+      return { config, listener: make(config, { ...shared, port: config.port }, { ...context, watch }) };
     });
   }
 

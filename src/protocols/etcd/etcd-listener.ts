@@ -1,9 +1,5 @@
-import type { Logger } from '../../base/logger.ts';
-import type { Admission } from '../../listeners/admission.ts';
 import type { Listener } from '../../listeners/listener.ts';
-import { SocketListener } from '../../listeners/socket-listener.ts';
-import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
-import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
+import { SocketListener, type ListenerOptions } from '../../listeners/socket-listener.ts';
 import type { HttpHosts } from '../http/http-hosts.ts';
 import { etcdAnswers } from './etcd-answers.ts';
 import type { EtcdBackend } from './etcd-backend.ts';
@@ -16,21 +12,10 @@ import { GrpcConnection, type GrpcConnectionSetup } from './grpc/grpc-connection
 import type { GrpcCounts } from './grpc/grpc-counts.ts';
 import { grpcMethods } from './grpc/grpc-method.ts';
 
-export interface EtcdListenerOptions {
+export interface EtcdListenerOptions extends Omit<ListenerOptions, 'clock'> {
   readonly backend: EtcdBackend;
   /** Of what is asked from now on. */
   readonly counts: GrpcCounts;
-  readonly logger: Logger;
-  /** Shared by all listeners of the server. */
-  readonly admission: Admission;
-  /** 0: any free one. */
-  readonly port: number;
-  /** The address or name of this machine to listen at; null: all of them. */
-  readonly host: string | null;
-  /** Null: clients do not speak TLS. */
-  readonly tls: TlsEntrance | null;
-  /** Hold the sockets; null: the serving thread does. */
-  readonly threads?: ClientThreads | null;
   /** What the server tells beside etcd's API, by path. */
   readonly pages: ReadonlyMap<string, GatewayPage>;
   /** The names by which web pages may call the server. */
@@ -42,14 +27,15 @@ const HTTP2_BEGINNING = PREFACE.toString('latin1', 0, 3);
 
 /** Serves etcd's protocol on one port: gRPC by HTTP/2, and JSON by any version of HTTP. */
 export function etcdListener(options: EtcdListenerOptions): Listener {
-  const { backend, counts, logger, admission, port, host, tls, threads = null, pages, hosts } = options;
+  const { backend, counts, admission, pages, hosts } = options;
   const { clock, service, requestTimeoutMs } = backend;
   const { gate } = service;
   const methods = grpcMethods(etcdAnswers(backend), counts);
   const gateway = new Gateway({ methods, clock, requestTimeoutMs, pages, hosts });
   const setup: GrpcConnectionSetup = { methods, gateway, counts, gate, clock, admission, requestTimeoutMs };
   return new SocketListener({
-    ...{ clock, logger, admission, port, host, tls, threads },
+    ...options,
+    clock,
     alpn: ['h2', 'http/1.1', 'http/1.0'],
     http1: { otherPrefix: HTTP2_BEGINNING },
     connect: (stream) =>

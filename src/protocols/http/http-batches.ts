@@ -1,8 +1,6 @@
-import { assert } from '../../base/assert.ts';
-import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import type { Fence, KeyOp } from '../../kv/ops.ts';
-import type { KvService } from '../../service/kv-service.ts';
+import type { WriteResult } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { duration, keyBytes, version } from './http-json-fields.ts';
@@ -20,17 +18,10 @@ import {
   type ShapeOf,
 } from './http-shapes.ts';
 import { givenValue, valueFields } from './http-values.ts';
+import { write, type HttpStore } from './http-store.ts';
 
 const OPERATIONS_MAX = 1_000;
 const KIB = 1_024;
-
-export interface HttpBatchesOptions {
-  readonly service: KvService;
-  readonly clock: Clock;
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  readonly requestTimeoutMs: number;
-}
 
 const step = operation({
   put: record({
@@ -81,11 +72,7 @@ function opOf(step: Step, place: string): KeyOp {
 }
 
 /** Why the operation is larger than this server takes it; null: it is not. */
-function excessOf(
-  op: KeyOp,
-  index: number,
-  { keyBytesMax, valueBytesMax }: HttpBatchesOptions,
-): KvraftError | null {
+function excessOf(op: KeyOp, index: number, { keyBytesMax, valueBytesMax }: HttpStore): KvraftError | null {
   const valueBytes = 'value' in op ? op.value.length : 0;
   if (op.key.length <= keyBytesMax && valueBytes <= valueBytesMax) return null;
   const message = `operation ${index} is too large: a key has at most ${keyBytesMax} bytes here, and a value ${valueBytesMax}`;
@@ -95,32 +82,24 @@ function excessOf(
 function execute(
   ops: readonly KeyOp[],
   fence: Fence | undefined,
-  options: HttpBatchesOptions,
+  options: HttpStore,
   exchange: HttpExchange,
 ): void {
   for (const [index, op] of ops.entries()) {
     const excess = excessOf(op, index, options);
     if (excess !== null) throw excess;
   }
-  const { service, clock, requestTimeoutMs } = options;
-  service.write(
-    ops,
-    clock.monotonicMs() + requestTimeoutMs,
-    (outcome) => {
-      if (!outcome.ok) return exchange.fail(outcome.error);
-      const failure = batchFailureOf(ops, outcome.results);
-      // A key that a condition is about, and not what the request is for.
-      if (failure !== null) return exchange.fail(failure, failure.code === 'NOT_FOUND' ? 412 : undefined);
-      assert(outcome.results.length === ops.length, 'each operation has a result');
-      exchange.answerJson({ versions: outcome.results.map(({ version }) => version) });
-    },
-    exchange.principal,
-    { isAtomic: true, fence },
-  );
+  const answer = (results: readonly WriteResult[]): void => {
+    const failure = batchFailureOf(ops, results);
+    // A key that a condition is about, and not what the request is for.
+    if (failure !== null) return exchange.fail(failure, failure.code === 'NOT_FOUND' ? 412 : undefined);
+    exchange.answerJson({ versions: results.map(({ version }) => version) });
+  };
+  write(options, exchange, ops, answer, { isAtomic: true, fence });
 }
 
 /** Several operations that are done together, or not at all. */
-export function batchRoute(options: HttpBatchesOptions): HttpRoute {
+export function batchRoute(options: HttpStore): HttpRoute {
   return route({
     name: 'writeBatch',
     method: 'POST',

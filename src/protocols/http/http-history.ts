@@ -2,11 +2,12 @@ import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KeyChange } from '../../kv/history/changes.ts';
 import { noHistory } from '../../service/watch/watch.ts';
 import { valuesField } from './http-fields.ts';
-import { checkKey, type HttpKeys, type HttpKeysOptions } from './http-keys.ts';
+import { checkKey } from './http-keys.ts';
 import { invalid, limitOf } from './http-key-requests.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';
 import { list, optional, oneOf, orNull, record, text, whole } from './http-shapes.ts';
 import { valueFields, writtenValue, type ValueStyle } from './http-values.ts';
+import { read, type HttpStore } from './http-store.ts';
 
 const changesMax = 100;
 /** One answer has about so many bytes of values, and one change at least. */
@@ -44,7 +45,7 @@ const answer = record({
 });
 
 /** What a key was. */
-export const historyRoute = ({ service }: HttpKeysOptions, keys: HttpKeys): HttpRoute =>
+export const historyRoute = (store: HttpStore): HttpRoute =>
   route({
     name: 'readHistory',
     method: 'GET',
@@ -64,9 +65,9 @@ export const historyRoute = ({ service }: HttpKeysOptions, keys: HttpKeys): Http
     },
     answer(exchange, { parameter: key, query: { limit, before, values } }) {
       checkKey(key);
-      keys.read(false, exchange, (view) => {
+      read(store, exchange, false, (view) => {
         const found = view.history(key, before, limit);
-        if (!service.store.hasHistory) throw noHistory();
+        if (!store.service.store.hasHistory) throw noHistory();
         const changes = fitting(found);
         const isWhole = changes.length === found.length && found.length < limit;
         exchange.answerJson({

@@ -1,8 +1,9 @@
 import { consistency, fenceHeader, lease, ttl, TTL, word } from './http-fields.ts';
 import { historyRoute } from './http-history.ts';
-import { HttpKeys, type HttpKeysOptions } from './http-keys.ts';
+import { HttpKeys } from './http-keys.ts';
 import { listRoutes } from './http-list-routes.ts';
 import { route, type HttpRoute } from './http-route.ts';
+import type { HttpStore } from './http-store.ts';
 
 const KEY = '/v1/keys/{key}';
 const parameter = {
@@ -18,7 +19,7 @@ const ETag = 'the version of the key, in quotes';
 const octets = 'application/octet-stream';
 
 /** The keys as resources. */
-export function keyRoutes(options: HttpKeysOptions): readonly HttpRoute[] {
+export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
   const keys = new HttpKeys(options);
   return [
     route({
@@ -97,7 +98,7 @@ export function keyRoutes(options: HttpKeysOptions): readonly HttpRoute[] {
       },
       answer: (exchange, { parameter: key }) => keys.operate(key, exchange),
     }),
-    historyRoute(options, keys),
-    ...listRoutes(options, keys),
+    historyRoute(options),
+    ...listRoutes(options),
   ];
 }

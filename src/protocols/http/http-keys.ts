@@ -1,5 +1,3 @@
-import { assert } from '../../base/assert.ts';
-import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { When } from '../../kv/ops.ts';
@@ -7,36 +5,20 @@ import { etagOf, HttpConditions, NO_VERSION, type KeyState } from './http-condit
 import type { HttpExchange } from './http-exchange.ts';
 import { fenceOf } from './http-fields.ts';
 import { receiveOperation } from './http-operations.ts';
-import type {
-  KvService,
-  ReadOutcome,
-  ReadRecord,
-  ReadView,
-  WriteOp,
-  WriteOutcome,
-  WriteResult,
-} from '../../service/kv-service.ts';
-
-export interface HttpKeysOptions {
-  readonly service: KvService;
-  readonly clock: Clock;
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  /** How long a request may take, once it has come in whole, before it is answered with an error. */
-  readonly requestTimeoutMs: number;
-}
+import type { ReadRecord, WriteOp, WriteResult } from '../../service/kv-service.ts';
+import { deadlineOf, read, write, type HttpStore } from './http-store.ts';
 
 /** The keys as resources: values as they are, versions as ETags, conditions as HTTP has them. */
 export class HttpKeys {
-  readonly #options: HttpKeysOptions;
+  readonly #options: HttpStore;
 
-  constructor(options: HttpKeysOptions) {
+  constructor(options: HttpStore) {
     this.#options = options;
   }
 
   get(key: string, isStale: boolean, exchange: HttpExchange): void {
     checkKey(key);
-    this.read(isStale, exchange, (view) => {
+    read(this.#options, exchange, isStale, (view) => {
       const record = view.get(key);
       if (record === undefined) exchange.fail(new KvraftError('NOT_FOUND', 'there is no such key'));
       else if (exchange.hasCapacity(record.value.length)) answerRead(record, view.stampMs, exchange);
@@ -78,7 +60,7 @@ export class HttpKeys {
 
   /** A write, perhaps behind a check whether the key is there. */
   #write(ops: readonly WriteOp[], exchange: HttpExchange): void {
-    this.#execute(ops, this.#deadlineMs(), exchange, (result, first) =>
+    this.#execute(ops, deadlineOf(this.#options), exchange, (result, first) =>
       answerWrite(result, first !== result && first.status === 'ok', exchange),
     );
   }
@@ -88,7 +70,7 @@ export class HttpKeys {
    * another one, in which they hold as well, for that one.
    */
   #writeIf(conditions: HttpConditions, exchange: HttpExchange, opFor: (state: KeyState) => WriteOp): void {
-    const deadlineMs = this.#deadlineMs();
+    const deadlineMs = deadlineOf(this.#options);
     const attempt = (state: KeyState): void =>
       this.#execute([opFor(state)], deadlineMs, exchange, (result) => {
         const actual = result.status === 'not-found' ? null : result.version;
@@ -105,31 +87,9 @@ export class HttpKeys {
     exchange: HttpExchange,
     done: (result: WriteResult, first: WriteResult) => void,
   ): void {
-    const answer = (outcome: WriteOutcome): void => {
-      if (!outcome.ok) return exchange.fail(outcome.error);
-      const [refusal] = outcome.refusals?.values() ?? [];
-      if (refusal !== undefined) return exchange.fail(refusal);
-      const [first, result = first] = outcome.results;
-      assert(first !== undefined && result !== undefined, 'each operation has a result');
-      done(result, first);
-    };
     const fence = fenceOf(exchange.headers);
     const terms = fence === undefined ? undefined : { fence };
-    this.#options.service.write(ops, deadlineMs, answer, exchange.principal, terms);
-  }
-
-  /** Calls `answer` with a view of the store. What it throws is the response. */
-  read(isStale: boolean, exchange: HttpExchange, answer: (view: ReadView) => void): void {
-    const done = (outcome: ReadOutcome): void => {
-      if (!outcome.ok) exchange.fail(outcome.error);
-      // Others may have taken the room since.
-      else if (isStale || exchange.hasCapacity()) exchange.orFail(() => answer(outcome));
-    };
-    this.#options.service.read(exchange.principal, this.#deadlineMs(), done, isStale);
-  }
-
-  #deadlineMs(): number {
-    return this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
+    write(this.#options, exchange, ops, ([first, result = first]) => done(result, first), terms, deadlineMs);
   }
 }
 

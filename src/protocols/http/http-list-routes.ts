@@ -1,5 +1,5 @@
 import { bytes, consistency, isAsked, valuesField } from './http-fields.ts';
-import type { HttpKeys, HttpKeysOptions } from './http-keys.ts';
+import type { HttpStore } from './http-store.ts';
 import { invalid, limitOf } from './http-key-requests.ts';
 import { HttpLists, pageKeysMax } from './http-lists.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';
@@ -35,8 +35,8 @@ const page = record({
 const count = record({ count: whole(0) });
 
 /** What is asked of all keys that begin so. */
-export function listRoutes(options: HttpKeysOptions, keys: HttpKeys): readonly HttpRoute[] {
-  const lists = new HttpLists(options, keys);
+export function listRoutes(options: HttpStore): readonly HttpRoute[] {
+  const lists = new HttpLists(options);
   return [
     route({
       name: 'listKeys',

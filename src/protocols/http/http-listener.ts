@@ -1,4 +1,3 @@
-import type { Logger } from '../../base/logger.ts';
 import { HttpConnection, type HttpConnectionSetup } from './http-connection.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { HttpHosts } from './http-hosts.ts';
@@ -6,7 +5,7 @@ import { batchRoute } from './http-batches.ts';
 import { changesRoute } from './http-changes-route.ts';
 import { withDescription } from './http-description.ts';
 import { keyRoutes } from './http-key-routes.ts';
-import type { HttpKeysOptions } from './http-keys.ts';
+import type { HttpStore } from './http-store.ts';
 import type { HttpRoute } from './http-route.ts';
 import { HttpRouter } from './http-router.ts';
 import { lockRoutes } from './http-lock-routes.ts';
@@ -14,20 +13,9 @@ import { loginRoutes } from './http-login-routes.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import type { ClientPort, ClientStream } from '../../listeners/client-port.ts';
 import type { Http1Request } from '../../listeners/http1/http1-request.ts';
-import { clientPort, deaf, stoppingMsMax } from '../../listeners/socket-listener.ts';
-import type { ClientThreads } from '../../listeners/threads/client-threads.ts';
-import type { TlsEntrance } from '../../listeners/tls-acceptor.ts';
+import { clientPort, deaf, stoppingMsMax, type ListenerOptions } from '../../listeners/socket-listener.ts';
 
-export interface HttpListenerOptions extends HttpKeysOptions, HttpConnectionSetup {
-  readonly logger: Logger;
-  /** 0: any free one. */
-  readonly port: number;
-  /** The address or name of this machine to listen at; null: all of them. */
-  readonly host: string | null;
-  /** Null: clients do not speak TLS. */
-  readonly tls?: TlsEntrance | null;
-  /** Hold the sockets; null: the serving thread does. */
-  readonly threads?: ClientThreads | null;
+export interface HttpListenerOptions extends ListenerOptions, HttpStore, HttpConnectionSetup {
   /** Names of the server; null: those that clients call it by are not looked at. */
   readonly hosts: HttpHosts | null;
   /** What is served beside the keys. */
@@ -38,6 +26,17 @@ export interface HttpListenerOptions extends HttpKeysOptions, HttpConnectionSetu
 
 /** Connections beyond the server's limit: whoever watches it wants to know most when it is full. */
 export const beyondMax = 32;
+
+/** All routes of an HTTP port. */
+export const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
+  withDescription([
+    ...options.routes,
+    ...keyRoutes(options),
+    changesRoute(options),
+    batchRoute(options),
+    ...lockRoutes(options),
+    ...loginRoutes(options),
+  ]);
 
 /** Serves HTTP on one port, by one table of routes. */
 export class HttpListener implements Listener {
@@ -53,17 +52,7 @@ export class HttpListener implements Listener {
     this.#options = options;
     const { receiveMsMax } = options;
     this.#port = clientPort({ ...options, alpn: ['http/1.1', 'http/1.0'], http1: { receiveMsMax } });
-    this.#router = new HttpRouter(
-      withDescription([
-        ...options.routes,
-        ...keyRoutes(options),
-        changesRoute(options),
-        batchRoute(options),
-        ...lockRoutes(options),
-        ...loginRoutes(options),
-      ]),
-      options,
-    );
+    this.#router = new HttpRouter(httpRoutes(options), options);
   }
 
   get connections(): number {

@@ -1,15 +1,14 @@
-import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { prefixEnd, type RangeEntry } from '../../kv/range.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KvService, Scan, WriteOutcome, WriteResult } from '../../service/kv-service.ts';
+import type { Scan, WriteOutcome } from '../../service/kv-service.ts';
 import { PacedWork } from '../../listeners/paced-work.ts';
 import { FolderScan } from './folder-scan.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import type { HttpKeys } from './http-keys.ts';
+import { deadlineOf, errorOf, read, type HttpStore } from './http-store.ts';
 import { writtenValue, type ValueStyle } from './http-values.ts';
 import { KeyCount } from './key-count.ts';
-import { failureOf } from '../../wire/op-failures.ts';
+import { batchFailureOf } from '../../wire/op-failures.ts';
 
 /** One page of a list of keys has so many of them, and about so many bytes. */
 export const pageKeysMax = 1_000;
@@ -31,21 +30,13 @@ export interface ListQuery {
   readonly values: ValueStyle | undefined;
 }
 
-export interface HttpListsOptions {
-  readonly service: Pick<KvService, 'write'>;
-  readonly clock: Clock;
-  readonly requestTimeoutMs: number;
-}
-
 /** What is asked of all keys that begin so. Much of it takes long, and is done piece by piece. */
 export class HttpLists {
-  readonly #options: HttpListsOptions;
-  readonly #keys: HttpKeys;
+  readonly #options: HttpStore;
   readonly #work: PacedWork;
 
-  constructor(options: HttpListsOptions, keys: HttpKeys) {
+  constructor(options: HttpStore) {
     this.#options = options;
-    this.#keys = keys;
     this.#work = new PacedWork(options.clock);
   }
 
@@ -95,30 +86,21 @@ export class HttpLists {
           if (next === null) exchange.answerJson({ deleted });
           return next !== null;
         }
-        this.#delete(entries, exchange, (outcome) => {
-          if (outcome.ok) deleted += outcome.results.filter(({ status }) => status === 'deleted').length;
-          const [refusal] = outcome.ok ? (outcome.refusals?.values() ?? []) : [outcome.error];
-          const failure = outcome.ok ? deleteFailure(entries, outcome.results) : null;
-          if (refusal !== undefined) exchange.fail(stopped(deleted, refusal));
-          else if (failure !== null) exchange.fail(stopped(deleted, failure));
+        const ops = entries.map(({ key }) => ({ op: 'delete', key, version: 0 }) as const);
+        const done = (outcome: WriteOutcome): void => {
+          const results = outcome.ok ? outcome.results : [];
+          deleted += results.filter(({ status }) => status === 'deleted').length;
+          const failure = errorOf(outcome) ?? batchFailureOf(ops, results);
+          if (failure !== null) exchange.fail(stopped(deleted, failure));
           else if (next === null) exchange.answerJson({ deleted });
           else deleteNext(scan);
-        });
+        };
+        this.#options.service.write(ops, deadlineOf(this.#options), done, exchange.principal);
         return false;
       });
     // Each delete is counted and audited.
     const options = { right: 'write', action: 'delete', isStep: true } as const;
-    this.#keys.read(false, exchange, (view) => deleteNext(view.scan({ ...bounds }, options)));
-  }
-
-  #delete(
-    entries: readonly RangeEntry[],
-    exchange: HttpExchange,
-    done: (outcome: WriteOutcome) => void,
-  ): void {
-    const { service, clock, requestTimeoutMs } = this.#options;
-    const ops = entries.map(({ key }) => ({ op: 'delete', key, version: 0 }) as const);
-    service.write(ops, clock.monotonicMs() + requestTimeoutMs, done, exchange.principal);
+    read(this.#options, exchange, false, (view) => deleteNext(view.scan({ ...bounds }, options)));
   }
 
   #listFolders(query: ListQuery, scan: Scan, stampMs: number, exchange: HttpExchange): void {
@@ -150,7 +132,7 @@ export class HttpLists {
     done: (scan: Scan, stampMs: number) => void,
   ): void {
     const options = { right: 'read', action: 'range', isPartial: true } as const;
-    this.#keys.read(query.consistency, exchange, (view) =>
+    read(this.#options, exchange, query.consistency, (view) =>
       done(view.scan(boundsOf(query), options), view.stampMs),
     );
   }
@@ -185,13 +167,6 @@ function rowOf(
     }),
     ...(values !== undefined && writtenValue(value, values)),
   };
-}
-
-function deleteFailure(entries: readonly RangeEntry[], results: readonly WriteResult[]): KvraftError | null {
-  const failures = entries.map(({ key }, at) =>
-    failureOf({ op: 'delete', key, version: 0 }, results[at] as WriteResult),
-  );
-  return failures.find((failure) => failure !== null) ?? null;
 }
 
 const NOTHING = new Uint8Array(0);

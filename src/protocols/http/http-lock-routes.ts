@@ -1,8 +1,9 @@
 import { leaseId, token } from './http-fields.ts';
 import { duration, leaseTtl } from './http-json-fields.ts';
-import { HttpLocks, type HttpLocksOptions } from './http-locks.ts';
+import { HttpLocks } from './http-locks.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import { optional, record, text, whole, type Shape } from './http-shapes.ts';
+import type { HttpStore } from './http-store.ts';
 
 const LOCK = '/v1/locks/{name}';
 const LEASE = '/v1/leases/{lease}';
@@ -15,7 +16,7 @@ const lifetime: Shape<number> = {
 };
 
 /** Locks, and the leases that keys can hang on. */
-export function lockRoutes(options: HttpLocksOptions): readonly HttpRoute[] {
+export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
   const locks = new HttpLocks(options);
   const common = { needs: 'write', needsRoom: true } as const;
   return [

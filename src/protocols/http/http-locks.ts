@@ -1,23 +1,10 @@
 import { assert } from '../../base/assert.ts';
-import type { Clock, Timer } from '../../base/clock.ts';
+import type { Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
-import type {
-  KvService,
-  ReadOutcome,
-  ReadView,
-  WriteOp,
-  WriteResult,
-  WriteTerms,
-} from '../../service/kv-service.ts';
+import type { WriteOp, WriteResult, WriteTerms } from '../../service/kv-service.ts';
 import { failureOf } from '../../wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
-
-export interface HttpLocksOptions {
-  readonly service: KvService;
-  readonly clock: Clock;
-  readonly keyBytesMax: number;
-  readonly requestTimeoutMs: number;
-}
+import { errorOf, read, write, type HttpStore } from './http-store.ts';
 
 export interface LockQuery {
   readonly key: string;
@@ -39,9 +26,9 @@ const seconds = (ms: number): number => ms / 1_000;
  * (docs/adr/0005).
  */
 export class HttpLocks {
-  readonly #options: HttpLocksOptions;
+  readonly #options: HttpStore;
 
-  constructor(options: HttpLocksOptions) {
+  constructor(options: HttpStore) {
     this.#options = options;
   }
 
@@ -52,8 +39,7 @@ export class HttpLocks {
   /** Calls back with a new lease, or fails the request. */
   grantLease(ttlMs: number, exchange: HttpExchange, done: (lease: number) => void): void {
     const op = { op: 'lease-grant', ttlMs } as const;
-    this.write([op], exchange, ([result]) => {
-      assert(result !== undefined, 'each operation has a result');
+    write(this.#options, exchange, [op], ([result]) => {
       const failure = failureOf(op, result);
       if (failure !== null) return exchange.fail(failure);
       assert(result.lease !== undefined, 'a granted lease has an id');
@@ -63,8 +49,8 @@ export class HttpLocks {
 
   /** Begins the time of a lease anew, or ends it. */
   changeLease(op: 'lease-keep-alive' | 'lease-revoke', lease: number, exchange: HttpExchange): void {
-    this.write([{ op, lease }], exchange, ([result]) => {
-      if (result?.status === 'ok') exchange.answer(204, {}, null);
+    write(this.#options, exchange, [{ op, lease }], ([result]) => {
+      if (result.status === 'ok') exchange.answer(204, {}, null);
       else exchange.fail(new KvraftError('LEASE_LOST', 'there is no such lease, or it has ended'), 404);
     });
   }
@@ -95,50 +81,17 @@ export class HttpLocks {
     );
   }
 
-  /** Calls back with what became of the operations, unless the client was told why they were not done. */
-  write(
-    ops: readonly WriteOp[],
-    exchange: HttpExchange,
-    done: (results: readonly WriteResult[]) => void,
-    terms?: WriteTerms,
-  ): void {
-    const { service, clock, requestTimeoutMs } = this.#options;
-    service.write(
-      ops,
-      clock.monotonicMs() + requestTimeoutMs,
-      (outcome) => {
-        const [refusal] = outcome.ok ? (outcome.refusals?.values() ?? []) : [outcome.error];
-        if (refusal !== undefined) exchange.fail(refusal);
-        else if (outcome.ok) done(outcome.results);
-      },
-      exchange.principal,
-      terms,
-    );
-  }
-
-  read(isStale: boolean, exchange: HttpExchange, done: (view: ReadView) => void): void {
-    const { service, clock, requestTimeoutMs } = this.#options;
-    const answer = (outcome: ReadOutcome): void =>
-      outcome.ok ? exchange.orFail(() => done(outcome)) : exchange.fail(outcome.error);
-    service.read(exchange.principal, clock.monotonicMs() + requestTimeoutMs, answer, isStale);
-  }
-
   #change(ops: readonly WriteOp[], terms: WriteTerms, exchange: HttpExchange): void {
-    this.write(
-      ops,
-      exchange,
-      ([result]) => {
-        const isDone = result?.status === 'ok' || result?.status === 'deleted';
-        if (isDone) exchange.answer(204, {}, null);
-        else exchange.fail(lost());
-      },
-      terms,
-    );
+    const answer = ([result]: readonly WriteResult[]): void =>
+      result?.status === 'ok' || result?.status === 'deleted'
+        ? exchange.answer(204, {}, null)
+        : exchange.fail(lost());
+    write(this.#options, exchange, ops, answer, terms);
   }
 
   /** Calls back with the lease that the lock hangs on. */
   #ifHeld(lock: string, token: number, exchange: HttpExchange, done: (lease: number) => void): void {
-    this.read(false, exchange, (view) => {
+    read(this.#options, exchange, false, (view) => {
       const record = view.get(lock, BEFORE_WRITE);
       if (record?.version === token && record.lease !== 0) done(record.lease);
       else exchange.fail(lost());
@@ -155,7 +108,7 @@ const lost = (): KvraftError =>
 /** One client who wants a lock, until he has it, gives up, or is gone. */
 class Acquiring {
   readonly #locks: HttpLocks;
-  readonly #options: HttpLocksOptions;
+  readonly #options: HttpStore;
   readonly #query: LockQuery;
   readonly #exchange: HttpExchange;
   readonly #endMs: number;
@@ -163,7 +116,7 @@ class Acquiring {
   #cancelWait: (() => void) | null = null;
   #patience: Timer | null = null;
 
-  constructor(locks: HttpLocks, options: HttpLocksOptions, query: LockQuery, exchange: HttpExchange) {
+  constructor(locks: HttpLocks, options: HttpStore, query: LockQuery, exchange: HttpExchange) {
     this.#locks = locks;
     this.#options = options;
     this.#query = query;
@@ -178,7 +131,7 @@ class Acquiring {
       () => this.#fail(new KvraftError('STOPPED', 'the server is about to stop', { retryable: true })),
     );
     // Whoever waits needs no lease yet. That it seems to be held may be out of date: then it is soon his turn.
-    this.#locks.read(true, this.#exchange, (view) => {
+    read(this.#options, this.#exchange, true, (view) => {
       if (view.metadata(this.#query.key) === undefined) this.#grant();
       else this.#wait();
     });
@@ -198,7 +151,7 @@ class Acquiring {
       [op],
       clock.monotonicMs() + requestTimeoutMs,
       (outcome) => {
-        const [refusal] = outcome.ok ? (outcome.refusals?.values() ?? []) : [outcome.error];
+        const refusal = errorOf(outcome);
         const [result] = outcome.ok ? outcome.results : [];
         const isTaken = refusal === undefined && result?.status === 'ok';
         if (isTaken && !this.#exchange.isOver) {

@@ -34,7 +34,7 @@ import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-
 const PLAIN = 'PLAIN';
 
 /** The requests of memcached's binary protocol. They do what those in text do, and are answered in packets. */
-export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
+export class BinaryHandler implements RequestHandler<BinaryRequest> {
   readonly #clock: Clock;
   readonly #stats: MemcachedStats;
   readonly #replies: BinaryReplies;
@@ -51,14 +51,6 @@ export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
     this.#clock = clock;
     this.#stats = stats;
     this.#replies = replies;
-  }
-
-  route(): 'here' {
-    return 'here';
-  }
-
-  whenRouted(): void {
-    assert(false, 'the route is always known');
   }
 
   plan(request: BinaryRequest): Plan {
@@ -136,10 +128,6 @@ export class BinaryHandler implements RequestHandler<BinaryRequest, 'here'> {
 
   answerRefused(request: BinaryRequest, refusal: KvraftError): AfterAnswer {
     return this.#fail(request, refusal);
-  }
-
-  escalate(): null {
-    return null;
   }
 
   answerRead(request: BinaryRequest, outcome: ReadOutcome): AfterAnswer {

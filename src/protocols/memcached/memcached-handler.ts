@@ -31,7 +31,7 @@ export interface MemcachedHandlerSetup {
 type Retrieval = Extract<MemcachedRequest, { readonly kind: 'get' | 'gat' }>;
 
 /** The requests of memcached's text protocol: what each asks for, and how it is answered. Any server executes them. */
-export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'> {
+export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
   readonly #clock: Clock;
   readonly #replies: MemcachedReplies;
   readonly #stats: MemcachedStats;
@@ -56,14 +56,6 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest, 'here'
     this.#stats = stats;
     this.#meta = new MemcachedMetaAnswers(replies, stats);
     this.#dump = new MemcachedDump(clock, replies);
-  }
-
-  route(): 'here' {
-    return 'here';
-  }
-
-  whenRouted(): void {
-    assert(false, 'the route is always known');
   }
 
   plan(request: MemcachedRequest): Plan {

@@ -4,7 +4,7 @@ import { TextReplies } from './wire/text-replies.ts';
 import type { TextRequest, TextRequestLimits } from './wire/text-requests.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
 import { RequestConnection, type RequestConnectionSetup } from '../../listeners/request-connection.ts';
-import type { Redirects, TextRoute } from '../../listeners/redirects.ts';
+import type { Redirects } from '../../listeners/redirects.ts';
 import { TextHandler } from './text-handler.ts';
 
 /** What the connections of one listener have in common. */
@@ -16,7 +16,7 @@ export interface TextConnectionSetup extends RequestConnectionSetup {
 }
 
 /** A connection that speaks the text protocol. */
-export class TextConnection extends RequestConnection<TextRequest, TextRoute> {
+export class TextConnection extends RequestConnection<TextRequest> {
   constructor(setup: TextConnectionSetup, stream: ConnectionStream) {
     const replies = new TextReplies();
     super(setup, stream, {

@@ -28,26 +28,17 @@ export interface TextHandlerSetup {
 }
 
 /** The requests of the text protocol: what each asks for, and how a dialect answers it. */
-export class TextHandler implements RequestHandler<TextRequest, TextRoute> {
+export class TextHandler implements RequestHandler<TextRequest> {
   readonly #service: KvService;
   readonly #dialect: TextDialect;
-  readonly #redirects: Redirects | null;
+  readonly redirects: Redirects | null;
   readonly #replies: TextReplies;
 
   constructor({ service, dialect, redirects }: TextHandlerSetup, replies: TextReplies) {
     this.#service = service;
     this.#dialect = dialect;
-    this.#redirects = redirects;
+    this.redirects = redirects;
     this.#replies = replies;
-  }
-
-  route(): TextRoute | null {
-    return this.#redirects === null ? 'here' : this.#redirects.route();
-  }
-
-  whenRouted(deadlineMs: number, done: () => void): void {
-    assert(this.#redirects !== null, 'who forwards waits for nobody');
-    this.#redirects.whenRouted(deadlineMs, done);
   }
 
   /** Elsewhere, what needs no reply is forwarded: nobody would hear the redirect. */
@@ -64,10 +55,6 @@ export class TextHandler implements RequestHandler<TextRequest, TextRoute> {
     if (result instanceof KvraftError) this.#fail(result);
     else this.#replyWrite(result);
     return 'go-on';
-  }
-
-  escalate(): null {
-    return null;
   }
 
   answerRead(request: TextRequest, outcome: ReadOutcome): AfterAnswer {

@@ -23,6 +23,8 @@ export type StartedRequest =
     }
   | { readonly kind: 'ms'; readonly key: string; readonly flags: MetaFlags };
 
+type Parse = (line: MemcachedLine, out: Out) => Follow;
+
 const badFormat = 'CLIENT_ERROR bad command line format';
 const uint32Max = 0xffff_ffff;
 
@@ -36,6 +38,39 @@ type Out = MemcachedRequest[];
 
 /** Reads command lines: what the commands are, how many tokens each has, and what memcached says of bad ones. */
 export class MemcachedLine {
+  /** All commands, by their first word. */
+  static readonly commands: ReadonlyMap<string, Parse> = new Map(
+    Object.entries<Parse>({
+      get: (line, out) => line.#retrieve(out, 'get', false),
+      gets: (line, out) => line.#retrieve(out, 'get', true),
+      gat: (line, out) => line.#retrieve(out, 'gat', false),
+      gats: (line, out) => line.#retrieve(out, 'gat', true),
+      set: (line, out) => line.#store(out, 'set'),
+      add: (line, out) => line.#store(out, 'add'),
+      replace: (line, out) => line.#store(out, 'replace'),
+      append: (line, out) => line.#store(out, 'append'),
+      prepend: (line, out) => line.#store(out, 'prepend'),
+      cas: (line, out) => line.#store(out, 'cas'),
+      delete: (line, out) => line.#delete(out),
+      incr: (line, out) => line.#arithmetic(out, 'incr'),
+      decr: (line, out) => line.#arithmetic(out, 'decr'),
+      touch: (line, out) => line.#touch(out),
+      flush_all: (line, out) => line.#flush(out),
+      mg: (line, out) => line.#meta(out, 'mg', 'stcfkO'),
+      ms: (line, out) => line.#metaSet(out),
+      md: (line, out) => line.#meta(out, 'md', 'kO'),
+      ma: (line, out) => line.#meta(out, 'ma', 'ctkO'),
+      me: (line, out) => line.#metaDebug(out),
+      mn: (_line, out) => fixed(out, 'MN'),
+      version: (_line, out) => fixed(out, `VERSION ${memcachedVersion}`),
+      verbosity: (line, out) => line.#verbosity(out),
+      lru_crawler: (line, out) => line.#crawl(out),
+      stats: (line, out) => line.#stats(out),
+      quit: (_line, out) => fixed(out, '', true),
+      shutdown: (_line, out) => fixed(out, 'ERROR: shutdown not enabled'),
+    }),
+  );
+
   /** The request whose value follows the line that was read last, and the length of what follows, wanted or not. */
   started: StartedRequest | null = null;
   valueBytes = 0;
@@ -52,66 +87,17 @@ export class MemcachedLine {
     line.split(bytes, start, end);
     this.started = null;
     if (line.count === 0) return fixed(out, 'ERROR');
-    switch (shortWords.get(packWord(bytes, line.start(0), line.end(0))) ?? line.text(0)) {
-      case 'get':
-        return this.#retrieve(out, 'get', false);
-      case 'gets':
-        return this.#retrieve(out, 'get', true);
-      case 'gat':
-        return this.#retrieve(out, 'gat', false);
-      case 'gats':
-        return this.#retrieve(out, 'gat', true);
-      case 'set':
-        return this.#store(out, 'set');
-      case 'add':
-        return this.#store(out, 'add');
-      case 'replace':
-        return this.#store(out, 'replace');
-      case 'append':
-        return this.#store(out, 'append');
-      case 'prepend':
-        return this.#store(out, 'prepend');
-      case 'cas':
-        return this.#store(out, 'cas');
-      case 'delete':
-        return this.#delete(out);
-      case 'incr':
-        return this.#arithmetic(out, 'incr');
-      case 'decr':
-        return this.#arithmetic(out, 'decr');
-      case 'touch':
-        return this.#touch(out);
-      case 'flush_all':
-        return this.#flush(out);
-      case 'mg':
-        return this.#meta(out, 'mg', 'stcfkO');
-      case 'ms':
-        return this.#metaSet(out);
-      case 'md':
-        return this.#meta(out, 'md', 'kO');
-      case 'ma':
-        return this.#meta(out, 'ma', 'ctkO');
-      case 'me':
-        return this.#metaDebug(out);
-      case 'mn':
-        return fixed(out, 'MN');
-      case 'version':
-        return fixed(out, `VERSION ${memcachedVersion}`);
-      case 'verbosity':
-        return this.#verbosity(out);
-      case 'lru_crawler':
-        return this.#crawl(out);
-      case 'stats':
-        if (line.is(1, 'cachedump')) return this.#cacheDump(out);
-        out.push({ kind: 'stats', group: line.count > 2 ? `${line.text(1)} ${line.text(2)}` : line.text(1) });
-        return 'line';
-      case 'quit':
-        return fixed(out, '', true);
-      case 'shutdown':
-        return fixed(out, 'ERROR: shutdown not enabled');
-      default:
-        return isForeignLine(bytes, start, end) ? fixed(out, '', true) : fixed(out, 'ERROR');
-    }
+    const word = shortWords.get(packWord(bytes, line.start(0), line.end(0))) ?? line.text(0);
+    const command = MemcachedLine.commands.get(word);
+    if (command !== undefined) return command(this, out);
+    return isForeignLine(bytes, start, end) ? fixed(out, '', true) : fixed(out, 'ERROR');
+  }
+
+  #stats(out: Out): Follow {
+    const line = this.#line;
+    if (line.is(1, 'cachedump')) return this.#cacheDump(out);
+    out.push({ kind: 'stats', group: line.count > 2 ? `${line.text(1)} ${line.text(2)}` : line.text(1) });
+    return 'line';
   }
 
   #retrieve(out: Out, kind: 'get' | 'gat', withVersion: boolean): Follow {

@@ -29,7 +29,7 @@ interface Command {
   readonly numbytesAt: number;
 }
 
-const commands: readonly Command[] = [
+export const commands: readonly Command[] = [
   { kind: 'get', fields: 2, takesNoreply: false, exptimeAt: 0, versionAt: 0, numbytesAt: 0 },
   { kind: 'getm', fields: 2, takesNoreply: false, exptimeAt: 0, versionAt: 0, numbytesAt: 0 },
   { kind: 'set', fields: 4, takesNoreply: true, exptimeAt: 2, versionAt: 0, numbytesAt: 3 },

@@ -1,0 +1,61 @@
+/** Passes the reads and writes of HTTP requests to the service. */
+import type { Clock } from '../../base/clock.ts';
+import type { KvraftError } from '../../base/errors.ts';
+import type {
+  KvService,
+  ReadOutcome,
+  ReadView,
+  WriteOp,
+  WriteOutcome,
+  WriteResult,
+  WriteTerms,
+} from '../../service/kv-service.ts';
+import type { HttpExchange } from './http-exchange.ts';
+
+export interface HttpStore {
+  readonly service: KvService;
+  readonly clock: Clock;
+  readonly keyBytesMax: number;
+  readonly valueBytesMax: number;
+  /** How long a request may take once it has been received in full. */
+  readonly requestTimeoutMs: number;
+}
+
+export const deadlineOf = ({ clock, requestTimeoutMs }: HttpStore): number =>
+  clock.monotonicMs() + requestTimeoutMs;
+
+/** Calls back with a view of the store. The request fails if there is none, or with the error that `done` throws. */
+export function read(
+  store: HttpStore,
+  exchange: HttpExchange,
+  isStale: boolean,
+  done: (view: ReadView) => void,
+): void {
+  const answer = (outcome: ReadOutcome): void => {
+    if (!outcome.ok) exchange.fail(outcome.error);
+    // Other requests may have used up the capacity during the read barrier.
+    else if (isStale || exchange.hasCapacity()) exchange.orFail(() => done(outcome));
+  };
+  store.service.read(exchange.principal, deadlineOf(store), answer, isStale);
+}
+
+/** Calls back with one result for each operation. The request fails if the write fails, or if any operation is refused. */
+export function write(
+  store: HttpStore,
+  exchange: HttpExchange,
+  ops: readonly WriteOp[],
+  done: (results: readonly [WriteResult, ...WriteResult[]]) => void,
+  terms?: WriteTerms,
+  deadlineMs = deadlineOf(store),
+): void {
+  const answer = (outcome: WriteOutcome): void => {
+    const error = errorOf(outcome);
+    if (error !== undefined) exchange.fail(error);
+    else if (outcome.ok) done(outcome.results as [WriteResult, ...WriteResult[]]);
+  };
+  store.service.write(ops, deadlineMs, answer, exchange.principal, terms);
+}
+
+/** Why the write failed, or why its first refused operation was refused. */
+export const errorOf = (outcome: WriteOutcome): KvraftError | undefined =>
+  outcome.ok ? outcome.refusals?.values().next().value : outcome.error;
