@@ -1,3 +1,3 @@
-/** The client of a cluster, and servers of one that run in this program. */
+/** The kvraft client, and embedded servers that run inside the calling program. */
 export * from './client/index.ts';
 export * from './embedded/index.ts';

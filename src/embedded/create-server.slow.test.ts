@@ -42,7 +42,7 @@ async function makeConfig(size: number): Promise<ConfigInput> {
   return { servers };
 }
 
-/** The states of all servers, once one leads and all know it and the cluster that they belong to. */
+/** Waits until all servers agree on the leader and know their cluster id, then returns their statuses. */
 async function settled(servers: readonly Pick<EmbeddedServer, 'status'>[]): Promise<ServerStatus[]> {
   for (;;) {
     const rows = await Promise.all(servers.map((server) => server.status()));
@@ -54,7 +54,7 @@ async function settled(servers: readonly Pick<EmbeddedServer, 'status'>[]): Prom
       )
     )
       return rows;
-    // The servers need the processor.
+    // Leave the CPU to the servers between polls.
     await sleep(20);
   }
 }
@@ -69,11 +69,11 @@ async function portsOf(server: EmbeddedServer): Promise<number[]> {
   return (await server.status()).listeners.map(({ port }) => port);
 }
 
-/** Twice this is less than the program stands still; a machine that is busy otherwise keeps within it. */
+/** Less than half of `BLOCKED_MS`, but long enough to avoid spurious elections on a busy machine. */
 const ELECTION_TIMEOUT_MS = 900;
 const BLOCKED_MS = 2_000;
 
-/** The event loop of this thread stands still. */
+/** Blocks the event loop of this thread. */
 function block(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
@@ -85,7 +85,7 @@ describe('an embedded server', () => {
   });
   after(() => rmSync(dataDir, { recursive: true, force: true }));
 
-  test('keeps its term while the program blocks its event loop for longer than an election takes', async () => {
+  test('keeps its term while the program blocks its event loop for longer than the election timeout', async () => {
     const config = { ...(await makeConfig(3)), electionTimeoutMs: ELECTION_TIMEOUT_MS };
     const folder = join(dataDir, 'blocked');
     const servers = await Promise.all([0, 1, 2].map((id) => createServer({ id, config, dataDir: folder })));
@@ -105,7 +105,7 @@ describe('an embedded server', () => {
   });
 
   test(
-    'would lose its leadership so on the loop of the program, which is why it has a thread',
+    'would lose leadership if it ran on the blocked event loop instead of its own thread',
     { skip: !full },
     async () => {
       const config = { ...(await makeConfig(3)), electionTimeoutMs: ELECTION_TIMEOUT_MS };
@@ -129,7 +129,7 @@ describe('an embedded server', () => {
         }
         let { term } = leader;
         for (let attempt = 1; term === leader.term; attempt++) {
-          assert.ok(attempt <= 5, 'no election, however long the leader stood still');
+          assert.ok(attempt <= 5, 'no election started although the leader was blocked');
           block(BLOCKED_MS);
           await new Promise((resolve) => setImmediate(resolve));
           ({ term } = leaderOf(await settled(servers)));
@@ -141,7 +141,7 @@ describe('an embedded server', () => {
     },
   );
 
-  test('serves a client of the program, and goes on serving it after the program was busy', async () => {
+  test('serves an in-process client, also after the program has blocked its event loop', async () => {
     const config = await makeConfig(3);
     const folder = join(dataDir, 'clients');
     const servers = await Promise.all([0, 1, 2].map((id) => createServer({ id, config, dataDir: folder })));
@@ -162,7 +162,7 @@ describe('an embedded server', () => {
       block(300);
       for (const entry of await Promise.all(reads))
         assert.equal(large.compare(entry?.value ?? Buffer.of()), 0);
-      assert.equal(await second.get('x'.repeat(5_000)), null, 'no key is so long');
+      assert.equal(await second.get('x'.repeat(5_000)), null, 'an oversized key cannot exist');
       for await (const { key } of second.range({ prefix: 'l'.repeat(2_000) })) assert.fail(key);
       await second.close();
       await assert.rejects(second.get('log'), { code: 'CLOSED' });
@@ -173,7 +173,7 @@ describe('an embedded server', () => {
     await assert.rejects(first.get('log'), { code: 'CLOSED' });
   });
 
-  test('lets its program do everything, whoever else is asked for a name', async () => {
+  test('gives its host program all permissions when authentication is enabled', async () => {
     const config = await makeConfig(1);
     await using server = await createServer({ id: 0, config, dataDir: join(dataDir, 'users') });
     const owner = await server.client();
@@ -192,7 +192,7 @@ describe('an embedded server', () => {
     assert.equal((await stranger.get('key'))?.string(), 'x');
   });
 
-  test('lets its folder and its ports go when it is closed, and keeps who it is', async () => {
+  test('releases its data directory and ports on close, and keeps its identity across restarts', async () => {
     const config = await makeConfig(1);
     const folder = join(dataDir, 'again');
     const first = await createServer({ id: 0, config, dataDir: folder });
@@ -210,7 +210,7 @@ describe('an embedded server', () => {
     await second[Symbol.asyncDispose]();
   });
 
-  test('logs to the logger that it is given', async () => {
+  test('logs to the given logger', async () => {
     const lines: string[] = [];
     const log = (_fields: object, message: string): unknown => lines.push(message);
     const logger = { debug: log, info: log, warn: log, error: log };
@@ -219,7 +219,7 @@ describe('an embedded server', () => {
     assert.ok(lines.includes('listening'), lines.join('\n'));
   });
 
-  test('takes the path or the URL of a configuration file, and runs only once', async () => {
+  test('accepts the path or URL of a configuration file, and cannot be started twice', async () => {
     const config = await makeConfig(1);
     const file = join(dataDir, 'config.json');
     writeFileSync(file, JSON.stringify({ Path: 'from-file', Servers: config.servers }));
@@ -237,7 +237,7 @@ describe('an embedded server', () => {
     }
   });
 
-  test('says why it cannot start', async () => {
+  test('reports why it cannot start', async () => {
     const config = await makeConfig(1);
     const dir = join(dataDir, 'refused');
     const [port = 0] = await freePorts(1);
@@ -259,10 +259,10 @@ describe('an embedded server', () => {
         /there is no option datadir here, only .*dataDir/,
       ],
       [{ id: 0, config, signal: new AbortController() }, 'INVALID_ARGUMENT', /signal is an AbortSignal/],
-      [{ id: 0.5, config }, 'INVALID_ARGUMENT', /id: 0.5 is not the Id of a server/],
-      [{ id: 0 }, 'INVALID_ARGUMENT', /config: must be an object, or the path of a file/],
+      [{ id: 0.5, config }, 'INVALID_ARGUMENT', /id: 0.5 is not a valid server id/],
+      [{ id: 0 }, 'INVALID_ARGUMENT', /config: must be an object or a file path/],
       [{ id: 0, config: cyclic }, 'INVALID_ARGUMENT', /config: .*circular/],
-      [{ id: 0, config, dataDir: '' }, 'INVALID_ARGUMENT', /dataDir: must be the path of a folder/],
+      [{ id: 0, config, dataDir: '' }, 'INVALID_ARGUMENT', /dataDir: must be a directory path/],
       [{ id: 0, config: { servers: [] } }, 'INVALID_CONFIG', /config: .*names no server/],
       [{ id: 0, config: '/nowhere/config.json' }, 'INVALID_CONFIG', /ENOENT/],
       [{ id: 9, config, dataDir: dir }, 'INVALID_CONFIG', /has no server 9, only 0/],
@@ -282,13 +282,13 @@ describe('an embedded server', () => {
     await assert.rejects(createServer({ id: 0, config, dataDir: dir }), { code: 'LOG_DAMAGED' });
   });
 
-  test('needs no configuration to be alone', async () => {
+  test('runs standalone without a configuration', async () => {
     const servers = await Promise.all(
       ['alone', 'beside'].map((name) => createServer({ dataDir: join(dataDir, name) })),
     );
     try {
       const ports = await Promise.all(servers.map(portsOf));
-      assert.equal(new Set(ports.flat()).size, 4, 'each has its own');
+      assert.equal(new Set(ports.flat()).size, 4, 'each server has its own ports');
       for (const [at, [clientPort = 0, httpPort = 0]] of ports.entries()) {
         await using client = await connect({ servers: `localhost:${clientPort}` });
         await client.put('where', String(at));
@@ -300,7 +300,7 @@ describe('an embedded server', () => {
     }
   });
 
-  test('is not started alone with the data of one that is not', async () => {
+  test('refuses to start standalone on the data of a multi-server cluster', async () => {
     const config = await makeConfig(2);
     const folder = join(dataDir, 'company');
     const servers = await Promise.all([0, 1].map((id) => createServer({ id, config, dataDir: folder })));
@@ -311,11 +311,11 @@ describe('an embedded server', () => {
       message: /server-0 belongs to a cluster of the servers 0, 1: /,
     };
     await assert.rejects(createServer({ dataDir: folder }), refused);
-    // Its folder is free again.
+    // The failed start has released the data directory.
     await assert.rejects(createServer({ dataDir: folder }), refused);
   });
 
-  test('is not started when its signal aborts', async () => {
+  test('aborts its startup when the signal is aborted', async () => {
     const config = await makeConfig(1);
     const options = { id: 0, config, dataDir: join(dataDir, 'aborted') };
     await assert.rejects(createServer({ ...options, signal: AbortSignal.abort() }), { code: 'ABORTED' });

@@ -11,21 +11,21 @@ import { ALONE, companyFault, startAlone } from '../server/start-alone.ts';
 import { WorkerServer, type EmbeddedServer } from './embedded-server.ts';
 
 export interface CreateServerOptions {
-  /** Which server of the configuration this one is. */
+  /** The id of this server in the configuration. */
   readonly id: number;
-  /** The configuration itself, or the file that it stands in: the same for every server of the cluster. */
+  /** The configuration, or the path or URL of a configuration file. Must be the same on every server of the cluster. */
   readonly config: ConfigInput | string | URL;
-  /** Takes the place of the configuration's `path`; the server has a folder of its own in it. */
+  /** Overrides `path` in the configuration. The server keeps its data in its own subdirectory. */
   readonly dataDir?: string;
-  /** Start over with empty data, and get everything from the other servers. */
+  /** Start with an empty data directory and fetch all data from the other servers. */
   readonly rebuild?: boolean;
-  /** Gets what the server logs; any logger in the manner of pino. Nothing is logged without one. */
+  /** A pino-compatible logger for the server's log. By default, nothing is logged. */
   readonly logger?: Logger;
-  /** Gives the start up. */
+  /** Aborts the startup. */
   readonly signal?: AbortSignal;
 }
 
-/** Of a server that is the only one of its cluster, and has no configuration. */
+/** Options for a standalone server: a single-server cluster that needs no configuration. */
 export type ServerAloneOptions = Pick<CreateServerOptions, 'dataDir' | 'logger' | 'signal'>;
 
 const optionNames = names<CreateServerOptions>({
@@ -40,22 +40,24 @@ const optionNames = names<CreateServerOptions>({
 const THREAD = new URL('server-worker.js', import.meta.url);
 
 /**
- * Runs one server of a cluster in a thread of this program. Resolves once it listens; it may not know a leader yet.
- * The thread does not wait for the program's event loop, so the program may block it.
+ * Runs one server of a cluster in a worker thread. Resolves once the server is listening, which may be before
+ * it knows a leader. The server has its own event loop, so it keeps running when the program blocks the main
+ * one.
  *
- * Without `id` and `config`, the server is the only one of its cluster, as `kvraft dev` runs it: it keeps its data in `./data` and
- * serves programs of this machine, at ports 8000 (text and RPC) and 8100 (HTTP) or the next free ones, which `status()` names.
+ * Without `id` and `config`, starts a standalone server, like `kvraft dev`. That server stores its data in
+ * `./data` and accepts only local connections, on ports 8000 (text and RPC) and 8100 (HTTP) or the next free
+ * ones. `status()` reports the ports.
  *
- * Rejects with a `KvraftError`: `INVALID_ARGUMENT`, `INVALID_CONFIG` (also for a port or a folder that cannot be
- * had, `retryable` where that may pass by itself), `DATA_LOCKED` (another process or thread runs this server),
- * `LOG_DAMAGED`, `STORE_DAMAGED`, `WRONG_INCARNATION`, `ABORTED`.
+ * Rejects with a `KvraftError`: `INVALID_ARGUMENT`, `INVALID_CONFIG` (also if a port or directory is
+ * unavailable; `retryable` if that may be temporary), `DATA_LOCKED` (another process or thread is running
+ * this server), `LOG_DAMAGED`, `STORE_DAMAGED`, `WRONG_INCARNATION` or `ABORTED`.
  */
 export async function createServer(
   options: CreateServerOptions | ServerAloneOptions = {},
 ): Promise<EmbeddedServer> {
   checkOptions(options, optionNames);
   if (!isOfCluster(options)) return createAlone(options);
-  if (!Number.isInteger(options.id)) throw invalid(`id: ${String(options.id)} is not the Id of a server`);
+  if (!Number.isInteger(options.id)) throw invalid(`id: ${String(options.id)} is not a valid server id`);
   return start(clusterConfig(options), options);
 }
 
@@ -101,7 +103,7 @@ function clusterConfig({ config, dataDir }: CreateServerOptions): ClusterConfig 
 
 function checkDataDir(dataDir: unknown): void {
   if (dataDir !== undefined && (typeof dataDir !== 'string' || dataDir === ''))
-    throw invalid('dataDir: must be the path of a folder');
+    throw invalid('dataDir: must be a directory path');
 }
 
 function parsedConfig(config: CreateServerOptions['config']): ClusterConfig {
@@ -113,14 +115,14 @@ function parsedConfig(config: CreateServerOptions['config']): ClusterConfig {
   } catch (cause) {
     throw invalid(`config: ${messageOf(cause)}`, cause);
   }
-  if (text === undefined) throw invalid('config: must be an object, or the path of a file');
-  // Relative paths start at the working directory.
+  if (text === undefined) throw invalid('config: must be an object or a file path');
+  // Relative paths are resolved against the working directory.
   return parseConfig(text, 'config');
 }
 
 function refuseAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted !== true) return;
-  throw new KvraftError('ABORTED', 'starting the server was aborted', { cause: signal.reason });
+  throw new KvraftError('ABORTED', 'server startup was aborted', { cause: signal.reason });
 }
 
 const invalid = (message: string, cause?: unknown): KvraftError =>

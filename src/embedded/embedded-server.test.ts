@@ -17,13 +17,13 @@ const hasCode =
   (error: unknown): boolean =>
     error instanceof KvraftError && error.code === code && message.test(error.message);
 
-test('a thread that ends before the server runs is why the start fails', async () => {
+test('startup fails if the worker thread exits before the server runs', async () => {
   const server = launch(failures.endsBeforeStart);
-  await assert.rejects(server.started, hasCode('INTERNAL', /server 1 ended with code 7/));
+  await assert.rejects(server.started, hasCode('INTERNAL', /server 1 exited with code 7/));
   await server.closed;
 });
 
-test('a thread that dies of a bug fails what was asked, what is asked later, and `closed`', async () => {
+test('an uncaught exception in the worker rejects pending calls, later calls and `closed`', async () => {
   const server = launch(failures.throwsWhenAsked);
   await server.started;
   const died = hasCode('INTERNAL', /server 2 died: a bug/);
@@ -33,14 +33,14 @@ test('a thread that dies of a bug fails what was asked, what is asked later, and
   await server.close();
 });
 
-test('a server that cannot go on says why', async () => {
+test('a fatal server error is reported with its code and message', async () => {
   const server = launch(failures.failsWhenAsked);
   await server.started;
   const damaged = hasCode('STORE_DAMAGED', /^bit rot$/);
   await Promise.all([assert.rejects(server.status(), damaged), assert.rejects(server.closed, damaged)]);
 });
 
-test('a thread that does not stop when it is told to is ended', async () => {
+test('a worker that ignores the stop request is terminated', async () => {
   const server = launch(failures.neverStops);
   await server.started;
   const asked = assert.rejects(server.status(), hasCode('STOPPED', /server 4 was closed/));
@@ -48,7 +48,7 @@ test('a thread that does not stop when it is told to is ended', async () => {
   await assert.rejects(server.status(), hasCode('STOPPED', /server 4 was closed/));
 });
 
-test('what the system refused is told in its words, and a fault of our own with its stack', () => {
+test('a system error is reported by its message, and a bug with its stack trace', () => {
   const refused = Object.assign(new Error('EIO: i/o error, fdatasync'), { syscall: 'fdatasync' });
   assert.equal(errorFields(refused).message, refused.message);
   assert.match(errorFields(new Error('a bug')).message, /^Error: a bug\n +at /);

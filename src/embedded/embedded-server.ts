@@ -11,29 +11,31 @@ import type { ServerStatus } from '../server/status.ts';
 import { PortClientStream } from './port-client-stream.ts';
 import { errorOf, type HostMessage, type WorkerMessage, type WorkerSetup } from './worker-messages.ts';
 
-/** A stop that takes longer has lost its patience: the log makes up for it at the next start. */
+/** The worker is terminated if it takes longer to stop. The server then recovers from its log at the next start. */
 const STOP_MS_MAX = 5_000;
 const PRNG_SEED_MAX = 2 ** 48 - 1;
 
-/** A member of a cluster that runs in a thread of this program. */
+/** A cluster member that runs in a worker thread of this program. */
 export interface EmbeddedServer extends AsyncDisposable {
-  /** Its id in the configuration. */
+  /** The id of this server in the configuration. */
   readonly id: number;
   /**
-   * Resolves when `close` is done; rejects with a `KvraftError` when the server ended by itself, because its disk
-   * failed or its data is damaged. Whoever does not handle that ends the program: a member that is gone must not
-   * go unnoticed.
+   * Resolves when `close` completes. Rejects with a `KvraftError` if the server stops on its own, for example
+   * after a disk failure or data corruption. If the rejection is not handled, the program exits, so the loss
+   * of a member cannot go unnoticed.
    */
   readonly closed: Promise<void>;
   /**
-   * A client that talks to this server, without a port; the server forwards what is another's to do. It has a session of
-   * its own, like any other client, and is closed with the server. It may do everything, also where everybody else is asked who he is,
-   * unless it comes as a user.
+   * Creates a client that talks to this server in-process, without a network port. The server forwards
+   * requests to the leader as needed. The client has its own session and is closed with the server. Unless
+   * you pass credentials, the client has all permissions, even if authentication is enabled.
    */
   client(options?: EmbeddedClientOptions): Promise<Client>;
-  /** How it is doing. Rejects with the error that it ended with, or with `STOPPED`. */
+  /**
+   * Returns the server's status. If the server has stopped, rejects with the error that stopped it, or with `STOPPED`.
+   */
   status(): Promise<ServerStatus>;
-  /** Hands leadership over, finishes what is in flight, closes everything. May be called again. */
+  /** Transfers leadership, finishes requests in flight and releases all resources. Safe to call more than once. */
   close(): Promise<void>;
 }
 
@@ -42,7 +44,7 @@ export type EmbeddedClientOptions = Pick<
   'signal' | 'timeout' | 'connectTimeout' | 'logger' | 'user' | 'password' | 'token' | 'credentials'
 >;
 
-/** The one address that there is for the client of an embedded server. */
+/** A placeholder address for in-process clients, which never open a socket. */
 const HERE = { host: 'embedded', port: 1 };
 
 interface Pending {
@@ -50,11 +52,11 @@ interface Pending {
   readonly reject: (error: Error) => void;
 }
 
-/** The program's end of a server in a worker thread. */
+/** The host program's handle to a server in a worker thread. */
 export class WorkerServer implements EmbeddedServer {
   readonly id: number;
   readonly closed: Promise<void>;
-  /** Resolves once the server listens; rejects with why it could not start. */
+  /** Resolves once the server is listening, or rejects with the startup error. */
   readonly started: Promise<void>;
   readonly #worker: Worker;
   readonly #logger: Logger | null;
@@ -63,11 +65,11 @@ export class WorkerServer implements EmbeddedServer {
   #lastId = 0;
   #isStarted = false;
   #isClosing = false;
-  /** Why it does not answer any more. */
+  /** The error for all further calls, set once the worker has exited. */
   #ended: KvraftError | null = null;
-  /** What the thread said before it ended. */
+  /** The failure that the worker reported before it exited. */
   #reason: KvraftError | null = null;
-  /** Those that are not closed. */
+  /** Clients that are still open. */
   readonly #clients = new Set<Client>();
   #readLogs = 0;
   #onStarted = (_error: KvraftError | null): void => undefined;
@@ -83,7 +85,7 @@ export class WorkerServer implements EmbeddedServer {
     this.closed = new Promise((resolve, reject) => {
       this.#onClosed = (error) => (error === null ? resolve() : reject(error));
     });
-    // Nothing of what the program was started with (loaders, inspectors, test runners) is for this thread.
+    // The worker must not inherit the program's Node.js flags (loaders, inspectors, test runners).
     this.#worker = new Worker(thread, {
       workerData: setup,
       execArgv: [],
@@ -130,7 +132,7 @@ export class WorkerServer implements EmbeddedServer {
       await this.closed.finally(() => patience.cancel());
       return;
     }
-    // One that ended by itself has said so through `closed`; there is nothing left to close.
+    // If the server stopped on its own, `closed` has reported the error and there is nothing left to close.
     await this.closed.catch(() => undefined);
   }
 
@@ -138,7 +140,7 @@ export class WorkerServer implements EmbeddedServer {
     return this.close();
   }
 
-  /** Ends the thread without a word. */
+  /** Terminates the worker thread without a graceful shutdown. */
   terminate(): void {
     this.#isClosing = true;
     void this.#worker.terminate();
@@ -174,7 +176,7 @@ export class WorkerServer implements EmbeddedServer {
     }
   }
 
-  /** Once a turn, not once a line. */
+  /** Acknowledges log lines once per event-loop iteration instead of once per line. */
   #acknowledgeLog(): void {
     if (this.#readLogs++ > 0) return;
     nodeClock.defer(() => {
@@ -184,7 +186,7 @@ export class WorkerServer implements EmbeddedServer {
   }
 
   #exited(code: number): void {
-    const died = new KvraftError('INTERNAL', `the thread of server ${this.id} ended with code ${code}`, {
+    const died = new KvraftError('INTERNAL', `the thread of server ${this.id} exited with code ${code}`, {
       outcome: 'unknown',
     });
     const failure = this.#reason ?? (this.#isClosing ? null : died);
@@ -194,7 +196,7 @@ export class WorkerServer implements EmbeddedServer {
     for (const { reject } of this.#pending.values()) reject(ended);
     this.#pending.clear();
     this.#onStarted(ended);
-    // Who waits for the start is told there.
+    // A startup failure is reported through `started` only.
     this.#onClosed(this.#isStarted ? failure : null);
   }
 }

@@ -1,7 +1,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import type { HostMessage, WorkerMessage, WorkerSetup } from './worker-messages.ts';
 
-/** What a thread does that takes the place of a server's, by the id that it is given. */
+/** The failure that this fake server worker simulates, selected by its server id. */
 export const failures = {
   endsBeforeStart: 1,
   throwsWhenAsked: 2,

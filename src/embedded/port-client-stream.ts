@@ -14,7 +14,7 @@ export class PortClientStream implements ClientStream {
     this.#port = port;
     this.#handler = handler;
     port.on('message', (message: PortMessage) => this.#received(message));
-    // The thread at the other end is gone, or has dropped the connection.
+    // The server thread has exited or dropped the connection.
     port.on('close', () => this.#closed(new Error('the server closed the connection')));
   }
 
@@ -46,7 +46,7 @@ export class PortClientStream implements ClientStream {
     }
   }
 
-  /** Once a turn for all chunks of the turn. */
+  /** Sends one acknowledgement for all chunks received in this event-loop iteration. */
   #acknowledge(bytes: number): void {
     this.#takenBytes += bytes;
     if (this.#takenBytes > bytes) return;

@@ -5,21 +5,21 @@ import type { Peer } from '../service/access/peer.ts';
 import type { AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
 import { ownCopy, type PortMessage } from './port-messages.ts';
 
-/** Gives a stream to whoever serves it; null when no more are served. */
+/** Hands a stream to the server. Returns null if the server accepts no more connections. */
 type Accept = (stream: ConnectionStream) => AcceptedConnection | null;
 
 /** The server's end of a connection over a message port. */
 export class PortConnectionStream implements ConnectionStream {
   readonly peer: Peer = { address: '', certificate: null, isOwner: true };
   readonly #port: MessagePort;
-  /** What has come while the connection did not read. */
+  /** Chunks received while the connection was paused. */
   readonly #unread = new RingQueue<Buffer>();
   #accepted: AcceptedConnection | null;
   #isPaused = false;
   #isOver = false;
   unsentBytes = 0;
 
-  /** Serves what comes through the port until it is closed. */
+  /** Serves the connection on `port` until it is closed. */
   static serve(port: MessagePort, accept: Accept): PortConnectionStream {
     return new PortConnectionStream(port, accept);
   }
@@ -45,13 +45,13 @@ export class PortConnectionStream implements ConnectionStream {
 
   resume(): void {
     this.#isPaused = false;
-    // Never inside the call.
+    // Deliver buffered chunks asynchronously, never from inside `resume`.
     queueMicrotask(() => this.#read());
   }
 
   end(): void {
     if (this.#isOver) return;
-    // The client closes its end when it has everything.
+    // The client closes the port once it has received everything.
     this.#isOver = true;
     this.#post({ type: 'end' });
   }

@@ -5,7 +5,7 @@ import type { ClientConnection } from '../listeners/client-connection.ts';
 import { PortClientStream } from './port-client-stream.ts';
 import { PortConnectionStream } from './port-connection-stream.ts';
 
-/** Both ends of a connection, and what was seen at each. */
+/** Both ends of a connection, and the events recorded at each. */
 class Pair {
   readonly client: PortClientStream;
   readonly server: PortConnectionStream;
@@ -34,7 +34,7 @@ class Pair {
     );
   }
 
-  /** Waits until all of these were seen. */
+  /** Waits until all the given events have been recorded. */
   async saw(...events: string[]): Promise<void> {
     while (!events.every((event) => this.seen.includes(event))) {
       await new Promise<void>((resolve) => {
@@ -49,7 +49,7 @@ class Pair {
   }
 }
 
-test('bytes go both ways, as parts of buffers that are used again', async () => {
+test('bytes travel in both directions, even if the sender reuses its buffer', async () => {
   const pair = new Pair();
   const buffer = Buffer.from('..ask..');
   pair.client.write(buffer.subarray(2, 5));
@@ -63,7 +63,7 @@ test('bytes go both ways, as parts of buffers that are used again', async () => 
   await pair.saw('client: ended', 'server: closed', 'server: released');
 });
 
-test('a connection that does not read gets everything in order when it reads again', async () => {
+test('a paused connection receives everything in order when it resumes', async () => {
   const pair = new Pair();
   await pair.saw('client: opened');
   pair.server.pause();
@@ -80,7 +80,7 @@ test('a connection that does not read gets everything in order when it reads aga
   pair.client.close();
 });
 
-test('what was written before the end arrives before it', async () => {
+test('data written before `end` arrives before the connection closes', async () => {
   const pair = new Pair();
   for (let i = 0; i < 100; i++) pair.server.write(Buffer.from(String(i)));
   pair.server.end();
@@ -90,11 +90,11 @@ test('what was written before the end arrives before it', async () => {
     pair.seen.filter((event) => event.startsWith('client')),
     ['client: opened', ...Array.from({ length: 100 }, (_, i) => `client: ${i}`), 'client: ended'],
   );
-  pair.client.write(Buffer.from('nobody hears'));
+  pair.client.write(Buffer.from('after close'));
   pair.client.close();
 });
 
-test('a connection that is dropped or refused is told to the client', async () => {
+test('the client is notified when its connection is dropped or refused', async () => {
   const dropped = new Pair();
   await dropped.saw('client: opened');
   dropped.server.destroy();

@@ -9,8 +9,8 @@ import { WorkerLogger } from './worker-logger.ts';
 import { errorFields, type HostMessage, type WorkerMessage, type WorkerSetup } from './worker-messages.ts';
 
 /*
- * The thread that an embedded server runs in. Whatever the program does with its own event loop, this one reads its
- * sockets, writes its log and keeps its deadlines.
+ * The worker thread of an embedded server. It reads its sockets, writes its log and meets its deadlines even
+ * while the host program blocks the main event loop.
  */
 
 const port = parentPort;
@@ -20,18 +20,18 @@ const { config, serverId, rebuild, logs } = workerData as WorkerSetup;
 const tell = (message: WorkerMessage): void => port.postMessage(message);
 const logger = new WorkerLogger((level, fields, message) => tell({ type: 'log', level, fields, message }));
 
-/** Nothing more is acknowledged: the thread ends at once, and what it said before is still delivered. */
+/** Exits the thread at once, so that nothing more is acknowledged. Messages already posted are still delivered. */
 function fail(error: unknown): never {
   tell({ type: 'failed', error: errorFields(error) });
   process.exit(1);
 }
 
-/** What the system does not allow it to begin with is for the program to put right, as a port that is taken. */
+/** Reports a system error during startup, such as a port in use, as a problem that the host program must fix. */
 function refuse(error: unknown): never {
   fail(isSystemError(error) ? refusedBySystem(messageOf(error), error) : error);
 }
 
-// In a worker thread this is the thread's own, not the program's.
+// In a worker, this handler catches only the worker's exceptions, not the host program's.
 process.on('uncaughtException', fail);
 
 let server: RunningServer | null = null;

@@ -1,12 +1,12 @@
 import type { Logger } from '../base/logger.ts';
 import type { LogLevel } from './worker-messages.ts';
 
-/** Lines that may wait to be read by a program that is busy. */
+/** The maximum number of log lines queued for a busy host program. */
 const UNREAD_LINES_MAX = 1_000;
 
 type Post = (level: LogLevel, fields: object, message: string) => void;
 
-/** Hands log lines to another thread, and drops them when it does not read. */
+/** Posts log lines to another thread, and drops them if that thread falls behind. */
 export class WorkerLogger implements Logger {
   readonly #post: Post;
   #unread = 0;
@@ -32,7 +32,7 @@ export class WorkerLogger implements Logger {
     this.#log('error', fields, message);
   }
 
-  /** The other thread has read so many lines. */
+  /** Records that the other thread has read `count` more lines. */
   read(count: number): void {
     this.#unread -= count;
     if (this.#dropped === 0 || this.#unread > UNREAD_LINES_MAX / 2) return;

@@ -3,37 +3,37 @@ import { isSystemError, KvraftError, messageOf, type ErrorCode, type Outcome } f
 import type { ClusterConfig } from '../server/config.ts';
 import type { ServerStatus } from '../server/status.ts';
 
-/** What the thread of a server is started with. */
+/** The `workerData` of a server thread. */
 export interface WorkerSetup {
   readonly config: ClusterConfig;
   readonly serverId: number;
   readonly rebuild: boolean;
-  /** Whether anybody wants its log lines. */
+  /** Whether the host program has a logger and wants the log lines. */
   readonly logs: boolean;
 }
 
-/** What the program tells the thread. */
+/** Messages from the host program to the worker. */
 export type HostMessage =
   | { readonly type: 'status'; readonly id: number }
-  /** A client of the program speaks the RPC protocol over this port (port-stream.ts). */
+  /** Opens a connection on which an in-process client speaks the RPC protocol (see port-messages.ts). */
   | { readonly type: 'connect'; readonly port: MessagePort }
-  /** So many log lines more were read. */
+  /** The host has read `count` more log lines. */
   | { readonly type: 'logs-read'; readonly count: number }
   | { readonly type: 'stop' };
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
-/** What the thread tells the program. */
+/** Messages from the worker to the host program. */
 export type WorkerMessage =
   | { readonly type: 'started' }
   | { readonly type: 'status'; readonly id: number; readonly status: ServerStatus }
   | { readonly type: 'log'; readonly level: LogLevel; readonly fields: object; readonly message: string }
-  /** It has closed everything, and ends. */
+  /** The server has shut down cleanly, and the worker is about to exit. */
   | { readonly type: 'stopped' }
-  /** It could not start, or cannot go on, and ends. */
+  /** The server could not start or had a fatal error, and the worker is about to exit. */
   | { readonly type: 'failed'; readonly error: ErrorFields };
 
-/** An error on its way between two threads: a copy of the object itself would lose its class and its fields. */
+/** An error in a form that can be posted between threads. Cloning the error itself would lose its class and fields. */
 export interface ErrorFields {
   readonly code: ErrorCode;
   readonly message: string;

@@ -1,12 +1,12 @@
 /**
- * What the library puts into the log. Numbers are little-endian.
+ * The format of the commands that the library writes to the log. Numbers are little-endian.
  *
- *     kind        u8            see `KIND`
- *     member      u32           who proposed it; nothing follows an `expire`
- *     boot        u32           which start of that member
- *     number      f64           the commands of that start, counted from 1 on
- *     lowest      f64           the lowest number whose answer it still waits for
- *     data        the rest      the command as its state machine knows it
+ *     kind        u8            see `KIND`; an `expire` has no further fields
+ *     member      u32           the member that proposed the command
+ *     boot        u32           that member's boot counter
+ *     number      f64           sequence number within that boot, starting at 1
+ *     lowest      f64           the lowest sequence number whose result is still awaited
+ *     data        the rest      the application's command
  */
 import { bufferOf } from '../base/buffer-of.ts';
 import { KvraftError } from '../base/errors.ts';
@@ -15,10 +15,10 @@ import type { MemberId } from '../raft/types.ts';
 const KIND = { command: 1, expire: 2 } as const;
 const HEADER_BYTES = 25;
 
-/** One run of a process on one life of a data folder. */
+/** One process lifetime of one member incarnation. */
 export interface Run {
   readonly member: MemberId;
-  /** Grows with every start. */
+  /** Increases with every start. */
   readonly boot: number;
 }
 
@@ -41,12 +41,15 @@ export function encodeCommand({ member, boot, number, lowest, data }: Command): 
   return bytes;
 }
 
-/** Reads either; `data` is a view of the bytes. Throws `INTERNAL` on anything else: nobody but this file writes them. */
+/**
+ * Decodes a command or an `expire`; `data` is a view of the input. Throws `INTERNAL` on any other input,
+ * because only this module writes these entries.
+ */
 export function decodeCommand(encoded: Uint8Array): Command | 'expire' {
   const bytes = bufferOf(encoded);
   if (bytes[0] === KIND.expire) return 'expire';
   if (bytes[0] !== KIND.command || bytes.length < HEADER_BYTES) {
-    const message = 'the log holds something else than commands of kvraft/raft: written by a newer version?';
+    const message = 'the log contains an entry that is not a kvraft/raft command; was it written by a newer version?';
     throw new KvraftError('INTERNAL', message);
   }
   return {

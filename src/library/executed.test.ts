@@ -4,26 +4,26 @@ import { memberId } from '../raft/types.ts';
 import type { Command } from './command.ts';
 import { Executed } from './executed.ts';
 
-/** Of the first start of replica 1, unless it says otherwise. */
+/** A command from the first boot of replica 1, unless `fields` overrides that. */
 const command = (number: number, lowest: number, fields: Partial<Command> = {}): Command => ({
   ...{ member: memberId(1, 0), boot: 1, number, lowest, data: new Uint8Array(0) },
   ...fields,
 });
 
-test('a command is new once, in whatever order they come', () => {
+test('a command counts as new only once, regardless of arrival order', () => {
   const executed = new Executed();
   const verdicts = [2, 1, 2, 3, 1, 3].map((number) => executed.admit(command(number, 1)));
   assert.deepEqual(verdicts, ['new', 'new', 'repeated', 'new', 'repeated', 'repeated']);
 });
 
-test('what its replica does not wait for any more is not executed late', () => {
+test('a command that its replica no longer awaits is not executed late', () => {
   const executed = new Executed();
   assert.equal(executed.admit(command(5, 3)), 'new');
   assert.equal(executed.admit(command(2, 1)), 'repeated');
   assert.equal(executed.admit(command(3, 1)), 'new');
 });
 
-test('what a process that is gone has sent is not executed after what the next one proposes', () => {
+test('a command from an earlier process is not executed after one from its successor', () => {
   const executed = new Executed();
   assert.equal(executed.admit(command(1, 1)), 'new');
   assert.equal(executed.admit(command(1, 1, { boot: 2 })), 'new');
@@ -33,7 +33,7 @@ test('what a process that is gone has sent is not executed after what the next o
   assert.equal(executed.admit(command(2, 1, { member: memberId(2, 0) })), 'new', 'another replica');
 });
 
-test('what was executed is known after a restart, and takes room only while its replica waits', () => {
+test('executed commands survive a restart, and are tracked only while their replica awaits them', () => {
   const executed = new Executed();
   for (let number = 1; number <= 100; number++) executed.admit(command(number, Math.max(1, number - 1)));
   const saved = executed.save();

@@ -1,26 +1,28 @@
 import { serverOf } from '../raft/types.ts';
 import type { Command, Run } from './command.ts';
 
-/** What is known of the last run of a server: the numbers from `lowest` on that were executed. */
+/** The deduplication window of a server's latest run: the executed sequence numbers at or above `lowest`. */
 interface Window extends Run {
   lowest: number;
   readonly numbers: Set<number>;
 }
 
-/** A window as it is saved. */
+/** The serialized form of a `Window`. */
 export type SavedWindow = readonly [member: number, boot: number, lowest: number, numbers: readonly number[]];
 
 /**
- * Which commands were executed, so that one that comes again is not: a replica sends what it has no answer for again
- * when the leader changes, and both copies may get into the log. Bounded by what is under way (`Proposer`).
+ * Tracks executed commands in order to skip duplicates. When the leader changes, a replica resends its
+ * unanswered commands, and both copies may reach the log. The size is bounded by the commands in flight (see
+ * `Proposer`).
  */
 export class Executed {
-  /** By server. */
+  /** Keyed by server id. */
   readonly #windows = new Map<number, Window>();
 
   /**
-   * Takes note of a command that is about to be executed, if it is `new`. `repeated`: it was executed before, or its replica
-   * has given up on it. `outlived`: its process has ended, and another one of the same server has proposed since.
+   * Classifies a command, and records it as executed if it is `new`. `repeated` means that it was executed
+   * before or that its replica has given up on it. `outlived` means that a later process of the same server
+   * has since proposed a command.
    */
   admit(command: Command): 'new' | 'repeated' | 'outlived' {
     const { member, boot, number, lowest } = command;
@@ -54,6 +56,6 @@ export class Executed {
   }
 }
 
-/** Both are of the same server: the member of a later life has the higher id. */
+/** Compares two runs of the same server. A later incarnation has a higher member id. */
 const isLater = (a: Run, b: Run): boolean =>
   a.member > b.member || (a.member === b.member && a.boot > b.boot);

@@ -6,7 +6,7 @@ import { virtualTime } from '../store/store.test-support.ts';
 import type { Wal } from '../wal/wal-types.ts';
 import { Guard } from './guard.ts';
 
-test('whoever calls a replica is spared its errors', () => {
+test('errors thrown by a replica do not propagate to its callers', () => {
   const { scheduler, startIncarnation } = virtualTime();
   const errors: unknown[] = [];
   const guard = new Guard(startIncarnation(), (error) => errors.push(error));
@@ -34,7 +34,7 @@ test('whoever calls a replica is spared its errors', () => {
   });
   const called = handler as TransportHandler | null;
   assert.ok(called !== null);
-  assert.equal(typeof called.admit(peer), 'string', 'it is turned away');
+  assert.equal(typeof called.admit(peer), 'string', 'the peer is rejected');
   called.onMessage(1, { type: 'Join' });
   called.onConnected(1);
   called.onDisconnected(1, false);

@@ -3,8 +3,8 @@ import type { Transport } from '../net/transport.ts';
 import type { Wal } from '../wal/wal-types.ts';
 
 /**
- * Stands between a replica and what calls it: timers, other replicas, the log. Takes the errors that it throws then: it must
- * not go on after one, whatever the program that it runs in does with errors that nobody caught.
+ * Wraps every call into a replica (from timers, peers and the log) and catches its exceptions. A replica must
+ * stop after an exception, regardless of how the host program handles uncaught errors.
  */
 export class Guard {
   readonly clock: Clock;
@@ -22,7 +22,7 @@ export class Guard {
     };
   }
 
-  /** Gives what the work returns, or `instead` where it throws. */
+  /** Returns the result of `work`, or `instead` if it throws. */
   run<T>(work: () => T, instead: T): T {
     try {
       return work();
@@ -37,7 +37,7 @@ export class Guard {
       start: (replica) =>
         transport.start({
           identity: () => replica.identity(),
-          admit: (peer) => this.run(() => replica.admit(peer), 'it has failed'),
+          admit: (peer) => this.run(() => replica.admit(peer), 'the replica has failed'),
           onMessage: (from, message) => this.run(() => replica.onMessage(from, message), undefined),
           onConnected: (peer) => this.run(() => replica.onConnected(peer), undefined),
           onDisconnected: (serverId, refused) =>
@@ -50,7 +50,7 @@ export class Guard {
     };
   }
 
-  /** What is appended to the log from now on calls back through here. */
+  /** Guards the callbacks of all future appends to the log. */
   log(wal: Pick<Wal, 'append'>): void {
     const append = wal.append.bind(wal);
     wal.append = (batch, done) => append(batch, () => this.run(done, undefined));

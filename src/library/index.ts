@@ -1,4 +1,7 @@
-/** Raft for your own state machine, ready to run; and the core alone, for those who have a log and a network already. */
+/**
+ * A complete Raft replica for your own state machine, and the bare Raft core for applications that bring
+ * their own log and network.
+ */
 export { KvraftError, type ErrorCode, type Outcome } from '../base/errors.ts';
 export { openReplica } from './open-replica.ts';
 export type { OpenReplicaOptions, ReplicaAddress } from './options.ts';

@@ -4,7 +4,7 @@ import { LedgerWorld } from './ledger-world.test-support.ts';
 
 const SEEDS = Number(process.env['KVRAFT_SEEDS'] ?? (process.env['KVRAFT_TEST_FULL'] === '1' ? 1_000 : 10));
 
-test(`in ${SEEDS} worlds full of faults replicas agree, and every command is executed once and as answered`, () => {
+test(`in ${SEEDS} simulations with faults, replicas agree and every command runs once, as reported to its client`, () => {
   const counts = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const world = new LedgerWorld(seed);
@@ -17,7 +17,7 @@ test(`in ${SEEDS} worlds full of faults replicas agree, and every command is exe
   for (const kind of ['ok', 'threw', 'not-applied', 'unknown']) assert.ok((counts.get(kind) ?? 0) > 0, kind);
 });
 
-test('replicas start again though their disks are full', () => {
+test('replicas can restart with full disks', () => {
   const world = new LedgerWorld(1);
   world.run();
   for (const machine of world.machines) {

@@ -28,7 +28,7 @@ interface LedgerMachineOptions extends MachineOptions<LedgerMachine> {
   readonly serverIds: readonly number[];
 }
 
-/** A replica as the library makes it, on a simulated machine. */
+/** A library replica on a simulated machine. */
 class LedgerMachine extends SimMachine<OpenReplica<ReplicatedMachine<number>>> {
   readonly #options: LedgerMachineOptions;
   ledger = new Ledger();
@@ -67,13 +67,13 @@ class LedgerMachine extends SimMachine<OpenReplica<ReplicatedMachine<number>>> {
   }
 }
 
-/** A command and what its client knows of it: its place in the ledger, or how it failed. */
+/** A command and the result that its client saw: its position in the ledger, or the kind of failure. */
 interface Call {
   readonly text: string;
   answer: number | 'threw' | 'not-applied' | 'unknown' | 'executed' | null;
 }
 
-/** Replicas of a ledger in a world full of faults, and clients on them that propose one line after the other. */
+/** Simulates ledger replicas under fault injection, with clients that each propose one line at a time. */
 export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<LedgerMachine> {
   readonly network: SimNetwork;
   readonly machines: readonly LedgerMachine[];
@@ -82,9 +82,9 @@ export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<Le
   readonly #world: WorldOptions;
   readonly #prng: Prng;
   readonly #faults: FaultInjector<LedgerMachine>;
-  /** By client, in their order. */
+  /** The calls of each client, in order. */
   readonly #calls: Call[][] = [];
-  /** By index: the digest of what was executed up to there. */
+  /** The digest of all executed commands, by log index. */
   readonly #digests = new Map<number, string>();
   #isOver = false;
 
@@ -102,7 +102,7 @@ export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<Le
     this.#faults = new FaultInjector(this, this.#scheduler, world, fork(), this.transcript);
   }
 
-  /** Throws where a promise was broken. Returns what was answered, by kind. */
+  /** Runs the simulation and returns the number of results of each kind. Throws if a guarantee is violated. */
   run(): Map<string, number> {
     for (const machine of this.machines) {
       machine.start();
@@ -122,7 +122,7 @@ export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<Le
     while (!(isSettled() && this.#agree())) {
       this.#scheduler.runFor(STEP_MS);
       if (this.#scheduler.nowMs > endMs)
-        this.fail('the replicas do not come to the same state, or a client has no answer');
+        this.fail('the replicas did not converge, or a client got no response');
     }
     return this.#check();
   }
@@ -154,7 +154,7 @@ export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<Le
     const digest = machine.open?.machine.stateHash() ?? '';
     if (digest === '') return;
     if ((this.#digests.get(index) ?? digest) !== digest)
-      this.fail(`replica ${machine.id} has executed something else up to ${index}`);
+      this.fail(`replica ${machine.id} diverged at or before index ${index}`);
     this.#digests.set(index, digest);
   }
 
@@ -195,7 +195,7 @@ export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<Le
     return isIdle && new Set(states).size === 1;
   }
 
-  /** Every line stands as often in the ledger as its client was told, and the lines of a client in their order. */
+  /** Checks that the ledger matches the results that the clients saw, and keeps each client's lines in order. */
   #check(): Map<string, number> {
     const lines = this.machines[0]?.ledger.lines ?? [];
     const counts = new Map<string, number>();
@@ -205,11 +205,11 @@ export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<Le
         const place = lines.indexOf(text);
         if (place !== lines.lastIndexOf(text)) this.fail(`${text} was executed twice`);
         if (typeof answer === 'number' && place !== answer)
-          this.fail(`${text} stands at ${place}, not at ${answer}`);
+          this.fail(`${text} is at position ${place}, expected ${answer}`);
         if ((answer === 'threw' || answer === 'executed') && place === -1) this.fail(`${text} is lost`);
-        if (answer === 'not-applied' && place !== -1) this.fail(`${text} was executed all the same`);
+        if (answer === 'not-applied' && place !== -1) this.fail(`${text} was executed although it was reported as not applied`);
         if (place !== -1 && place < last)
-          this.fail(`${text} was executed before what its client proposed earlier`);
+          this.fail(`${text} was executed before an earlier command of the same client`);
         last = Math.max(last, place);
         const kind = typeof answer === 'number' ? 'ok' : String(answer);
         counts.set(kind, (counts.get(kind) ?? 0) + 1);

@@ -1,15 +1,15 @@
 import type { Context, StateMachine } from './state-machine.ts';
 
 const LEASE_MS = 50;
-/** Lines that end so are refused, after they were written. */
+/** For lines with this suffix, `apply` records the line and then throws. */
 const REFUSED = '7';
 
-/** A state machine for tests: writes down every line that it is given, and some time later that its time is over. */
+/** A state machine for tests. It records every line, and adds a second record when the line's lease expires. */
 export class Ledger implements StateMachine<number> {
   lines: string[] = [];
   #due: [timeMs: number, line: string][] = [];
 
-  /** Returns the place of the line. */
+  /** Returns the position of the line in the ledger. */
   apply(command: Buffer, { timeMs }: Context): number {
     const line = command.toString();
     this.lines.push(line);

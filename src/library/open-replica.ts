@@ -20,12 +20,14 @@ import type { Replica } from './replica.ts';
 import { RunningReplica } from './running-replica.ts';
 
 /**
- * Runs one replica of your state machine in this process, on its event loop. Resolves once it listens, with the state as
- * of its last snapshot; the commands since then follow, and it may not know a leader yet.
+ * Runs one replica of your state machine on the event loop of this process. Resolves once the replica is
+ * listening and has restored its last snapshot. At that point it may still have to apply later commands, and
+ * may not know a leader.
  *
- * Rejects with a `KvraftError`: `INVALID_ARGUMENT`, `INVALID_CONFIG` (also for a port or a folder that cannot be
- * had, `retryable` where that may pass by itself), `DATA_LOCKED` (another process runs this replica), `LOG_DAMAGED`,
- * `STORE_DAMAGED`, `UNREACHABLE` (no others to rebuild it from), `INTERNAL` (`restore` threw).
+ * Rejects with a `KvraftError`: `INVALID_ARGUMENT`, `INVALID_CONFIG` (also if a port or directory is
+ * unavailable; `retryable` if that may be temporary), `DATA_LOCKED` (another process is running this
+ * replica), `LOG_DAMAGED`, `STORE_DAMAGED`, `UNREACHABLE` (no replicas to rebuild from) or `INTERNAL`
+ * (`restore` threw).
  */
 export async function openReplica<Result>(options: OpenReplicaOptions<Result>): Promise<Replica<Result>> {
   checkGiven(options);
@@ -62,7 +64,8 @@ export async function openReplica<Result>(options: OpenReplicaOptions<Result>): 
     return replica;
   } catch (error) {
     transport.close(() => undefined);
-    // The log may be making its next file: that would take the place of one that whoever opens the folder next has filled.
+    // Close the log before unlocking. It may be creating its next segment, which could replace one that the
+    // next owner of the directory has written.
     for (const part of opened) await new Promise<void>((resolve) => part.close(() => resolve()));
     lock.release();
     if (!isSystemError(error)) throw error;

@@ -7,16 +7,16 @@ import type { OpenReplicaOptions } from './options.ts';
 const servers = [0, 1, 2].map((id) => ({ id, port: 7_000 + id }));
 const good = { id: 0, servers, dataDir: '/nowhere/that/exists', stateMachine: new Ledger() };
 
-test('options that cannot be used are refused, with the place and the fault', async () => {
+test('invalid options are rejected with the option name and the reason', async () => {
   const cases: [object, RegExp][] = [
-    [{ id: 3 }, /servers: none of them has the id 3$/],
+    [{ id: 3 }, /servers: no server has id 3$/],
     [{ id: '0' }, /id: "0" is not a whole number$/],
     [{ servers: [] }, /servers: names no server$/],
     [{ servers: [{ id: 0 }] }, /servers\[0\]\.port: is missing$/],
-    [{ servers: [...servers, { id: 3, port: 7_001 }] }, /servers: two of them have localhost:7001$/],
-    [{ servers: [...servers, { id: 1, port: 7_003 }] }, /servers: two of them have id 1$/],
+    [{ servers: [...servers, { id: 3, port: 7_001 }] }, /servers: duplicate localhost:7001$/],
+    [{ servers: [...servers, { id: 1, port: 7_003 }] }, /servers: duplicate id 1$/],
     [{ rebuild: 'false' }, /rebuild: "false" is neither true nor false$/],
-    [{ dataDir: '' }, /dataDir: must name a folder$/],
+    [{ dataDir: '' }, /dataDir: must be a directory path$/],
     [{ dataDir: import.meta.filename }, /the data folder cannot be written to: EEXIST/],
     [{ electionTimeOutMs: 500, electionTimeoutMs: 500 }, /electionTimeoutMs: stands here twice$/],
     [{ electionTimeout: 500 }, /electionTimeout: is not a known name; did you mean electionTimeoutMs\?$/],
@@ -28,12 +28,12 @@ test('options that cannot be used are refused, with the place and the fault', as
   }
 });
 
-test('options that are left out are refused', async () => {
+test('a missing options object is rejected', async () => {
   const open = openReplica as unknown as () => Promise<unknown>;
-  await assert.rejects(open(), { code: 'INVALID_ARGUMENT', message: /wants an object with id/ });
+  await assert.rejects(open(), { code: 'INVALID_ARGUMENT', message: /requires an object with id/ });
 });
 
-test('a logger that cannot log is refused', async () => {
+test('a logger without all log methods is rejected', async () => {
   for (const logger of [true, null, { info: () => undefined }]) {
     const options = { ...good, logger } as unknown as OpenReplicaOptions<number>;
     await assert.rejects(openReplica(options), {
@@ -43,12 +43,12 @@ test('a logger that cannot log is refused', async () => {
   }
 });
 
-test('a state machine without all of its methods is refused', async () => {
+test('a state machine with missing methods is rejected', async () => {
   const half = { apply: () => 0, snapshot: () => '', restore: () => undefined };
   const cases: [unknown, RegExp][] = [
     [undefined, /must have apply$/],
     [{ ...half, restore: undefined }, /must have restore$/],
-    [{ ...half, expire: () => undefined }, /must have both or none of nextDeadlineMs and expire$/],
+    [{ ...half, expire: () => undefined }, /must have both nextDeadlineMs and expire, or neither$/],
   ];
   for (const [stateMachine, message] of cases) {
     const options = { ...good, stateMachine } as OpenReplicaOptions<number>;

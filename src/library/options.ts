@@ -13,61 +13,72 @@ import { SERVER_ID_MAX } from '../server/config.ts';
 import type { TlsFiles } from '../tls/tls-files.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** One replica, and where the others reach it. */
+/** The id of a replica and the address at which the other replicas reach it. */
 export interface ReplicaAddress {
-  /** From 0 to 65535. */
+  /** An integer from 0 to 65535. */
   readonly id: number;
-  /** Default: localhost. */
+  /** The host name or IP address. Default: `localhost`. */
   readonly host?: string;
   readonly port: number;
   /**
-   * The address of its machine that it listens at, `*` for all. Default: its `host` where all of `servers` are written to be on this
-   * machine, else all.
+   * The local address to listen on, or `*` for all interfaces. Default: `host` if every entry of `servers` is
+   * a loopback address, otherwise all interfaces.
    */
   readonly bind?: string;
 }
 
 export interface OpenReplicaOptions<Result> {
-  /** Which of `servers` this one is. */
+  /** The id of this replica in `servers`. */
   readonly id: number;
-  /** All replicas, the same on each of them, 9 at most. Three survive the loss of one, five of two. */
+  /**
+   * All replicas, at most 9. The list must be the same on each. Three replicas tolerate one failure; five tolerate two.
+   */
   readonly servers: readonly ReplicaAddress[];
-  /** A folder that this replica has to itself. What it holds is what the replica has promised to the others. */
+  /**
+   * A directory for the exclusive use of this replica. It holds the votes and log entries that the other
+   * replicas rely on.
+   */
   readonly dataDir: string;
   readonly stateMachine: StateMachine<Result>;
   /**
-   * Start over with empty data, and get everything from the other replicas, of which a majority must serve: once, for a
-   * replica that is new to them or has lost its data.
+   * Start with an empty data directory and fetch all data from the other replicas, a majority of which must
+   * be up. Set this for one start only, when the replica is new to the group or has lost its data.
    */
   readonly rebuild?: boolean;
-  /** Gets what the replica logs; any logger in the manner of pino. Nothing is logged without one. */
+  /** A pino-compatible logger for the replica's log. By default, nothing is logged. */
   readonly logger?: Logger;
   /** How long a command or a read waits for a majority, in milliseconds. Default: 10,000. */
   readonly requestTimeoutMs?: number;
-  /** Silence of the leader after which another one is elected, up to twice as long at random. Default: 500. */
+  /**
+   * How long the leader may be silent before an election starts, in milliseconds. The actual timeout is
+   * randomized up to twice this value. Default: 500.
+   */
   readonly electionTimeoutMs?: number;
-  /** Commands kept in memory and on disk; a snapshot is taken whenever there are so many. Default: 64 MiB. */
+  /** The size in bytes of the commands kept in memory and on disk. Reaching it triggers a snapshot. Default: 64 MiB. */
   readonly logBytesMax?: number;
   /**
-   * With it, replicas speak TLS with one another, and only with those that have a certificate of `ca` for the host of one of
-   * `servers`. Paths of files in PEM.
+   * Paths of PEM files that enable mutual TLS between replicas. A peer must present a certificate that `ca`
+   * issued for one of the hosts in `servers`.
    */
   readonly tls?: Required<TlsFiles>;
-  /** With it, replicas talk only with those that know the secret in this file; while it is changed, it may hold several. */
+  /**
+   * A file with a shared secret that replicas use to authenticate each other. During rotation it may hold
+   * several secrets.
+   */
   readonly clusterSecretFile?: string;
-  /** The secret itself, instead of a file. */
+  /** The shared secret itself, as an alternative to `clusterSecretFile`. */
   readonly clusterSecret?: string;
-  /** `false` while not all replicas have the secret yet. Default: true. */
+  /** Set to `false` while rolling out the secret, to accept replicas that do not have it yet. Default: `true`. */
   readonly clusterSecretRequired?: boolean;
 }
 
 export interface Member extends Address {
   readonly id: number;
-  /** The address or name of its machine that it listens at; null: all of them. */
+  /** The local address or host name to listen on, or null for all interfaces. */
   readonly bind: string | null;
 }
 
-/** What is known of the options once they are checked. */
+/** The validated options. */
 export interface ReplicaConfig {
   readonly id: number;
   readonly servers: readonly Member[];
@@ -75,18 +86,18 @@ export interface ReplicaConfig {
   readonly rebuild: boolean;
   readonly requestTimeoutMs: number;
   readonly replica: ReplicaOptions;
-  /** Null: nobody speaks TLS. */
+  /** Null if TLS is disabled. */
   readonly tls: Required<TlsFiles> | null;
-  /** Null: nobody has to prove anything. */
+  /** Null if no cluster secret is configured. */
   readonly secret: SecretConfig | null;
 }
 
 const MIB = 1024 * 1024;
 const REQUEST_TIMEOUT_MS = 10_000;
-/** It lies in the memory of somebody's program. */
+/** The default is small because the log is kept in the memory of the host application. */
 const LOG_BYTES_MAX = 64 * MIB;
 
-/** Throws an `INVALID_CONFIG` error that names the place and the fault. */
+/** Throws an `INVALID_CONFIG` error that names the option and the problem. */
 export function parseOptions(options: object): ReplicaConfig {
   const top = new ConfigFields('openReplica', '', options);
   const id = top.integer('id', 0, SERVER_ID_MAX);
@@ -104,7 +115,7 @@ export function parseOptions(options: object): ReplicaConfig {
     return { id: entry.id, host, port: entry.port, bind };
   });
   const folder = top.text('dataDir', '');
-  if (folder === '') throw top.fault('dataDir', 'must name a folder');
+  if (folder === '') throw top.fault('dataDir', 'must be a directory path');
   const rebuild = top.flag('rebuild', false);
   const requestTimeoutMs = top.integer('requestTimeoutMs', 1, 3_600_000, REQUEST_TIMEOUT_MS);
   const { electionTimeoutMs, heartbeatIntervalMs } = defaultReplicaOptions;
@@ -112,7 +123,7 @@ export function parseOptions(options: object): ReplicaConfig {
     ...defaultReplicaOptions,
     electionTimeoutMs: top.integer('electionTimeoutMs', 4 * heartbeatIntervalMs, 600_000, electionTimeoutMs),
     logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, LOG_BYTES_MAX),
-    // What the state takes while it is written is no backlog: it comes in one piece.
+    // The snapshot is written all at once, so its size must not count as a write backlog.
     dirtyBytesMax: Infinity,
   };
   const tlsFields = top.object('tls');
@@ -121,38 +132,43 @@ export function parseOptions(options: object): ReplicaConfig {
   const secret = parseSecret(top, '');
   top.done();
   if (!servers.some((server) => server.id === id))
-    throw top.fault('servers', `none of them has the id ${id}`);
+    throw top.fault('servers', `no server has id ${id}`);
   const names = servers.flatMap((server) => [
     `id ${server.id}`,
     `${server.host.toLowerCase()}:${server.port}`,
   ]);
   const twice = names.find((name, at) => names.indexOf(name) < at);
-  if (twice !== undefined) throw top.fault('servers', `two of them have ${twice}`);
+  if (twice !== undefined) throw top.fault('servers', `duplicate ${twice}`);
   return { id, servers, folder: resolve(folder), rebuild, requestTimeoutMs, replica, tls, secret };
 }
 
-/** Throws `INVALID_ARGUMENT` where there are no options at all. */
+/** Throws `INVALID_ARGUMENT` if `options` is not an object. */
 export function checkGiven(options: unknown): void {
   if (typeof options === 'object' && options !== null) return;
   throw new KvraftError(
     'INVALID_ARGUMENT',
-    'openReplica wants an object with id, servers, dataDir and stateMachine',
+    'openReplica requires an object with id, servers, dataDir and stateMachine',
   );
 }
 
-/** Throws `INVALID_ARGUMENT`: who does not write TypeScript is told at the start, and not when the log is full. */
+/**
+ * Throws `INVALID_ARGUMENT` if a method is missing, so that JavaScript users find out at startup and not at
+ * the first snapshot.
+ */
 export function checkStateMachine(machine: unknown): void {
   const methods = machine as Partial<Record<keyof StateMachine, unknown>> | undefined;
   const has = (name: keyof StateMachine): boolean => typeof methods?.[name] === 'function';
   const missing = (['apply', 'snapshot', 'restore'] as const).find((name) => !has(name));
   const half =
-    has('nextDeadlineMs') === has('expire') ? undefined : 'both or none of nextDeadlineMs and expire';
+    has('nextDeadlineMs') === has('expire') ? undefined : 'both nextDeadlineMs and expire, or neither';
   const lacks = missing ?? half;
   if (lacks !== undefined)
     throw new KvraftError('INVALID_ARGUMENT', `openReplica: stateMachine: must have ${lacks}`);
 }
 
-/** Throws `INVALID_ARGUMENT`: a replica that cannot log ends at its first message. */
+/**
+ * Throws `INVALID_ARGUMENT` if a log method is missing, which would otherwise stop the replica at its first message.
+ */
 export function checkLogger(logger: unknown): void {
   const methods = logger as Partial<Record<keyof Logger, unknown>> | null;
   const missing = (['debug', 'info', 'warn', 'error'] as const).find(

@@ -7,7 +7,7 @@ import { decodeCommand } from './command.ts';
 import { Proposer, type Answer } from './proposer.ts';
 import type { Execution } from './replicated-machine.ts';
 
-/** A proposer on a replicator that the test answers for. */
+/** Creates a proposer with a fake replicator that the test controls. */
 function setUp() {
   const { scheduler, startIncarnation } = virtualTime();
   const sent = new Map<number, (outcome: ProposeOutcome<Execution<string>>) => void>();
@@ -44,7 +44,7 @@ const errorOf = (answer: Answer<string> | undefined): KvraftError => {
   return answer.error;
 };
 
-test('a command says which answers are still awaited', () => {
+test('each command carries the lowest sequence number that is still awaited', () => {
   const { lowest, propose, succeed } = setUp();
   propose(3);
   succeed(2);
@@ -54,12 +54,12 @@ test('a command says which answers are still awaited', () => {
   assert.deepEqual([...lowest.values()], [1, 1, 1, 1, 3]);
 });
 
-test('while a command is open that the next one would not exclude, the next one waits', () => {
+test('after an unknown outcome, new commands wait until they can fence off the failed one', () => {
   const { sent, lowest, propose, succeed, failWith } = setUp();
   propose(2);
   failWith(2, 'not-applied');
   propose();
-  assert.ok(sent.has(3), 'what surely did not happen is not open');
+  assert.ok(sent.has(3), 'a command that was definitely not applied blocks nothing');
   failWith(3, 'unknown');
   propose();
   assert.ok(!sent.has(4));
@@ -67,12 +67,12 @@ test('while a command is open that the next one would not exclude, the next one 
   assert.equal(lowest.get(4), 4);
 });
 
-test('so many commands are under way at most; the others follow in their order', () => {
+test('the number of commands in flight is limited, and the rest follow in order', () => {
   const { sent, answers, propose, succeed } = setUp();
   propose(5_000);
   assert.equal(sent.size, 4_096);
   succeed(2);
-  assert.equal(sent.size, 4_095, 'the lowest one holds the others');
+  assert.equal(sent.size, 4_095, 'the oldest command in flight holds back the queue');
   succeed(1);
   assert.ok(sent.has(4_098) && !sent.has(4_099));
   assert.deepEqual(
@@ -81,7 +81,7 @@ test('so many commands are under way at most; the others follow in their order',
   );
 });
 
-test('a caller learns what became of his command', () => {
+test('the caller receives the outcome of each command', () => {
   const { answers, propose, answer } = setUp();
   propose(3);
   const error = new TypeError('no such job');
@@ -93,7 +93,7 @@ test('a caller learns what became of his command', () => {
   assert.deepEqual([errorOf(answers[2]).code, errorOf(answers[2]).outcome], ['WRONG_INCARNATION', 'unknown']);
 });
 
-test('what is too large, or too much, is refused before it is sent, and never inside the call', () => {
+test('oversized commands and overload are rejected asynchronously, before anything is sent', () => {
   const { scheduler, sent, answers, propose, succeed } = setUp();
   const mebibytes = (count: number): Uint8Array => new Uint8Array(count * 1024 * 1024);
   propose(1, mebibytes(17));
@@ -110,5 +110,5 @@ test('what is too large, or too much, is refused before it is sent, and never in
   );
   succeed(1);
   propose(1, mebibytes(15.5));
-  assert.equal(sent.size, 4, 'there is room again');
+  assert.equal(sent.size, 4, 'capacity is available again');
 });

@@ -8,13 +8,16 @@ import type { Execution } from './replicated-machine.ts';
 
 /** Commands may be as large as the values of the key-value store. */
 const COMMAND_BYTES_MAX = limits.valueBytesCeiling;
-/** From the lowest number under way on; what comes later waits. */
+/** The maximum distance between the lowest and highest sequence numbers in flight. Later commands are queued. */
 const DISTANCE_MAX = 4_096;
-/** Of all commands without an answer, and what each costs beside its bytes. */
+/** The limit on the total size of unanswered commands, and the overhead charged for each one. */
 const PENDING_BYTES_MAX = limits.uncommittedBytesMax;
 const PENDING_OVERHEAD_BYTES = 512;
 
-/** How a command ended: `error` is what the machine threw, or a `KvraftError` that says whether it may have been executed. */
+/**
+ * The outcome of a command. `error` is what the state machine threw, or a `KvraftError` that says whether the
+ * command may have been executed.
+ */
 export type Answer<Result> =
   { readonly ok: true; readonly result: Result } | { readonly ok: false; readonly error: unknown };
 
@@ -28,21 +31,21 @@ export interface ProposerOptions<Result> {
   readonly replicator: Replicator<Execution<Result>>;
   readonly run: Run;
   readonly clock: Clock;
-  /** The same for all commands: so whatever one waits for ends before its own time is over. */
+  /** All commands share one timeout, so a queued command never expires before the commands that it waits for. */
   readonly timeoutMs: number;
 }
 
 /**
- * Numbers the commands of this run of a replica, so that each is executed once however often it is sent. A command that
- * its caller gave up on is not executed after one that he proposed later.
+ * Assigns sequence numbers to the commands of one replica run, so that each executes once however often it is
+ * sent. A command that its caller gave up on never executes after one that the caller proposed later.
  */
 export class Proposer<Result> {
   readonly #options: ProposerOptions<Result>;
   readonly #waiting = new RingQueue<Call<Result>>();
   readonly #underWay = new Set<number>();
-  /** The lowest number under way, or the next one to be given. */
+  /** The lowest sequence number in flight, or the next one to assign. */
   #lowest = 1;
-  /** The highest number that failed and may still be executed. */
+  /** The highest sequence number that failed with an unknown outcome and may still be executed. */
   #openNumber = 0;
   #lastNumber = 0;
   #pendingBytes = 0;
@@ -51,7 +54,7 @@ export class Proposer<Result> {
     this.#options = options;
   }
 
-  /** `done` is called once and never inside this call. The bytes are not to be changed any more. */
+  /** Calls `done` exactly once, asynchronously. The caller must not modify `data` afterwards. */
   propose(data: Uint8Array, done: (answer: Answer<Result>) => void): void {
     const { clock, timeoutMs } = this.#options;
     const bytes = data.length + PENDING_OVERHEAD_BYTES;
@@ -74,8 +77,8 @@ export class Proposer<Result> {
   }
 
   /**
-   * A command says which numbers are still awaited: the open one is refused from then on, if it is below all of them.
-   * So nothing goes out before it is.
+   * Each command carries `lowest`, which fences off all lower sequence numbers. After an unknown outcome,
+   * nothing is sent until `lowest` has passed the failed command.
    */
   #hasCapacity(): boolean {
     return this.#openNumber < this.#lowest && this.#lastNumber + 1 - this.#lowest < DISTANCE_MAX;
@@ -101,10 +104,10 @@ function refusalOf(data: Uint8Array, pendingBytes: number): KvraftError | null {
   if (data.length > COMMAND_BYTES_MAX)
     return new KvraftError(
       'TOO_LARGE',
-      `a command has at most ${COMMAND_BYTES_MAX} bytes, this one has ${data.length}`,
+      `the command is ${data.length} bytes; the limit is ${COMMAND_BYTES_MAX}`,
     );
   if (pendingBytes <= PENDING_BYTES_MAX) return null;
-  const message = 'too many commands wait for their answers: await some before you propose more';
+  const message = 'too many pending commands: await some before proposing more';
   return new KvraftError('OVERLOADED', message, { retryable: true });
 }
 
@@ -117,12 +120,12 @@ function answerOf<Result>(outcome: ProposeOutcome<Execution<Result>>): Answer<Re
     case 'threw':
       return { ok: false, error: execution.error };
     case 'repeated': {
-      const message = 'the command was executed, but its result is lost: this replica was far behind then';
+      const message = 'the command was executed, but its result is unavailable because this replica had fallen too far behind';
       return { ok: false, error: new KvraftError('COMPACTED', message, { outcome: 'unknown' }) };
     }
     case 'outlived': {
       const message =
-        'the cluster knows a later start of this replica: its data folder is an old copy, rebuild it from the others';
+        'the cluster has seen a later start of this replica, so its data directory is an old copy; rebuild it from the other replicas';
       return { ok: false, error: new KvraftError('WRONG_INCARNATION', message, { outcome: 'unknown' }) };
     }
   }

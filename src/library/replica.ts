@@ -2,62 +2,70 @@ import type { EventEmitter } from 'node:events';
 import type { Context } from './state-machine.ts';
 
 export interface ReplicaEvents {
-  /** Another replica leads, or none that this one knows of (null). */
+  /** Emitted when the leader changes. `id` is null if this replica knows no leader. */
   leader: [id: number | null];
 }
 
-/** How a replica is doing. Indexes are of log entries, of which one may hold many commands. */
+/** The status of a replica. Indexes count log entries, and one entry may hold many commands. */
 export interface ReplicaStatus {
   readonly role: string;
   readonly term: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
-  /** Ids of the replicas that vote, and of new or rebuilt ones that do not yet. */
+  /** The ids of the voting replicas. `learners` lists new or rebuilt replicas that cannot vote yet. */
   readonly voters: readonly number[];
   readonly learners: readonly number[];
-  /** What must happen before this replica can serve; empty when nothing is known to be in the way. */
+  /**
+   * What this replica is waiting for before it can serve requests, or an empty string if there is no known obstacle.
+   */
   readonly waiting: string;
 }
 
-/** One copy of your state, in this process. */
+/** One replica of your state machine, running in this process. */
 export interface Replica<Result = unknown> extends EventEmitter<ReplicaEvents>, AsyncDisposable {
   readonly id: number;
-  /** The id of the replica that leads, null while none is known. */
+  /** The id of the leader, or null while no leader is known. */
   readonly leader: number | null;
   /**
-   * Whether this one leads, as far as it knows: another one may have taken over already. For work that one replica
-   * should do, but two may: what must happen once belongs into a command.
+   * Whether this replica believes that it is the leader. Another replica may already have taken over, so use
+   * this only for work that two replicas can safely do at once. Anything that must happen exactly once
+   * belongs in a command.
    */
   readonly isLeader: boolean;
   /**
-   * Resolves when `close` is done; rejects with a `KvraftError` when the replica ended by itself, because its disk failed, its
-   * data is damaged or the state machine is broken. Whoever does not handle that ends the program: a replica that is gone must
-   * not go unnoticed.
+   * Resolves when `close` completes. Rejects with a `KvraftError` if the replica stops on its own after a
+   * disk failure, data corruption or a bug in the state machine. If the rejection is not handled, the program
+   * exits, so the loss of a replica cannot go unnoticed.
    */
   readonly closed: Promise<void>;
 
   /**
-   * Has all replicas execute a command, exactly once, and resolves with what `apply` returned here: a majority has it on
-   * disk then. Rejects with what `apply` threw, or with a `KvraftError`: its `outcome` is `not-applied` where the command
-   * surely was not and will not be executed, else `unknown`. A string stands for its bytes in UTF-8.
+   * Executes a command exactly once on every replica. Resolves with the result of the local `apply`, after a
+   * majority has the command on disk. A string is encoded as UTF-8.
+   *
+   * Rejects with the error that `apply` threw, or with a `KvraftError` whose `outcome` is `not-applied` if
+   * the command was not and never will be executed, and `unknown` otherwise.
    */
   propose(command: string | Uint8Array): Promise<Result>;
 
   /**
-   * Calls `query` once the state here holds every command that was answered anywhere before this call, and resolves with
-   * what it returns: a copy, rather than a part of the state, which goes on changing. `timeMs` is the cluster's time. What is
-   * read of the state without this may be old.
+   * Performs a linearizable read: calls `query` once the local state includes every command that was
+   * acknowledged on any replica before this call, and resolves with its result. `query` should return a copy,
+   * because the state keeps changing. `timeMs` is the cluster time. Reading the state without this method may
+   * return stale data.
    */
   read<T>(query: (context: Pick<Context, 'timeMs'>) => T): Promise<T>;
 
   /**
-   * Takes a replica out of the group for good, be it running, leading or dead: it has no vote any more. May be called
-   * again. Rejects with a `KvraftError` that says what is in the way.
+   * Permanently removes a replica from the group, whether it is a follower, the leader or down. Safe to call
+   * more than once. Rejects with a `KvraftError` that says why the replica cannot be removed.
    */
   remove(id: number): Promise<void>;
 
   status(): ReplicaStatus;
 
-  /** Hands leadership over, fails what has no answer, saves the state and closes everything. May be called again. */
+  /**
+   * Transfers leadership, fails pending calls, saves the state and releases all resources. Safe to call more than once.
+   */
   close(): Promise<void>;
 }

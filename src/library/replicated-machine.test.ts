@@ -11,7 +11,7 @@ import type { StateMachine } from './state-machine.ts';
 const line = (text: string, number: number): Uint8Array =>
   encodeCommand({ member: 0, boot: 1, number, lowest: 1, data: Buffer.from(text) });
 
-/** A machine that does nothing but what the test wants of it. */
+/** A state machine whose methods do nothing unless the test overrides them. */
 const machineOf = <Result>(methods: Partial<StateMachine<Result>>): ReplicatedMachine<Result> =>
   new ReplicatedMachine(new MemoryStorage(), {
     apply: () => undefined as Result,
@@ -20,7 +20,7 @@ const machineOf = <Result>(methods: Partial<StateMachine<Result>>): ReplicatedMa
     ...methods,
   });
 
-test('a command is executed once; its caller gets what was returned or thrown', () => {
+test('a command is executed once, and its caller gets the result or the exception', () => {
   const ledger = new Ledger();
   const machine = new ReplicatedMachine(new MemoryStorage(), ledger);
   assert.deepEqual(machine.apply(line('a', 1), 0), { status: 'executed', result: 0 });
@@ -29,10 +29,10 @@ test('a command is executed once; its caller gets what was returned or thrown', 
     status: 'threw',
     error: new RangeError('no 7 here'),
   });
-  assert.deepEqual(ledger.lines, ['a', '7'], 'what was done before an error stays');
+  assert.deepEqual(ledger.lines, ['a', '7'], 'changes made before the exception are kept');
 });
 
-test('everything that is executed has a number and a time of its own', () => {
+test('every executed command and expiry gets its own number and timestamp', () => {
   const contexts: unknown[] = [];
   const machine = machineOf({
     apply: (_command, context) => contexts.push(context),
@@ -50,7 +50,7 @@ test('everything that is executed has a number and a time of its own', () => {
   ]);
 });
 
-test('a machine that starts from what another one saved goes on like it', () => {
+test('a state machine restored from a snapshot continues where the original stopped', () => {
   const storage = new MemoryStorage();
   const [first, second] = [new Ledger(), new Ledger()];
   const before = new ReplicatedMachine(storage, first);
@@ -58,7 +58,7 @@ test('a machine that starts from what another one saved goes on like it', () => 
   for (const [i, text] of lines.entries()) before.apply(line(text, i + 1), i);
   before.save();
   const saved = storage.size;
-  assert.ok(saved > 3, 'a snapshot of several pieces');
+  assert.ok(saved > 3, 'the snapshot has several chunks');
   const after = new ReplicatedMachine(storage, second);
   after.load();
   assert.equal(second.snapshot(), first.snapshot());
@@ -69,13 +69,13 @@ test('a machine that starts from what another one saved goes on like it', () => 
   second.expire({ timeMs: 1_000, number: 0 });
   second.lines = [];
   after.save();
-  assert.ok(storage.size < saved, 'pieces that are not needed any more are gone');
+  assert.ok(storage.size < saved, 'obsolete chunks are deleted');
   const last = new Ledger();
   new ReplicatedMachine(storage, last).load();
   assert.deepEqual(last.lines, []);
 });
 
-test('a machine may keep the command that it is given', () => {
+test('a state machine can retain the command buffer', () => {
   let kept: Buffer = Buffer.alloc(0);
   const machine = machineOf({ apply: (command) => void (kept = command) });
   const bytes = line('mine', 1);
@@ -84,14 +84,14 @@ test('a machine may keep the command that it is given', () => {
   assert.equal(kept.toString(), 'mine');
 });
 
-test('no deadline is none, however it is said', () => {
+test('null, undefined, NaN and a missing method all mean no deadline', () => {
   for (const deadline of [null, undefined, Number.NaN])
     assert.equal(machineOf({ nextDeadlineMs: () => deadline }).nextDeadlineMs(), null);
   assert.equal(machineOf({}).nextDeadlineMs(), null);
   assert.equal(machineOf({ nextDeadlineMs: () => 5 }).nextDeadlineMs(), 5);
 });
 
-test('what replicas would come apart by ends them, with what to mend', () => {
+test('state machine bugs that could make replicas diverge are fatal, with a message that names the bug', () => {
   const foreign: unknown = runInNewContext('Promise.resolve()');
   for (const result of [Promise.resolve(), foreign]) {
     const late = machineOf({ apply: () => result });
@@ -111,12 +111,12 @@ test('what replicas would come apart by ends them, with what to mend', () => {
   assert.throws(() => wrong.save(), /a snapshot is a string or a Uint8Array, not a value of type object/);
 });
 
-test('neither takes the state of a key-value server for its own, nor the other way round', () => {
+test('a library replica and a key-value server reject the stored state of each other', () => {
   const storage = new MemoryStorage();
   new KvStateMachine(storage).save();
   const machine = new ReplicatedMachine(storage, new Ledger());
   assert.throws(() => machine.load(), { code: 'STORE_DAMAGED' });
   machine.save();
   assert.throws(() => new KvStateMachine(storage).load(), { code: 'STORE_DAMAGED' });
-  assert.throws(() => machine.apply(Buffer.of(0xc1), 0), /something else than commands of kvraft\/raft/);
+  assert.throws(() => machine.apply(Buffer.of(0xc1), 0), /an entry that is not a kvraft\/raft command/);
 });

@@ -9,7 +9,7 @@ import { decodeCommand, EXPIRE } from './command.ts';
 import { Executed, type SavedWindow } from './executed.ts';
 import type { Context, StateMachine } from './state-machine.ts';
 
-/** Also that of a key-value server, so that neither takes the other's folder for an empty one. */
+/** A key-value server uses the same key, so that neither mistakes the other's data directory for an empty one. */
 const HEADER_KEY: StateKey = `${namespaces.machine}header`;
 const pieceKey = (piece: number): StateKey =>
   `${namespaces.machine}snapshot-${String(piece).padStart(6, '0')}`;
@@ -17,32 +17,32 @@ const FORMAT = 1;
 
 interface Header {
   readonly format: number;
-  /** Of the last thing that was executed. */
+  /** The `Context.number` of the last executed command or expiry. */
   readonly number: number;
   readonly digest: number;
   readonly executed: readonly SavedWindow[];
-  /** That the snapshot is cut into. */
+  /** The number of chunks in the snapshot. */
   readonly pieces: number;
 }
 
-/** What became of a command; only the replica that proposed it learns that. */
+/** The outcome of a command. Only the replica that proposed the command receives it. */
 export type Execution<Result> =
   | { readonly status: 'executed'; readonly result: Result }
   | { readonly status: 'threw'; readonly error: unknown }
-  /** Its result was known where it was executed first, and there only. */
+  /** A duplicate. The result was available only when the command was first executed. */
   | { readonly status: 'repeated' }
   | { readonly status: 'outlived' };
 
 /**
- * Somebody's state machine as a replica drives it: each command is executed once, and the state, which is in memory,
- * is put into the storage as a whole for each checkpoint.
+ * Adapts the application's state machine to the replica. Executes each command once, and writes the whole
+ * in-memory state to storage at each checkpoint.
  */
 export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> {
   readonly #storage: StateStorage;
   readonly #machine: StateMachine<Result>;
   readonly #executed = new Executed();
   #number = 0;
-  /** Over all commands, those included that were not executed again. */
+  /** A checksum of all commands, including skipped duplicates. */
   #digest = 0;
   #pieces = 0;
 
@@ -83,7 +83,7 @@ export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> 
     return true;
   }
 
-  /** Throws `STORE_DAMAGED`. */
+  /** Restores the saved state. Throws `STORE_DAMAGED` if it is invalid. */
   load(): void {
     const bytes = this.#storage.get(HEADER_KEY);
     if (bytes === undefined) {
@@ -99,7 +99,7 @@ export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> 
     call('restore', () => this.#machine.restore(snapshot));
   }
 
-  /** Of what was executed; what the machine made of it is not looked at, as that would take a snapshot. */
+  /** Hashes the executed commands, not the resulting state, which would require a snapshot. */
   stateHash(): string {
     return [this.#number % 2 ** 32, this.#digest].map((part) => part.toString(16).padStart(8, '0')).join('');
   }
@@ -120,13 +120,13 @@ export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> 
   #execute(data: Uint8Array, stampMs: number): Execution<Result> {
     let result: Result;
     try {
-      // A copy: the log's own memory is shared, and the machine may keep what it is given.
+      // Pass a copy: the log shares its memory, and the state machine may retain the buffer.
       result = this.#machine.apply(Buffer.from(data), this.#context(stampMs));
     } catch (error) {
       return { status: 'threw', error };
     }
     if (isPromise(result)) {
-      const message = 'apply returned a promise: it must be done when it returns, or replicas come apart';
+      const message = 'apply returned a promise: it must be synchronous, or the replicas will diverge';
       throw new KvraftError('INVALID_ARGUMENT', message, { outcome: 'unknown' });
     }
     return { status: 'executed', result };
@@ -134,16 +134,16 @@ export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> 
 
   #piece(piece: number): Uint8Array {
     const bytes = this.#storage.get(pieceKey(piece));
-    if (bytes === undefined) throw damaged(`piece ${piece} of its snapshot is missing`);
+    if (bytes === undefined) throw damaged(`snapshot chunk ${piece} is missing`);
     return bytes;
   }
 }
 
-/** Also one of another realm, and what only acts as one, as the queries of many database libraries do. */
+/** Also detects promises from another realm, and thenables such as the queries of many database libraries. */
 const isPromise = (result: unknown): boolean =>
   typeof (result as { readonly then?: unknown } | null | undefined)?.then === 'function';
 
-/** Runs a method of the machine that has nobody to answer to. */
+/** Runs a state machine method that has no caller to report to, and turns an exception into a fatal error. */
 function call<T>(name: string, method: () => T): T {
   try {
     return method();
@@ -158,9 +158,9 @@ function parseHeader(bytes: Uint8Array): Header {
   try {
     header = JSON.parse(Buffer.from(bytes).toString('utf8')) as Header;
   } catch {
-    throw damaged('it was not written by a replica of kvraft/raft');
+    throw damaged('it was not written by a kvraft/raft replica');
   }
-  if (header.format !== FORMAT) throw damaged(`it has format ${header.format}, and not ${FORMAT}`);
+  if (header.format !== FORMAT) throw damaged(`it has format ${header.format}, expected ${FORMAT}`);
   return header;
 }
 

@@ -27,14 +27,14 @@ export interface ReplicaParts<Result> {
   readonly config: ReplicaConfig;
   readonly stateMachine: StateMachine<Result>;
   readonly logger: Logger;
-  /** Both belong to the replica from now on. */
+  /** The replica takes ownership of `lock` and `transport`. */
   readonly lock: FolderLock;
   readonly transport: TcpTransport;
-  /** Is given what is still to be closed where the constructor throws. */
+  /** Receives each opened resource, so that the caller can close it if the constructor throws. */
   readonly onOpened: (part: OpenPart) => void;
 }
 
-/** A replica as a server has one, with somebody's state machine on it. */
+/** Runs the application's state machine on the same replica implementation that a kvraft server uses. */
 export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implements Replica<Result> {
   readonly closed: Promise<void>;
   readonly #config: ReplicaConfig;
@@ -44,7 +44,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
   readonly #proposer: Proposer<Result>;
   readonly #member: MemberParts;
   readonly #endWatch: () => void;
-  /** What it cannot know by itself. */
+  /** A reason for not serving that only the other replicas can report, such as removal from the group. */
   #waiting = '';
   #isOpen = false;
   #ending: Promise<void> | null = null;
@@ -70,7 +70,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     store.beforeFreeze = (bytesMax) => this.#failure === null && this.#guard.run(() => save(bytesMax), false);
     this.#guard.log(wal);
     replica.onLeaderChange = (leader) => queueMicrotask(() => this.emit('leader', leader));
-    // A new replica is told to join, by `rebuild`.
+    // `isBlank` is false because a new replica joins only through the `rebuild` option.
     const others = config.servers.filter((server) => server.id !== config.id);
     const status = (): ReturnType<WatchedMember['status']> => this.#ownStatus();
     this.#endWatch = watchMembership(
@@ -125,7 +125,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     return { role, term, commitIndex, lastApplied, voters, learners, waiting: this.#waiting || waiting };
   }
 
-  /** Answers the other replicas: how this one is doing, where they ask for nothing else. */
+  /** Handles an admin request from another replica. The default response is this replica's status. */
   answer(request: unknown, respond: (value: unknown) => void): void {
     const member: Member = {
       replica: this.#open.replica,
@@ -166,7 +166,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
       servers: config.servers.map(({ id }) => id),
       folder: config.folder,
       vfs: nodeVfs,
-      // Nothing of the state is read there again before the next start.
+      // No cache is needed, because the stored state is not read again until the next start.
       openStore: (path) =>
         openLmdbStore(path, { clock, prng, checkpointIntervalMs: Infinity, cacheBytes: 0 }),
       makeMachine: (storage) => new ReplicatedMachine(storage, stateMachine),
@@ -181,9 +181,9 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     });
   }
 
-  /** Nothing is acknowledged or applied any more. */
+  /** Stops the replica after a fatal error. Nothing more is acknowledged or applied. */
   #fail(error: unknown): void {
-    // From what is left of one that could not be opened: its caller has the reason.
+    // Ignore errors from a replica that failed to open. The caller of `openReplica` already has the cause.
     if (!this.#isOpen) return;
     this.#failure ??=
       error instanceof KvraftError

@@ -1,32 +1,38 @@
-/** What a state machine is told beside the command: the same on all replicas. */
+/** The information passed to a state machine with each command. It is identical on all replicas. */
 export interface Context {
-  /** Counts from 1 on what was executed in the cluster; no two have the same, so it makes a good id. */
+  /** A cluster-wide sequence number of executed commands, starting at 1. It is unique, so it can serve as an id. */
   readonly number: number;
   /**
-   * The cluster's own time in milliseconds, which never falls, and stands still while the whole cluster is down. For
-   * durations: it is not the time of day, which a command has to bring with it.
+   * The cluster time in milliseconds. It never decreases, and it pauses while the whole cluster is down. Use
+   * it for durations only. If a command needs the wall-clock time, include that in the command.
    */
   readonly timeMs: number;
 }
 
 /**
- * Your state, which every replica holds in memory. All replicas execute the same commands in the same order, and must
- * come to the same state by them: nothing here may depend on the clock, on chance, on files or on the network.
+ * Your application state, which every replica holds in memory. All replicas execute the same commands in the
+ * same order and must reach the same state, so the methods must be deterministic: they must not depend on
+ * clocks, random numbers, files or the network.
  *
- * What `apply` throws is the answer to the command, as a result is. Any other method that throws ends the replica.
+ * An exception from `apply` is passed to the proposer, like a result. An exception from any other method
+ * stops the replica.
  */
 export interface StateMachine<Result = unknown> {
   /**
-   * Executes a command and returns its result, which is for the replica that proposed it and goes nowhere else. Is
-   * done when it returns: a promise is refused.
+   * Executes a command and returns its result, which only the proposing replica uses. Must be synchronous:
+   * returning a promise stops the replica.
    */
   apply(command: Buffer, context: Context): Result;
-  /** The whole state as bytes; a string stands for its bytes in UTF-8. Called when the log has grown long, and on closing. */
+  /**
+   * Serializes the whole state. A string is encoded as UTF-8. Called when the log reaches its size limit, and on close.
+   */
   snapshot(): string | Uint8Array;
-  /** Takes the place of the whole state. Not called where there is no snapshot yet: the state is then as it was made. */
+  /** Replaces the whole state with a snapshot. Not called if no snapshot exists yet, so the initial state is kept. */
   restore(snapshot: Buffer): void;
-  /** The cluster's time at which `expire` is due, null if never. Asked often, so it should be at hand. */
+  /**
+   * Returns the cluster time at which `expire` is next due, or null if nothing is due. Called often, so keep it cheap.
+   */
   nextDeadlineMs?(): number | null | undefined;
-  /** Drops what is due at `timeMs`. Executed like a command: on all replicas, at the same place of the log. */
+  /** Removes whatever has expired at `timeMs`. Runs like a command: on all replicas, at the same log position. */
   expire?(context: Context): void;
 }

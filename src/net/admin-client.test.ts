@@ -37,10 +37,10 @@ const failsWith = (
     return true;
   });
 
-/** Waits until the guest has sent so many frames. */
+/** Waits until the raw peer has received `count` frames. */
 const frames = (guest: Guest, count: number): Promise<void> => until(() => guest.payloads.length === count);
 
-test('a request is answered, at once or later, by any plain value', options, async (t) => {
+test('a handler can respond immediately or later, with any plain value', options, async (t) => {
   const clock = new ManualClock();
   const onAdmin: OnAdmin = (request, respond) => {
     if (request === 'later') setImmediate(() => respond(['later', 1, null]));
@@ -58,7 +58,7 @@ test('a request is answered, at once or later, by any plain value', options, asy
   assert.equal(server.transport.counters.strangers, 0);
 });
 
-test('only the first answer counts', options, async (t) => {
+test('only the first response is sent', options, async (t) => {
   const onAdmin: OnAdmin = (_request, respond) => {
     respond(1);
     respond(2);
@@ -67,33 +67,33 @@ test('only the first answer counts', options, async (t) => {
   assert.equal(await ask(server, null), 1);
 });
 
-test('a server that takes no requests says so', options, async (t) => {
+test('a server without an admin handler refuses the request', options, async (t) => {
   const server = await startServer(t, { serverId: 0, clock: new ManualClock() });
   await failsWith(
     ask(server, 1),
     'UNREACHABLE',
     'not-applied',
-    /it refuses: this server takes no requests here/,
+    /handshake rejected: this server does not accept admin requests/,
   );
 });
 
-test('where nobody listens, the error names the address', options, async (t) => {
+test('a refused connection is reported with its address', options, async (t) => {
   const server = await startServer(t, { serverId: 0, clock: new ManualClock() });
   const { address } = server;
   await server.close();
   await failsWith(ask({ address }, 1), 'UNREACHABLE', 'not-applied', /127\.0\.0\.1:\d+: .*ECONNREFUSED/);
 });
 
-test('a server that does not answer in time may have done what was asked', options, async (t) => {
+test('a timeout has an unknown outcome once the request was sent', options, async (t) => {
   const mute = await listenRaw(t, () => undefined);
   const slow = await startServer(t, { serverId: 0, clock: new ManualClock(), onAdmin: () => undefined });
   const within = (address: TestServer['address'], timeoutMs: number): Promise<unknown> =>
     askAdmin({ ...address, timeoutMs }, 1);
-  await failsWith(within(mute.address, 50), 'TIMEOUT', 'not-applied', /no answer in time/);
-  await failsWith(within(slow.address, 500), 'TIMEOUT', 'unknown', /no answer in time/);
+  await failsWith(within(mute.address, 50), 'TIMEOUT', 'not-applied', /timed out waiting for a response/);
+  await failsWith(within(slow.address, 500), 'TIMEOUT', 'unknown', /timed out waiting for a response/);
 });
 
-test('a slow name server takes nothing of the time that a server has', options, async (t) => {
+test('a slow DNS lookup does not count against the request timeout', options, async (t) => {
   const onAdmin: OnAdmin = (request, respond) => respond(request);
   const { address } = await startServer(t, { serverId: 0, clock: new ManualClock(), onAdmin });
   const lookups = holdLookups(t);
@@ -105,20 +105,20 @@ test('a slow name server takes nothing of the time that a server has', options, 
   assert.equal(limit.mock.callCount(), 1);
 });
 
-test('a server that hangs up after the request may have done what was asked', options, async (t) => {
+test('a disconnect after the request was sent has an unknown outcome', options, async (t) => {
   const server = await listenRaw(t, (guest) => {
     guest.socket.write(encodeWelcome(identityOf(0)));
     void frames(guest, 2).then(() => guest.socket.destroy());
   });
-  await failsWith(ask(server, 1), 'UNREACHABLE', 'unknown', /without an answer/);
+  await failsWith(ask(server, 1), 'UNREACHABLE', 'unknown', /without a response/);
 });
 
-test('what is no kvraft, or another version of it, is told apart', options, async (t) => {
+test('a foreign protocol, an unsupported version and a refusal give distinct errors', options, async (t) => {
   const cases: [Buffer, ErrorCode, RegExp][] = [
     [Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), 'PROTOCOL', /a frame of \d+ bytes/],
-    [packFrame(['no']), 'PROTOCOL', /no kvraft speaks here/],
+    [packFrame(['no']), 'PROTOCOL', /the peer is not kvraft/],
     [packFrame([MAGIC, 9, 'welcome']), 'PROTOCOL', /version 9/],
-    [encodeRefusal('busy'), 'UNREACHABLE', /it refuses: busy/],
+    [encodeRefusal('busy'), 'UNREACHABLE', /handshake rejected: busy/],
   ];
   for (const [bytes, code, message] of cases) {
     const server = await listenRaw(t, (guest) => guest.socket.write(bytes));
@@ -139,14 +139,14 @@ test('a request that is too large is not sent', options, async () => {
   await failsWith(ask({ address }, request), 'INVALID_ARGUMENT', 'not-applied', /too large/);
 });
 
-test('an answer that is too large ends the connection', options, async (t) => {
+test('an oversized response closes the connection', options, async (t) => {
   const onAdmin: OnAdmin = (_request, respond) => respond(Buffer.alloc(netLimits.adminResponseBytesMax));
   const server = await startServer(t, { serverId: 0, clock: new ManualClock(), onAdmin });
-  await failsWith(ask(server, 1), 'UNREACHABLE', 'unknown', /without an answer/);
+  await failsWith(ask(server, 1), 'UNREACHABLE', 'unknown', /without a response/);
   assert.ok(server.log.some(({ level }) => level === 'error'));
 });
 
-test('a client that is gone is not answered', options, async (t) => {
+test('a response to a disconnected client is discarded', options, async (t) => {
   const responds: ((value: unknown) => void)[] = [];
   const onAdmin: OnAdmin = (_request, respond) => responds.push(respond);
   const server = await startServer(t, { serverId: 0, clock: new ManualClock(), onAdmin });
@@ -155,7 +155,7 @@ test('a client that is gone is not answered', options, async (t) => {
   await until(() => responds.length === 1);
   client.socket.destroy();
   await until(() =>
-    server.log.some(({ text }) => text.startsWith('closed the connection of the command line')),
+    server.log.some(({ text }) => text.startsWith('closed the connection of an admin client')),
   );
   responds[0]?.('too late');
   const second = ask(server, 2);
@@ -164,7 +164,7 @@ test('a client that is gone is not answered', options, async (t) => {
   assert.equal(await second, 'in time');
 });
 
-test('a client may not ask twice, nor nothing', options, async (t) => {
+test('a client that sends two requests, or none, is disconnected', options, async (t) => {
   const clock = new ManualClock();
   const asked: unknown[] = [];
   const onAdmin: OnAdmin = (request) => asked.push(request);
@@ -181,13 +181,13 @@ test('a client may not ask twice, nor nothing', options, async (t) => {
   await until(() => silent.closed);
 });
 
-test('more clients than allowed are turned away, until one is done', options, async (t) => {
+test('clients over the connection limit are refused until a slot is free', options, async (t) => {
   const responds: ((value: unknown) => void)[] = [];
   const onAdmin: OnAdmin = (_request, respond) => responds.push(respond);
   const server = await startServer(t, { serverId: 0, clock: new ManualClock(), onAdmin });
   const asked = Array.from({ length: netLimits.adminConnectionsMax }, (_, i) => ask(server, i));
   await until(() => responds.length === asked.length);
-  await failsWith(ask(server, 1), 'UNREACHABLE', 'not-applied', /too many requests at once/);
+  await failsWith(ask(server, 1), 'UNREACHABLE', 'not-applied', /too many concurrent requests/);
   for (const respond of responds) respond('done');
   assert.deepEqual(new Set(await Promise.all(asked)), new Set(['done']));
   const next = ask(server, 1);

@@ -9,18 +9,18 @@ import { decoded } from '../base/protocol-error.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
 import { addressText, dial, unansweredText, type Address } from './tcp-sockets.ts';
 
-/** A server has answered at its LogPort, and does not talk with this end, or this end not with it. */
+/** A server responded on its peer port (LogPort), but one side rejected the handshake. */
 export class Unwelcome extends KvraftError {}
 
 export interface AdminAddress extends Address {
-  /** For connecting, asking and being answered. The name server, which may be slow, has a time of its own. */
+  /** Covers connecting, sending and receiving. The DNS lookup, which may be slow, has its own timeout. */
   readonly timeoutMs: number;
 }
 
 /**
- * Asks a running server something through its LogPort. Fails with `UNREACHABLE`, `TIMEOUT`, `PROTOCOL` where no
- * kvraft answers, or `INVALID_ARGUMENT` for a request that is too large; once the request is out, the outcome of a
- * failure is `unknown`.
+ * Sends an admin request to a server's peer port (LogPort). Rejects with `UNREACHABLE`, `TIMEOUT`, `PROTOCOL`
+ * if the peer is not kvraft, or `INVALID_ARGUMENT` if the request is too large. Once the request has been
+ * sent, the outcome of any failure is `unknown`.
  */
 export async function askAdmin(address: AdminAddress, request: unknown): Promise<unknown> {
   const frame = packFrame(request);
@@ -31,7 +31,7 @@ export async function askAdmin(address: AdminAddress, request: unknown): Promise
   return response === CALL_AGAIN ? ask(address, frame, FIRST_VERSION) : response;
 }
 
-/** A server of release 1 was not asked, as it knows no secret. */
+/** The request was not sent, because the server is of release 1 and needs a retry with the first protocol version. */
 const CALL_AGAIN = Symbol('call again');
 
 function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): Promise<unknown> {
@@ -56,7 +56,7 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
       const answer = introduction.onFrame(payload);
       if (answer === null) return;
       if (answer.kind === 'call-again') return end(CALL_AGAIN);
-      if (answer.kind === 'refused') return turnAway('UNREACHABLE', `it refuses: ${answer.reason}`);
+      if (answer.kind === 'refused') return turnAway('UNREACHABLE', `handshake rejected: ${answer.reason}`);
       if (answer.kind === 'unfit') return turnAway('PROTOCOL', answer.reason);
       asked = true;
       socket.frameBytesMax = netLimits.adminResponseBytesMax;
@@ -70,7 +70,7 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
       },
       onClose(error) {
         if (error instanceof KvraftError) return fail('PROTOCOL', error.message, error);
-        if (asked) return fail('UNREACHABLE', 'it closed the connection without an answer', error);
+        if (asked) return fail('UNREACHABLE', 'connection closed without a response', error);
         fail('UNREACHABLE', unansweredText(error), error);
       },
     });
@@ -79,7 +79,7 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
     });
     const limitTime = (): void =>
       AbortSignal.timeout(address.timeoutMs).addEventListener('abort', () =>
-        fail('TIMEOUT', 'no answer in time'),
+        fail('TIMEOUT', 'timed out waiting for a response'),
       );
     if (isIP(address.host) === 0) connection.once('lookup', limitTime);
     else limitTime();

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { createPrng } from '../base/prng.ts';
 import { reconnectDelayMs } from './backoff.ts';
 
-test('pauses between attempts double from 50 ms to 2 s, each shortened by up to a half', () => {
+test('the reconnect delay doubles from 50 ms to 2 s, with jitter of up to half', () => {
   const prng = createPrng(1);
   assert.equal(reconnectDelayMs(0, prng), 0);
   for (const [failures, longest] of [

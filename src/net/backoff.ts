@@ -2,8 +2,9 @@ import type { Prng } from '../base/prng.ts';
 import { netLimits } from './net-limits.ts';
 
 /**
- * The pause before the next attempt after so many failed ones in a row, in milliseconds: none after none, then
- * doubling from 50 to 2,000, each shortened by up to a half at random so that servers do not call in step.
+ * The delay in milliseconds before the next attempt, given the number of consecutive failures. It starts at
+ * 0, then doubles from 50 to 2,000. Jitter shortens it by up to half, so that servers do not reconnect in
+ * lockstep.
  */
 export function reconnectDelayMs(failures: number, prng: Prng): number {
   if (failures === 0) return 0;

@@ -55,7 +55,7 @@ const accepted = (...keys: readonly SecretKey[]): ClusterSecret => ({
 const payloadOf = (frame: Buffer): Buffer => frame.subarray(FRAME_HEADER_BYTES);
 const greeting = { kind: 'control', identity: identityOf(1), expectServer: 0 } as const;
 
-/** Two servers that know where the other one is, each with a secret or without. */
+/** Starts two servers that are configured as each other's peers, each with an optional secret. */
 async function startPair(
   t: TestContext,
   secrets: readonly (ClusterSecret | null)[],
@@ -71,7 +71,7 @@ async function startPair(
   return [a, b];
 }
 
-/** A server that waits for server 1, which never answers, and says what it was asked by the command line. */
+/** Starts a server whose only peer, server 1, never responds. Records the admin requests that it receives. */
 async function startLone(
   t: TestContext,
   more: Partial<TestServerOptions> = {},
@@ -95,16 +95,16 @@ const reasonFor = ({ payloads }: RawPeer): string => {
 
 for (const [what, secrets] of Object.entries({
   'the same secret': [required(OLD), required(OLD)],
-  'one that is being changed at one of them': [required(OLD), required(NEW, OLD)],
-  'one that is being changed at both, which have come to different steps': [
+  'a secret that one of them is rotating': [required(OLD), required(NEW, OLD)],
+  'a secret that both are rotating, at different steps': [
     required(NEW, OLD),
     required(OLD, NEW),
   ],
-  'one that is not required yet where the other has none': [accepted(OLD), null],
-  'one that is required at one of them only': [required(OLD), accepted(OLD)],
-  'two that are not required yet': [accepted(OLD), accepted(NEW)],
+  'an optional secret on one side and none on the other': [accepted(OLD), null],
+  'a secret that only one of them requires': [required(OLD), accepted(OLD)],
+  'two different optional secrets': [accepted(OLD), accepted(NEW)],
 })) {
-  test(`servers talk with one another by ${what}`, options, async (t) => {
+  test(`servers can communicate with ${what}`, options, async (t) => {
     const [a, b] = await startPair(t, secrets);
     await until(() => standing(a) === 2 && standing(b) === 2);
     for (const round of [1, 2, 3]) {
@@ -121,13 +121,13 @@ for (const [what, secrets] of Object.entries({
   });
 }
 
-test('signs of life are given on connections that are sealed', options, async (t) => {
+test('heartbeats work on authenticated connections', options, async (t) => {
   const clock = new ManualClock();
   const [a, b] = await startPair(t, [required(OLD), required(OLD)], clock);
   await until(() => standing(a) === 2 && standing(b) === 2);
   const { counters } = b.transport;
   const enough = counters.bytesReceived + 10 * EMPTY_FRAME.length;
-  // The next one is asked for when the last one has come, which takes a few turns of the event loop.
+  // The next heartbeat is sent only after the previous reply, which takes a few event-loop iterations.
   for (let turns = 0; counters.bytesReceived < enough; turns++) {
     if (turns % 20 === 0) clock.advance(netLimits.tickMs);
     await new Promise((resolve) => setImmediate(resolve));
@@ -137,17 +137,17 @@ test('signs of life are given on connections that are sealed', options, async (t
 
 for (const [what, secrets, reasons] of [
   [
-    'another secret',
+    'a different secret',
     [required(OLD), required(NEW)],
-    [/its cluster secret is another one/, /its cluster secret is another one/],
+    [/the cluster secrets differ/, /the cluster secrets differ/],
   ],
   [
     'no secret',
     [required(OLD), null],
-    [/does not know the cluster secret, which this end requires/, /it refuses this server: it does not know/],
+    [/does not have the required cluster secret/, /rejected this server: the cluster secret is required/],
   ],
 ] as const)
-  test(`who has ${what} is not talked with, and both say why`, options, async (t) => {
+  test(`a peer with ${what} is rejected, and both sides log the reason`, options, async (t) => {
     const [a, b] = await startPair(t, secrets);
     const says = (server: TestServer, reason: RegExp): boolean =>
       server.warnings.some((text) => reason.test(text));
@@ -156,7 +156,7 @@ for (const [what, secrets, reasons] of [
   });
 
 test(
-  'without the secret nobody votes, appends, joins, sends a snapshot, asks or removes',
+  'a peer without the secret cannot vote, append, join, transfer a snapshot or send admin requests',
   options,
   async (t) => {
     const { server, asked } = await startLone(t);
@@ -181,7 +181,7 @@ test(
       encodeHello(greeting),
       encodeHello(greeting, FIRST_VERSION),
       encodeHello({ ...greeting, kind: 'bulk' }, undefined, offerOf([NEW])),
-      // It has heard the name of the key, and does not know the key.
+      // This peer knows the name of the key, but not the key itself.
       encodeHello(greeting, undefined, offerOf([{ ...NEW, name: OLD.name }])),
       encodeHello({ kind: 'admin' }),
       encodeHello({ kind: 'admin' }, 3, offerOf([{ ...NEW, name: OLD.name }])),
@@ -192,7 +192,7 @@ test(
       await until(() => peer.closed);
       assert.match(
         reasonFor(peer),
-        /does not know the cluster secret|cluster secret is another one|challenge/,
+        /cluster secret is required|cluster secrets differ|challenge/,
       );
     }
     assert.deepEqual([server.received, asked], [[], []]);
@@ -201,7 +201,7 @@ test(
 
 const ownHello = (): Buffer => encodeHello(greeting, undefined, offerOf([OLD]));
 
-/** Says hello to a server by hand. The seals are those of a connection that was begun with `said`. */
+/** Sends a hello on a raw socket. The returned seals are derived as if the connection had started with `said`. */
 async function greet(
   t: TestContext,
   server: TestServer,
@@ -218,7 +218,7 @@ async function greet(
 
 const sealed = (seal: FrameSeal, frame: Buffer): Buffer => Buffer.concat([frame, seal.next([frame])]);
 
-test('what a stranger says of itself is not heeded, and hangs up on nobody', options, async (t) => {
+test('the identity claimed by an unauthenticated peer is ignored and displaces no connection', options, async (t) => {
   const { server } = await startLone(t);
   const judged: unknown[] = [];
   server.refuses = (peer) => {
@@ -234,7 +234,7 @@ test('what a stranger says of itself is not heeded, and hangs up on nobody', opt
   assert.deepEqual([judged.length, member.peer.closed], [1, false]);
 });
 
-test('an introduction that was recorded is of no use', options, async (t) => {
+test('a replayed handshake is rejected', options, async (t) => {
   const { server } = await startLone(t);
   const hello = ownHello();
   const { peer, seals } = await greet(t, server, hello);
@@ -247,7 +247,7 @@ test('an introduction that was recorded is of no use', options, async (t) => {
   assert.equal(peer.closed, false);
 });
 
-test('a proof counts for the one who called, whom it called, and its own direction', options, async (t) => {
+test('a proof is bound to the caller, the callee and the direction', options, async (t) => {
   const { server } = await startLone(t);
   const offer = offerOf([OLD]);
   const hello = encodeHello(greeting, undefined, offer);
@@ -265,16 +265,16 @@ test('a proof counts for the one who called, whom it called, and its own directi
   assert.equal(server.transport.counters.strangers, others.length + 1);
 });
 
-test('a server does not answer its own challenge, whoever passes it on', options, async (t) => {
+test('a server rejects its own hello when a proxy reflects it', options, async (t) => {
   const { server } = await startLone(t);
   const between = await listenBetween(t, server.address);
   server.transport.setPeers(new Map([[1, [{ ...between, secret: required(OLD) }]]]));
-  const refusal = 'called this one as server 1, but it is server 0';
+  const refusal = 'dialed server 1, but reached server 0';
   await until(() => server.warnings.some((text) => text.includes(refusal)));
   assert.deepEqual([server.connections, server.received], [[], []]);
 });
 
-test('who passes on what the command line says cannot change it', options, async (t) => {
+test('a proxy cannot modify an admin request', options, async (t) => {
   const { server, asked } = await startLone(t);
   const forged = packFrame({ ask: 'remove' });
   const between = await listenBetween(t, server.address, (chunk) =>
@@ -286,7 +286,7 @@ test('who passes on what the command line says cannot change it', options, async
   assert.equal(await askAdmin(address, 'how are you'), 'how are you');
 });
 
-test('frames that are changed, repeated, left out or put in end the connection', options, async (t) => {
+test('modified, repeated, omitted or injected frames close the connection', options, async (t) => {
   const { server } = await startLone(t);
   const beat = (round: number): Buffer => Buffer.concat(new MessageEncoder().encode(heartbeat(1, 0, round)));
   const spoilt: ((first: Buffer, second: Buffer, third: Buffer) => Buffer[])[] = [
@@ -301,17 +301,17 @@ test('frames that are changed, repeated, left out or put in end the connection',
     const { peer, seals } = await greet(t, server);
     peer.socket.write(sealed(seals.caller, EMPTY_FRAME));
     const [first, second, third] = [1, 2, 3].map((round) => sealed(seals.caller, beat(round)));
-    // What lacks a seal is taken for one that goes on.
+    // Pad the input, because a frame without a seal looks incomplete and the server would wait for more.
     peer.socket.write(Buffer.concat([...spoil(first!, second!, third!), Buffer.alloc(16)]));
     await until(() => peer.closed);
     assert.deepEqual(orderOf(server, 1, 'Heartbeat'), [1]);
   }
 });
 
-test('who does not prove itself in time is hung up on', options, async (t) => {
+test('a peer that does not authenticate in time is disconnected', options, async (t) => {
   const { server, clock } = await startLone(t);
   const { peer } = await greet(t, server);
-  // Nor may it send much before.
+  // A peer that announces a large frame before it authenticates is disconnected at once.
   const { peer: hasty } = await greet(t, server);
   const head = Buffer.alloc(FRAME_HEADER_BYTES);
   head.writeUInt32LE(netLimits.helloBytesMax + 1);
@@ -322,7 +322,7 @@ test('who does not prove itself in time is hung up on', options, async (t) => {
   await until(() => peer.closed);
 });
 
-test('the command line shows the secret, and wants to be shown it', options, async (t) => {
+test('the admin client and the server authenticate each other with the secret', options, async (t) => {
   const { server } = await startLone(t);
   const ask = (secret: ClusterSecret | null, address = server.address): Promise<unknown> =>
     askAdmin({ ...address, secret, timeoutMs: 15_000 }, 'how are you');
@@ -330,11 +330,11 @@ test('the command line shows the secret, and wants to be shown it', options, asy
   assert.equal(await ask(accepted(NEW, OLD)), 'how are you');
   await assert.rejects(ask(null), {
     code: 'UNREACHABLE',
-    message: /it refuses: it does not know the cluster secret/,
+    message: /handshake rejected: the cluster secret is required/,
   });
   await assert.rejects(ask(required(NEW)), {
     code: 'UNREACHABLE',
-    message: /its cluster secret is another one/,
+    message: /the cluster secrets differ/,
   });
   const open = await startServer(t, {
     serverId: 0,
@@ -344,15 +344,15 @@ test('the command line shows the secret, and wants to be shown it', options, asy
   assert.equal(await ask(accepted(OLD), open.address), 'how are you');
   await assert.rejects(ask(required(OLD), open.address), {
     code: 'PROTOCOL',
-    message: /does not know the cluster secret/,
+    message: /does not have the required cluster secret/,
   });
 });
 
 test(
-  'a server of release 1 is called again without a secret, unless that is required',
+  'a release 1 server is redialed without the secret, unless the secret is required',
   options,
   async (t) => {
-    // It refuses every hello that is not of its version, in that one.
+    // A release 1 server refuses any other protocol version, and sends the refusal in its own version.
     const old = await listenRaw(t, (guest) => {
       guest.socket.once('data', (chunk: Buffer) => {
         const isKnown = chunk.equals(encodeHello({ kind: 'admin' }));
@@ -365,11 +365,11 @@ test(
     const ask = (secret: ClusterSecret): Promise<unknown> =>
       askAdmin({ ...old.address, secret, timeoutMs: 15_000 }, 'how are you');
     assert.equal(await ask(accepted(OLD)), 'well');
-    await assert.rejects(ask(required(OLD)), { message: /does not know the cluster secret/ });
+    await assert.rejects(ask(required(OLD)), { message: /does not have the required cluster secret/ });
   },
 );
 
-test('a secret is never sent, nor anything that is the same twice', options, async () => {
+test('the secret is never sent, and hellos and seals never repeat', options, async () => {
   const text = 'the old secret of this cluster, long enough';
   const [first, second] = [1, 2].map(() => encodeHello(greeting, undefined, offerOf([secretKey(text)])));
   assert.ok(!first!.includes(text));
@@ -382,7 +382,7 @@ test('a secret is never sent, nor anything that is the same twice', options, asy
   assert.ok(pack(offerOf([OLD]).keys, 0).length < 20);
 });
 
-test('a seal is an HMAC of the number of the frame and the frame, however long that is', () => {
+test('a seal is an HMAC of the frame number and the frame, for frames of any length', () => {
   const hello = ownHello();
   const challenge = encodeChallenge(OLD.name, Buffer.alloc(32, 1));
   const { caller } = sealsOf(OLD, payloadOf(hello), payloadOf(challenge));

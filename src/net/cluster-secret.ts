@@ -2,22 +2,23 @@ import { createHmac, createSecretKey, hash, randomBytes, timingSafeEqual, type K
 import type { FrameSeal } from '../base/frame.ts';
 
 /*
- * How the members of a cluster know one another by a secret, which never goes over the wire. Both ends draw a nonce for each
- * connection. From the secret, the role of the sender and the first two frames, which hold the nonces, who calls and who is called,
- * each direction gets a key of its own. All further frames bear a seal that takes this key: so they come from who was introduced, in
- * this order, and from no other connection. `docs/internals/peer-protocol.md` has the bytes.
+ * Mutual authentication of cluster members with a shared secret, which is never sent. Both ends generate a
+ * nonce for each connection. Each direction gets its own key, derived from the secret, the sender's role and
+ * the first two frames, which contain the nonces and name both parties. Every later frame carries a seal (a
+ * MAC) under that key, which proves that it comes from the authenticated peer, in order, on this connection.
+ * See `docs/internals/peer-protocol.md` for the format.
  */
 
-/** What the members of a cluster share, as this end knows it. */
+/** The local view of the cluster's shared secret. */
 export interface ClusterSecret {
-  /** For a new connection. While the secret is being changed there are two, and either will do. */
+  /** The keys to use for a new connection. During rotation there are two, and either is accepted. */
   current(): readonly SecretKey[];
-  /** Whether those who cannot prove that they know it are turned away. */
+  /** Whether to reject peers that cannot prove that they know the secret. */
   readonly isRequired: boolean;
 }
 
 export interface SecretKey {
-  /** Tells it from others, and nothing of it. */
+  /** Identifies the key without revealing it. */
   readonly name: string;
   readonly key: KeyObject;
 }
@@ -31,15 +32,18 @@ export function secretKey(text: string): SecretKey {
   return { key, name: derive(key, 'name').toString('hex').slice(0, KEY_NAME_CHARS) };
 }
 
-/** The purposes are of one length each, or nothing follows them: no two of them ever hash the same bytes. */
+/**
+ * Derives a key. `caller` and `called` have the same length and nothing follows `name`, so different purposes
+ * never hash the same bytes.
+ */
 const derive = (key: KeyObject, purpose: 'caller' | 'called' | 'name', ...said: readonly Buffer[]): Buffer =>
   said
     .reduce((hmac, part) => hmac.update(part), createHmac('sha256', key).update(`kvraft ${purpose}`))
     .digest();
 
-/** What a caller offers to prove, and the nonce that makes this introduction like no other. */
+/** The keys that a caller offers to authenticate with, and a nonce that makes the handshake unique. */
 export interface SecretOffer {
-  /** Names of keys; none where the caller knows no secret. */
+  /** The key names. Empty if the caller has no secret. */
   readonly keys: readonly string[];
   readonly nonce: Uint8Array;
 }
@@ -57,27 +61,32 @@ export interface Seals {
   readonly called: FrameSeal;
 }
 
-/** `hello` and `challenge` are the payloads of the first frames of the caller and of the called. */
+/** Derives both seals from the payloads of the caller's first frame (`hello`) and the callee's (`challenge`). */
 export const sealsOf = ({ key }: SecretKey, hello: Buffer, challenge: Buffer): Seals => ({
   caller: new Seal(derive(key, 'caller', hello, challenge)),
   called: new Seal(derive(key, 'called', hello, challenge)),
 });
 
-/** Longest frame that is hashed in one call: that takes a third of the time that an `Hmac` of Node's takes, and leaves no garbage. */
+/**
+ * Frames up to this size are hashed in one call, which takes a third of the time of Node's `Hmac` and creates
+ * no garbage.
+ */
 const SHORT_BYTES_MAX = 16 * 1024;
-/** Of SHA-256. */
+/** The block size of SHA-256. */
 const BLOCK_BYTES = 64;
 const DIGEST_BYTES = 32;
 const NUMBER_BYTES = 8;
 
-/** What is hashed in one call is put together here. */
+/** Scratch space for assembling the input of a one-shot hash. */
 const room = Buffer.allocUnsafeSlow(BLOCK_BYTES + NUMBER_BYTES + SHORT_BYTES_MAX);
 
-/** HMAC-SHA-256 over the number of the frame, by which none can be left out or repeated, and the frame. */
+/** HMAC-SHA-256 over the frame number and the frame. The number detects omitted and repeated frames. */
 class Seal implements FrameSeal {
   readonly bytes = SEAL_BYTES;
   readonly #key: KeyObject;
-  /** The blocks with which the two hashes of an HMAC begin; behind the second one comes what the first one gives. */
+  /**
+   * The padded key blocks of the inner and outer HMAC hashes. `#outer` has space for the inner digest after its block.
+   */
   readonly #inner: Buffer;
   readonly #outer: Buffer;
   readonly #number = Buffer.alloc(NUMBER_BYTES);

@@ -51,7 +51,7 @@ const payloadOf = (frame: Buffer): Buffer => frame.subarray(FRAME_HEADER_BYTES);
 const isProtocolError = (error: unknown): boolean =>
   error instanceof KvraftError && error.code === 'PROTOCOL';
 
-test('hellos come out as they went in', () => {
+test('hellos survive an encoding round trip', () => {
   const founding = { ...hello, kind: 'bulk', identity: identityOf(2, '') } as const;
   for (const each of [hello, founding, { kind: 'admin', version: FIRST_VERSION, offer: NO_OFFER }] as const) {
     assert.deepEqual(decodeHello(payloadOf(encodeHello(each))), each);
@@ -63,7 +63,7 @@ test('hellos come out as they went in', () => {
   }
 });
 
-test('in the first version of the protocol nobody tells a release, and speaks of release 1', () => {
+test('the first protocol version has no release field and implies release 1', () => {
   const identity = { ...identityOf(2), release: 1, needs: RELEASE_1 };
   const said = decodeHello(payloadOf(encodeHello(hello, FIRST_VERSION)));
   assert.deepEqual(said, { ...hello, version: FIRST_VERSION, identity });
@@ -78,7 +78,7 @@ test('a draft number travels in the release field, so the identity has the field
   assert.deepEqual((unpack(payload) as unknown[]).slice(6), [0x5_0003, 2, '0.2.0', null]);
 });
 
-test('answers come out as they went in', () => {
+test('handshake responses survive an encoding round trip', () => {
   const identity = identityOf(1);
   assert.deepEqual(decodeAnswer(payloadOf(encodeWelcome(identity))), {
     kind: 'welcome',
@@ -95,17 +95,17 @@ test('answers come out as they went in', () => {
   assert.deepEqual(challenge, { kind: 'challenge', key, version: PROTOCOL_VERSION });
 });
 
-test('a hello of another version is told apart, whatever follows', () => {
+test('a hello of an unknown version is recognized regardless of its other fields', () => {
   const other = pack([MAGIC, 7, 'something', { new: true }], 0);
   assert.deepEqual(decodeHello(other), { kind: 'other-version', version: 7 });
   assert.deepEqual(decodeAnswer(other), { kind: 'other-version', version: 7 });
   assert.match(
     otherVersionReason(7),
-    /version 7 .* versions 2 to 3: run the same version of kvraft on all servers/,
+    /version 7, but only versions 2 to 3 are supported: run the same version of kvraft on all servers/,
   );
 });
 
-test('a refusal is read whatever its version', () => {
+test('a refusal is decoded regardless of its version', () => {
   const reason = 'too old';
   assert.deepEqual(decodeAnswer(pack([MAGIC, 7, 'refused', reason], 0)), {
     kind: 'refused',
@@ -114,7 +114,7 @@ test('a refusal is read whatever its version', () => {
   });
 });
 
-test('what is no hello is the protocol error', () => {
+test('a malformed hello throws a protocol error', () => {
   const { clusterId, member, incarnation } = hello.identity;
   const releases = [2, 1, '0.1.0'];
   const name = '00112233445566aa';
@@ -157,7 +157,7 @@ test('what is no hello is the protocol error', () => {
   for (const value of bad) assert.throws(() => decodeHello(pack(value, 0)), isProtocolError);
 });
 
-test('what is no answer is the protocol error', () => {
+test('a malformed handshake response throws a protocol error', () => {
   const bad: unknown[] = [
     [MAGIC, PROTOCOL_VERSION, 'control'],
     [MAGIC, PROTOCOL_VERSION, 'refused'],
@@ -196,27 +196,27 @@ test('random and mutated bytes never throw anything but the protocol error', () 
     }),
     { seed: 3, numRuns: 2_000 },
   );
-  assert.ok(failures > 1_000, 'most of them are no handshake');
+  assert.ok(failures > 1_000, 'most inputs are invalid');
 });
 
-test('the reason of a refusal is cut to its limit and cannot write into a log what it likes', () => {
+test('a refusal reason is truncated, and its control characters are replaced', () => {
   const answer = decodeAnswer(payloadOf(encodeRefusal(`a\n\u001b[31mb${'x'.repeat(1_000)}`)));
   assert.ok(answer.kind === 'refused');
   assert.equal(answer.reason.length, netLimits.reasonCharsMax);
   assert.ok(answer.reason.startsWith('a??[31mb'));
 });
 
-test('who calls another server than this one is told so', () => {
+test('a hello addressed to another server is refused with an explanation', () => {
   const reason = refusalOfHello({ ...hello, expectServer: 3 }, judge(), knowsAll);
-  assert.match(reason ?? '', /server 2 called this one as server 3, but it is server 1: check the addresses/);
+  assert.match(reason ?? '', /server 2 dialed server 3, but reached server 1: check the addresses/);
 });
 
 test('a server that the configuration does not name is refused', () => {
   const reason = refusalOfHello(hello, judge(), (serverId) => serverId !== 2);
-  assert.match(reason ?? '', /server 1 expects no server 2/);
+  assert.match(reason ?? '', /server 1 does not know server 2/);
 });
 
-test('the handler judges who called, a second server under its own id, too', () => {
+test('the handler decides whether to admit a caller, even one that claims the local server id', () => {
   const asked: PeerIdentity[] = [];
   const strict = judge((peer) => {
     asked.push(peer);
@@ -232,11 +232,11 @@ test('the handler judges who called, a second server under its own id, too', () 
   assert.deepEqual(asked, [hello.identity, twin.identity]);
 });
 
-test('the caller judges who answered', () => {
+test('the caller verifies the server that responded', () => {
   assert.equal(refusalOfWelcome(identityOf(2), 2, judge()), null);
   assert.match(
     refusalOfWelcome(identityOf(3), 2, judge()) ?? '',
-    /server 3 answered where server 2 was called/,
+    /dialed server 2, but server 3 responded/,
   );
   assert.equal(
     refusalOfWelcome(

@@ -10,19 +10,19 @@ import { protocolError } from '../base/protocol-error.ts';
 import { isPlace, type OwnAddress } from './server-address.ts';
 
 export const MAGIC = 'KVRP';
-/** Spoken first. Who calls a server that knows it not is told so, and calls again with the one before. */
+/** The version that a caller tries first. If the server refuses it, the caller redials with the previous version. */
 export const PROTOCOL_VERSION = 3;
 /**
- * That of release 1: it knows no secret, and an identity has no `release` in it. The command line speaks it where it has no secret, as it
- * asks servers of any release.
+ * The protocol version of release 1, which has no cluster secret and no `release` in an identity. The CLI
+ * uses it when it has no secret, because it must work with servers of any release.
  */
 export const FIRST_VERSION = 2;
 
-/** Every hello and answer begins with magic, version and kind, in every version of the protocol. */
+/** In every protocol version, a hello or response starts with the magic string, the version and the kind. */
 const KIND_CHARS_MAX = 16;
-/** Of kvraft's own version, as a text. */
+/** The maximum length of a kvraft version string. */
 const VERSION_CHARS_MAX = 40;
-/** Of the name of a machine, and of a port with what it speaks. */
+/** The maximum lengths of a host name and of a `<protocol>:<port>` string. */
 const HOST_CHARS_MAX = 255;
 const PORT_CHARS_MAX = 40;
 /**
@@ -31,7 +31,7 @@ const PORT_CHARS_MAX = 40;
  */
 const DRAFT_FACTOR = 0x1_0000;
 
-/** A version of the protocol that is spoken here. */
+/** A protocol version that this build supports. */
 export type SpokenVersion = typeof PROTOCOL_VERSION | typeof FIRST_VERSION;
 
 export const isSpoken = (version: number): version is SpokenVersion =>
@@ -41,31 +41,34 @@ export interface PeerHello {
   readonly version: SpokenVersion;
   readonly kind: Channel;
   readonly identity: PeerIdentity;
-  /** The server that the dialer believes to be calling. */
+  /** The id of the server that the dialer expects to reach. */
   readonly expectServer: number;
   readonly offer: SecretOffer;
 }
 
-/** Of the command line. */
+/** The hello of an admin client, such as the CLI. */
 export interface AdminHello {
   readonly kind: 'admin';
   readonly version: SpokenVersion;
   readonly offer: SecretOffer;
 }
 
-/** The first frame of a connection, sent by the one who dialed. */
+/** The first frame of a connection, sent by the dialer. */
 export type Hello =
   | PeerHello
   | AdminHello
-  /** Of another version of the protocol: nothing else is known of it. */
+  /** A hello of an unsupported protocol version, whose other fields cannot be decoded. */
   | { readonly kind: 'other-version'; readonly version: number };
 
-/** The first frame in the other direction. */
+/** The response to a hello. */
 export type Answer =
-  /** The caller is to prove that it knows the secret of this name. What follows is sealed, an empty frame first: that is the proof. */
+  /**
+   * Asks the caller to prove that it knows the named secret. All later frames are sealed; the first is empty
+   * and serves as the proof.
+   */
   | { readonly kind: 'challenge'; readonly key: string; readonly version: SpokenVersion }
   | { readonly kind: 'welcome'; readonly identity: PeerIdentity; readonly version: SpokenVersion }
-  /** `version`: the newest that the called speaks. */
+  /** `version` is the newest version that the callee supports. */
   | { readonly kind: 'refused'; readonly reason: string; readonly version: number }
   | { readonly kind: 'other-version'; readonly version: number };
 
@@ -90,9 +93,9 @@ const placeFields = ({ host, logPort, clients, isReplicated }: OwnAddress): unkn
 ];
 
 function parsePlace(list: readonly unknown[]): OwnAddress {
-  const f = new PeerFields(list, 'place of a server');
+  const f = new PeerFields(list, 'server address');
   const [host, logPort, ports] = [f.text(HOST_CHARS_MAX), f.uint(), f.list()];
-  const clients = new PeerFields(ports, 'ports for clients');
+  const clients = new PeerFields(ports, 'client ports');
   const place: OwnAddress = {
     host,
     logPort,
@@ -100,7 +103,7 @@ function parsePlace(list: readonly unknown[]): OwnAddress {
     isReplicated: f.bool(),
   };
   f.end();
-  if (!isPlace(place)) throw protocolError('a place where no server can be');
+  if (!isPlace(place)) throw protocolError('invalid server address');
   return place;
 }
 
@@ -120,12 +123,12 @@ const offerFields = ({ keys, nonce }: SecretOffer, version: SpokenVersion): unkn
 function parseOffer(f: PeerFields, version: SpokenVersion): SecretOffer {
   if (version === FIRST_VERSION) return NO_OFFER;
   const list = f.list();
-  const names = new PeerFields(list, 'names of keys');
+  const names = new PeerFields(list, 'key names');
   const keys = list.map(() => names.hex(KEY_NAME_CHARS));
   return { keys, nonce: keys.length === 0 ? f.bytesOf(0) : f.bytesOf(NONCE_BYTES) };
 }
 
-/** What is said in a hello; the version of the protocol is chosen by whoever calls. */
+/** The content of a hello, without the protocol version and the secret offer, which the dialer adds. */
 export type Greeting = Omit<PeerHello, 'version' | 'offer'> | { readonly kind: 'admin' };
 
 export function encodeHello(
@@ -142,17 +145,17 @@ export function encodeChallenge(key: string, nonce: Buffer): Buffer {
   return packFrame([MAGIC, PROTOCOL_VERSION, 'challenge', key, nonce]);
 }
 
-/** `version`: of the hello that it answers. */
+/** `version` is the version of the hello being answered. */
 export function encodeWelcome(identity: PeerIdentity, version: SpokenVersion = PROTOCOL_VERSION): Buffer {
   return packFrame([MAGIC, version, 'welcome', ...identityFields(identity, version)]);
 }
 
-/** `version`: of the hello that it answers, or the newest where that was of another one. */
+/** `version` is the version of the hello being answered, or the newest one if that version is unsupported. */
 export function encodeRefusal(reason: string, version: SpokenVersion = PROTOCOL_VERSION): Buffer {
   return packFrame([MAGIC, version, 'refused', reason.slice(0, netLimits.reasonCharsMax)]);
 }
 
-/** Throws `PROTOCOL` where no kvraft is speaking. */
+/** Throws `PROTOCOL` if the payload is not a kvraft hello. */
 export function decodeHello(payload: Buffer): Hello {
   const { fields, version, kind } = decodeHead(payload);
   if (!isSpoken(version)) return { kind: 'other-version', version };
@@ -162,7 +165,7 @@ export function decodeHello(payload: Buffer): Hello {
     return { version, kind, offer };
   }
   const channel = channels.find((channel) => channel === kind);
-  if (channel === undefined) throw protocolError('a hello of an unknown kind');
+  if (channel === undefined) throw protocolError('unknown kind of hello');
   const identity = parseIdentity(fields, version);
   const expectServer = fields.uint();
   const hello = { version, kind: channel, identity, expectServer, offer: parseOffer(fields, version) };
@@ -170,11 +173,11 @@ export function decodeHello(payload: Buffer): Hello {
   return hello;
 }
 
-/** Throws `PROTOCOL` where no kvraft is speaking. */
+/** Throws `PROTOCOL` if the payload is not a kvraft handshake response. */
 export function decodeAnswer(payload: Buffer): Answer {
   const { fields, version, kind } = decodeHead(payload);
   let answer: Answer;
-  // A refusal is read whatever its version: it says what is wrong.
+  // Decode a refusal of any version, because it explains the problem.
   if (kind === 'refused') {
     answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)), version };
   } else if (!isSpoken(version)) return { kind: 'other-version', version };
@@ -182,21 +185,24 @@ export function decodeAnswer(payload: Buffer): Answer {
   else if (kind === 'challenge') {
     answer = { kind, key: fields.hex(KEY_NAME_CHARS), version };
     fields.bytesOf(NONCE_BYTES);
-  } else throw protocolError('an answer of an unknown kind');
+  } else throw protocolError('unknown kind of handshake response');
   fields.end();
   return answer;
 }
 
 function decodeHead(payload: Buffer): { fields: PeerFields; version: number; kind: string } {
   const fields = new PeerFields(unpack(payload), 'handshake');
-  if (fields.text(MAGIC.length) !== MAGIC) throw protocolError('no kvraft speaks here');
+  if (fields.text(MAGIC.length) !== MAGIC) throw protocolError('the peer is not kvraft');
   return { fields, version: fields.uint(), kind: fields.text(KIND_CHARS_MAX) };
 }
 
-/** The part of a transport's handler that judges. */
+/** The part of a transport handler that decides whether to admit a peer. */
 export type Judge = Pick<TransportHandler, 'identity' | 'admit'>;
 
-/** Why the one who called is turned away, or null. `knows` tells whether this server's configuration names that one. */
+/**
+ * Returns the reason to reject a caller, or null to admit it. `knows` reports whether a server id is in the
+ * local configuration.
+ */
 export function refusalOfHello(
   hello: PeerHello,
   judge: Judge,
@@ -206,30 +212,33 @@ export function refusalOfHello(
   const own = serverOf(judge.identity().member);
   if (hello.expectServer !== own) {
     return (
-      `server ${caller} called this one as server ${hello.expectServer}, but it is server ${own}: ` +
-      'check the addresses in the configuration of both'
+      `server ${caller} dialed server ${hello.expectServer}, but reached server ${own}: ` +
+      'check the addresses in both configurations'
     );
   }
   if (caller !== own && !knows(caller)) {
-    return `server ${own} expects no server ${caller}: add it with kvraft member add, or in the configuration`;
+    return `server ${own} does not know server ${caller}: add it with kvraft member add, or in the configuration`;
   }
   return judge.admit(hello.identity);
 }
 
-/** Why the one who answered is not talked with, or null. `calledServer` is who was called. */
+/**
+ * Returns the reason to reject the server that responded, or null to admit it. `calledServer` is the id that
+ * was dialed.
+ */
 export function refusalOfWelcome(answer: PeerIdentity, calledServer: number, judge: Judge): string | null {
   const answering = serverOf(answer.member);
   if (answering !== calledServer) {
     return (
-      `server ${answering} answered where server ${calledServer} was called: ` +
-      'check the addresses in the configuration of both'
+      `dialed server ${calledServer}, but server ${answering} responded: ` +
+      'check the addresses in both configurations'
     );
   }
   return judge.admit(answer);
 }
 
 export const otherVersionReason = (version: number): string =>
-  `it speaks version ${version} of the protocol between servers, this one versions ${FIRST_VERSION} to ${PROTOCOL_VERSION}: ` +
+  `the peer uses protocol version ${version}, but only versions ${FIRST_VERSION} to ${PROTOCOL_VERSION} are supported: ` +
   'run the same version of kvraft on all servers';
 
 function printable(text: string): string {

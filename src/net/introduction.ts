@@ -13,16 +13,16 @@ import {
 } from './handshake.ts';
 import type { FramedSocket } from './tcp-framed-socket.ts';
 
-/** What came of it. */
+/** The result of a handshake. */
 export type Outcome =
   | Extract<Answer, { readonly kind: 'welcome' | 'refused' }>
-  /** It does not speak the version of the hello: another call may, in the first one. */
+  /** The peer does not support this protocol version. Redial with the first version. */
   | { readonly kind: 'call-again' }
-  /** This end does not want to talk with it. */
+  /** This side rejects the peer. */
   | { readonly kind: 'unfit'; readonly reason: string };
 
 const unproven =
-  'it does not know the cluster secret, which this end requires: give it the same clusterSecretFile, and set "clusterSecretRequired": false everywhere until all have it';
+  'the peer does not have the required cluster secret: give it the same clusterSecretFile, and set "clusterSecretRequired": false everywhere until all servers have it';
 
 /** The caller's part of the handshake. */
 export class Introduction {
@@ -32,7 +32,7 @@ export class Introduction {
   readonly #version: SpokenVersion;
   readonly #hello: Buffer;
 
-  /** Says hello. */
+  /** Sends the hello. */
   constructor(
     socket: FramedSocket,
     greeting: Greeting,
@@ -48,7 +48,7 @@ export class Introduction {
     socket.send(hello);
   }
 
-  /** Takes what the called says; null while it has more to say. Throws `PROTOCOL`. */
+  /** Handles a frame from the callee. Returns null until the handshake is complete. Throws `PROTOCOL`. */
   onFrame(payload: Buffer): Outcome | null {
     const answer = decodeAnswer(payload);
     switch (answer.kind) {
@@ -67,7 +67,7 @@ export class Introduction {
 
   #prove(name: string, challenge: Buffer): void {
     const key = this.#keys.find((each) => each.name === name);
-    if (key === undefined || this.#socket.isSealed) throw protocolError('a challenge that nobody can answer');
+    if (key === undefined || this.#socket.isSealed) throw protocolError('unexpected authentication challenge');
     const { caller, called } = sealsOf(key, this.#hello, challenge);
     this.#socket.seal(caller, called);
     this.#socket.send(EMPTY_FRAME);

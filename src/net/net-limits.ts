@@ -4,36 +4,42 @@ import { limits } from '../base/limits.ts';
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The limits of the connections between servers, beside those of `limits`. */
+/** Limits for peer connections, in addition to the general `limits`. */
 export const netLimits = {
-  /** A hello or the answer to it. */
+  /** The maximum size of a hello or its response. */
   helloBytesMax: 4 * KIB,
-  /** A frame of the control channel, whose messages are all small. */
+  /** The maximum frame size on the control channel, which carries only small messages. */
   controlFrameBytesMax: 64 * KIB,
   adminRequestBytesMax: 1 * MIB,
   adminResponseBytesMax: 16 * MIB,
-  /** Bytes that wait to be sent on one connection; past it, messages are dropped. */
+  /** The size of one connection's send queue. Messages are dropped when it is full. */
   controlQueueBytesMax: 4 * MIB,
   bulkQueueBytesMax: 64 * MIB,
-  /** Bytes handed to a socket that the system has not taken yet, and the largest piece of them. */
+  /** The maximum bytes written to a socket but not yet accepted by the kernel, and the maximum size of one write. */
   socketBytesMax: 1 * MIB,
   writeBytesMax: 256 * KIB,
-  /** Answers that an accepted connection may leave unread. */
+  /** The maximum bytes of responses that an incoming connection may leave unread. */
   unreadAnswerBytesMax: 64 * KIB,
-  /** Accepted connections that have not introduced themselves; past it, the oldest is closed. */
+  /**
+   * The maximum number of incoming connections that have not completed the handshake. Beyond that, the oldest
+   * is closed.
+   */
   pendingHandshakesMax: 64,
   adminConnectionsMax: 64,
-  /** Characters of a refusal's reason. */
+  /** The maximum length of a refusal reason. */
   reasonCharsMax: 500,
-  /** The housekeeping timer; the times below count its ticks, so that a pause of this process counts as one. */
+  /**
+   * The interval of the housekeeping timer. The timeouts below count ticks, so a pause of this process counts
+   * as only one.
+   */
   tickMs: 1_000,
   connectTicksMax: 3,
   handshakeTicksMax: 5,
-  /** A connection on which nothing gets through for this long is given up. */
+  /** A connection that makes no progress for this long is closed. */
   silentTicksMax: 10,
   reconnectMsMin: 50,
   reconnectMsMax: 2_000,
-  /** A connection that stood for this long was a success: the next attempt after it is made at once. */
+  /** A connection that stayed up this long resets the backoff, so the next attempt is immediate. */
   stoodMsMin: 1_000,
 } as const;
 

@@ -50,7 +50,7 @@ const append = (entries: readonly Entry[], to = 2): AppendEntries => ({
 });
 
 for (const type of messageTypes) {
-  test(`${type} comes out as it went in`, () => {
+  test(`${type} survives an encoding round trip`, () => {
     fc.assert(
       fc.property(messageOfType(type), (message) => {
         assert.deepEqual(decodeMessage(payloadOf(message)), message);
@@ -60,7 +60,7 @@ for (const type of messageTypes) {
   });
 }
 
-test('a message that is cut anywhere or has a byte too many is refused', () => {
+test('a truncated message, or one with a trailing byte, is rejected', () => {
   fc.assert(
     fc.property(anyMessage, (message) => {
       const payload = payloadOf(message);
@@ -98,7 +98,7 @@ test('mutated messages decode or throw the protocol error, never anything else',
     }),
     { seed: SEED, numRuns: 3_000 },
   );
-  assert.ok(failures > 1_000, 'most mutations make no message');
+  assert.ok(failures > 1_000, 'most mutations are invalid');
 });
 
 test('random bytes never throw anything but the protocol error', () => {
@@ -110,11 +110,11 @@ test('random bytes never throw anything but the protocol error', () => {
   );
 });
 
-test('fields of a wrong kind or out of range are refused by name', () => {
+test('a field of the wrong type or out of range is rejected, and the error names it', () => {
   refused(pack('text', 0), /not an array/);
   refused(raw(), /too few fields/);
   refused(raw('Heartbeat'), /field 0 is not an unsigned integer/);
-  refused(raw(99), /unknown type 99/);
+  refused(raw(99), /unknown message type 99/);
   refused(raw(8, 1, 2), /too few fields/);
   refused(raw(8, 1, 2, 3, 4), /too many fields/);
   refused(raw(8, -1, 2, 3), /field 1 is not an unsigned integer/);
@@ -130,34 +130,34 @@ test('fields of a wrong kind or out of range are refused by name', () => {
   refused(raw(7, 1, 2, 3, 4, 5, 6, 7, [], [], []), /field 7 is not a list/);
 });
 
-test('an acknowledgement need not say what the disk took, as none of release 1 does', () => {
+test('an acknowledgement can omit the sync duration, as in release 1', () => {
   const fields = { from: 1, to: 2, term: 3, success: true, index: 4, hintIndex: 0, hintTerm: 0 };
   const message: PeerMessage = { type: 'AppendEntriesResponse', ...fields };
   assert.deepEqual(payloadOf(message), raw(4, 1, 2, 3, true, 4, 0, 0));
   assert.deepEqual(decodeMessage(payloadOf(message)), message);
 });
 
-test('entries that no log can hold are refused', () => {
+test('invalid log entries are rejected', () => {
   const head = [3, 1, 2, 9, 4, 5, 0];
   const data = Buffer.of(1);
   assert.equal(decodeMessage(raw(...head, [[5, 0, 1, data]])).type, 'AppendEntries');
-  refused(raw(...head, [[4, 0, 1, data]]), /terms fall/);
+  refused(raw(...head, [[4, 0, 1, data]]), /terms decrease/);
   refused(
     raw(...head, [
       [6, 0, 1, data],
       [5, 0, 1, data],
     ]),
-    /terms fall/,
+    /terms decrease/,
   );
   refused(raw(...head, [[10, 0, 1, data]]), /later term/);
   refused(raw(...head, [[5, 2, 1, data]]), /not one of the choices/);
   refused(raw(...head, [[5, 0, 1]]), /entry: too few/);
   refused(raw(...head, [[5, 0, 1, data, 1]]), /entry: too many/);
   refused(raw(...head, [5]), /entry: not an array/);
-  refused(raw(3, 1, 2, 9, 2 ** 53 - 1, 5, 0, [[5, 0, 1, data]]), /past the last index/);
+  refused(raw(3, 1, 2, 9, 2 ** 53 - 1, 5, 0, [[5, 0, 1, data]]), /index exceeds the maximum/);
 });
 
-test('the bytes are those of the protocol description', () => {
+test('the encoding matches the bytes in the protocol documentation', () => {
   const frameOf = (message: PeerMessage): string =>
     Buffer.concat(new MessageEncoder().encode(message)).toString('hex');
   const heartbeat = { type: 'Heartbeat', from: 1, to: 2, term: 7, leaderCommit: 300, readRound: 5 } as const;
@@ -175,14 +175,14 @@ test('the bytes are those of the protocol description', () => {
   assert.equal(frameOf(appended), '13000000d2a367c7980301020709060891940700cd03e8c4026869');
 });
 
-test('decoded entries do not keep the payload', () => {
+test('decoded entries do not alias the payload', () => {
   const payload = payloadOf(append([entry(1, 1, 'abc')]));
   const message = decodeMessage(payload) as AppendEntries;
   payload.fill(0);
   assert.equal(Buffer.from(message.entries[0]?.data ?? []).toString(), 'abc');
 });
 
-test('long data is sent from where the log has it, among short, and comes out the same', () => {
+test('large entry data is sent without copying, and round-trips among small entries', () => {
   const lengths = [3, 4_096, 4_097, 2 ** 16 - 1, 2 ** 16, 0, 300_000];
   const entries = lengths.map((length, i) => ({ ...entry(i + 1, 1), data: Buffer.alloc(length, i + 1) }));
   const parts = new MessageEncoder().encode(append(entries));
@@ -193,7 +193,7 @@ test('long data is sent from where the log has it, among short, and comes out th
   assert.deepEqual(decoded.entries, entries);
 });
 
-test('the checksums of entries that came in a frame are right, and that of the last one is known without a look at it', () => {
+test('received entries have correct checksums, and the last one is derived without reading its data', () => {
   for (const lengths of [[4_096], [3, 70_000], [5_000, 300_000], [300_000, 5_000], [5_000, 3]]) {
     const entries = lengths.map((length, i) => ({
       ...entry(i + 1, 1),
@@ -211,7 +211,7 @@ test('the checksums of entries that came in a frame are right, and that of the l
   }
 });
 
-test('the same entries are encoded once for all followers, until the turn is over', () => {
+test('entries are encoded once for all followers, until the cache is cleared', () => {
   const entries = [entry(1, 1, 'a'), entry(2, 1, 'b'), entry(3, 1, 'c')];
   const encoder = new MessageEncoder();
   const [, first] = encoder.encode(append(entries, 2));
@@ -223,7 +223,7 @@ test('the same entries are encoded once for all followers, until the turn is ove
   assert.notEqual(encoder.encode(append(entries, 2))[1], first);
 });
 
-test('other entries are never taken for those that were encoded before', () => {
+test('the encoder cache never returns the encoding of different entries', () => {
   const [a, b, c] = [entry(1, 1, 'a'), entry(2, 1, 'b'), entry(3, 1, 'c')];
   const encoder = new MessageEncoder();
   for (const entries of [
@@ -240,12 +240,12 @@ test('other entries are never taken for those that were encoded before', () => {
   }
 });
 
-test('entries with a gap are a bug of the sender', () => {
+test('encoding entries with an index gap fails an assertion', () => {
   const encoder = new MessageEncoder();
   assert.throws(() => encoder.encode(append([entry(1, 1), entry(3, 1)])), AssertionError);
 });
 
-test('a value of the largest size passes', () => {
+test('a value of the maximum size survives a round trip', () => {
   const data = Buffer.alloc(16 * 1024 * 1024, 7);
   const message = append([{ ...entry(1, 1), data }]);
   const decoded = decodeMessage(payloadOf(message)) as AppendEntries;

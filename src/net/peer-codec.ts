@@ -15,11 +15,11 @@ const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change'];
 const REFUSALS: readonly ForwardRefused['reason'][] = ['not-leader', 'overloaded', 'no-space'];
 
 interface MessageCodec<M> {
-  /** The first field of the message. A number is never given a second meaning. */
+  /** The type number, which is the first field of the message. Numbers are never reused. */
   readonly type: number;
-  /** The fields behind the type number. */
+  /** Returns the fields that follow the type number. */
   readonly fields: (message: M) => unknown[];
-  /** Takes the same fields, in the same order. */
+  /** Reads the same fields in the same order. */
   readonly parse: (fields: PeerFields) => M;
 }
 
@@ -50,16 +50,19 @@ function parseLife(value: unknown): Incarnation | null {
   return life;
 }
 type News = Pick<AppendEntriesResponse, 'syncMs' | 'isWatched'>;
-/** These are the last fields, and absent where a release 1 may hear them. What a disk took is sent in whole microseconds. */
+/**
+ * Optional trailing fields, omitted if a release 1 server may receive them. The sync duration is sent in
+ * whole microseconds.
+ */
 const newsFields = ({ syncMs, isWatched = false }: News): unknown[] =>
   syncMs === undefined ? [] : [Math.round(syncMs * 1_000), ...(isWatched ? [true] : [])];
 const parseNews = (f: PeerFields): News =>
   f.hasMore ? { syncMs: f.uint() / 1_000, isWatched: f.hasMore && f.bool() } : {};
 
-/** Characters of what a view service waits for, and of what a disk says. */
+/** The maximum length of a view service's waiting reason and of a disk error message. */
 const REASON_CHARS_MAX = 1_000;
 
-/** One line a field: `docs/internals/peer-protocol.md` describes them. */
+/** The codec of each message type. `docs/internals/peer-protocol.md` describes the fields. */
 const codecs: Codecs = {
   RequestVote: {
     type: 1,
@@ -85,7 +88,7 @@ const codecs: Codecs = {
   },
   AppendEntries: {
     type: 3,
-    // The entries come behind these, encoded apart: see MessageEncoder.
+    // The entries follow these fields and are encoded separately (see `MessageEncoder`).
     fields: (m) => [...envelope(m), m.prevLogIndex, m.prevLogTerm, m.leaderCommit],
     parse: parseAppendEntries,
   },
@@ -213,7 +216,7 @@ const codecs: Codecs = {
   },
   Prepare: {
     type: 32,
-    // The operations come behind these, encoded apart, as the entries of AppendEntries.
+    // The operations follow these fields and are encoded separately, like the entries of AppendEntries.
     fields: (m) => [...viewEnvelope(m), m.prevIndex, m.prevView, m.committed],
     parse: parsePrepare,
   },
@@ -322,36 +325,36 @@ const codecs: Codecs = {
 
 const parsers = new Map<number, (fields: PeerFields) => PeerMessage>();
 for (const { type, parse } of Object.values(codecs)) {
-  assert(!parsers.has(type), 'type numbers are given once');
+  assert(!parsers.has(type), 'type numbers are unique');
   parsers.set(type, parse);
 }
 
 /**
- * Decodes the payload of a frame. Throws `PROTOCOL` on anything but exactly one message. The data of snapshots aliases
- * the payload.
+ * Decodes the payload of a frame. Throws `PROTOCOL` unless it contains exactly one message. Snapshot data
+ * aliases the payload.
  */
 export function decodeMessage(payload: Buffer): PeerMessage {
   const fields = new PeerFields(unpack(payload), 'message');
   const type = fields.uint();
   const parse = parsers.get(type);
-  if (parse === undefined) throw protocolError(`a message of the unknown type ${type}`);
+  if (parse === undefined) throw protocolError(`unknown message type ${type}`);
   const message = parse(fields);
   fields.end();
   const last = 'entries' in message ? message.entries.at(-1) : undefined;
-  // The log wants its checksum next.
+  // The log will need this entry's checksum, which is cheap to derive from the frame's.
   if (last !== undefined) deriveChecksum(payload, last.data);
   return message;
 }
 
 /**
- * Encodes messages into frames. A leader sends the same entries to every follower: their encoded form is kept until
- * `forget`, so that each further follower costs no more than the head of its message.
+ * Encodes messages into frames. A leader sends the same entries to every follower, so their encoding is
+ * cached until `forget`. Each additional follower then costs only a message header.
  */
 export class MessageEncoder {
-  /** By the last entry, which together with the first tells the same piece of the same log. */
+  /** Keyed by the last entry, which together with the first identifies a slice of the log. */
   readonly #tails = new Map<Entry, { readonly first: Entry; readonly tail: FrameTail }>();
 
-  /** The frame in parts, which are sent one right after the other and not changed any more. */
+  /** Returns the parts of the frame, which must be sent consecutively and not modified. */
   encode(message: PeerMessage): readonly Buffer[] {
     if (message.type === 'AppendEntries') {
       const { type, fields } = codecs.AppendEntries;
@@ -367,7 +370,7 @@ export class MessageEncoder {
     return [frame];
   }
 
-  /** To be called when the messages of one turn are through. */
+  /** Clears the cache. Call this after sending the messages of an event-loop iteration. */
   forget(): void {
     this.#tails.clear();
   }
@@ -396,10 +399,10 @@ export class MessageEncoder {
   }
 }
 
-/** Data of more bytes is not copied: it is sent from where the log has it. */
+/** Larger entry data is not copied, but sent directly from the log's buffer. */
 const COPIED_BYTES_MAX = 4_096;
 
-/** An array of entries. */
+/** Encodes entries as a MessagePack array. */
 function packEntries(entries: readonly Entry[]): FrameTail {
   const tail = new FrameTail();
   if (entries.every(({ data }) => data.length <= COPIED_BYTES_MAX))
@@ -417,7 +420,9 @@ function packEntries(entries: readonly Entry[]): FrameTail {
   return tail;
 }
 
-/** An entry without its index, as entries follow `prevLogIndex` without a gap; its data stands last. */
+/**
+ * The fields of an entry, with the data last. The index is omitted because entries follow `prevLogIndex` without gaps.
+ */
 const rowOf = ({ term, type, stampMs, data }: Entry): unknown[] => [
   term,
   ENTRY_TYPES.indexOf(type),
@@ -432,7 +437,7 @@ function parseAppendEntries(f: PeerFields): AppendEntries {
   const leaderCommit = f.uint();
   const entries = parseEntries(f.list(), prevLogIndex, prevLogTerm);
   const lastTerm = entries.at(-1)?.term ?? prevLogTerm;
-  if (lastTerm > term) throw protocolError('entries of a later term than their leader');
+  if (lastTerm > term) throw protocolError("entries have a later term than their leader's");
   return { type: 'AppendEntries', from, to, term, prevLogIndex, prevLogTerm, entries, leaderCommit };
 }
 
@@ -443,22 +448,25 @@ function parsePrepare(f: PeerFields): Prepare {
   const committed = f.uint();
   const entries = parseEntries(f.list(), prevIndex, prevView);
   if ((entries.at(-1)?.term ?? prevView) > view)
-    throw protocolError('operations of a later view than their primary');
+    throw protocolError("operations have a later view than their primary's");
   return { type: 'Prepare', from, to, view, prevIndex, prevView, entries, committed };
 }
 
 const slabs = new Slabs();
 
-/** A frame of more bytes has memory of its own, which goes back to the system as a whole. */
+/** A larger frame has its own allocation, which is returned to the operating system as a whole. */
 const SMALL_FRAME_BYTES_MAX = 256 * 1024;
 
-/** Data for the log, where it stays for long: what else came with it does not, unless nearly all of it is such data. */
+/**
+ * Copies entry data out of a small frame, so that the log does not pin the whole buffer. A large frame is
+ * nearly all entry data and is not copied.
+ */
 const kept = (data: Uint8Array): Uint8Array =>
   data.buffer.byteLength > SMALL_FRAME_BYTES_MAX ? data : slabs.copy(data);
 
 function parseEntries(rows: readonly unknown[], prevLogIndex: number, prevLogTerm: number): Entry[] {
   if (prevLogIndex + rows.length > Number.MAX_SAFE_INTEGER)
-    throw protocolError('entries past the last index');
+    throw protocolError('entry index exceeds the maximum');
   let lastTerm = prevLogTerm;
   return rows.map((row, i) => {
     const f = new PeerFields(row, 'entry');
@@ -468,7 +476,7 @@ function parseEntries(rows: readonly unknown[], prevLogIndex: number, prevLogTer
     const data = kept(f.bytes());
     const entry: Entry = { index: prevLogIndex + 1 + i, term, type, stampMs, data };
     f.end();
-    if (term < lastTerm) throw protocolError('entries whose terms fall');
+    if (term < lastTerm) throw protocolError('entry terms decrease');
     lastTerm = term;
     return entry;
   });
@@ -476,7 +484,7 @@ function parseEntries(rows: readonly unknown[], prevLogIndex: number, prevLogTer
 
 function assertContiguous(prevIndex: number, entries: readonly Entry[]): void {
   for (let i = 0; i < entries.length; i++) {
-    assert(entries[i]?.index === prevIndex + 1 + i, 'the entries of a message follow one another');
+    assert(entries[i]?.index === prevIndex + 1 + i, 'the entries of a message are contiguous');
   }
 }
 

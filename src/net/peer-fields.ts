@@ -1,10 +1,10 @@
 import { Fields } from '../base/fields.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';
 
-/** Member ids take four bytes where they are stored. */
+/** Member ids are stored in four bytes. */
 const MEMBER_MAX = 2 ** 32 - 1;
 
-/** The fields of what servers tell each other. */
+/** Reads and validates the fields of a peer message. */
 export class PeerFields extends Fields {
   member(): MemberId {
     const value = this.uint();
@@ -12,7 +12,7 @@ export class PeerFields extends Fields {
     return value;
   }
 
-  /** Member ids in rising order, without repeats. */
+  /** Reads a strictly ascending list of member ids. */
   members(): MemberId[] {
     const list = this.list();
     const fields = new PeerFields(list, this.what);

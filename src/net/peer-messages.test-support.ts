@@ -9,16 +9,16 @@ const uint = fc.oneof(
 );
 const member = fc.nat(2 ** 32 - 1);
 const bool = fc.boolean();
-/** Whole microseconds. */
+/** A sync duration, which is encoded in whole microseconds. */
 const syncMs = fc.nat().map((us) => us / 1_000);
 const bytes = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
 const members = fc.uniqueArray(member, { maxLength: 5 }).map((list) => list.toSorted((a, b) => a - b));
-/** Records with the prototype that literals have. */
+/** Generates records with the ordinary object prototype. */
 const plain = <T>(fields: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> =>
   fc.record(fields, { noNullPrototype: true });
 const envelope = { from: member, to: member, term: uint };
 
-/** Entries that follow one another, of terms that do not fall and do not pass the leader's. */
+/** Generates contiguous entries whose terms never decrease or exceed the leader's. */
 const appendEntries: fc.Arbitrary<AppendEntries> = fc
   .record({
     from: member,
@@ -50,7 +50,7 @@ const viewEnvelope = { from: member, to: member, view: uint };
 const life = { folder: fc.constantFrom('0123456789abcdef', 'ffffffffffffffff'), boot: uint };
 const maybeLife = fc.option(plain({ server: member, ...life }));
 
-/** As an AppendEntries, under the names of the other engine. */
+/** The primary/backup equivalent of AppendEntries. */
 const prepare: fc.Arbitrary<PeerMessage> = appendEntries.map(
   ({ from, to, term, prevLogIndex, prevLogTerm, entries, leaderCommit }) => ({
     type: 'Prepare',
@@ -72,7 +72,7 @@ const of = <M extends PeerMessage>(
 
 type Of<T extends PeerMessage['type']> = Extract<PeerMessage, { readonly type: T }>;
 
-/** Every message there is; the type checker asks for a new one here. */
+/** A generator for every message type. The type checker requires one for each new type. */
 const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
   AppendEntries: appendEntries,
   RequestVote: of<Of<'RequestVote'>>('RequestVote', {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { SendQueue } from './tcp-frame-sender.ts';
 
-test('bytes come out as they went in, whatever the sizes', () => {
+test('the queue preserves its bytes for any push and take sizes', () => {
   const pushes = fc.array(fc.oneof(fc.nat(50), fc.nat(20_000)), { maxLength: 30 });
   fc.assert(
     fc.property(pushes, fc.array(fc.integer({ min: 1, max: 30_000 }), { minLength: 1 }), (sizes, rooms) => {
@@ -38,7 +38,7 @@ test('small buffers are joined into one, large ones are not copied', () => {
   assert.equal(pieces[1]?.buffer, large.buffer);
 });
 
-test('an empty queue, and no room, give nothing', () => {
+test('take returns nothing for an empty queue or a limit of zero', () => {
   const queue = new SendQueue();
   assert.deepEqual(queue.take(100), []);
   queue.push(Buffer.of(1));

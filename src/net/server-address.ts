@@ -1,15 +1,15 @@
-/** Where a server is, as others reach it, and all ports that it has. */
+/** The host at which others reach a server, and all of its ports. */
 export interface ServerEndpoints {
   readonly host: string;
-  /** For the other servers and the command line. */
+  /** The peer port, used by other servers and the CLI. */
   readonly logPort: number;
-  /** For clients, each as `<dialect or protocol>:<port>`: the ClientPort first. */
+  /** The client ports, each as `<dialect or protocol>:<port>`, with the ClientPort first. */
   readonly clients: readonly string[];
 }
 
-/** What a server says of its own place when it introduces itself. */
+/** The endpoints that a server advertises in its handshake. */
 export interface OwnAddress extends ServerEndpoints {
-  /** Its cluster goes by the places in the replicated state, and no longer by those of each server's configuration. */
+  /** Whether the cluster uses the addresses in its replicated state instead of those in each server's configuration. */
   readonly isReplicated: boolean;
 }
 
@@ -24,7 +24,10 @@ const PORT_MAX = 65_535;
 const isPort = (port: unknown): boolean =>
   Number.isInteger(port) && (port as number) > 0 && (port as number) <= PORT_MAX;
 
-/** Whether this can be the place of a server. What it speaks at its ports may be newer than this program. */
+/**
+ * Whether a value is a valid `ServerEndpoints`. Unknown protocol names are allowed, because the server may be
+ * newer than this build.
+ */
 export function isPlace(value: unknown): value is ServerEndpoints {
   if (typeof value !== 'object' || value === null) return false;
   const { host, logPort, clients } = value as Partial<Record<keyof ServerEndpoints, unknown>>;
@@ -41,8 +44,8 @@ export function isPlace(value: unknown): value is ServerEndpoints {
   );
 }
 
-/** The port of one for clients. */
+/** Returns the port number of a `<protocol>:<port>` string. */
 export const portOf = (client: string): number => Number(client.slice(client.indexOf(':') + 1));
 
-/** Whether only programs of the same machine can find a server by this name. */
+/** Whether the host is a loopback name or address, reachable only from the same machine. */
 export const isLoopback = (host: string): boolean => /^(?:(?:.*\.)?localhost|127\.[\d.]+|::1)$/i.test(host);

@@ -8,7 +8,7 @@ import { channelOf } from './transport.ts';
 
 const ENTRIES = 200;
 const ENTRY_BYTES = 1_000;
-/** One entry takes longer than a heartbeat interval. */
+/** At this rate, one entry takes longer than a heartbeat interval. */
 const BYTES_A_TICK = 250;
 const TICKS = (ENTRIES * ENTRY_BYTES) / BYTES_A_TICK;
 
@@ -17,7 +17,7 @@ const bytesOf = (message: Message | ServerMessage): number =>
     ? message.entries.reduce((sum, { data }) => sum + data.length, 0)
     : 0;
 
-/** The channel for entries to one server. Messages leave it in their order, as soon as their bytes have passed. */
+/** A bandwidth-limited bulk channel to one server. It delivers messages in order as their bytes get through. */
 class SlowChannel<M extends Message | ServerMessage> {
   readonly #to: number;
   #underWay: M[] = [];
@@ -28,7 +28,7 @@ class SlowChannel<M extends Message | ServerMessage> {
     this.#to = to;
   }
 
-  /** Whether the message goes this way. */
+  /** Queues the message if it belongs on this channel, and returns whether it does. */
   takes(message: M): boolean {
     if (message.to !== this.#to || channelOf(message) !== 'bulk') return false;
     this.#underWay.push(message);
@@ -48,13 +48,13 @@ class SlowChannel<M extends Message | ServerMessage> {
     }
   }
 
-  /** Everything that is under way is lost. */
+  /** Drops all messages in flight. */
   cut(): void {
     this.#underWay = [];
   }
 }
 
-test('a follower behind a slow connection is sent what it lacks once', () => {
+test('a follower on a slow connection receives each missing entry only once', () => {
   const cluster = new Cluster({ voters: [1, 2, 3] });
   cluster.elect(1);
   cluster.isolate(3);
@@ -73,7 +73,7 @@ test('a follower behind a slow connection is sent what it lacks once', () => {
   assert.equal(channel.sentBytes, ENTRIES * ENTRY_BYTES);
 });
 
-/** A primary with many operations, whose backup has none of them and is behind a slow connection. */
+/** Creates a primary with many operations, and an empty backup on a slow connection. */
 function slowBackup(): { cluster: TestServers; channel: SlowChannel<ServerMessage>; tick: () => void } {
   const cluster = new TestServers(1, 2);
   cluster.drops = ({ to }) => to === 2;
@@ -92,7 +92,7 @@ function slowBackup(): { cluster: TestServers; channel: SlowChannel<ServerMessag
   return { cluster, channel, tick };
 }
 
-test('a backup behind a slow connection is sent what it lacks once', () => {
+test('a backup on a slow connection receives each missing operation only once', () => {
   const { cluster, channel, tick } = slowBackup();
   for (let ticks = 0; cluster.at(1).core.sync !== 'in-sync'; ticks++) {
     assert.ok(ticks < 2 * TICKS, `${cluster.at(2).core.lastIndex} operations have arrived`);
@@ -101,7 +101,7 @@ test('a backup behind a slow connection is sent what it lacks once', () => {
   assert.equal(channel.sentBytes, ENTRIES * ENTRY_BYTES);
 });
 
-test('a backup is sent again what was lost with a slow connection', () => {
+test('operations lost on a slow connection are resent to the backup', () => {
   const { cluster, channel, tick } = slowBackup();
   for (let ticks = 1; cluster.at(1).core.sync !== 'in-sync'; ticks++) {
     assert.ok(ticks < 2 * TICKS, `${cluster.at(2).core.lastIndex} operations have arrived`);
@@ -110,7 +110,7 @@ test('a backup is sent again what was lost with a slow connection', () => {
   }
 });
 
-test('writes wait for a backup behind a slow connection only once it has nearly caught up', () => {
+test('writes wait for a backup on a slow connection only once it has nearly caught up', () => {
   const { cluster, tick } = slowBackup();
   const { core } = cluster.at(1);
   let waitedTicks = 0;
@@ -123,7 +123,7 @@ test('writes wait for a backup behind a slow connection only once it has nearly 
   assert.ok(waitedTicks <= UNREACHABLE_TICKS, `for ${waitedTicks} ticks`);
 });
 
-test('a burst of writes has none of them wait for a backup that is catching up', () => {
+test('a burst of writes does not make writes wait for a backup that is catching up', () => {
   const { cluster, tick } = slowBackup();
   const { core } = cluster.at(1);
   let waitedTicks = 0;
@@ -137,7 +137,7 @@ test('a burst of writes has none of them wait for a backup that is catching up',
   assert.ok(waitedTicks <= UNREACHABLE_TICKS, `for ${waitedTicks} ticks`);
 });
 
-test('writes that come faster than a backup takes them wait for it in the end', () => {
+test('writes that outpace the backup eventually wait for it', () => {
   const { cluster, tick } = slowBackup();
   const { core } = cluster.at(1);
   for (let ticks = 0; core.sync !== 'in-sync'; ticks++) {

@@ -28,7 +28,7 @@ export interface AcceptorOptions {
   readonly onAdmin: OnAdmin | null;
   readonly onException: OnException;
   readonly secret: ClusterSecret | null;
-  /** A server introduced itself and was admitted: it is up. */
+  /** Called when a server has completed the handshake, which shows that it is up. */
   readonly onPeer: (serverId: number) => void;
 }
 
@@ -38,50 +38,55 @@ interface Guest {
   /** For the handshake and for administrative requests. Messages of a peer go to the replica, and are not guarded. */
   readonly guard: Guard;
   onFrame: (payload: Buffer) => void;
-  /** Who it turned out to be; null until it has introduced itself. */
+  /** Describes the remote side in log messages. Null until it has sent a hello. */
   name: string | null;
-  /** Of a peer. */
+  /** The peer's member id, or `NO_MEMBER` if this is not an admitted peer. */
   member: MemberId;
-  /** Of the protocol, in which it is answered. */
+  /** The protocol version to respond in. */
   version: SpokenVersion;
   ticks: number;
 }
 
-/** Else a certificate that lets a client in would make it a server. */
+/** Without this check, any valid client certificate would grant the access of a server. */
 const notMember =
-  'its certificate names the host of no server or monitor of the configuration in its subjectAltName, and only those are welcome here';
+  "the certificate's subjectAltName matches no configured server or monitor host";
 
 const noSecret =
-  'it does not know the cluster secret, and only who does is welcome here: give it the clusterSecretFile of the others';
-const otherSecret = 'its cluster secret is another one: compare the clusterSecretFile of both';
+  'the cluster secret is required: use the same clusterSecretFile as the other servers';
+const otherSecret = 'the cluster secrets differ: compare the clusterSecretFile on both sides';
 
-const theCommandLine = 'the command line';
+const theCommandLine = 'an admin client';
 
 const keyOf = (member: MemberId, channel: Channel): string => `${member} ${channel}`;
 
-/** What others connect to: every connection introduces itself, and is a peer, the command line, or turned away. */
+/**
+ * Accepts connections on the peer port. After its hello, each one is admitted as a peer or an admin client,
+ * or rejected.
+ */
 export class Acceptor {
   readonly #options: AcceptorOptions;
-  /** Not introduced yet, or turned away and about to close; the oldest first. */
+  /** Connections that have not completed the hello, or were rejected and are about to close. Oldest first. */
   readonly #pending = new Set<Guest>();
-  /** Those before that, where TLS is spoken. */
+  /** Sockets that are still in their TLS handshake. */
   readonly #handshakes = new Set<Socket>();
   readonly #admins = new Map<Guest, AdminConversation>();
-  /** By member and channel: while a server moves, it is there twice. */
+  /** Keyed by member and channel, because a server that is being moved has two members at once. */
   readonly #peers = new Map<string, Guest>();
 
   constructor(options: AcceptorOptions) {
     this.#options = options;
   }
 
-  /** A connection that `onSocket` is given when its TLS handshake is over; what comes back is called then. */
+  /**
+   * Tracks a socket during its TLS handshake. Call the returned function when the handshake ends, before `onSocket`.
+   */
   onHandshake(socket: Socket): () => void {
     this.#handshakes.add(socket);
     this.#makeRoom();
     return () => this.#handshakes.delete(socket);
   }
 
-  /** `isMember`: whether it may be one of the configuration, as far as its certificate says. */
+  /** `isMember` is false if the socket's certificate matches no configured host. */
   onSocket(socket: Socket, isMember: boolean): void {
     const guest: Guest = {
       socket: new FramedSocket(socket, netLimits.helloBytesMax, {
@@ -99,12 +104,13 @@ export class Acceptor {
     };
     this.#pending.add(guest);
     this.#makeRoom();
-    if (!isMember) this.#turnAway(guest, 'somebody', 'certificates', notMember);
+    if (!isMember) this.#turnAway(guest, 'a connection', 'certificates', notMember);
   }
 
   /**
-   * An honest guest is through in no time: it is the oldest that only holds a place. First goes who was turned away and
-   * does not hang up, then who has not shown its certificate yet.
+   * Evicts one pending connection if there are too many: first a rejected one that has not closed, then one
+   * that is still in its TLS handshake, then the oldest. A legitimate handshake is quick, so the oldest is
+   * most likely idle.
    */
   #makeRoom(): void {
     if (this.#pending.size + this.#handshakes.size <= netLimits.pendingHandshakesMax) return;
@@ -124,7 +130,7 @@ export class Acceptor {
     for (const conversation of this.#admins.values()) conversation.tick();
   }
 
-  /** Hangs up on a server. */
+  /** Closes all incoming connections from a server. */
   dismiss(serverId: number): void {
     for (const { socket, member } of this.#peers.values())
       if (serverOf(member) === serverId) socket.destroy(null);
@@ -156,11 +162,11 @@ export class Acceptor {
     guest.socket.seal(called, caller);
     guest.onFrame = (proof) => {
       if (proof.length === 0) this.#judge(guest, hello);
-      else guest.socket.destroy(protocolError('no proof, but something else'));
+      else guest.socket.destroy(protocolError('expected an authentication proof'));
     };
   }
 
-  /** Nothing that the hello says is heeded before it is known to come from one who belongs here. */
+  /** Admits or rejects a connection. Authentication comes first: nothing in the hello is trusted before it. */
   #judge(guest: Guest, hello: PeerHello | AdminHello): void {
     const { context, secret } = this.#options;
     const isStranger = secret?.isRequired === true && !guest.socket.isSealed;
@@ -178,7 +184,7 @@ export class Acceptor {
     const { logger, reasons } = this.#options.context;
     guest.name = name;
     const level = reasons.isNews(subject, reason) ? 'warn' : 'debug';
-    logger[level]({ remote: guest.remote }, `refused ${name} that called from ${guest.remote}: ${reason}`);
+    logger[level]({ remote: guest.remote }, `refused ${name} from ${guest.remote}: ${reason}`);
     guest.socket.end(encodeRefusal(reason, guest.version));
   }
 
@@ -186,7 +192,7 @@ export class Acceptor {
     const { context, onPeer } = this.#options;
     const { member } = hello.identity;
     const key = keyOf(member, hello.kind);
-    // The newer connection is the one that the peer uses: the older is what a crash or a cut cable left behind.
+    // The peer uses the newer connection. The older one was left behind by a crash or a network failure.
     this.#peers.get(key)?.socket.destroy(null);
     this.#pending.delete(guest);
     this.#peers.set(key, guest);
@@ -203,9 +209,9 @@ export class Acceptor {
   #admitAdmin(guest: Guest): void {
     const { context, onAdmin } = this.#options;
     if (onAdmin === null)
-      return this.#turnAway(guest, theCommandLine, 'admin', 'this server takes no requests here');
+      return this.#turnAway(guest, theCommandLine, 'admin', 'this server does not accept admin requests');
     if (this.#admins.size >= netLimits.adminConnectionsMax) {
-      return this.#turnAway(guest, theCommandLine, 'admin', 'too many requests at once: try again');
+      return this.#turnAway(guest, theCommandLine, 'admin', 'too many concurrent requests: try again');
     }
     const conversation = new AdminConversation(context, guest.socket, onAdmin, guest.remote, guest.guard);
     this.#pending.delete(guest);
@@ -221,8 +227,8 @@ export class Acceptor {
     this.#admins.delete(guest);
     for (const [key, peer] of this.#peers) if (peer === guest) this.#peers.delete(key);
     const { counters, logger, reasons } = this.#options.context;
-    const name = guest.name ?? 'a stranger';
-    const reason = error?.message ?? 'it ended';
+    const name = guest.name ?? 'an unidentified peer';
+    const reason = error?.message ?? 'end of stream';
     if (guest.name === null) counters.strangers++;
     const isFault = error instanceof KvraftError && error.code === 'PROTOCOL' && guest.name !== null;
     if (isFault) counters.protocolErrors++;

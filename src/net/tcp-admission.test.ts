@@ -25,14 +25,14 @@ const options = { timeout: 20_000 };
 
 const frameOf = (message: PeerMessage): Buffer => Buffer.concat(new MessageEncoder().encode(message));
 
-/** The kind of answer that a raw peer was given, or why it was refused. */
+/** Returns the refusal reason that a raw peer received, or else the kind of the response. */
 function answerTo(peer: RawPeer): string {
   assert.ok(peer.payloads[0] !== undefined, 'there was an answer');
   const answer = decodeAnswer(peer.payloads[0]);
   return answer.kind === 'refused' ? answer.reason : answer.kind;
 }
 
-test('who calls in the first version of the protocol is answered in it', options, async (t) => {
+test('a hello in the first protocol version is answered in that version', options, async (t) => {
   const server = await startServer(t, { serverId: 0, clock: new ManualClock() });
   const caller = await listenRaw(t, () => undefined);
   server.transport.setPeers(new Map([[1, [caller.address]]]));
@@ -48,7 +48,7 @@ test('who calls in the first version of the protocol is answered in it', options
   ]);
 });
 
-test('a refusal is told on both sides once, however often it is tried again', options, async (t) => {
+test('each side warns about a refusal only once, regardless of retries', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   const b = await startServer(t, { serverId: 1, clock });
@@ -59,18 +59,18 @@ test('a refusal is told on both sides once, however often it is tried again', op
   for (let attempt = 1; attempt <= 6; attempt++) {
     await until(() => attempts() >= 2 * attempt && b.log.length > 0);
     await until(
-      () => a.log.filter(({ text }) => text.includes('it refuses this server')).length >= 2 * attempt,
+      () => a.log.filter(({ text }) => text.includes('rejected this server')).length >= 2 * attempt,
     );
     clock.advance(2_000);
   }
   const { port } = b.address;
   assert.deepEqual(a.warnings, [
-    `servers do not talk with one another: server 1 at 127.0.0.1:${port}: ` +
-      `it refuses this server: it belongs to cluster ${CLUSTER}`,
+    `peer handshake failed: server 1 at 127.0.0.1:${port}: ` +
+      `the peer rejected this server: it belongs to cluster ${CLUSTER}`,
   ]);
   assert.deepEqual(
     b.warnings.filter((text) => text.startsWith('refused')),
-    [`refused server 0 that called from 127.0.0.1: it belongs to cluster ${CLUSTER}`],
+    [`refused server 0 from 127.0.0.1: it belongs to cluster ${CLUSTER}`],
   );
   assert.deepEqual([a.connections, a.transport.connected(1)], [[], false]);
 
@@ -79,7 +79,7 @@ test('a refusal is told on both sides once, however often it is tried again', op
   await until(() => a.connections.length === 1);
 });
 
-test('another reason is told, too', options, async (t) => {
+test('a refusal with a new reason is logged again', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   const b = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
@@ -92,59 +92,59 @@ test('another reason is told, too', options, async (t) => {
   assert.match(a.warnings[1] ?? '', /another reason$/);
 });
 
-test('the caller refuses, too', options, async (t) => {
+test('the dialing side can also reject a peer', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   a.refuses = () => 'not that one';
   const b = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
   a.transport.setPeers(new Map([[1, [b.address]]]));
-  await until(() => a.warnings.some((text) => text.includes('servers do not talk')));
+  await until(() => a.warnings.some((text) => text.includes('peer handshake failed')));
   assert.equal(a.transport.connected(1), false);
   assert.deepEqual(a.connections, []);
 });
 
-test('a server under the address of another one is found out', options, async (t) => {
+test('a server that is dialed under the id of another server refuses the connection', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   const c = await startServer(t, { serverId: 2, clock }, [[0, a.address]]);
   a.transport.setPeers(new Map([[1, [c.address]]]));
   const told =
-    /it refuses this server: server 0 called this one as server 1, but it is server 2: check the addresses/;
+    /rejected this server: server 0 dialed server 1, but reached server 2: check the addresses/;
   await until(() => a.warnings.some((text) => told.test(text)));
 });
 
-test('who answers under the address of another one is not talked with', options, async (t) => {
+test('the dialer rejects a response from the wrong server', options, async (t) => {
   const clock = new ManualClock();
   const impostor = await listenRaw(t, (guest) => guest.socket.write(encodeWelcome(identityOf(2))));
   const a = await startServer(t, { serverId: 0, clock }, [[1, impostor.address]]);
   await until(() => a.warnings.length === 1);
-  assert.match(a.warnings[0] ?? '', /server 2 answered where server 1 was called/);
+  assert.match(a.warnings[0] ?? '', /dialed server 1, but server 2 responded/);
   assert.deepEqual(a.connections, []);
 });
 
 test('a server that is not in the configuration is refused', options, async (t) => {
   const a = await startServer(t, { serverId: 0, clock: new ManualClock() });
   const stranger = await RawPeer.greet(t, a, identityOf(5));
-  assert.match(answerTo(stranger), /server 0 expects no server 5/);
+  assert.match(answerTo(stranger), /server 0 does not know server 5/);
   await until(() => stranger.closed);
   assert.equal(a.warnings.length, 1);
 });
 
-test('another version of the protocol is refused in words', options, async (t) => {
+test('an unsupported protocol version is refused with an explanation', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   const peer = await RawPeer.dial(t, a.address);
   peer.socket.write(packFrame([MAGIC, 7, 'control', 'whatever comes then']));
   await until(() => peer.closed);
-  assert.match(answerTo(peer), /speaks version 7 .* this one versions 2 to 3: run the same version/);
+  assert.match(answerTo(peer), /uses protocol version 7, but only versions 2 to 3 are supported: run the same version/);
 
   const newer = await listenRaw(t, (guest) => guest.socket.write(packFrame([MAGIC, 7, 'hi'])));
   const b = await startServer(t, { serverId: 1, clock }, [[0, newer.address]]);
   await until(() => b.warnings.length === 1);
-  assert.match(b.warnings[0] ?? '', /speaks version 7/);
+  assert.match(b.warnings[0] ?? '', /uses protocol version 7/);
 });
 
-test('a message that carries another name than its connection ends it', options, async (t) => {
+test('a message whose sender or recipient does not match its connection closes the connection', options, async (t) => {
   const clock = new ManualClock();
   const [a, b] = (await startServers(t, clock, 2)) as [TestServer, TestServer];
   for (const forged of [heartbeat(7, a.member), heartbeat(b.member, 7), append(7, a.member, 1)]) {
@@ -174,7 +174,7 @@ test('a newer connection of the same server and channel replaces the older one',
   assert.deepEqual(orderOf(a, 1, 'Heartbeat'), [2]);
 });
 
-test('a server that is removed is hung up on', options, async (t) => {
+test('a removed server is disconnected', options, async (t) => {
   const clock = new ManualClock();
   const [a, b] = (await startServers(t, clock, 2)) as [TestServer, TestServer];
   const peer = await RawPeer.greet(t, a, b.identity());
@@ -182,7 +182,7 @@ test('a server that is removed is hung up on', options, async (t) => {
   await until(() => peer.closed);
 });
 
-test('nobody is let in before the transport is started', options, async (t) => {
+test('no connection is accepted before the transport starts', options, async (t) => {
   const clock = new ManualClock();
   const a = new TestServer({ serverId: 0, clock });
   t.after(() => a.close());
@@ -198,7 +198,7 @@ test('nobody is let in before the transport is started', options, async (t) => {
   assert.equal(answerTo(await RawPeer.greet(t, a, identityOf(1))), 'welcome');
 });
 
-test('a server that never answers a hello is called again', options, async (t) => {
+test('a server that never answers a hello is redialed', options, async (t) => {
   const clock = new ManualClock();
   const hellos: number[] = [];
   const mute = await listenRaw(t, (guest) =>
@@ -209,7 +209,7 @@ test('a server that never answers a hello is called again', options, async (t) =
   assert.ok(hellos.every((bytes) => bytes > FRAME_HEADER_BYTES));
   clock.advance(6_000);
   await until(() => mute.guests.every(({ closed }) => closed));
-  await until(() => a.log.some(({ level, text }) => level === 'info' && text.includes('it does not answer')));
+  await until(() => a.log.some(({ level, text }) => level === 'info' && text.includes('timed out')));
   clock.advance(2_000);
   await until(() => hellos.length === 4);
   assert.equal(standing(a), 0);

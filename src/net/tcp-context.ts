@@ -6,19 +6,19 @@ import type { ReasonLog } from '../base/reason-log.ts';
 import type { Address } from './tcp-sockets.ts';
 import type { TransportHandler } from './transport.ts';
 
-/** What happened so far, for metrics. */
+/** Cumulative counters for metrics. */
 export interface TransportCounters {
   bytesSent: number;
   bytesReceived: number;
   messagesSent: number;
   messagesReceived: number;
-  /** Dropped because no connection to the member stands. */
+  /** Messages dropped because the member is not connected. */
   messagesDroppedUnconnected: number;
-  /** Dropped because too much waits to be sent already. */
+  /** Messages dropped because the send queue is full. */
   messagesDroppedFull: number;
-  /** Accepted connections that were closed because they did not introduce themselves as a kvraft. */
+  /** Incoming connections that closed without a valid kvraft hello. */
   strangers: number;
-  /** Connections of peers that were closed because of what they sent. */
+  /** Peer connections closed because of a protocol error. */
   protocolErrors: number;
 }
 
@@ -33,7 +33,7 @@ export const newCounters = (): TransportCounters => ({
   protocolErrors: 0,
 });
 
-/** What the parts of a transport share. */
+/** The dependencies shared by the parts of a transport. */
 export interface TcpContext {
   readonly clock: Clock;
   readonly prng: Prng;
@@ -41,8 +41,8 @@ export interface TcpContext {
   readonly reasons: ReasonLog;
   readonly counters: TransportCounters;
   readonly handler: TransportHandler;
-  /** Makes a socket that is connecting. */
+  /** Starts connecting and returns the socket. */
   readonly dial: (address: Address) => Socket;
-  /** Whether the configuration names that server. */
+  /** Whether the server id is in the configuration. */
   readonly knows: (serverId: number) => boolean;
 }

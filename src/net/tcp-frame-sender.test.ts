@@ -7,11 +7,11 @@ import { FrameSender, type SenderSocket } from './tcp-frame-sender.ts';
 
 const MIB = 1024 * 1024;
 
-/** A socket that takes bytes when told to. */
+/** A socket whose writes complete only when the test says so. */
 class FakeSocket implements SenderSocket {
   readonly writes: Buffer[][] = [];
   readonly #dones: (() => void)[] = [];
-  /** What it was destroyed for. */
+  /** The message of the error that the socket was destroyed with. */
   fault = '';
 
   sealed(frame: readonly Buffer[]): readonly Buffer[] {
@@ -27,7 +27,7 @@ class FakeSocket implements SenderSocket {
     this.fault = error?.message ?? 'nothing';
   }
 
-  /** The system takes the oldest write. */
+  /** Completes the oldest write. */
   take(): void {
     this.#dones.shift()?.();
   }
@@ -48,7 +48,7 @@ const ticks = (sender: FrameSender, count: number): void => {
 
 const answer = EMPTY_FRAME.subarray(FRAME_HEADER_BYTES);
 
-test('what is queued in one turn leaves in one write', () => {
+test('frames queued in one event-loop iteration are sent in one write', () => {
   const { socket, sender } = makeSender();
   for (let i = 0; i < 100; i++) sender.push([Buffer.of(i)]);
   assert.equal(socket.writes.length, 0);
@@ -57,7 +57,7 @@ test('what is queued in one turn leaves in one write', () => {
   assert.deepEqual(socket.writes[0], [Buffer.from(Array.from({ length: 100 }, (_, i) => i))]);
 });
 
-test('a socket is never given more than it may hold, and the rest as the system takes it', () => {
+test('the socket buffer limit is respected, and the rest is written as writes complete', () => {
   const { socket, sender } = makeSender();
   const bytes = 3 * MIB + 17;
   sender.push([Buffer.alloc(bytes)]);
@@ -72,7 +72,7 @@ test('a socket is never given more than it may hold, and the rest as the system 
   assert.equal(sender.unsentBytes, 0);
 });
 
-test('a full queue has no room until it is sent', () => {
+test('a full queue has no capacity until it drains', () => {
   const { socket, sender } = makeSender();
   sender.push([Buffer.alloc(netLimits.socketBytesMax)]);
   sender.send();
@@ -84,7 +84,7 @@ test('a full queue has no room until it is sent', () => {
   assert.equal(sender.hasCapacity, true);
 });
 
-test('a sign of life is asked for once a second, again when it came and something was sent', () => {
+test('a busy connection sends a heartbeat each second, but only after the previous reply', () => {
   const { socket, sender } = makeSender();
   sender.tick();
   assert.deepEqual(socket.writes, [[EMPTY_FRAME]]);
@@ -96,7 +96,7 @@ test('a sign of life is asked for once a second, again when it came and somethin
   assert.equal(socket.writes.length, 2);
 });
 
-test('where hardly anything is sent, a sign of life is asked for every five seconds', () => {
+test('a nearly idle connection sends a heartbeat every five seconds', () => {
   const { socket, sender } = makeSender();
   let asked = 0;
   for (let second = 0; second < 50; second++) {
@@ -110,7 +110,7 @@ test('where hardly anything is sent, a sign of life is asked for every five seco
   assert.equal(asked, 10);
 });
 
-test('a connection without a sign of life is given up, though the system still takes bytes', () => {
+test('a connection without heartbeat replies is closed, even if writes still complete', () => {
   const { socket, sender } = makeSender();
   sender.tick();
   for (let i = 0; i < netLimits.silentTicksMax; i++) {
@@ -121,10 +121,10 @@ test('a connection without a sign of life is given up, though the system still t
   }
   assert.equal(socket.fault, '');
   sender.tick();
-  assert.match(socket.fault, /nothing gets through/);
+  assert.match(socket.fault, /heartbeat timed out/);
 });
 
-test('a connection that stands for long is not given up', () => {
+test('a long-lived connection stays open while heartbeats are answered', () => {
   const { socket, sender } = makeSender();
   for (let i = 0; i < 1_000; i++) {
     ticks(sender, netLimits.silentTicksMax);
@@ -134,7 +134,7 @@ test('a connection that stands for long is not given up', () => {
   assert.equal(socket.fault, '');
 });
 
-test('a slow connection lives as long as the system takes what stands before the question', () => {
+test('a slow connection stays open while the data ahead of the heartbeat makes progress', () => {
   const { socket, sender } = makeSender();
   sender.push([Buffer.alloc(16 * MIB)]);
   sender.send();
@@ -147,7 +147,7 @@ test('a slow connection lives as long as the system takes what stands before the
   assert.notEqual(socket.fault, '');
 });
 
-test('a connection whose bytes nobody takes is given up', () => {
+test('a connection whose writes never complete is closed', () => {
   const { socket, sender } = makeSender();
   sender.push([Buffer.alloc(16 * MIB)]);
   sender.send();
@@ -155,12 +155,12 @@ test('a connection whose bytes nobody takes is given up', () => {
   assert.notEqual(socket.fault, '');
 });
 
-test('anything but the awaited sign of life ends the connection', () => {
+test('any frame other than an expected heartbeat reply closes the connection', () => {
   const unasked = makeSender();
   unasked.sender.onFrame(answer);
-  assert.match(unasked.socket.fault, /only listens/);
+  assert.match(unasked.socket.fault, /send-only connection/);
   const chatty = makeSender();
   chatty.sender.tick();
   chatty.sender.onFrame(Buffer.of(1));
-  assert.match(chatty.socket.fault, /only listens/);
+  assert.match(chatty.socket.fault, /send-only connection/);
 });

@@ -7,31 +7,34 @@ import { netLimits } from './net-limits.ts';
 import type { TransportCounters } from './tcp-context.ts';
 import type { FramedSocket } from './tcp-framed-socket.ts';
 
-/** Where no more was sent since the last sign of life than servers tell each other at rest, the next one is asked for after so many ticks. */
+/**
+ * A connection that has sent at most `CALM_BYTES_MAX` since the last heartbeat is idle, and sends the next
+ * one only after `CALM_TICKS`.
+ */
 const CALM_TICKS = 5;
 const CALM_BYTES_MAX = 4_096;
 
-/** What a sender needs of its socket. */
+/** The socket methods that a sender uses. */
 export type SenderSocket = Pick<FramedSocket, 'sealed' | 'write' | 'destroy'>;
 
 /**
- * The sending side of a connection that stands: what waits, what the socket has, and whether anything still gets
- * through. All that comes back are the signs of life that it asks for, once a second.
+ * The sending side of an established connection: queues frames, applies backpressure and detects a dead peer.
+ * The only incoming frames are the replies to its heartbeats, which it sends up to once a second.
  */
 export class FrameSender {
   readonly #socket: SenderSocket;
   readonly #queueBytesMax: number;
   readonly #counters: TransportCounters;
   readonly #queue = new SendQueue();
-  /** Bytes handed to the socket, and those of them that the system took, since the beginning. */
+  /** The total bytes written to the socket, and the total accepted by the kernel. */
   #writtenBytes = 0;
   #takenBytes = 0;
-  /** Bytes up to and with the question for a sign of life; null while none is awaited. */
+  /** The stream offset just after the outstanding heartbeat, or null if no reply is expected. */
   #askedAtByte: number | null = null;
-  /** Bytes that the last sign of life has shown to have arrived, and ticks since then. */
+  /** The stream offset that the last heartbeat reply confirmed, and the idle ticks since then. */
   #arrivedBytes = -Infinity;
   #calmTicks = 0;
-  /** Ticks since something last got through. */
+  /** Ticks since the connection last made progress. */
   #silentTicks = 0;
 
   constructor(socket: SenderSocket, channel: Channel, counters: TransportCounters) {
@@ -44,17 +47,17 @@ export class FrameSender {
     return this.#queue.bytes < this.#queueBytesMax;
   }
 
-  /** Bytes that wait here and in the socket. */
+  /** Bytes waiting in the queue and in the socket. */
   get unsentBytes(): number {
     return this.#queue.bytes + this.#writtenBytes - this.#takenBytes;
   }
 
-  /** Queues a frame, in parts; `send` sends it. */
+  /** Queues the parts of a frame until the next `send`. */
   push(parts: readonly Buffer[]): void {
     for (const part of this.#socket.sealed(parts)) this.#queue.push(part);
   }
 
-  /** Hands the socket what waits, as far as the system keeps up. */
+  /** Writes queued bytes to the socket, up to its buffer limit. */
   send(): void {
     for (;;) {
       const room = netLimits.socketBytesMax - (this.#writtenBytes - this.#takenBytes);
@@ -67,7 +70,9 @@ export class FrameSender {
     }
   }
 
-  /** Called once a second: asks for a sign of life, more seldom where nothing is sent, and gives the connection up when there is none for too long. */
+  /**
+   * Called once a second. Sends a heartbeat (less often when idle), and closes the connection if the reply is overdue.
+   */
   tick(): void {
     if (this.#askedAtByte === null) {
       const isCalm = this.#writtenBytes + this.#queue.bytes - this.#arrivedBytes <= CALM_BYTES_MAX;
@@ -77,13 +82,13 @@ export class FrameSender {
       this.#silentTicks = 0;
       this.send();
     } else if (++this.#silentTicks > netLimits.silentTicksMax) {
-      this.#socket.destroy(protocolError('nothing gets through to the server'));
+      this.#socket.destroy(protocolError('heartbeat timed out'));
     }
   }
 
   onFrame(payload: Buffer): void {
     if (payload.length > 0 || this.#askedAtByte === null) {
-      return this.#socket.destroy(protocolError('the server spoke on a connection that it only listens on'));
+      return this.#socket.destroy(protocolError('unexpected frame on a send-only connection'));
     }
     this.#arrivedBytes = this.#askedAtByte;
     this.#calmTicks = 0;
@@ -92,19 +97,20 @@ export class FrameSender {
 
   #onTaken(bytes: number): void {
     this.#takenBytes += bytes;
-    // Once the question is out, only the answer proves anything: the system takes bytes for a dead peer, too.
+    // Once the heartbeat has been written, only its reply counts as progress, because the kernel also accepts
+    // bytes for a dead peer.
     if (this.#askedAtByte !== null && this.#takenBytes < this.#askedAtByte) this.#silentTicks = 0;
     this.send();
   }
 }
 
-/** Buffers up to this size are copied together; a larger one is worth a place of its own in a gathered write. */
+/** Buffers up to this size are concatenated. A larger one is worth its own slot in a vectored write. */
 const JOIN_BYTES_MAX = 4_096;
 
-/** The bytes that wait for one socket. */
+/** The bytes waiting to be written to one socket. */
 export class SendQueue {
   readonly #buffers = new RingQueue<Buffer>();
-  /** Bytes of the first buffer that were taken already. */
+  /** Bytes already removed from the first buffer. */
   #taken = 0;
   #bytes = 0;
 
@@ -117,7 +123,10 @@ export class SendQueue {
     this.#bytes += buffer.length;
   }
 
-  /** Takes up to `bytesMax` bytes off the front, in pieces to be written in one go: small ones joined, large ones cut. */
+  /**
+   * Removes up to `bytesMax` bytes from the front, as chunks for one vectored write. Joins small buffers and
+   * splits large ones.
+   */
   take(bytesMax: number): Buffer[] {
     const pieces: Buffer[] = [];
     let small: Buffer[] = [];

@@ -4,13 +4,13 @@ import { FrameDecoder, type FrameSeal } from '../base/frame.ts';
 import { decoded } from '../base/protocol-error.ts';
 
 export interface FramedSocketEvents {
-  /** The payload of a frame. Its bytes are never reused. */
+  /** Receives the payload of a frame. The buffer is never reused. */
   onFrame(payload: Buffer): void;
-  /** The connection is gone, called once and never inside a method; null where nobody is to blame. */
+  /** Called once, asynchronously, when the connection has closed. `error` is null for a normal close. */
   onClose(error: Error | null): void;
 }
 
-/** A socket that speaks frames. A frame that is none ends it. */
+/** A socket that sends and receives frames. An invalid frame closes it. */
 export class FramedSocket {
   readonly #socket: Socket;
   readonly #decoder: FrameDecoder;
@@ -27,12 +27,12 @@ export class FramedSocket {
     socket.on('close', () => events.onClose(this.#error));
   }
 
-  /** Longest payload that is taken from now on, in bytes. */
+  /** Sets the maximum payload size, in bytes, for later incoming frames. */
   set frameBytesMax(bytes: number) {
     this.#decoder.frameBytesMax = bytes;
   }
 
-  /** Has all further frames of both directions be sealed: what is sent by `own`, what comes by `other`. */
+  /** Authenticates all later frames: outgoing ones with `own`, incoming ones with `other`. */
   seal(own: FrameSeal, other: FrameSeal): void {
     this.#seal = own;
     this.#decoder.seal = other;
@@ -42,7 +42,7 @@ export class FramedSocket {
     return this.#seal !== null;
   }
 
-  /** A frame, in parts, as it is to be written. Frames are written in the order in which they come here. */
+  /** Appends the seal, if any, to the parts of a frame. Frames must be written in the order of these calls. */
   sealed(frame: readonly Buffer[]): readonly Buffer[] {
     return this.#seal === null ? frame : [...frame, this.#seal.next(frame)];
   }
@@ -51,12 +51,15 @@ export class FramedSocket {
     this.write(this.sealed([frame]));
   }
 
-  /** Bytes that the system has not taken yet. */
+  /** Bytes that the kernel has not accepted yet. */
   get unsentBytes(): number {
     return this.#socket.writableLength;
   }
 
-  /** Writes frames that are `sealed`, or pieces of them, in one go; `done` is called once the system has taken them, and not at all if it never does. */
+  /**
+   * Writes `sealed` frames, or chunks of them, in one batch. Calls `done` once the kernel has accepted them,
+   * and never if the write fails.
+   */
   write(buffers: readonly Buffer[], done?: () => void): void {
     const last = buffers.length - 1;
     this.#socket.cork();
@@ -67,7 +70,7 @@ export class FramedSocket {
     this.#socket.uncork();
   }
 
-  /** Says a last thing; the connection closes once it is said. Nothing more is read. */
+  /** Sends a final frame and then closes the connection. Further input is discarded. */
   end(frame: Buffer): void {
     this.#socket.removeAllListeners('data');
     this.#socket.resume();
@@ -75,7 +78,7 @@ export class FramedSocket {
     this.#socket.end();
   }
 
-  /** Closes at once. `error` is the reason that `onClose` is given. */
+  /** Closes the connection immediately, and passes `error` to `onClose`. */
   destroy(error: KvraftError | null): void {
     this.#error ??= error;
     this.#socket.destroy();

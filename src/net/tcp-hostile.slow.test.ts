@@ -25,13 +25,13 @@ const MIB = 1024 * 1024;
 const hello = (target: TestServer): Buffer =>
   encodeHello({ kind: 'control', identity: identityOf(1), expectServer: target.serverId });
 
-/** A server 0 whose peer, server 1, is nobody. */
+/** Starts server 0 with one peer, server 1, that never responds. */
 async function startAlone(t: TestContext, clock = new ManualClock()): Promise<TestServer> {
   const nobody = await listenRaw(t, () => undefined);
   return startServer(t, { serverId: 0, clock }, [[1, nobody.address]]);
 }
 
-/** Whether the server still lets its peer in and takes its messages. */
+/** Asserts that the server still admits its peer and receives its messages. */
 async function assertServes(t: TestContext, server: TestServer): Promise<void> {
   const { member } = identityOf(1);
   const peer = await RawPeer.greet(t, server, identityOf(1), 'bulk');
@@ -42,7 +42,7 @@ async function assertServes(t: TestContext, server: TestServer): Promise<void> {
   assert.equal(server.received.at(-1)?.from, member);
 }
 
-test('what is no hello is closed without a word, and counted', options, async (t) => {
+test('a connection without a valid hello is closed silently and counted', options, async (t) => {
   const server = await startAlone(t);
   const prng = createPrng(4);
   const random = Buffer.from(Array.from({ length: 300 }, () => prng.below(256)));
@@ -66,7 +66,7 @@ test('what is no hello is closed without a word, and counted', options, async (t
   await assertServes(t, server);
 });
 
-test('half a hello is waited for no longer than the handshake may take', options, async (t) => {
+test('a partial hello is dropped after the handshake timeout', options, async (t) => {
   const clock = new ManualClock();
   const server = await startAlone(t, clock);
   const half = await RawPeer.dial(t, server.address);
@@ -81,7 +81,7 @@ test('half a hello is waited for no longer than the handshake may take', options
   assert.equal(server.transport.counters.strangers, 2);
 });
 
-test('a hello byte by byte is one, too', options, async (t) => {
+test('a hello that arrives one byte at a time is accepted', options, async (t) => {
   const server = await startAlone(t);
   const peer = await RawPeer.dial(t, server.address);
   for (const byte of hello(server)) {
@@ -91,7 +91,7 @@ test('a hello byte by byte is one, too', options, async (t) => {
   await until(() => peer.payloads.length === 1);
 });
 
-test('connections that say nothing do not keep a peer out', options, async (t) => {
+test('silent connections do not lock out a peer', options, async (t) => {
   const server = await startAlone(t);
   const silent: RawPeer[] = [];
   for (let i = 0; i < netLimits.pendingHandshakesMax + 10; i++)
@@ -100,11 +100,11 @@ test('connections that say nothing do not keep a peer out', options, async (t) =
   await assertServes(t, server);
   const open = silent.filter(({ closed }) => !closed).length;
   assert.ok(open <= netLimits.pendingHandshakesMax, `${open} are open`);
-  assert.equal(silent[0]?.closed, true, 'the oldest goes first');
+  assert.equal(silent[0]?.closed, true, 'the oldest is closed first');
   assert.equal(silent.at(-1)?.closed, false);
 });
 
-test('garbage from a peer ends that connection only', options, async (t) => {
+test('garbage from a peer closes only that connection', options, async (t) => {
   const server = await startAlone(t);
   const damaged = packFrame([16, 1, Buffer.of(1)]);
   damaged[damaged.length - 1] = 9;
@@ -115,11 +115,11 @@ test('garbage from a peer ends that connection only', options, async (t) => {
     await until(() => peer.closed);
   }
   assert.equal(server.transport.counters.protocolErrors, garbage.length);
-  assert.equal(server.warnings.length, 1, 'a flood of faults is no flood of lines');
+  assert.equal(server.warnings.length, 1, 'repeated errors are logged once');
   await assertServes(t, server);
 });
 
-test('a frame past the limit of its channel is refused by its header', options, async (t) => {
+test('a frame over the limit of its channel is rejected from its header alone', options, async (t) => {
   const server = await startAlone(t);
   for (const [kind, bytesMax] of [
     ['control', netLimits.controlFrameBytesMax],
@@ -134,7 +134,7 @@ test('a frame past the limit of its channel is refused by its header', options, 
   assert.equal(server.transport.counters.protocolErrors, 2);
 });
 
-test('a claimed giant frame takes no memory', options, async (t) => {
+test('announcing a huge frame does not allocate memory for it', options, async (t) => {
   const server = await startAlone(t);
   const before = process.memoryUsage().arrayBuffers;
   const header = Buffer.alloc(FRAME_HEADER_BYTES);
@@ -147,7 +147,7 @@ test('a claimed giant frame takes no memory', options, async (t) => {
   assert.equal(peer.closed, false);
 });
 
-test('a peer that asks for signs of life without reading them is hung up on', options, async (t) => {
+test('a peer that sends heartbeats without reading the replies is disconnected', options, async (t) => {
   const server = await startAlone(t);
   const peer = await RawPeer.greet(t, server, identityOf(1));
   peer.socket.pause();
@@ -159,11 +159,11 @@ test('a peer that asks for signs of life without reading them is hung up on', op
     ask();
     return server.transport.counters.protocolErrors > 0;
   });
-  assert.match(server.warnings[0] ?? '', /server 1 does not read what it asks for/);
+  assert.match(server.warnings[0] ?? '', /server 1 does not read its heartbeat replies/);
 });
 
 test(
-  'a peer that never reads costs the others nothing, and its messages a bounded memory',
+  'a peer that never reads does not affect other peers, and its queue is bounded',
   options,
   async (t) => {
     const clock = new ManualClock();
@@ -195,7 +195,7 @@ test(
     await until(() => b.received.length === 2);
     assert.equal(counters.messagesDroppedFull, dropped);
 
-    // After ten silent seconds it is given up; server 1, which answers in between, is not.
+    // Server 2 is disconnected after ten silent seconds. Server 1 keeps replying and stays connected.
     for (let tick = 0; tick < netLimits.silentTicksMax + 5 && a.disconnections.length === 0; tick++) {
       const received = b.transport.counters.bytesReceived;
       a.send(b.member, heartbeat(a.member, b.member));

@@ -12,8 +12,8 @@ import type { FramedSocket } from './tcp-framed-socket.ts';
 import type { PeerMessage } from './transport.ts';
 
 /**
- * Answers a request of the command line from this address; `respond` may be called later, and only its first call counts. Work that
- * continues later runs through `guard`.
+ * Handles an admin request from the address `from`. `respond` may be called later, and only its first call
+ * counts. Asynchronous work runs through `guard`.
  */
 export type OnAdmin = (
   request: unknown,
@@ -22,7 +22,7 @@ export type OnAdmin = (
   guard: Guard,
 ) => void;
 
-/** A peer that was admitted: delivers its messages and answers its questions for a sign of life. */
+/** The connection of an admitted peer. Delivers its messages and replies to its heartbeats. */
 export class PeerConversation {
   readonly #context: TcpContext;
   readonly #socket: FramedSocket;
@@ -60,14 +60,14 @@ export class PeerConversation {
   #sendHeartbeats(): void {
     if (this.#socket.unsentBytes > netLimits.unreadAnswerBytesMax) {
       return this.#socket.destroy(
-        protocolError(`server ${serverOf(this.#peer)} does not read what it asks for`),
+        protocolError(`server ${serverOf(this.#peer)} does not read its heartbeat replies`),
       );
     }
     this.#socket.send(EMPTY_FRAME);
   }
 }
 
-/** The command line: one request, one response, and the connection ends. */
+/** The connection of an admin client, which closes after one request and one response. */
 export class AdminConversation {
   readonly #context: TcpContext;
   readonly #socket: FramedSocket;
@@ -95,7 +95,7 @@ export class AdminConversation {
 
   /** Called once a second. */
   tick(): void {
-    // How long the work takes is for the client to limit: it hangs up when it has waited enough.
+    // There is no timeout while the request is being handled. The client disconnects when its own timeout expires.
     if (this.#step !== 'working' && ++this.#ticks > netLimits.handshakeTicksMax) this.#socket.destroy(null);
   }
 
@@ -104,7 +104,7 @@ export class AdminConversation {
     this.#step = 'responded';
     const frame = packFrame(value);
     if (frame.length - FRAME_HEADER_BYTES > netLimits.adminResponseBytesMax) {
-      this.#context.logger.error({ bytes: frame.length }, 'a response to the command line is too large');
+      this.#context.logger.error({ bytes: frame.length }, 'admin response is too large');
       return this.#socket.destroy(null);
     }
     this.#socket.end(frame);

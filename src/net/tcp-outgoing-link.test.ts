@@ -15,7 +15,7 @@ import { holdLookups, identityOf, listenRaw, ManualClock, until } from './transp
 
 const options = { timeout: 20_000 };
 
-/** A link to server 1 whose calls are made, or only seem to be, by the given function. */
+/** Creates a link to server 1 that dials with the given function, which may be a fake. */
 function makeLink(t: TestContext, address: Address, call: (address: Address) => Socket) {
   const clock = new ManualClock();
   const sockets: Socket[] = [];
@@ -57,10 +57,10 @@ function makeLink(t: TestContext, address: Address, call: (address: Address) => 
 }
 
 const nowhere: Address = { host: '127.0.0.1', port: 1 };
-/** What a call looks like that no machine answers. */
+/** A connection attempt that gets no response. */
 const silence = (): Socket => new Socket();
 
-test('a call that no machine answers is given up and made again', options, async (t) => {
+test('an unanswered connection attempt times out and is retried', options, async (t) => {
   const { clock, link, sockets, closed } = makeLink(t, nowhere, silence);
   for (let i = 0; i < netLimits.connectTicksMax; i++) link.tick();
   assert.equal(sockets[0]?.destroyed, false);
@@ -72,7 +72,7 @@ test('a call that no machine answers is given up and made again', options, async
 });
 
 test(
-  'a peer whose address is found later than a call may take is reached by the next call',
+  'if DNS is slower than the connect timeout, the next attempt reuses the lookup and succeeds',
   options,
   async (t) => {
     const server = await listenRaw(t, (guest) => guest.socket.write(encodeWelcome(identityOf(1))));
@@ -93,7 +93,7 @@ test(
 );
 
 test(
-  'once the peer is known to be up, an old unanswered call is replaced, a fresh one is not',
+  'once the peer is known to be up, an old connection attempt is replaced but a fresh one is kept',
   options,
   async (t) => {
     const { clock, link, sockets, closed } = makeLink(t, nowhere, silence);
@@ -104,12 +104,12 @@ test(
     assert.equal(sockets.length, 2);
     await until(() => closed.size === 1);
     clock.advance(10_000);
-    assert.equal(sockets.length, 2, 'the end of the replaced call calls nobody');
+    assert.equal(sockets.length, 2, 'closing the replaced socket triggers no retry');
   },
 );
 
 test(
-  'a connection that stood is made again at once, one that broke soon after a pause',
+  'a long-lived connection is redialed at once, and a short-lived one after a delay',
   options,
   async (t) => {
     const server = await listenRaw(t, (guest) => guest.socket.write(encodeWelcome(identityOf(1))));
@@ -133,7 +133,7 @@ test(
   },
 );
 
-test('a server of release 1 is called again at once in its version of the protocol', options, async (t) => {
+test('a release 1 server is redialed at once with its protocol version', options, async (t) => {
   const said: unknown[] = [];
   const server = await listenRaw(t, (guest) => {
     void until(() => guest.payloads.length === 1).then(() => {
@@ -146,7 +146,7 @@ test('a server of release 1 is called again at once in its version of the protoc
   const { clock, told, link } = makeLink(t, server.address, dial);
   await until(() => told.length === 1);
   assert.deepEqual([said, told, link.member], [[3, 2], ['standing'], identityOf(1).member]);
-  // It may be another program that comes back.
+  // The peer may be upgraded before it comes back, so the next attempt uses the newest version.
   clock.advance(netLimits.stoodMsMin);
   server.guests[1]?.socket.destroy();
   await until(() => told.length === 2);
@@ -155,7 +155,7 @@ test('a server of release 1 is called again at once in its version of the protoc
   assert.equal(said[2], 3);
 });
 
-test('a link that is closed tells nothing and calls nobody', options, async (t) => {
+test('a closed link emits no events and does not redial', options, async (t) => {
   const server = await listenRaw(t, (guest) => guest.socket.write(encodeWelcome(identityOf(1))));
   const { clock, link, sockets, closed, told } = makeLink(t, server.address, dial);
   await until(() => told.length === 1);

@@ -21,19 +21,19 @@ export interface LinkTarget {
 export interface LinkEvents {
   /** The peer answered and was admitted. */
   onStanding(member: MemberId): void;
-  /** A connection that stood is gone. */
+  /** An established connection was lost. */
   onLost(): void;
-  /** The peer's machine said that nobody listens there. */
+  /** The peer's host refused the connection, so no process is listening. */
   onRefusedByMachine(): void;
   /** Whether the member is connected through another address already. */
   hasOther(member: MemberId): boolean;
 }
 
-/** A call that was not answered yet. */
+/** A connection attempt whose handshake has not completed. */
 interface Calling {
   readonly kind: 'calling';
   readonly socket: FramedSocket;
-  /** Null until the machine picks up. */
+  /** Null until the TCP connection is established. */
   introduction: Introduction | null;
   ticks: number;
 }
@@ -51,17 +51,17 @@ interface Waiting {
   readonly retry: Timer;
 }
 
-/** The connection of one channel to one server: made, watched and made again, as long as the link is not closed. */
+/** The outgoing connection of one channel to one server. Connects, monitors and reconnects until the link is closed. */
 export class OutgoingLink {
   readonly #context: TcpContext;
   readonly #target: LinkTarget;
   readonly #events: LinkEvents;
   #state: Calling | Standing | Waiting | { readonly kind: 'closed' };
-  /** Attempts in a row that came to nothing. */
+  /** Consecutive failed attempts. */
   #failures = 0;
-  /** Who listened there last. */
+  /** The member that was last connected at this address. */
   #lastMember: MemberId = NO_MEMBER;
-  /** Of the protocol, for the next call. */
+  /** The protocol version for the next attempt. */
   #version: SpokenVersion = PROTOCOL_VERSION;
 
   constructor(context: TcpContext, target: LinkTarget, events: LinkEvents) {
@@ -71,17 +71,17 @@ export class OutgoingLink {
     this.#state = this.#call();
   }
 
-  /** Who listens at the other end; NO_MEMBER while no connection stands. */
+  /** The connected member, or `NO_MEMBER` while disconnected. */
   get member(): MemberId {
     return this.#state.kind === 'standing' ? this.#state.member : NO_MEMBER;
   }
 
-  /** Null while no connection stands. */
+  /** Null while disconnected. */
   get sender(): FrameSender | null {
     return this.#state.kind === 'standing' ? this.#state.sender : null;
   }
 
-  /** The peer's server is up, as was just heard: there is no use in waiting. */
+  /** Skips the reconnect delay, because the peer has just been seen to be up. */
   hurry(): void {
     const state = this.#state;
     if (state.kind === 'waiting') {
@@ -89,7 +89,7 @@ export class OutgoingLink {
       state.retry.cancel();
       this.#state = this.#call();
     } else if (state.kind === 'calling' && state.introduction === null && state.ticks > 0) {
-      // The call went out before the machine could be reached; the system would try again only seconds later.
+      // This attempt started while the host was unreachable, and the kernel would retransmit only seconds later.
       this.#state = this.#call();
       state.socket.destroy(null);
     }
@@ -102,10 +102,10 @@ export class OutgoingLink {
     if (state.kind !== 'calling') return;
     const ticksMax = state.introduction === null ? netLimits.connectTicksMax : netLimits.handshakeTicksMax;
     if (++state.ticks <= ticksMax) return;
-    state.socket.destroy(new KvraftError('UNREACHABLE', 'it does not answer', { retryable: true }));
+    state.socket.destroy(new KvraftError('UNREACHABLE', 'timed out', { retryable: true }));
   }
 
-  /** None of the events is called any more. */
+  /** Closes the link. No further events are emitted. */
   close(): void {
     const state = this.#state;
     this.#state = { kind: 'closed' };
@@ -137,7 +137,7 @@ export class OutgoingLink {
     const answer = decoded(() => state.introduction?.onFrame(payload) ?? null);
     if (answer === null) return;
     if (answer instanceof KvraftError) return socket.destroy(answer);
-    if (answer.kind === 'refused') return this.#turnAway(socket, `it refuses this server: ${answer.reason}`);
+    if (answer.kind === 'refused') return this.#turnAway(socket, `the peer rejected this server: ${answer.reason}`);
     if (answer.kind === 'call-again') return this.#callAgain(socket);
     if (answer.kind === 'unfit') return this.#turnAway(socket, answer.reason);
     const refusal = refusalOfWelcome(answer.identity, this.#target.serverId, this.#context.handler);
@@ -145,7 +145,7 @@ export class OutgoingLink {
     this.#stand(socket, answer.identity.member);
   }
 
-  /** The called is of release 1, and speaks no newer version. When it is called the next time, it may. */
+  /** Redials a release 1 server with the first protocol version. Later reconnects try the newest version again. */
   #callAgain(socket: FramedSocket): void {
     this.#version = FIRST_VERSION;
     this.#state = this.#call();
@@ -166,7 +166,7 @@ export class OutgoingLink {
     this.#failures++;
     this.#wait();
     socket.destroy(null);
-    this.#tell('warn', 'servers do not talk with one another', reason);
+    this.#tell('warn', 'peer handshake failed', reason);
   }
 
   #onClose(socket: FramedSocket, error: Error | null): void {
@@ -196,17 +196,20 @@ export class OutgoingLink {
     this.#state = { kind: 'waiting', retry };
   }
 
-  /** Two addresses lead to one process, which keeps one connection of each server: to call again would end the other one. */
+  /**
+   * True if another address already reaches the same process. That process keeps one connection per server,
+   * so redialing would close the other one.
+   */
   get #isNeedless(): boolean {
     return this.#lastMember !== NO_MEMBER && this.#events.hasOther(this.#lastMember);
   }
 
-  /** What the log is told of once; both channels of a server fail for the same reason. */
+  /** The key that deduplicates log messages. Both channels share it, because they fail for the same reason. */
   get #subject(): string {
     return `to server ${this.#target.serverId}`;
   }
 
-  /** One line a server is enough for people. */
+  /** Only the control channel logs at the info level, which gives one line per server. */
   get #level(): 'info' | 'debug' {
     return this.#target.channel === 'control' ? 'info' : 'debug';
   }

@@ -5,14 +5,17 @@ import type { FrameSender } from './tcp-frame-sender.ts';
 import { OutgoingLink } from './tcp-outgoing-link.ts';
 import type { Address } from './tcp-sockets.ts';
 
-/** The two links to one address of a server. The control link speaks for both where the handler is told of connections. */
+/**
+ * The control and bulk links to one address of a server. Only the control link reports connection changes to
+ * the handler.
+ */
 export class PeerLinks {
   readonly address: Address;
   readonly #links: Readonly<Record<Channel, OutgoingLink>>;
-  /** A connection was lost and none made since, nor was the handler told that nobody listens there. */
+  /** True from the loss of a connection until it is re-established or a refused reconnect has been reported. */
   #lost = false;
 
-  /** `hasOther` tells whether a member is connected through another address of its server. */
+  /** `hasOther` reports whether a member is connected through another address of its server. */
   constructor(
     context: TcpContext,
     serverId: number,
@@ -54,12 +57,12 @@ export class PeerLinks {
     return this.#links.control.sender !== null;
   }
 
-  /** Who listens there; NO_MEMBER while no connection stands. */
+  /** The connected member, or `NO_MEMBER` while disconnected. */
   get member(): MemberId {
     return this.#links.control.member;
   }
 
-  /** Where to put messages of this channel; null while nobody, or another member than `to`, listens there. */
+  /** Returns the sender for a channel, or null unless that channel is connected to the member `to`. */
   senderTo(to: MemberId, channel: Channel): FrameSender | null {
     const link = this.#links[channel];
     return link.member === to ? link.sender : null;

@@ -5,7 +5,7 @@ import { addressText, dial, faultText, isRefusedByMachine, openServer } from './
 
 const failure = (code: string): Error => Object.assign(new Error(`connect ${code}`), { code });
 
-test('nobody listening on any address of a host is a refusal by its machine', async () => {
+test('a port that is closed on every address of a host counts as refused', async () => {
   const server = openServer(() => undefined).listen(0);
   await once(server, 'listening');
   const { port } = server.address() as { port: number };
@@ -18,17 +18,17 @@ test('nobody listening on any address of a host is a refusal by its machine', as
   }
 });
 
-test('one address that does not answer leaves open whether the server runs', () => {
+test('a timeout on any address means that the server may still be running', () => {
   const refused = failure('ECONNREFUSED');
   assert.equal(isRefusedByMachine(new AggregateError([refused, refused])), true);
   assert.equal(isRefusedByMachine(new AggregateError([refused, failure('ETIMEDOUT')])), false);
   assert.equal(isRefusedByMachine(failure('ETIMEDOUT')), false);
 });
 
-test('faults and addresses are words for people', () => {
+test('errors and addresses are formatted for humans', () => {
   const both = new AggregateError([failure('ECONNREFUSED'), failure('ETIMEDOUT')]);
   assert.equal(faultText(both), 'connect ECONNREFUSED, connect ETIMEDOUT');
-  assert.equal(faultText(null), 'it closed the connection');
+  assert.equal(faultText(null), 'connection closed by the peer');
   assert.equal(addressText({ host: '::1', port: 1 }), '[::1]:1');
   assert.equal(addressText({ host: 'host', port: 1 }), 'host:1');
 });

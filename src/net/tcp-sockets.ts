@@ -1,6 +1,4 @@
-/**
- * Where the sockets between servers are made, and the only place.
- */
+/** All sockets between servers are created in this module. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { messageOf } from '../base/errors.ts';
 import { hostOptions } from '../base/host-options.ts';
@@ -10,14 +8,14 @@ import type { ClusterSecret } from './cluster-secret.ts';
 
 const KEEP_ALIVE_MS = 10_000;
 
-/** Of all sockets between servers. */
+/** The options for all sockets between servers. */
 export const socketOptions = { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
 
-/** What the members of a cluster know one another by. */
+/** The credentials with which cluster members authenticate each other. */
 export interface ClusterKeys {
-  /** What is needed to speak TLS; null where nobody does. */
+  /** Null if TLS is disabled. */
   readonly tls: Tls | null;
-  /** Null: nobody has to prove anything. */
+  /** Null if no cluster secret is configured. */
   readonly secret: ClusterSecret | null;
 }
 
@@ -38,22 +36,22 @@ export function openServer(onSocket: (socket: Socket) => void): Server {
   return createServer(socketOptions, onSocket);
 }
 
-/** The same for those who speak TLS. */
+/** Like `openServer`, with TLS. */
 export function openTlsServer(tls: Tls, handshakes: Handshakes, onSocket: (socket: Socket) => void): Server {
   return tls.createServer(socketOptions, handshakes).on('secureConnection', onSocket);
 }
 
-/** What a connection ended with, for people. */
+/** Describes why a connection closed. */
 export const faultText = (error: Error | null): string =>
-  error === null ? 'it closed the connection' : messageOf(error);
+  error === null ? 'connection closed by the peer' : messageOf(error);
 
-/** The same for a call that was not answered. */
+/** Describes why a connection closed before its hello was answered. */
 export const unansweredText = (error: Error | null): string =>
   error === null
-    ? 'it closed the connection without an answer: it is just starting, or one end speaks TLS and the other does not'
+    ? 'connection closed without a response: the server is still starting, or only one end uses TLS'
     : faultText(error);
 
-/** Whether the machine answered that nobody listens there, on every address that the host has. */
+/** Whether every address of the host refused the connection (`ECONNREFUSED`). */
 export function isRefusedByMachine(error: Error): boolean {
   const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
   return errors.every((each) => each instanceof Error && 'code' in each && each.code === 'ECONNREFUSED');

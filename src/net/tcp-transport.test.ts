@@ -23,7 +23,7 @@ import {
 const options = { timeout: 20_000 };
 const MIB = 1024 * 1024;
 
-/** Two servers that have reached one another. */
+/** Starts two servers and waits until they are connected. */
 async function startPair(t: TestContext, clock = new ManualClock()): Promise<[TestServer, TestServer]> {
   const [a, b] = await startServers(t, clock, 2);
   assert.ok(a !== undefined && b !== undefined);
@@ -65,7 +65,7 @@ test('all servers reach one another', options, async (t) => {
   }
 });
 
-test('a heartbeat does not wait behind the bytes of a log', options, async (t) => {
+test('a heartbeat is not queued behind log entries', options, async (t) => {
   const [a, b] = await startPair(t);
   for (let index = 1; index <= 3; index++)
     a.send(b.member, append(a.member, b.member, index, Buffer.alloc(16 * MIB)));
@@ -76,7 +76,7 @@ test('a heartbeat does not wait behind the bytes of a log', options, async (t) =
 });
 
 test(
-  'a peer that ends is reported, then that nobody listens there; when it is back, messages flow',
+  'a stopped peer is reported as lost, then as refusing connections, and gets messages again after a restart',
   options,
   async (t) => {
     const clock = new ManualClock();
@@ -98,7 +98,7 @@ test(
       clock.advance(2_000);
       await until(() => refusals() >= before + 2);
     }
-    assert.equal(a.disconnections.length, 2, 'told once');
+    assert.equal(a.disconnections.length, 2, 'reported once');
     const told = a.log.filter(({ level, text }) => level === 'info' && text.includes('ECONNREFUSED'));
     assert.equal(told.length, 1, 'logged once');
 
@@ -111,7 +111,7 @@ test(
   },
 );
 
-test('nothing of a turn is held once its messages are sent', options, async (t) => {
+test('entries are not retained after their messages are sent', options, async (t) => {
   const [a, b] = await startPair(t);
   const sendWatched = (): WeakRef<Entry> => {
     const message = append(a.member, b.member, 1) as AppendEntries;
@@ -128,7 +128,7 @@ test('nothing of a turn is held once its messages are sent', options, async (t) 
   });
 });
 
-test('a peer that calls is called back at once', options, async (t) => {
+test('a peer that connects is dialed back at once', options, async (t) => {
   const clock = new ManualClock();
   const [a, b] = await startPair(t, clock);
   const { port } = b.address;
@@ -136,13 +136,13 @@ test('a peer that calls is called back at once', options, async (t) => {
   await until(() => a.disconnections.length === 1);
   clock.advance(50);
   await until(() => a.disconnections.length === 2);
-  // From here on no time passes, so no retry of server 0 is due: only the call of server 1 can be why it calls.
+  // The clock no longer advances, so only the connection from server 1 can make server 0 redial.
   await startServer(t, { serverId: 1, clock, port }, [[0, a.address]]);
   await until(() => a.connections.length === 2 && a.transport.connected(1));
 });
 
 test(
-  'messages for a former member are dropped, those of its successor carry the new name',
+  'messages for a former member are dropped, and its successor uses the new member id',
   options,
   async (t) => {
     const clock = new ManualClock();
@@ -176,7 +176,7 @@ test('peers may be removed, added and given another address while running', opti
   await until(() => a.connections.length === 2);
   assert.deepEqual(a.connections, [b.member, c.member]);
   await until(() => b.disconnections.length === 1);
-  assert.deepEqual(a.disconnections, [], 'what the configuration does is no news to it');
+  assert.deepEqual(a.disconnections, [], 'a peer removed by configuration is not reported as disconnected');
   a.send(b.member, heartbeat(a.member, b.member));
   assert.equal(a.transport.counters.messagesDroppedUnconnected, 1);
 
@@ -188,7 +188,7 @@ test('peers may be removed, added and given another address while running', opti
   await until(() => orderOf(moved, 0, 'Heartbeat').includes(9));
 });
 
-test('a server that moves is there twice, and each life gets what is meant for it', options, async (t) => {
+test('while a server is being moved, each of its two incarnations receives its own messages', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   const old = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
@@ -205,7 +205,7 @@ test('a server that moves is there twice, and each life gets what is meant for i
   assert.equal(a.transport.connected(1), true);
 });
 
-test('two addresses of one process come to rest at one connection', options, async (t) => {
+test('two addresses of the same process settle on one connection', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   const b = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
@@ -223,7 +223,7 @@ test('two addresses of one process come to rest at one connection', options, asy
   await until(() => orderOf(b, 0, 'Heartbeat').includes(7));
 });
 
-test('a port that is taken is told before anything is started', options, async (t) => {
+test('a port in use is reported before the transport starts', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
   const b = new TestServer({ serverId: 1, clock, port: a.address.port });
@@ -237,7 +237,7 @@ test('a port that is taken is told before anything is started', options, async (
   await b.close();
 });
 
-test('a transport that is closed calls nobody and is called by nobody', options, async (t) => {
+test('a closed transport neither sends nor receives messages', options, async (t) => {
   const clock = new ManualClock();
   const [a, b] = await startPair(t, clock);
   const { address } = a;

@@ -18,14 +18,14 @@ import type { OnAdmin } from './tcp-incoming.ts';
 import { PeerLinks } from './tcp-peer-links.ts';
 import { addressText, dial, openServer, openTlsServer, socketOptions, type Address } from './tcp-sockets.ts';
 
-/** All servers by their ids, each with the addresses where it may be found; this server's own entry is passed over. */
+/** The addresses of all servers, by server id. The local server's entry is ignored. */
 export type Peers = ReadonlyMap<number, readonly Address[]>;
 
 export interface TcpTransportOptions {
   readonly serverId: number;
   /**
-   * Where the host is null, all addresses of this machine; port 0 takes any free one. With `tls`, who calls must show the
-   * certificate of one of the `peers`, and with a `secret` that is required, prove that it knows that.
+   * A null host means all interfaces, and port 0 means any free port. With `tls`, a caller must present the
+   * certificate of one of the `peers`. With a required `secret`, it must prove that it knows the secret.
    */
   readonly listen: Omit<Address, 'host'> & { readonly host: string | null };
   readonly peers: Peers;
@@ -37,7 +37,7 @@ export interface TcpTransportOptions {
   readonly onException?: OnException;
 }
 
-/** Carries messages over two TCP connections to each other server: `docs/internals/peer-protocol.md`. */
+/** Sends messages over two TCP connections to each peer. See `docs/internals/peer-protocol.md`. */
 export class TcpTransport implements Transport {
   readonly counters: TransportCounters = newCounters();
   readonly #options: TcpTransportOptions;
@@ -45,7 +45,7 @@ export class TcpTransport implements Transport {
   readonly #listening: ListeningPort;
   readonly #encoder = new MessageEncoder();
   readonly #peers = new Map<number, PeerLinks[]>();
-  /** Where something was queued in this turn. */
+  /** The senders that queued frames in this event-loop iteration. */
   readonly #unsent = new Set<FrameSender>();
   #configured: Peers;
   #context: TcpContext | null = null;
@@ -76,8 +76,8 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Opens the port, before `start`, so that a server whose port is taken fails before it touches its data. Fails
-   * with `INVALID_CONFIG`.
+   * Opens the port. Call this before `start`, so that a server whose port is in use fails before it touches
+   * its data. Fails with `INVALID_CONFIG`.
    */
   listen(done: (error: KvraftError | null) => void): void {
     const { listen, logger } = this.#options;
@@ -94,7 +94,7 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** The port that is listened on; 0 before `listen` is done. */
+  /** The listening port, or 0 until `listen` completes. */
   get port(): number {
     return this.#listening.port;
   }
@@ -125,8 +125,7 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * The servers from now on. Connections to those that are gone, or to addresses where they are no more, are closed without
-   * `onDisconnected`.
+   * Replaces the set of peers. Connections to removed servers or addresses are closed without calling `onDisconnected`.
    */
   setPeers(peers: Peers): void {
     this.#configured = peers;
@@ -207,7 +206,7 @@ export class TcpTransport implements Transport {
     );
   }
 
-  /** Stops listening, drops what is not sent yet, and closes all connections. The handler is not called any more. */
+  /** Stops listening, drops unsent messages and closes all connections. The handler is not called again. */
   close(done: () => void): void {
     this.#closed = true;
     this.#tickTimer?.cancel();

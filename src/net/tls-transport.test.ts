@@ -26,7 +26,7 @@ const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
 const tls = await openTls(files);
 
 test(
-  'servers with certificates reach one another, and learn at once that one is gone',
+  'servers connect over TLS, and notice at once when a peer stops',
   options,
   async (t) => {
     const clock = new ManualClock();
@@ -44,15 +44,15 @@ test(
   },
 );
 
-test('who shows no certificate of a server is told nothing, or why, and has no say', options, async (t) => {
+test('a peer without a server certificate is rejected and cannot affect the cluster', options, async (t) => {
   const clock = new ManualClock();
   const [a] = (await startServers(t, clock, 2, tls)) as [TestServer];
   const other = await Authority.create(join(folder, 'other'));
   const { address } = a;
   const strangers = {
-    'does not speak TLS': null,
-    'shows no certificate': await openTls({ ca: files.ca }),
-    'is of no CA that is trusted here': await openTls({
+    'does not use TLS': null,
+    'presented no certificate': await openTls({ ca: files.ca }),
+    'is not from a trusted CA': await openTls({
       ...(await other.issue('server', { hosts: ['127.0.0.1'] })),
       ca: files.ca,
     }),
@@ -68,23 +68,23 @@ test('who shows no certificate of a server is told nothing, or why, and has no s
   const client = await openTls(await authority.issue('client'));
   const stranger = await RawPeer.greet(t, a, identityOf(1), 'control', { ...address, tls: client });
   const answer = decodeAnswer(stranger.payloads[0] ?? Buffer.alloc(0));
-  assert.match(answer.kind === 'refused' ? answer.reason : '', /its certificate names the host of no server/);
-  assert.equal(a.transport.connected(1), true, 'the true server 1 was not taken for gone');
+  assert.match(answer.kind === 'refused' ? answer.reason : '', /subjectAltName matches no configured server/);
+  assert.equal(a.transport.connected(1), true, 'the real server 1 is still connected');
 });
 
-test('servers of which one speaks TLS and the other does not say so', options, async (t) => {
+test('both sides log the mismatch when only one of them uses TLS', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock, tls });
   const b = await startServer(t, { serverId: 1, clock }, [[0, { ...a.address, tls: null }]]);
   a.transport.setPeers(new Map([[1, [{ ...b.address, tls }]]]));
   const says = (server: TestServer, reason: RegExp): Promise<void> =>
     until(() => server.log.some(({ level, text }) => level !== 'debug' && reason.test(text)));
-  await says(a, /refused a TLS connection from .*127\.0\.0\.1: it does not speak TLS: both ends need "tls"/);
-  await says(a, /cannot connect to a server: server 1 .* it is full, or does not speak TLS/);
-  await says(b, /cannot connect to a server: server 0 .* one end speaks TLS and the other does not/);
+  await says(a, /refused a TLS connection from .*127\.0\.0\.1: the peer does not use TLS: configure "tls" on both ends/);
+  await says(a, /cannot connect to a server: server 1 .* it is at its connection limit or does not use TLS/);
+  await says(b, /cannot connect to a server: server 0 .* only one end uses TLS/);
 });
 
-test('handshakes that are begun and never finished keep nobody out, and end', options, async (t) => {
+test('stalled TLS handshakes time out and do not lock out a peer', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock, tls });
   const silent: RawPeer[] = [];
@@ -99,11 +99,11 @@ test('handshakes that are begun and never finished keep nobody out, and end', op
   await until(() => silent.every(({ closed }) => closed));
 });
 
-test('who is turned away and does not hang up keeps no server out', options, async (t) => {
+test('rejected clients that stay connected do not lock out a peer', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock, tls });
   const client = await openTls(await authority.issue('client'));
-  const refusals = (): number => a.log.filter(({ text }) => text.startsWith('refused somebody')).length;
+  const refusals = (): number => a.log.filter(({ text }) => text.startsWith('refused a connection')).length;
   for (let i = 1; i <= netLimits.pendingHandshakesMax; i++) {
     const { socket } = await RawPeer.dial(t, { ...a.address, tls: client });
     socket.once('secureConnect', () => socket.pause());

@@ -20,7 +20,7 @@ import type { PeerIdentity, PeerMessage, TransportHandler } from './transport.ts
 export const CLUSTER = '0123456789abcdef0123456789abcdef';
 const HOST = '127.0.0.1';
 
-/** Time that passes when a test says so; what is deferred runs in the next turn of the event loop. */
+/** A clock that advances only when the test says so. Deferred callbacks run in the next event-loop iteration. */
 export class ManualClock implements Clock {
   #nowMs = 0;
   readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
@@ -62,12 +62,14 @@ export class ManualClock implements Clock {
   }
 }
 
-/** Turns of the event loop until the condition holds; the test's own timeout ends a wait in vain. */
+/** Yields to the event loop until the condition holds. Relies on the test's timeout if it never does. */
 export async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Has names looked up as slowly as a test wants: each lookup ends when it is called with the address. */
+/**
+ * Mocks DNS lookups. Each lookup stays pending until the test calls its entry in the returned array with an address.
+ */
 export function holdLookups(t: TestContext): ((address: string) => void)[] {
   const lookups: ((address: string) => void)[] = [];
   type Answer = (error: null, addresses: LookupAddress[]) => void;
@@ -91,12 +93,12 @@ export interface TestServerOptions {
   readonly identity?: PeerIdentity;
   readonly port?: number;
   readonly onAdmin?: OnAdmin;
-  /** With it, the server speaks TLS. */
+  /** Enables TLS. */
   readonly tls?: Tls;
   readonly secret?: ClusterSecret;
 }
 
-/** A transport under test with a handler that writes down what it is told. */
+/** A transport under test, with a handler that records all events. */
 export class TestServer implements TransportHandler {
   readonly serverId: number;
   readonly transport: TcpTransport;
@@ -180,7 +182,7 @@ export class TestServer implements TransportHandler {
   }
 }
 
-/** A server that listens, is started, knows the given peers, and is closed after the test. */
+/** Starts a listening server with the given peers, and closes it after the test. */
 export async function startServer(
   t: TestContext,
   options: TestServerOptions,
@@ -195,7 +197,7 @@ export async function startServer(
   return server;
 }
 
-/** Servers 0, 1, … that know and have reached one another on both channels. */
+/** Starts servers 0, 1, … and waits until all are connected on both channels. */
 export async function startServers(
   t: TestContext,
   clock: Clock,
@@ -211,11 +213,11 @@ export async function startServers(
   return servers;
 }
 
-/** Connections for sending that were made so far, of both channels. */
+/** The number of outgoing connections established so far, on both channels. */
 export const standing = (server: TestServer): number =>
   server.log.filter(({ text }) => text.startsWith('connected to a server')).length;
 
-/** One end of a connection that does what a test tells it, frames or not. */
+/** One end of a connection on which a test can write arbitrary bytes. */
 export class RawPeer {
   readonly payloads: Buffer[] = [];
   readonly socket: Socket;
@@ -243,7 +245,7 @@ export class RawPeer {
     return peer;
   }
 
-  /** Calls as the given server and waits for the answer. */
+  /** Connects with the given identity and waits for the handshake response. */
   static async greet(
     t: TestContext,
     target: TestServer,
@@ -263,7 +265,7 @@ export interface RawServer {
   readonly guests: RawPeer[];
 }
 
-/** Something that listens and does with its guests what the test says. */
+/** Starts a raw TCP server that passes each connection to a callback. */
 export async function listenRaw(t: TestContext, onGuest: (guest: RawPeer) => void): Promise<RawServer> {
   const guests: RawPeer[] = [];
   const server: Server = createServer((socket) => {
@@ -277,7 +279,7 @@ export async function listenRaw(t: TestContext, onGuest: (guest: RawPeer) => voi
   return { address: { host: HOST, port: (server.address() as AddressInfo).port }, guests };
 }
 
-/** Passes everything on between whoever calls it and a server; `change` has what callers say. */
+/** Starts a TCP proxy to `target`. `change` can modify the data that callers send. */
 export async function listenBetween(
   t: TestContext,
   target: Address,
@@ -297,7 +299,7 @@ export async function listenBetween(
   return { host: HOST, port: (server.address() as AddressInfo).port };
 }
 
-/** A peer that says welcome to everybody and then does not read any more. */
+/** A peer that accepts any hello and then stops reading. */
 export const welcomeAndStall =
   (identity: PeerIdentity) =>
   (guest: RawPeer): void => {
@@ -333,7 +335,7 @@ export const append = (
   leaderCommit: 0,
 });
 
-/** The order of what was received from one server: read rounds of heartbeats, indexes of entries. */
+/** Lists what was received from one server, in order: the read rounds of heartbeats, or the indexes of entries. */
 export const orderOf = (
   server: TestServer,
   fromServer: number,

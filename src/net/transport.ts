@@ -5,28 +5,28 @@ import type { OwnAddress } from './server-address.ts';
 import { limits } from '../base/limits.ts';
 import { netLimits } from './net-limits.ts';
 
-/** A proposal that a server that does not lead passes to the one that does. */
+/** A proposal that a follower forwards to the leader. */
 export interface Forward {
   readonly type: 'Forward';
-  /** Opaque: what the leader appends. */
+  /** The opaque bytes for the leader to append. */
   readonly data: Uint8Array;
-  /** Names the proposal to its sender. */
+  /** The sender's id for the proposal. */
   readonly proposal: number;
 }
 
-/** The receiver of a Forward surely did not append it. */
+/** Reports that a forwarded proposal was definitely not appended. */
 export interface ForwardRefused {
   readonly type: 'ForwardRefused';
   readonly proposal: number;
   readonly reason: 'not-leader' | 'overloaded' | 'no-space';
-  /** Of `no-space`: what the disk says, for people. */
+  /** The human-readable disk error, for `no-space`. */
   readonly detail: string;
 }
 
-/** One piece of a snapshot; the first (`seq` 0) opens the transfer, `last` ends it. */
+/** One chunk of a snapshot. The chunk with `seq` 0 opens the transfer, and the one with `last` ends it. */
 export interface SnapshotChunk {
   readonly type: 'SnapshotChunk';
-  /** Names the transfer; unique per sender and start. */
+  /** The transfer id, unique within one run of the sender. */
   readonly transfer: number;
   readonly seq: number;
   readonly term: number;
@@ -39,7 +39,7 @@ export interface SnapshotChunk {
   readonly last: boolean;
 }
 
-/** Pieces below `next` are staged; `failed` gives the transfer up. */
+/** Acknowledges that all chunks below `next` are staged. `failed` aborts the transfer. */
 export interface SnapshotAck {
   readonly type: 'SnapshotAck';
   readonly transfer: number;
@@ -47,19 +47,19 @@ export interface SnapshotAck {
   readonly failed: boolean;
 }
 
-/** A new or rebuilt server, under a member id that the cluster does not know yet, asks the leader to make it a member. */
+/** Asks the leader to add a new or rebuilt server, whose member id the cluster does not know yet. */
 export interface Join {
   readonly type: 'Join';
 }
 
-/** The leader tells its followers what time it is in the cluster: one that was away would take up time too late. */
+/** Sends the leader's log time to its followers. Otherwise a follower that was down would resume from a stale time. */
 export interface LogTimeNotice {
   readonly type: 'LogTime';
   readonly term: number;
   readonly logTimeMs: number;
 }
 
-/** Everything that servers say to one another. */
+/** Any message between servers. */
 export type PeerMessage =
   | Message
   | ServerMessage
@@ -72,68 +72,69 @@ export type PeerMessage =
   | Join
   | LogTimeNotice;
 
-/** Whether the message is one of Raft's. */
+/** Whether the message belongs to the Raft protocol. */
 export const isRaftMessage = (message: PeerMessage): message is Message =>
   'from' in message && 'term' in message;
 
-/** Whether the message is one between servers of the primary/backup engine. */
+/** Whether the message belongs to the primary/backup replication protocol. */
 export const isServerMessage = (message: PeerMessage): message is ServerMessage =>
   'from' in message && 'view' in message;
 
-/** Who somebody is, told at the start of every connection. */
+/** The identity that a server presents at the start of every connection. */
 export interface PeerIdentity {
-  /** 32 hexadecimal digits, or empty while the cluster is being founded. */
+  /** 32 hexadecimal digits, or empty while the cluster is bootstrapping. */
   readonly clusterId: string;
   readonly member: MemberId;
-  /** Drawn when the data folder was made: 16 hexadecimal digits. */
+  /** 16 random hexadecimal digits, generated when the data directory was created. */
   readonly incarnation: string;
-  /** The newest release that its program knows: see `base/releases.ts`. */
+  /** The newest release that the peer's build supports (see `base/releases.ts`). */
   readonly release: number;
-  /** The draft of `release` that its build implements; absent for a final release. */
+  /** The draft of `release` that the peer's build implements. Absent for a final release. */
   readonly draft?: number;
-  /** What its cluster needs, as far as it has been told. */
+  /** The release that the peer's cluster requires, as far as the peer knows. */
   readonly needs: ReleaseNeed;
-  /** Absent: it does not say, as a monitor or a server of release 1. */
+  /** The peer's advertised endpoints. Monitors and release 1 servers do not send them. */
   readonly place?: OwnAddress;
 }
 
 export interface TransportHandler {
-  /** This server's identity, asked anew at every handshake. */
+  /** Returns this server's identity. Called for every handshake. */
   identity(): PeerIdentity;
-  /** Whether to talk with the peer that introduced itself: null, or the reason that it and the log are told. */
+  /** Returns null to admit the peer, or a reason to reject it, which is sent to the peer and logged. */
   admit(peer: PeerIdentity): string | null;
   onMessage(from: MemberId, message: PeerMessage): void;
-  /** A connection to the peer was made and its identity admitted. */
+  /** Called when an outgoing connection to the peer is established and its identity has been admitted. */
   onConnected(peer: MemberId): void;
   /**
-   * The connection to the peer's server broke; called again with `refused` when an attempt to connect anew was then
-   * refused by its machine: no process listens there.
+   * Called when the connection to a server is lost. Called again with `refused` if its host then refuses a
+   * reconnect, which means that no process is listening.
    */
   onDisconnected(serverId: number, refused: boolean): void;
 }
 
 /**
- * Carries messages between servers: unreliable by contract (a message is lost, never altered). Two servers have two
- * channels, each in order as long as its connection stands: AppendEntries and Prepare with entries, the question what came of
- * them, SnapshotChunk and Forward go over one, everything else over the other and may overtake them. Never blocks; what
- * exceeds its limits is dropped.
+ * Carries messages between servers. Delivery is unreliable: a message may be lost, but is never altered. Each
+ * pair of servers has two channels, each ordered for the lifetime of its connection. One carries
+ * AppendEntries and Prepare with entries, the probes that follow them, SnapshotChunk and Forward. The other
+ * carries all other messages, which may overtake those. Sending never blocks; messages beyond the limits are
+ * dropped.
  */
 export interface Transport {
   start(handler: TransportHandler): void;
-  /** Queues; goes out at the end of the turn. False: it was dropped, and never arrives. */
+  /** Queues a message to be sent at the end of this event-loop iteration. Returns false if it was dropped. */
   send(to: MemberId, message: PeerMessage): boolean;
-  /** Has what is queued go out now, as far as that can be done before the turn ends. Absent where turns take no time. */
+  /** Sends queued messages now, as far as possible. Absent in transports whose event-loop iterations take no time. */
   flush?(): void;
-  /** Whether a connection for sending stands. */
+  /** Whether an outgoing connection to the server is established. */
   connected(serverId: number): boolean;
-  /** Hangs up on a server: it has to introduce itself anew. */
+  /** Disconnects a server, forcing a new handshake. */
   dismiss(serverId: number): void;
   close(done: () => void): void;
 }
 
 /**
- * The two connections that a server makes to each other one. Small messages have one of their own, so that
- * heartbeats and votes never wait behind the bytes of a log.
+ * The two connections that a server opens to each peer. Small messages have their own, so that heartbeats and
+ * votes never wait behind log entries.
  */
 export type Channel = 'control' | 'bulk';
 
@@ -142,7 +143,7 @@ export const channels: readonly Channel[] = ['control', 'bulk'];
 export function channelOf(message: PeerMessage): Channel {
   switch (message.type) {
     case 'AppendEntries':
-      // Without a commit index to tell, an empty one asks what came of the entries before it, and must not overtake them.
+      // An empty message without a commit index is a probe for the entries before it, and must not overtake them.
       return message.entries.length > 0 || message.leaderCommit === 0 ? 'bulk' : 'control';
     case 'Prepare':
       return message.entries.length > 0 || message.committed === 0 ? 'bulk' : 'control';
@@ -154,13 +155,13 @@ export function channelOf(message: PeerMessage): Channel {
   }
 }
 
-/** Longest payload of a frame, in bytes. */
+/** The maximum frame payload of each channel, in bytes. */
 export const frameBytesMax: Readonly<Record<Channel, number>> = {
   control: netLimits.controlFrameBytesMax,
   bulk: limits.frameBytesMax,
 };
 
-/** Bytes that may wait to be sent. */
+/** The send queue limit of each channel, in bytes. */
 export const queueBytesMax: Readonly<Record<Channel, number>> = {
   control: netLimits.controlQueueBytesMax,
   bulk: netLimits.bulkQueueBytesMax,

@@ -3,11 +3,11 @@ import type { Incarnation, Ping, ServerMessage, View, ViewNotice } from './types
 const describeLife = (life: Incarnation | null): string =>
   life === null ? '-' : `${life.server}#${life.boot}`;
 
-/** A view in one line, for people. */
+/** Formats a view as one human-readable line. */
 export const describeView = ({ number, primary, backup }: View): string =>
   `v${number} primary ${describeLife(primary)} backup ${describeLife(backup)}`;
 
-/** A message in one line, for people. */
+/** Formats a message as one human-readable line. */
 export function describeServerMessage(message: ServerMessage): string {
   const { from, to, view, type } = message;
   return `${from}->${to} v${view} ${type} ${describeFields(message)}`.trimEnd();

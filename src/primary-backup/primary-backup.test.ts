@@ -16,7 +16,7 @@ const isTo =
   ({ to }) =>
     to === server;
 
-test('a primary without a backup commits what is durable here, and nothing before', () => {
+test('a primary without a backup commits an operation only once it is durable locally', () => {
   const cluster = new TestServers(1);
   cluster.makeView(1, null);
   const server = cluster.at(1);
@@ -27,7 +27,7 @@ test('a primary without a backup commits what is durable here, and nothing befor
   assert.equal(server.applied, 'a');
 });
 
-test('nothing is committed that the backup in sync has not durably', () => {
+test('nothing is committed until it is durable on the in-sync backup', () => {
   const cluster = pair();
   cluster.at(2).diskIsSlow = true;
   cluster.propose(1, 'a');
@@ -36,7 +36,7 @@ test('nothing is committed that the backup in sync has not durably', () => {
   assert.equal(cluster.at(1).applied, 'a');
 });
 
-test('nothing is committed that the primary itself has not durably', () => {
+test('nothing is committed until it is durable on the primary', () => {
   const cluster = pair();
   cluster.at(1).diskIsSlow = true;
   cluster.propose(1, 'a');
@@ -45,7 +45,7 @@ test('nothing is committed that the primary itself has not durably', () => {
   assert.equal(cluster.at(1).applied, 'a');
 });
 
-test('what a spare holds does not count, and what it lacks holds nobody up', () => {
+test('a spare neither counts toward a commit nor delays it', () => {
   const cluster = pair();
   cluster.at(3).isUp = false;
   cluster.propose(1, 'a');
@@ -56,7 +56,7 @@ test('what a spare holds does not count, and what it lacks holds nobody up', () 
   assert.equal(cluster.at(1).applied, 'a');
 });
 
-test('a backup that is not in sync does not hold the primary up, and counts once it holds all that is committed', () => {
+test('a backup does not delay commits until it has caught up with all committed operations', () => {
   const cluster = new TestServers(1, 2);
   cluster.drops = isTo(2);
   cluster.makeView(1, 2);
@@ -71,7 +71,7 @@ test('a backup that is not in sync does not hold the primary up, and counts once
   assert.equal(cluster.at(1).applied, 'a', 'from then on nothing is committed without it');
 });
 
-test('a primary says that its backup does not answer', () => {
+test('a primary reports an unreachable backup', () => {
   const cluster = pair();
   cluster.tick(5);
   assert.equal(cluster.at(1).core.ping().unreachable, false);
@@ -97,7 +97,7 @@ test('a view that is older than the known one changes nothing', () => {
   assert.equal(cluster.at(1).core.place, 'spare');
 });
 
-test('while nothing is written, nothing is kept of what was handed out', (context) => {
+test('an idle primary does not grow its queues', (context) => {
   const cluster = pair();
   const { mock } = context.mock.method(RingQueue.prototype, 'push');
   cluster.tick(100);
@@ -108,23 +108,23 @@ test('a promoted backup commits everything that it has accepted', () => {
   const cluster = pair();
   cluster.drops = isTo(1);
   cluster.propose(1, 'a');
-  assert.equal(cluster.at(1).applied, '', 'the primary was not told that it was accepted');
+  assert.equal(cluster.at(1).applied, '', 'the primary did not receive the acknowledgement');
   cluster.makeView(2, 3, [1]);
   assert.equal(cluster.at(2).applied, 'a');
 });
 
-test('a primary that was replaced and has not heard of it commits nothing more', () => {
+test('a primary that is unaware of its replacement commits nothing more', () => {
   const cluster = pair();
   cluster.makeView(2, 3, [1]);
   assert.equal(typeof cluster.at(1).core.propose(Buffer.from('x'), 0), 'number');
   cluster.settle();
   assert.equal(cluster.at(1).applied, '');
   assert.equal(cluster.at(2).applied, '');
-  assert.equal(cluster.at(1).core.role, 'follower', 'it was told that there is a later view');
+  assert.equal(cluster.at(1).core.role, 'follower', 'the primary learned of the later view');
   assert.equal(cluster.propose(1, 'y'), 'not-leader');
 });
 
-test('operations that only a replaced primary had are cut off when it is a backup', () => {
+test('operations that only a former primary had are truncated when it becomes the backup', () => {
   const cluster = pair();
   cluster.drops = ({ from, to }) => from === 1 || to === 1;
   cluster.propose(1, 'lost');
@@ -150,7 +150,7 @@ test('a delayed Prepare of an older view is refused', () => {
   assert.ok(!cluster.at(2).applied.includes('late'));
 });
 
-test('a Prepare that comes twice, or after later ones, changes nothing', () => {
+test('a duplicated or reordered Prepare changes nothing', () => {
   const cluster = pair();
   cluster.propose(1, 'a');
   const first = cluster.sent.findLast(({ type, to }) => type === 'Prepare' && to === 2);
@@ -163,7 +163,7 @@ test('a Prepare that comes twice, or after later ones, changes nothing', () => {
   assert.equal(cluster.at(1).core.sync, 'in-sync');
 });
 
-test('what a restarted backup accepts does not count in the view of its former life', () => {
+test('acknowledgements from a restarted backup do not count in the view of its previous incarnation', () => {
   const cluster = pair();
   cluster.at(2).restart();
   cluster.tell(2);
@@ -172,7 +172,7 @@ test('what a restarted backup accepts does not count in the view of its former l
   assert.equal(cluster.at(1).applied, '');
 });
 
-test('a restarted primary is not the primary of its view any more', () => {
+test('a restarted primary is no longer the primary of its view', () => {
   const cluster = pair();
   cluster.at(1).restart();
   cluster.tell(1);
@@ -180,7 +180,7 @@ test('a restarted primary is not the primary of its view any more', () => {
   assert.equal(cluster.propose(1, 'a'), 'not-leader');
 });
 
-test('both restart, and whichever resumes has everything that was committed', () => {
+test('after both servers restart, either can resume with all committed operations', () => {
   for (const resumes of [1, 2]) {
     const cluster = pair();
     cluster.propose(1, 'a');
@@ -193,7 +193,7 @@ test('both restart, and whichever resumes has everything that was committed', ()
   }
 });
 
-test('alone, a read is confirmed at once; with a backup in sync only when that answers in the same view', () => {
+test('a read is confirmed at once without a backup, and otherwise only after the in-sync backup replies', () => {
   const alone = new TestServers(1);
   alone.makeView(1, null);
   alone.read(1, 7);
@@ -227,7 +227,7 @@ test('an answer to an earlier round does not confirm a later read', () => {
   assert.deepEqual([...cluster.at(1).reads.keys()], [7]);
 });
 
-test('a read that waits when the view changes is confirmed in the next one, if its primary stays', () => {
+test('a read pending during a view change is confirmed in the next view if the primary is the same', () => {
   const cluster = pair();
   cluster.at(2).isUp = false;
   cluster.read(1, 7);
@@ -236,14 +236,14 @@ test('a read that waits when the view changes is confirmed in the next one, if i
   assert.ok(cluster.at(1).reads.has(7));
 });
 
-test('any server asks the primary what a read must include', () => {
+test('any server can get a read index from the primary', () => {
   const cluster = pair();
   cluster.propose(1, 'a');
   cluster.read(3, 7);
   assert.equal(cluster.at(3).reads.get(7), cluster.at(1).core.commitIndex);
 });
 
-test('a server whose operations the log has no more is sent the whole state, with operations going on', () => {
+test('a backup that needs compacted operations receives a snapshot while writes continue', () => {
   const cluster = new TestServers(1, 2);
   cluster.drops = isTo(2);
   cluster.makeView(1, 2);
@@ -253,14 +253,14 @@ test('a server whose operations the log has no more is sent the whole state, wit
   cluster.tick(2);
   assert.equal(cluster.transfers.length, 1);
   cluster.propose(1, 'd');
-  assert.equal(cluster.at(1).applied, 'a b c d', 'the primary works alone meanwhile');
+  assert.equal(cluster.at(1).applied, 'a b c d', 'the primary commits alone during the transfer');
   cluster.transfer(true);
   cluster.tick(2);
   assert.equal(cluster.at(2).applied, 'a b c d');
   assert.equal(cluster.at(1).core.sync, 'in-sync');
 });
 
-test('a primary that does not hear that a whole state has arrived asks for it', () => {
+test('a primary that misses the acknowledgement of a snapshot probes the backup instead of resending it', () => {
   const cluster = new TestServers(1, 2);
   cluster.drops = isTo(2);
   cluster.makeView(1, 2);
@@ -275,10 +275,10 @@ test('a primary that does not hear that a whole state has arrived asks for it', 
   cluster.drops = () => false;
   cluster.tick(2);
   assert.equal(cluster.at(1).core.sync, 'in-sync');
-  assert.equal(cluster.transfers.length, 0, 'it is not sent again');
+  assert.equal(cluster.transfers.length, 0, 'the snapshot is not resent');
 });
 
-test('a transfer that is lost with either end is begun anew', () => {
+test('a snapshot transfer starts over after either end restarts', () => {
   const cluster = new TestServers(1, 2, 3);
   cluster.drops = isTo(2);
   cluster.makeView(1, 2);
@@ -290,7 +290,7 @@ test('a transfer that is lost with either end is begun anew', () => {
   cluster.transfer(false);
   cluster.makeView(1, 2);
   cluster.tick(2);
-  assert.equal(cluster.transfers.length, 1, 'the backup restarted: it is asked for again');
+  assert.equal(cluster.transfers.length, 1, 'the transfer is requested again after the backup restarts');
   cluster.at(1).restart();
   cluster.transfers.length = 0;
   cluster.makeView(1, 2);
@@ -301,7 +301,7 @@ test('a transfer that is lost with either end is begun anew', () => {
   assert.equal(cluster.at(1).core.sync, 'in-sync');
 });
 
-test('nothing stays from another folder that a server came with before', () => {
+test('the primary discards the progress of a server that returns with an empty disk', () => {
   const cluster = new TestServers(1, 2);
   cluster.makeView(1, null);
   cluster.propose(1, 'a');
@@ -312,17 +312,17 @@ test('nothing stays from another folder that a server came with before', () => {
   cluster.at(2).restart();
   cluster.tell(2);
   cluster.tick(4);
-  assert.equal(cluster.at(2).applied, 'a', 'it is fed from the start');
+  assert.equal(cluster.at(2).applied, 'a', 'the server receives the log from the start');
 });
 
-test('too much that is not committed is refused, one proposal always fits', () => {
+test('proposals beyond the uncommitted limit are rejected, but the first one always fits', () => {
   const cluster = pair();
   cluster.at(2).isUp = false;
   assert.equal(typeof cluster.propose(1, 'x'.repeat(200)), 'number');
   assert.equal(cluster.propose(1, 'y'), 'overloaded');
 });
 
-test('stamps never fall, whatever the clock of the next primary says', () => {
+test('timestamps never decrease, even if the clock of the next primary is behind', () => {
   const cluster = pair();
   cluster.at(1).core.propose(Buffer.from('a'), 5_000);
   cluster.settle();

@@ -7,13 +7,13 @@ import { ServerState, type ServerConfig } from './server-state.ts';
 import type { Commit, Ping, Place, ServerInput, ServerMessage, View } from './types.ts';
 
 /**
- * A server of the primary/backup engine as a program drives it: give it ticks, messages, views and proposals, and do what
- * its Readys say. It is synchronous and does no I/O.
+ * The core of one primary/backup server. The caller feeds it ticks, messages, views and proposals, and
+ * carries out each `Ready`. It is synchronous and does no I/O.
  */
 export class PrimaryBackup extends CoreNode<ServerMessage> {
   readonly #server: ServerState;
   #primacy: Primacy | null = null;
-  /** Ticks since the primary of the view was heard, by others than itself. */
+  /** Ticks since this server last heard from the primary. Unused on the primary itself. */
   #silentTicks = 0;
 
   constructor(config: ServerConfig) {
@@ -22,7 +22,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     this.#server = server;
   }
 
-  /** The view that it lives in: its own disk may know a later number, of which it was not told yet who is in it. */
+  /** The current view. The disk may hold a later view number whose members this server has not learned yet. */
   get view(): View {
     return this.#server.view;
   }
@@ -32,8 +32,8 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   }
 
   /**
-   * Whether `leaderId` was heard lately, by whoever can confirm it: the primary itself hears its backup, where it
-   * can answer nothing without it.
+   * Whether `leaderId` was heard from recently. On the primary, this is false if the in-sync backup is
+   * unreachable, because the primary cannot serve without it.
    */
   get hearsLeader(): boolean {
     const { leads, leaderId, config } = this.#server;
@@ -41,12 +41,12 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     return leaderId !== NO_MEMBER && this.#silentTicks < config.unreachableTicks;
   }
 
-  /** How much the backup counts; null where this server is not the primary. */
+  /** The sync state of the backup, or null if this server is not the primary. */
   get sync(): Sync | null {
     return this.#primacy?.sync ?? null;
   }
 
-  /** There is no membership in the log: views say who counts. */
+  /** The log holds no membership, because views define the members. */
   confStateAt(_index: number): ConfState {
     return NO_CONF;
   }
@@ -55,7 +55,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     return this.#primacy === null ? [] : [...this.#server.others.values()];
   }
 
-  /** What the next ping says; who leaves, and what was asked, is known elsewhere. */
+  /** The contents of the next ping. The caller adds `leaving` and `answer`. */
   ping(): Omit<Ping, 'type' | 'leaving' | 'answer'> {
     const { config, durableVote, view, log, persistedIndex } = this.#server;
     const { folder, boot } = config.life;
@@ -73,7 +73,10 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     };
   }
 
-  /** Messages that say no more than that this server lives: they commit nothing and confirm no read, and may be sent at any time. */
+  /**
+   * Messages that only show that this server is alive. They commit nothing and confirm no read, so they can
+   * be sent at any time.
+   */
   applyHeartbeats(): ServerMessage[] {
     const { id: from, term: view, leads, leaderId, others, config } = this.#server;
     const common = { from, view, round: 0 };
@@ -84,21 +87,21 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
       : [];
   }
 
-  // What happens to a server.
+  // Inputs.
 
   tick(): void {
     this.#silentTicks++;
     if (this.#server.leads) this.#primacy?.tick();
   }
 
-  /** The view service says how things stand. Views that are older than the one known, or unknown ones, change nothing. */
+  /** Adopts a view from the view service. Views that are not newer than the known one are ignored. */
   onView(view: View): void {
     const server = this.#server;
     if (view.number < server.term || view.number <= server.view.number) return;
     const former = server.place === 'primary' ? this.#primacy : null;
     server.view = view;
     server.term = view.number;
-    // The view service has it from the primary.
+    // The view service has just heard from the primary, so reset the silence counter.
     this.#silentTicks = 0;
     this.#primacy = null;
     server.others.clear();
@@ -123,7 +126,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
       server.heardView = Math.max(server.heardView, message.view);
       return;
     }
-    // Of a later view it must hear from the view service first who is in it.
+    // Ignore a later view until the view service has announced its members.
     if (message.view !== server.view.number) return;
     switch (message.type) {
       case 'Prepare': {
@@ -141,21 +144,21 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
         if (server.leads) this.#primacy?.onCommitOk(message);
         break;
       case 'AskRead':
-        break; // The server's loop asks `readIndex`: it knows what the read must include.
+        break; // The replica calls `readIndex` instead, because it knows what the read must include.
       case 'ReadConfirmed':
         server.readStates.push({ context: message.context, index: message.index, stampMs: message.stampMs });
         break;
     }
   }
 
-  /** Whether the message is from the primary of the view, which is heard then, and is to be obeyed. */
+  /** Whether the message comes from the current primary. If so, also resets the silence counter. */
   #obeys({ from }: ServerMessage): boolean {
     if (this.#server.place === 'primary' || this.#server.view.primary?.server !== from) return false;
     this.#silentTicks = 0;
     return true;
   }
 
-  /** Whoever acts in an older view is told that there is a later one. */
+  /** Notifies a primary of an older view that a later view exists. */
   #depose({ from, type }: ServerMessage): void {
     const { id, term, messages } = this.#server;
     if (type === 'Prepare' || type === 'Commit')
@@ -165,7 +168,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   #onCommit({ from, committed, round }: Commit): void {
     const server = this.#server;
     const { id, log, term, config } = server;
-    // Only as far as this log is known to be the primary's: its last operation is of that view.
+    // Commit only if this log is known to match the primary's, that is, if its last operation is from the current view.
     if (log.lastTerm === term) server.commitTo(Math.min(committed, log.lastIndex));
     const { folder, boot } = config.life;
     server.messages.push({ type: 'CommitOk', from: id, to: from, view: term, folder, boot, round });
@@ -190,7 +193,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     this.#silentTicks = Infinity;
   }
 
-  // What a server wants done.
+  // Outputs.
 
   override hasReady(): boolean {
     return super.hasReady() || (this.#server.leads && this.#primacy?.isRoundDue === true);

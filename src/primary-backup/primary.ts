@@ -1,4 +1,4 @@
-/** What the primary of a view does. */
+/** The logic of a view's primary. */
 import type { MemberId } from '../raft/types.ts';
 import { accepted, heard, refused } from '../raft/replication.ts';
 import { Progress } from '../raft/tracker/progress.ts';
@@ -6,15 +6,18 @@ import { Reading } from './reading.ts';
 import type { ServerState } from './server-state.ts';
 import { sameIncarnation, type CommitOk, type Incarnation, type PrepareOk } from './types.ts';
 
-/** Operations that a backup may be behind for the primary to wait for it. */
+/** The primary starts waiting for a backup only if it lags by at most this many operations. */
 const BEHIND_MAX = 1_000;
 
-/** A burst of writes makes one round longer than the one before it. After this many, it will not get shorter by itself. */
+/**
+ * A burst of writes can make one catch-up round longer than the last. After this many in a row, the backup is
+ * not gaining.
+ */
 const LONGER_MAX = 2;
 
 interface Round {
   readonly lastIndex: number;
-  /** In ticks of this view. */
+  /** The start of the round, in ticks since the view began. */
   readonly begin: number;
   readonly ticksBefore: number;
   readonly longer: number;
@@ -28,26 +31,26 @@ const firstRound = (lastIndex: number, begin: number): Round => ({
 });
 
 /**
- * How much the backup counts. `alone`: not yet, the primary commits by itself. `closing`: it is nearly there, and
- * nothing more is committed without it, so that it catches up. `in-sync`: it holds everything that was ever
- * committed, and from here to the end of the view nothing is committed and no read confirmed that it did not accept.
+ * The state of the backup. `alone`: it is still catching up, and the primary commits without it. `closing`:
+ * it has nearly caught up, and commits wait for it so that it can finish. `in-sync`: it has every committed
+ * operation, and for the rest of the view every commit and every read needs its confirmation.
  */
 export type Sync = 'alone' | 'closing' | 'in-sync';
 
-/** One view in which this server is the primary. */
+/** The primary's state for one view. */
 export class Primacy {
   readonly server: ServerState;
   readonly #reading: Reading;
-  /** Whose answers the progress of each server speaks of. */
+  /** The incarnation that each server's progress refers to. */
   readonly #lives = new Map<MemberId, Incarnation>();
   sync: Sync = 'alone';
   #ticks = 0;
-  /** When the backup was heard last, in ticks of this view. */
+  /** When the backup was last heard from, in ticks since the view began. */
   #heardAt = 0;
   /**
-   * The backup catches up in rounds (thesis §4.2.1): each is over when it holds what was there when the round began. How long
-   * one takes tells how long writes would wait for the rest; `longer` counts those in succession that took no less than the one
-   * before.
+   * The backup catches up in rounds (thesis §4.2.1). A round ends when the backup has everything that existed
+   * at its start, and its duration estimates how long writes would wait for the rest. `longer` counts
+   * consecutive rounds that were no shorter than the previous one.
    */
   #round: Round;
 
@@ -59,14 +62,14 @@ export class Primacy {
     for (const other of config.servers) {
       if (other !== id) others.set(other, new Progress(other, log.lastIndex + 1, config));
     }
-    // Cuts off, wherever it arrives, what earlier views left behind that this server does not know.
+    // This empty operation makes each receiver truncate leftovers from earlier views that this server does not have.
     server.appendOwn('normal', new Uint8Array(0), log.lastStampMs);
     this.#round = firstRound(log.lastIndex, 0);
     this.maybeCommit();
     this.#beat();
   }
 
-  /** Whether its backup has not been heard for too long. */
+  /** Whether the backup has been silent for too long. */
   get isBackupUnreachable(): boolean {
     const { view, config } = this.server;
     return view.backup !== null && this.#ticks - this.#heardAt > config.unreachableTicks;
@@ -87,7 +90,7 @@ export class Primacy {
     this.#beat();
   }
 
-  /** Commits what is durable here and, if the backup counts, there. */
+  /** Commits the operations that are durable locally and, unless the state is `alone`, on the backup. */
   maybeCommit(): void {
     const { server } = this;
     const { backup } = server.view;
@@ -110,7 +113,7 @@ export class Primacy {
     if (this.#isBackup(message)) this.#reading.confirmed(message.round);
   }
 
-  /** What is known of the server that answers; undefined if the answer is to be passed over. */
+  /** Returns the sender's progress, or undefined if the response must be ignored. */
   #hear(message: PrepareOk | CommitOk): Progress | undefined {
     const { others, log, config } = this.server;
     const { from, folder, boot } = message;
@@ -120,13 +123,13 @@ export class Primacy {
     if (this.#isBackup(message)) {
       this.#heardAt = this.#ticks;
     } else if (this.server.view.backup?.server === from) {
-      // Another life of the backup's server: what it holds does not count in this view, and the next one is near.
+      // A different incarnation of the backup does not count in this view. A new view will follow shortly.
       return undefined;
     }
     const known = this.#lives.get(from) ?? life;
     this.#lives.set(from, life);
     if (!sameIncarnation(known, life)) {
-      // Perhaps another folder with other data: nothing is known of it, so it is asked about the last operation.
+      // The new incarnation may have different data, so reset its progress and probe from the last operation.
       peer = new Progress(from, log.lastIndex, config);
       others.set(from, peer);
     }
@@ -134,22 +137,22 @@ export class Primacy {
     return peer;
   }
 
-  /** The answer comes from the life that the view names. */
+  /** Whether the response comes from the backup incarnation that the view names. */
   #isBackup({ from, folder, boot }: PrepareOk | CommitOk): boolean {
     return sameIncarnation({ server: from, folder, boot }, this.server.view.backup);
   }
 
-  /** The backup holds more than before. */
+  /** Updates the sync state after the backup's match index has advanced. */
   #progress(backup: Progress): void {
     const { log, view, commitIndex } = this.server;
     if (this.sync === 'alone' && backup.state === 'replicate' && this.#isNear(backup)) this.sync = 'closing';
-    // It holds everything that was ever committed, the view's first operation included: so its log is a part of this one.
+    // The backup has all committed operations, including the first of this view, so its log is a prefix of ours.
     const isWhole = backup.matchIndex >= commitIndex && log.termAt(backup.matchIndex) === view.number;
     if (this.sync === 'closing' && isWhole) this.sync = 'in-sync';
     this.maybeCommit();
   }
 
-  /** Whether writes are to wait for the backup: it has the rest in a moment, or would never have it otherwise. */
+  /** Whether writes should wait for the backup, because it is about to catch up or otherwise never would. */
   #isNear({ matchIndex }: Progress): boolean {
     const { log, config } = this.server;
     const { lastIndex, begin, ticksBefore } = this.#round;
@@ -162,7 +165,7 @@ export class Primacy {
     return ticks <= config.unreachableTicks || longer >= LONGER_MAX;
   }
 
-  /** Every server is told that the primary is there; the backup confirms the newest round of reads by its answer. */
+  /** Sends a heartbeat to every server. The backup's reply also confirms the latest round of reads. */
   #beat(): void {
     for (const peer of this.server.others.values()) this.#sendBeat(peer);
   }
@@ -189,7 +192,7 @@ export class Primacy {
     return this.#reading.isRoundDue;
   }
 
-  /** Has the backup, if it is in sync, confirm the reads that wait. */
+  /** Starts a round to confirm the pending reads. It involves the backup only if that is in sync. */
   startRound(): void {
     const backup = this.sync === 'in-sync' ? this.server.view.backup : null;
     if (!this.#reading.startRound(backup !== null) || backup === null) return;
@@ -197,7 +200,7 @@ export class Primacy {
     if (peer !== undefined) this.#sendBeat(peer);
   }
 
-  /** What this server reads itself and waits for confirmation goes to the next view, if it leads that, too. */
+  /** Carries unconfirmed reads over from the previous view, in which this server was also the primary. */
   takeOver(former: Primacy): void {
     for (const read of former.#reading.pending()) this.#reading.add(read);
   }

@@ -2,7 +2,7 @@ import { sendCommitTo } from '../raft/replication.ts';
 import type { MemberId, ReadState } from '../raft/types.ts';
 import type { ServerState } from './server-state.ts';
 
-/** A read that waits until the backup has confirmed that the view still stands. */
+/** A read that waits for the backup to confirm that the view is still current. */
 interface Read extends ReadState {
   readonly from: MemberId;
 }
@@ -13,8 +13,9 @@ interface Round {
 }
 
 /**
- * Reads at the primary. One round serves all that wait when it begins: the backup answers it only as long as it lives
- * in the same view, so when it does, no later view had a primary that answers clients.
+ * Confirms reads on the primary. One round covers all reads that were pending at its start. The backup
+ * replies only while it is in the same view, so a reply proves that no primary of a later view has served
+ * clients.
  */
 export class Reading {
   readonly #server: ServerState;
@@ -26,7 +27,7 @@ export class Reading {
     this.#server = server;
   }
 
-  /** The newest round; 0 before the first. */
+  /** The number of the latest round, or 0 before the first. */
   get round(): number {
     return this.#round;
   }
@@ -39,7 +40,10 @@ export class Reading {
     this.#waiting.push(read);
   }
 
-  /** Whether a round has begun that the backup must be asked for; without one in sync, the reads are confirmed at once. */
+  /**
+   * Returns whether a round was started that the backup must confirm. Without an in-sync backup, reads are
+   * confirmed at once.
+   */
   startRound(mustAsk: boolean): boolean {
     if (!mustAsk) this.confirmed(this.#round);
     if (this.#waiting.length === 0) return false;
@@ -53,7 +57,7 @@ export class Reading {
     return true;
   }
 
-  /** The backup has answered this round, and so all before it. */
+  /** Handles the backup's reply to a round, which also confirms all earlier rounds. */
   confirmed(number: number): void {
     let count = 0;
     for (const round of this.#rounds) {
@@ -74,7 +78,8 @@ export class Reading {
       readStates.push({ context, index, stampMs });
       return;
     }
-    // It waits until it has applied that operation, and would learn of its commit only by and by.
+    // The reader waits until it has applied this index, so send it the commit index now instead of with the
+    // next heartbeat.
     const peer = this.#server.peer(from);
     if (peer !== undefined) sendCommitTo(this.#server, peer);
     messages.push({ type: 'ReadConfirmed', from: id, to: from, view: term, context, index, stampMs });

@@ -16,22 +16,22 @@ export interface ServerConfig extends LogTuning {
   readonly life: Incarnation;
   /** All servers of the configuration, this one included. */
   readonly servers: readonly MemberId[];
-  /** Its terms are views. Nobody votes. */
+  /** The stored log. Its terms are view numbers, and its vote is unused. */
   readonly initial: InitialLog;
-  /** Silence, in ticks, after which a primary says that its backup does not answer. */
+  /** Ticks of silence after which a primary reports its backup as unreachable. */
   readonly unreachableTicks: number;
 }
 
 /**
- * The state that the parts of the core share: `primary.ts` works on it, `primary-backup.ts` drives it. Its term is the highest
- * view that it ever knew, from its own disk or in `view`.
+ * The state shared by `primary.ts` and `primary-backup.ts`. `term` is the highest view number that this
+ * server has seen, on its disk or in `view`.
  */
 export class ServerState extends CoreState<ServerMessage> {
   readonly config: Omit<ServerConfig, 'initial'>;
   view: View = NO_VIEW;
-  /** Another server lives in a later view than this one. */
+  /** The highest view number that another server has reported in a Deposed message. */
   heardView = 0;
-  /** As the primary: all other servers. */
+  /** The progress of all other servers. Used only on the primary. */
   readonly others = new Map<MemberId, Progress>();
 
   constructor({ initial, ...config }: ServerConfig) {
@@ -48,7 +48,7 @@ export class ServerState extends CoreState<ServerMessage> {
     return sameIncarnation(this.config.life, this.view.backup) ? 'backup' : 'spare';
   }
 
-  /** Whether it may act as the primary: as far as it knows, there is no later view. */
+  /** Whether this server may act as the primary: the view names it, and it knows of no later view. */
   get leads(): boolean {
     return this.place === 'primary' && this.heardView <= this.view.number;
   }
@@ -59,7 +59,7 @@ export class ServerState extends CoreState<ServerMessage> {
 
   get leaderId(): MemberId {
     if (this.view.primary === null || this.heardView > this.view.number) return NO_MEMBER;
-    // A restarted primary is not the one that the view names, which is gone.
+    // A restarted primary is a new incarnation, so the one that the view names no longer exists.
     return this.view.primary.server === this.id && !this.leads ? NO_MEMBER : this.view.primary.server;
   }
 

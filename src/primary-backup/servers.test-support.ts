@@ -10,7 +10,7 @@ type Ready = CoreReady<ServerMessage>;
 const FOLDER = '0123456789abcdef';
 export const UNREACHABLE_TICKS = 10;
 
-/** What survives a crash. */
+/** The state that survives a crash. */
 interface Disk {
   view: number;
   committed: number;
@@ -20,7 +20,7 @@ interface Disk {
   appliedIndex: number;
 }
 
-/** One core and its disk; the disk can be made to wait. */
+/** One server core with a fake disk whose writes can be delayed. */
 export class TestServer {
   readonly id: MemberId;
   readonly disk: Disk = {
@@ -33,13 +33,13 @@ export class TestServer {
   };
   core: PrimaryBackup;
   boot = 0;
-  /** Readys that are being written, as long as the disk is slow. */
+  /** Readys whose writes are pending while `diskIsSlow` is set. */
   readonly writing: Ready[] = [];
   diskIsSlow = false;
   isUp = true;
-  /** A whole state that arrived and is not taken over yet. */
+  /** A snapshot that was received but not yet installed. */
   staged: { readonly applied: readonly string[] } | null = null;
-  /** Contexts of reads that were confirmed, with the operation number that each must include. */
+  /** The read index of each confirmed read, by context. */
   readonly reads = new Map<number, number>();
   readonly #servers: readonly MemberId[];
 
@@ -53,12 +53,12 @@ export class TestServer {
     return { server: this.id, folder: FOLDER, boot: this.boot };
   }
 
-  /** Data of the operations that it has applied. */
+  /** The data of the applied operations, joined by spaces. */
   get applied(): string {
     return this.disk.applied.join(' ');
   }
 
-  /** A crash and a restart: what was being written is lost. */
+  /** Simulates a crash and restart. Pending writes are lost. */
   restart(): void {
     this.writing.length = 0;
     this.core = this.#open();
@@ -94,7 +94,7 @@ export class TestServer {
     });
   }
 
-  /** Forgets the log up to what was applied. */
+  /** Compacts the log up to the applied index. */
   compact(): void {
     const { disk, core } = this;
     const view = core.termAt(disk.appliedIndex) ?? 0;
@@ -137,15 +137,15 @@ export class TestServer {
   }
 }
 
-/** Cores that talk with one another without delay, except where a test holds something up. */
+/** Server cores that exchange messages instantly, unless the test drops them. */
 export class TestServers {
   readonly servers: ReadonlyMap<MemberId, TestServer>;
   view: View = { number: 0, primary: null, backup: null };
-  /** Messages that are not delivered. */
+  /** Selects the messages to drop. */
   drops: (message: ServerMessage) => boolean = () => false;
-  /** Everything that was sent, dropped or not. */
+  /** All sent messages, including dropped ones. */
   readonly sent: ServerMessage[] = [];
-  /** State transfers that were asked for and not made yet. */
+  /** Snapshot transfers that were requested but not yet performed. */
   readonly transfers: { from: TestServer; to: MemberId }[] = [];
   #inbox: ServerMessage[] = [];
 
@@ -159,7 +159,7 @@ export class TestServers {
     return server;
   }
 
-  /** The next view; those in `unaware` are not told. */
+  /** Creates the next view and announces it to all servers except those in `unaware`. */
   makeView(primary: MemberId, backup: MemberId | null, unaware: readonly MemberId[] = []): void {
     this.view = {
       number: this.view.number + 1,
@@ -194,7 +194,7 @@ export class TestServers {
     }
   }
 
-  /** Until nobody has anything to do or say. */
+  /** Processes Readys and messages until all servers are idle. */
   settle(): void {
     for (let isBusy = true; isBusy;) {
       isBusy = false;
@@ -211,7 +211,7 @@ export class TestServers {
     }
   }
 
-  /** What waits for the disk becomes durable. */
+  /** Completes the pending disk writes of a server. */
   sync(id: MemberId): void {
     const server = this.at(id);
     for (const ready of server.writing.splice(0)) this.#send(server.write(ready));
@@ -227,7 +227,7 @@ export class TestServers {
     } else to.core.step(message);
   }
 
-  /** Makes the transfers that wait, or loses them. */
+  /** Completes the pending snapshot transfers, or fails them if `arrives` is false. */
   transfer(arrives: boolean): void {
     for (const { from, to } of this.transfers.splice(0)) {
       const index = from.disk.appliedIndex;

@@ -1,18 +1,22 @@
 import type { Entry, InstallSnapshot, MemberId } from '../raft/types.ts';
 
 /**
- * One life of a server's process. Views name lives, so a server that restarted has lost its place in them. Lives of
- * the same data folder are ordered: the folder is locked, so when a later one speaks, the earlier one has ended.
+ * One run of a server process. Views name incarnations, so a server loses its role when it restarts.
+ * Incarnations on the same data directory are ordered: the directory is locked, so a message from a later one
+ * proves that the earlier one has ended.
  */
 export interface Incarnation {
   readonly server: MemberId;
-  /** The data folder: drawn when it was made, 16 hexadecimal digits. Another folder holds other data. */
+  /**
+   * The id of the data directory: 16 random hexadecimal digits, generated at its creation. A different id
+   * means different data.
+   */
   readonly folder: string;
-  /** Counts the starts of a process on the folder, from 1. */
+  /** The number of process starts on this data directory, beginning at 1. */
   readonly boot: number;
 }
 
-/** Who replicates for whom. Views are numbered from 1; number 0 stands for "none was made yet". */
+/** An assignment of the primary and backup roles. Views are numbered from 1, and 0 means that no view exists yet. */
 export interface View {
   readonly number: number;
   readonly primary: Incarnation | null;
@@ -25,16 +29,16 @@ export const sameIncarnation = (a: Incarnation | null, b: Incarnation | null): b
   a === b ||
   (a !== null && b !== null && a.server === b.server && a.folder === b.folder && a.boot === b.boot);
 
-/** Whether `later` is a restart of `life`, with the same data. */
+/** Whether `later` is a restart of `earlier` on the same data directory. */
 export const isSuccessor = (later: Incarnation, life: Incarnation): boolean =>
   later.server === life.server && later.folder === life.folder && later.boot > life.boot;
 
-/** A server's place in the view that it knows: `spare` also when it knows none. */
+/** A server's role in its current view. A server that knows no view is a `spare`. */
 export type Place = 'primary' | 'backup' | 'spare';
 
 /**
- * The operation log is a log of entries whose index is the operation's number and whose term is the view that it was
- * ordered in. (view, operation) names an operation for good: a view has one primary, which never takes back a number.
+ * An operation is a log entry whose index is the operation number and whose term is the view that ordered it.
+ * The pair identifies it permanently, because a view has one primary, which never reuses a number.
  */
 export type Operation = Entry;
 
@@ -45,7 +49,7 @@ interface Envelope {
   readonly view: number;
 }
 
-/** The primary's operations behind (prevIndex, prevView), and how far all of them are committed. */
+/** The primary's operations that follow (prevIndex, prevView), and its commit index. */
 export interface Prepare extends Envelope {
   readonly type: 'Prepare';
   readonly prevIndex: number;
@@ -54,31 +58,33 @@ export interface Prepare extends Envelope {
   readonly committed: number;
 }
 
-/** Which life answers: a restarted backup is not the one that the view names. */
+/**
+ * A response that names the sender's incarnation, so that a restarted backup is not mistaken for the one in the view.
+ */
 interface Answer extends Envelope {
   readonly folder: string;
   readonly boot: number;
 }
 
-/** Whether a Prepare was taken: then everything up to `index` is durable here and equal to the primary's log. */
+/** The response to a Prepare. If accepted, the sender's log is durable and matches the primary's up to `index`. */
 export interface PrepareOk extends Answer {
   readonly type: 'PrepareOk';
   readonly accepted: boolean;
-  /** Accepted: as above; refused: the `prevIndex` that did not fit. */
+  /** If accepted, the last matching index. If rejected, the `prevIndex` that did not match. */
   readonly index: number;
-  /** Refused: the last operation of this log that the primary's could share. */
+  /** If rejected, the last operation of the sender's log that could match the primary's. */
   readonly hintIndex: number;
   readonly hintView: number;
-  /** As of an `AppendEntriesResponse`. */
+  /** See `AppendEntriesResponse`. */
   readonly syncMs?: number;
   readonly isWatched?: boolean;
 }
 
-/** The primary is there, and asks whether this is still its view. */
+/** The primary's heartbeat, which also asks whether its view is still current. */
 export interface Commit extends Envelope {
   readonly type: 'Commit';
   readonly committed: number;
-  /** The newest round of reads; 0 before the first. */
+  /** The latest round of reads, or 0 before the first. */
   readonly round: number;
 }
 
@@ -87,12 +93,12 @@ export interface CommitOk extends Answer {
   readonly round: number;
 }
 
-/** The receiver lives in a later view (its own is in `view`): whoever gets this is not the primary any more. */
+/** Informs a former primary that the sender is in a later view, given in `view`. */
 export interface Deposed extends Envelope {
   readonly type: 'Deposed';
 }
 
-/** A server that is not the primary asks for the operation number that a read must include. */
+/** Asks the primary for the operation number that a read must include. */
 export interface AskRead extends Envelope {
   readonly type: 'AskRead';
   readonly context: number;
@@ -105,28 +111,28 @@ export interface ReadConfirmed extends Envelope {
   readonly stampMs: number;
 }
 
-/** What servers of this engine say to one another about operations. */
+/** The replication messages of the primary/backup engine. */
 export type ServerMessage = Prepare | PrepareOk | Commit | CommitOk | Deposed | AskRead | ReadConfirmed;
 
-/** What a server takes: messages of others, and of its own loop that a whole state was staged. */
+/** The input of a server core: a message from another server, or the local notice that a snapshot has been staged. */
 export type ServerInput = ServerMessage | InstallSnapshot;
 
-/** A server says that it lives, and what it knows. */
+/** A server's heartbeat to the view service, with its current state. */
 export interface Ping {
   readonly type: 'Ping';
   readonly folder: string;
   readonly boot: number;
-  /** The view that this life has taken its place in durably; 0 before the first. */
+  /** The view that this incarnation has durably adopted, or 0 before the first. */
   readonly acknowledged: number;
-  /** As the primary of that view: its backup holds everything that was answered, and is asked before every answer. */
+  /** Set by the primary when its backup has every acknowledged write and confirms each new one. */
   readonly inSync: boolean;
-  /** As the primary of that view: its backup does not answer. */
+  /** Set by the primary when its backup does not respond. */
   readonly unreachable: boolean;
-  /** The server is about to stop, or its disk takes no changes: it asks to be replaced. */
+  /** Asks for a replacement, because the server is about to stop or its disk rejects writes. */
   readonly leaving: boolean;
-  /** The last question that a notice brought; 0 before the first. */
+  /** Echoes the `question` of the last notice, or 0 before the first. */
   readonly answer: number;
-  /** What it holds durably: the last view that it knew, the last operation and the view of that. */
+  /** The server's durable state: its latest view number, and the view and index of its last operation. */
   readonly durableView: number;
   readonly lastView: number;
   readonly lastIndex: number;
@@ -136,10 +142,10 @@ export interface Ping {
 export interface ViewNotice {
   readonly type: 'ViewNotice';
   readonly view: View;
-  /** Why no view can follow, for people; empty when nothing is in the way. */
+  /** A human-readable reason why no new view can be formed, or an empty string. */
   readonly waiting: string;
-  /** To be answered by a ping at once: whether the receiver still lives. 0 where nobody asks. */
+  /** A liveness probe, which the receiver must echo in a ping at once. 0 if there is no probe. */
   readonly question: number;
-  /** 32 hexadecimal digits: which view service this is. */
+  /** The id of this view service: 32 hexadecimal digits. */
   readonly clusterId: string;
 }

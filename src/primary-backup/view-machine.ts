@@ -6,19 +6,19 @@ import { applyViewCommand, NO_VIEW_STATE, type ViewCommand, type ViewState } fro
 const FNV_OFFSET = 0xcbf29ce484222325n;
 const FNV_PRIME = 0x100000001b3n;
 
-/** The view service's state as a state machine that a Raft group of view servers replicates. */
+/** The state machine of the view service, replicated by a Raft group of monitors. */
 export class ViewMachine implements StateMachine<ViewState> {
   readonly #storage: StateStorage;
   readonly #key: string;
   #state: ViewState = NO_VIEW_STATE;
 
-  /** The state is kept under this key. */
+  /** `key` is the storage key for the state. */
   constructor(storage: StateStorage, key: string) {
     this.#storage = storage;
     this.#key = key;
   }
 
-  /** As of the last applied entry. */
+  /** The state as of the last applied entry. */
   get state(): ViewState {
     return this.#state;
   }
@@ -32,13 +32,13 @@ export class ViewMachine implements StateMachine<ViewState> {
     return state;
   }
 
-  /** What a command makes of a state. */
+  /** Returns the state that results from a command. */
   rule(state: ViewState, command: ViewCommand): ViewState {
     return applyViewCommand(state, command);
   }
 
   save(): boolean {
-    // Every change is in the storage already.
+    // `apply` has already written every change to storage.
     return true;
   }
 
@@ -56,7 +56,7 @@ export class ViewMachine implements StateMachine<ViewState> {
     return hash.toString(16).padStart(16, '0');
   }
 
-  /** Views do not expire: who is dead is for the leading view server to say. */
+  /** Views do not expire. The leading monitor decides when a server is dead. */
   nextDeadlineMs(): null {
     return null;
   }
@@ -69,7 +69,7 @@ export class ViewMachine implements StateMachine<ViewState> {
 export const encodeViewCommand = (command: ViewCommand): Uint8Array =>
   Buffer.from(JSON.stringify(command), 'utf8');
 
-/** Null for anything but a command. */
+/** Returns null if the bytes are not a valid command. */
 export function decodeViewCommand(bytes: Uint8Array): ViewCommand | null {
   let value: Partial<Record<string, unknown>> | null;
   try {

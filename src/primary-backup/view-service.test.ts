@@ -10,13 +10,13 @@ const FOLDER = 'f'.repeat(16);
 
 const newService = (): ViewService => new ViewService({ deadPings: DEAD_PINGS, prng: createPrng(1) });
 
-/** A view service and servers that ping it: those of `up`, once an interval, with what they know. */
+/** A view service and its servers. Each server in `up` pings once per interval. */
 class Scene {
   state: ViewState = NO_VIEW_STATE;
   service = newService();
   readonly boots = new Map<number, number>();
   readonly up = new Set<number>();
-  /** What the pings of a server say otherwise. */
+  /** Overrides for the ping fields of each server. */
   readonly says = new Map<number, Partial<Ping>>();
 
   constructor(...servers: readonly number[]) {
@@ -63,7 +63,7 @@ class Scene {
   follow(): void {
     for (let command = this.service.next(this.state); command !== null;) {
       const next = applyViewCommand(this.state, command);
-      assert.notEqual(next, this.state, 'what is proposed is allowed');
+      assert.notEqual(next, this.state, 'every proposed command is valid');
       this.state = next;
       command = this.service.next(this.state);
     }
@@ -79,7 +79,7 @@ class Scene {
     }
   }
 
-  /** Until the backup is in sync. */
+  /** Advances until the backup is in sync. */
   sync(): void {
     this.intervals(3);
     const { primary } = this.state.view;
@@ -106,7 +106,7 @@ test('the first server that pings is the primary, the next one its backup', () =
   assert.deepEqual(scene.pair, [1, 2]);
 });
 
-test('a primary that is silent for deadPings intervals is followed by its backup, and a spare steps in', () => {
+test('after deadPings silent intervals, the backup replaces the primary and a spare becomes the backup', () => {
   const scene = new Scene(1, 2, 3);
   scene.sync();
   scene.stop(1);
@@ -116,7 +116,7 @@ test('a primary that is silent for deadPings intervals is followed by its backup
   assert.deepEqual(scene.pair, [2, 3]);
 });
 
-test('a primary that restarts at once has lost its place', () => {
+test('a primary loses its role even if it restarts immediately', () => {
   const scene = new Scene(1, 2);
   scene.sync();
   scene.start(1);
@@ -125,7 +125,7 @@ test('a primary that restarts at once has lost its place', () => {
   assert.deepEqual(scene.view.backup, scene.life(1));
 });
 
-test('a backup that died is replaced, the primary stays', () => {
+test('a dead backup is replaced, and the primary stays', () => {
   const scene = new Scene(1, 2, 3);
   scene.sync();
   scene.stop(2);
@@ -133,13 +133,13 @@ test('a backup that died is replaced, the primary stays', () => {
   assert.deepEqual(scene.pair, [1, 3]);
 });
 
-test('a backup that is not in sync is not promoted: the service waits for the primary, and says so', () => {
+test('a backup that is not in sync is not promoted, and the service reports that it waits for the primary', () => {
   const scene = new Scene(1, 2);
   scene.intervals(3);
   scene.stop(1);
   scene.intervals(DEAD_PINGS * 3);
   assert.deepEqual(scene.pair, [1, 2]);
-  assert.match(scene.service.waiting(scene.state), /server 1 alone holds what was answered in view 2/);
+  assert.match(scene.service.waiting(scene.state), /only server 1 has the acknowledged writes of view 2/);
   scene.start(1);
   scene.intervals(1);
   assert.deepEqual(scene.view.primary, scene.life(1));
@@ -160,7 +160,7 @@ test('no view follows one whose primary died before it acknowledged it', () => {
   assert.match(scene.service.waiting(scene.state), /died before it acknowledged the view/);
 });
 
-test('when both have restarted, either of them resumes; another server never does', () => {
+test('after the primary and backup both stop, either can resume but a spare cannot', () => {
   for (const first of [1, 2]) {
     const scene = new Scene(1, 2, 3);
     scene.sync();
@@ -168,14 +168,14 @@ test('when both have restarted, either of them resumes; another server never doe
     scene.stop(2);
     scene.intervals(DEAD_PINGS + 3);
     assert.deepEqual(scene.pair, [1, 2]);
-    assert.match(scene.service.waiting(scene.state), /neither is there/);
+    assert.match(scene.service.waiting(scene.state), /both are down/);
     scene.start(first);
     scene.intervals(1);
     assert.deepEqual(scene.view.primary, scene.life(first));
   }
 });
 
-test('a backup that died with its primary, and is not missed yet, is not promoted: a restart of either resumes', () => {
+test('a dead backup that has not timed out yet is not promoted, so either server can resume', () => {
   for (const first of [1, 2]) {
     const scene = new Scene(1, 2);
     scene.sync();
@@ -190,7 +190,7 @@ test('a backup that died with its primary, and is not missed yet, is not promote
   }
 });
 
-test('an answer to an earlier question says nothing', () => {
+test('a reply to an earlier liveness probe is ignored', () => {
   const scene = new Scene(1, 2);
   scene.sync();
   scene.stop(2);
@@ -198,7 +198,7 @@ test('an answer to an earlier question says nothing', () => {
   scene.follow();
   const late = scene.service.question?.number ?? 0;
   scene.ping(1);
-  assert.equal(scene.service.question, null, 'the primary is there again');
+  assert.equal(scene.service.question, null, 'the primary is back');
   scene.service.gone(1);
   scene.follow();
   scene.ping(2, { answer: late });
@@ -207,7 +207,7 @@ test('an answer to an earlier question says nothing', () => {
   assert.equal(scene.view.primary?.server, 2);
 });
 
-test('while both are about to stop no view follows: a restart of either resumes', () => {
+test('the view does not change while both servers are stopping, so either can resume', () => {
   for (const first of [1, 2]) {
     const scene = new Scene(1, 2);
     scene.sync();
@@ -240,7 +240,7 @@ test('when both ask to be replaced, a spare becomes the backup, and then the pri
   assert.deepEqual(scene.pair, [3, undefined]);
 });
 
-test('a restarted server that lacks what it held does not resume', () => {
+test('a restarted server that has lost data does not resume', () => {
   const scene = new Scene(1, 2);
   scene.sync();
   scene.stop(1);
@@ -252,7 +252,7 @@ test('a restarted server that lacks what it held does not resume', () => {
   assert.equal(scene.view.number, 2);
 });
 
-test('a new leading view server waits before it declares anybody dead', () => {
+test('a newly elected monitor waits a full timeout before it declares a server dead', () => {
   const scene = new Scene(1, 2, 3);
   scene.sync();
   scene.service = newService();
@@ -263,14 +263,14 @@ test('a new leading view server waits before it declares anybody dead', () => {
   assert.equal(scene.view.primary?.server, 2);
 });
 
-test('a backup that its primary cannot reach is replaced, though the service hears it', () => {
+test('a backup that its primary cannot reach is replaced, even if it still pings the service', () => {
   const scene = new Scene(1, 2, 3);
   scene.sync();
   scene.ping(1, { unreachable: true });
   assert.deepEqual(scene.pair, [1, 3]);
 });
 
-test('without a spare the primary goes on alone, and gets the backup back later', () => {
+test('without a spare, the primary continues alone and gets its backup back later', () => {
   const scene = new Scene(1, 2);
   scene.sync();
   scene.ping(1, { unreachable: true });
@@ -281,7 +281,7 @@ test('without a spare the primary goes on alone, and gets the backup back later'
   assert.deepEqual(scene.pair, [1, 2]);
 });
 
-test('a late ping of a life that has ended is passed over', () => {
+test('a delayed ping from an earlier incarnation is ignored', () => {
   const scene = new Scene(1, 2);
   scene.sync();
   scene.start(1);
@@ -292,7 +292,7 @@ test('a late ping of a life that has ended is passed over', () => {
   assert.deepEqual(scene.view.backup, scene.life(1));
 });
 
-test('a primary that is about to stop is followed at once by a backup in sync, and stays without one', () => {
+test('a stopping primary is replaced at once if its backup is in sync, and stays otherwise', () => {
   const scene = new Scene(1, 2, 3);
   scene.intervals(3);
   scene.ping(1, { leaving: true });
@@ -302,7 +302,7 @@ test('a primary that is about to stop is followed at once by a backup in sync, a
   assert.deepEqual(scene.pair, [2, 3]);
 });
 
-test('a view service that lost its own data makes no first view for servers that know later ones', () => {
+test('a view service that lost its data creates no first view for servers that know later views', () => {
   const scene = new Scene(1, 2);
   scene.says.set(1, { durableView: 7 });
   scene.says.set(2, { durableView: 7 });
@@ -311,7 +311,7 @@ test('a view service that lost its own data makes no first view for servers that
   assert.match(scene.service.waiting(scene.state), /knows view 7/);
 });
 
-test('a server whose process is surely gone is replaced at once, and is back with its next ping', () => {
+test('a server whose process has exited is replaced at once, and a new ping revives it', () => {
   const scene = new Scene(1, 2, 3);
   scene.sync();
   scene.service.gone(1);

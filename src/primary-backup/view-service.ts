@@ -9,64 +9,69 @@ export interface ViewServiceOptions {
   readonly prng: Prng;
 }
 
-/** Asked before a view: whether its primary lives. */
+/** A liveness probe that the next primary must answer before its view is created. */
 export interface Question {
   readonly to: MemberId;
   readonly number: number;
 }
 
-/** Ping intervals in which a backup that its primary could not reach is not made its backup again. */
+/** The number of ping intervals for which a backup that its primary could not reach is not chosen again. */
 const SHUN_INTERVALS = 20;
 const QUESTIONS_MAX = 2 ** 32;
 
 interface Heard {
   readonly life: Incarnation;
   readonly ping: Ping;
-  /** The interval in which it was heard last. */
+  /** The interval of the server's last ping. */
   at: number;
-  /** Until when it is not taken as a backup. */
+  /** The interval until which the server is not chosen as a backup. */
   shunnedUntil: number;
 }
 
 /**
- * What the leading view server knows from pings, none of which is remembered over a change of the leader: who lives, and
- * from that, which view should come next. What may come next is decided by `applyViewCommand` alone.
+ * The leading monitor's volatile state, which is lost on a leader change. It tracks from pings which servers
+ * are alive, and proposes the next view. Only `applyViewCommand` decides whether that view is allowed.
  */
 export class ViewService {
   readonly #options: ViewServiceOptions;
   readonly #heard = new Map<MemberId, Heard>();
-  /** Ping intervals since this view server leads. */
+  /** Ping intervals since this monitor became the leader. */
   #interval = 0;
-  /** While a view should follow. */
+  /** The outstanding liveness probe, while a view change is pending. */
   #question: Question | null = null;
 
   constructor(options: ViewServiceOptions) {
     this.#options = options;
   }
 
-  /** This view server leads from now on, and has heard nobody yet: nobody is dead before its time. */
+  /**
+   * Resets the state when this monitor becomes the leader. Every server gets a full timeout before it counts as dead.
+   */
   begin(): void {
     this.#heard.clear();
     this.#interval = 0;
     this.#question = null;
   }
 
-  /** No process listens where the server was: it need not be missed first. A ping that comes all the same brings it back. */
+  /**
+   * Marks a server as dead without waiting for the timeout, because its port refuses connections. A later
+   * ping revives it.
+   */
   gone(server: MemberId): void {
     const heard = this.#heard.get(server);
     if (heard !== undefined) heard.at = -Infinity;
   }
 
-  /** A ping interval has passed. */
+  /** Advances by one ping interval. */
   tick(): void {
     this.#interval++;
   }
 
-  /** Takes a ping; gives the command that it calls for, if any. */
+  /** Records a ping, and returns the command that it requires, if any. */
   ping(state: ViewState, server: MemberId, ping: Ping): ViewCommand | null {
     const life: Incarnation = { server, folder: ping.folder, boot: ping.boot };
     const known = this.#heard.get(server);
-    // Late, from a life that has ended.
+    // Ignore a delayed ping from an earlier incarnation.
     if (known !== undefined && isSuccessor(known.life, life)) return null;
     const { view } = state;
     const isPrimary = sameIncarnation(life, view.primary) && ping.acknowledged === view.number;
@@ -82,41 +87,41 @@ export class ViewService {
     return null;
   }
 
-  /** The view that should follow now, or null; also as long as `question` has no answer. */
+  /** Returns the view change to propose now. Returns null if none is needed or `question` is still unanswered. */
   next(state: ViewState): ViewCommand | null {
     const command = this.#wanted(state);
     if (command === null) this.#question = null;
     return command !== null && this.#isThere(command.primary) ? command : null;
   }
 
-  /** Why no view can follow although one should; empty when nothing is in the way. */
+  /** Explains why a needed view change is blocked. Returns an empty string if nothing blocks it. */
   waiting(state: ViewState): string {
     const { view } = state;
     if (view.primary === null)
-      return this.#stray() ?? (this.#live().length === 0 ? 'no server was heard yet' : '');
+      return this.#stray() ?? (this.#live().length === 0 ? 'no server has connected yet' : '');
     if (this.#isLive(view.primary) || this.#wanted(state) !== null) return '';
     const { server } = view.primary;
     if (!isAcknowledged(state)) {
       return (
         `server ${server}, the primary of view ${view.number}, died before it acknowledged the view: ` +
-        'only it can say what it answered; start it again with its data'
+        'only it is known to have all acknowledged writes; restart it with its data'
       );
     }
     if (view.backup === null || !state.inSync) {
-      return `server ${server} alone holds what was answered in view ${view.number}: start it again with its data`;
+      return `only server ${server} has the acknowledged writes of view ${view.number}: restart it with its data`;
     }
     return (
-      `servers ${server} and ${view.backup.server} hold what was answered in view ${view.number}, ` +
-      'and neither is there: start one of them again with its data'
+      `servers ${server} and ${view.backup.server} have the acknowledged writes of view ${view.number}, ` +
+      'and both are down: restart one of them with its data'
     );
   }
 
-  /** Servers that are there. */
+  /** The servers that are alive. */
   servers(): MemberId[] {
     return this.#live().map(({ life }) => life.server);
   }
 
-  /** What has to be answered before a view can follow; null where nothing has. As of the last `next`. */
+  /** The probe that must be answered before the view can change, or null. Updated by `next`. */
   get question(): Question | null {
     return this.#question;
   }
@@ -134,15 +139,15 @@ export class ViewService {
     const stays = this.#isLive(primary) && !this.#leaves(primary);
     const canFollow = backup !== null && state.inSync && this.#isLive(backup) && !this.#leaves(backup);
     if (!stays && canFollow) return backup;
-    // One that leaves stays until somebody can follow it.
+    // A primary that wants to leave stays until another server can take over.
     if (this.#isLive(primary)) return isAcknowledged(state) ? primary : null;
     return this.#restarted(primary, state) ?? (state.inSync ? this.#restarted(backup, state) : null);
   }
 
   /**
-   * Whether it has answered since the view is wanted. Servers may die together, and silence shows only later: a view
-   * whose primary is dead from its beginning could be followed by nothing but a restart of that very server, while
-   * before it a restart of either copy will do.
+   * Whether the next primary has answered a probe since the view change became necessary. Servers may fail
+   * together, and their timeouts expire only later. If a view started with a dead primary, only a restart of
+   * that server could end it, whereas now a restart of either copy is enough.
    */
   #isThere({ server: to }: Incarnation): boolean {
     if (this.#question?.to !== to) {
@@ -158,12 +163,15 @@ export class ViewService {
     const staying = sameIncarnation(primary, view.primary);
     if (staying && view.backup !== null && this.#serves(view.backup)) return null;
     const backup = this.#spare(primary, staying ? view.backup : null);
-    // A primary that leaves keeps a backup that leaves or is gone: either of them may come back.
+    // A leaving primary keeps a backup that is leaving or dead, because either of them may come back.
     if (staying && backup === null && (view.backup === null || this.#leaves(primary))) return null;
     return { command: 'change', after: view.number, primary, backup };
   }
 
-  /** Any server may be the first primary, if none of them knows of a view: else this service has lost its own data. */
+  /**
+   * Any server can be the first primary, unless a server already knows a view, which means that this service
+   * has lost its data.
+   */
   #first(): Incarnation | null {
     return this.#stray() === null ? (this.#live()[0]?.life ?? null) : null;
   }
@@ -173,12 +181,12 @@ export class ViewService {
     if (stray === undefined) return null;
     const { life, ping } = stray;
     return (
-      `server ${life.server} knows view ${ping.durableView}, this view service none: ` +
-      'give it back its data folder'
+      `server ${life.server} knows view ${ping.durableView}, but the view service knows none: ` +
+      'restore the data directory of the monitors'
     );
   }
 
-  /** The restart of that life, if it is there and holds what that one held. */
+  /** Returns the successor of an incarnation, if it is alive and still has its predecessor's data. */
   #restarted(life: Incarnation | null, { acknowledged }: ViewState): Incarnation | null {
     if (life === null) return null;
     const heard = this.#heard.get(life.server);
@@ -186,7 +194,10 @@ export class ViewService {
     return heard.ping.durableView >= acknowledged ? heard.life : null;
   }
 
-  /** A backup for the primary: a live server that it does not shun, the present one last; the most advanced first. */
+  /**
+   * Chooses a backup among the live, eligible servers. Prefers the most advanced log, and ranks the current
+   * backup last.
+   */
   #spare(primary: Incarnation, former: Incarnation | null): Incarnation | null {
     const candidates = this.#live().filter(
       ({ life, ping }) => life.server !== primary.server && !ping.leaving && !this.#isShunned(life),
@@ -205,7 +216,7 @@ export class ViewService {
     return live.toSorted((a, b) => a.life.server - b.life.server);
   }
 
-  /** Whether the life itself is there: not silent for too long, and not followed by another life of its server. */
+  /** Whether an incarnation is alive: it has not timed out, and no other incarnation of its server has replaced it. */
   #isLive(life: Incarnation): boolean {
     const heard = this.#heard.get(life.server);
     const at = heard?.at ?? 0;
@@ -213,7 +224,7 @@ export class ViewService {
     return this.#interval - at < this.#options.deadPings;
   }
 
-  /** Whether the backup can stay. */
+  /** Whether the current backup can keep its role. */
   #serves(backup: Incarnation): boolean {
     return this.#isLive(backup) && !this.#isShunned(backup) && !this.#leaves(backup);
   }

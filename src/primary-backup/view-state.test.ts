@@ -53,7 +53,7 @@ test('no view follows one that its primary has not acknowledged', () => {
   assert.ok(isAcknowledged(run(change(0, life(1)), acknowledge(1, life(1)))));
 });
 
-test('only the primary of the view acknowledges it, and only under its number', () => {
+test('only the primary can acknowledge a view, and only with its view number', () => {
   const state = run(change(0, life(1), life(2)));
   for (const wrong of [acknowledge(1, life(2)), acknowledge(1, life(1, 2)), acknowledge(2, life(1))])
     assert.equal(applyViewCommand(state, wrong), state);
@@ -69,34 +69,34 @@ test('only a backup that is in sync is promoted', () => {
   });
 });
 
-test('a report of another view or of another life puts nobody in sync', () => {
+test('an in-sync report from another view or incarnation is ignored', () => {
   const state = run(...pair);
   for (const wrong of [inSync(1, life(1)), inSync(2, life(1, 2)), inSync(2, life(2))])
     assert.equal(applyViewCommand(state, wrong), state);
 });
 
-test('whether a backup is in sync is a matter of its view', () => {
+test('a view change resets the in-sync flag', () => {
   const state = run(...pair, inSync(2, life(1)), change(2, life(1), life(3)));
   assert.equal(state.inSync, false);
 });
 
-test('an idle server never becomes primary', () => {
+test('a spare never becomes the primary directly', () => {
   assert.equal(mayFollow(run(...pair, inSync(2, life(1))), life(3)), false);
 });
 
-test('a restart of the primary, or of the backup that was in sync, may resume; of one that was not may not', () => {
+test('a restarted primary can resume, and a restarted backup only if it was in sync', () => {
   assert.equal(mayFollow(run(...pair), life(1, 2)), true);
   assert.equal(mayFollow(run(...pair), life(2, 2)), false);
   assert.equal(mayFollow(run(...pair, inSync(2, life(1))), life(2, 2)), true);
 });
 
-test('a server that comes with another folder is another one', () => {
+test('a server with a different data directory counts as a different server', () => {
   const state = run(...pair, inSync(2, life(1)));
   assert.equal(mayFollow(state, life(1, 2, 'b')), false);
   assert.equal(mayFollow(state, life(2, 2, 'b')), false);
 });
 
-test('of a view that was not acknowledged, only a restart of its primary may resume', () => {
+test('after an unacknowledged view, only its restarted primary can resume', () => {
   const state = run(...pair, inSync(2, life(1)), change(2, life(2), life(3)));
   assert.equal(mayFollow(state, life(2)), false);
   assert.equal(mayFollow(state, life(1, 2)), false);
@@ -104,7 +104,7 @@ test('of a view that was not acknowledged, only a restart of its primary may res
   assert.equal(mayFollow(state, life(2, 2)), true);
 });
 
-test('a command made from an older state changes nothing', () => {
+test('a command based on an older state changes nothing', () => {
   const state = run(...pair);
   assert.equal(applyViewCommand(state, change(1, life(1), life(3))), state);
 });

@@ -1,24 +1,27 @@
 import { assert } from '../base/assert.ts';
 import { isSuccessor, NO_VIEW, sameIncarnation, type Incarnation, type View } from './types.ts';
 
-/** What the view service must not forget: its replicated, durable state. */
+/** The replicated, durable state of the view service. */
 export interface ViewState {
   readonly view: View;
-  /** The number of the last view that its primary acknowledged. The current view is acknowledged if it is its own. */
+  /**
+   * The number of the last view that its primary acknowledged. Equals `view.number` once the current view is
+   * acknowledged.
+   */
   readonly acknowledged: number;
-  /** Whether the primary of the current view said that its backup is in sync. Never taken back within a view. */
+  /** Whether the current primary has reported its backup as in sync. Never reset within a view. */
   readonly inSync: boolean;
 }
 
 export const NO_VIEW_STATE: ViewState = { view: NO_VIEW, acknowledged: 0, inSync: false };
 
-/** What changes that state. Pings do not. */
+/** A change to the view state. Pings are not replicated. */
 export type ViewCommand =
   | { readonly command: 'acknowledge'; readonly number: number; readonly primary: Incarnation }
   | { readonly command: 'in-sync'; readonly number: number; readonly primary: Incarnation }
   | {
       readonly command: 'change';
-      /** The view that this one follows. */
+      /** The number of the view that the new one replaces. */
       readonly after: number;
       readonly primary: Incarnation;
       readonly backup: Incarnation | null;
@@ -27,8 +30,8 @@ export type ViewCommand =
 export const isAcknowledged = ({ view, acknowledged }: ViewState): boolean => view.number === acknowledged;
 
 /**
- * The rules of succession (docs/adr/0011). A command that does not fit the state, because it was made from an older
- * one, changes nothing: the state itself is given back.
+ * Applies the rules of succession (docs/adr/0011). Returns the same state object if the command is stale or
+ * not allowed.
  */
 export function applyViewCommand(state: ViewState, command: ViewCommand): ViewState {
   const { view } = state;
@@ -53,12 +56,13 @@ export function applyViewCommand(state: ViewState, command: ViewCommand): ViewSt
   }
 }
 
-/** Whether a view with this primary may follow the current one: only who holds everything that was ever answered. */
+/** Whether this incarnation may be the next primary. It must have every write that was ever acknowledged. */
 export function mayFollow(state: ViewState, primary: Incarnation): boolean {
   const { view, inSync } = state;
   if (view.number === 0) return true;
   assert(view.primary !== null, 'every view but the first has a primary');
-  // Before the primary has acknowledged its view, nobody but a restart of itself is known to hold what it may have answered.
+  // Until the primary acknowledges its view, only its own restart is known to have the writes that it may
+  // have acknowledged.
   if (!isAcknowledged(state)) return isSuccessor(primary, view.primary);
   if (sameIncarnation(primary, view.primary) || isSuccessor(primary, view.primary)) return true;
   if (view.backup === null || !inSync) return false;

@@ -15,7 +15,7 @@ async function withCluster(servers: number, body: (cluster: TestCluster) => Prom
 const others = (cluster: TestCluster, server: number): number[] =>
   Array.from({ length: cluster.size }, (_, id) => id).filter((id) => id !== server);
 
-test('a cluster of each size comes up with a leader', async () => {
+test('clusters of 1, 2, 3 and 9 servers elect a leader', async () => {
   for (const servers of [1, 2, 3, 9]) {
     await withCluster(servers, async (cluster) => {
       assert.equal(cluster.size, servers);
@@ -24,7 +24,7 @@ test('a cluster of each size comes up with a leader', async () => {
   }
 });
 
-test('a leader that is cut off is replaced, and follows when it is back', async () => {
+test('an isolated leader is replaced, and rejoins as a follower', async () => {
   await withCluster(3, async (cluster) => {
     const first = await cluster.leader();
     cluster.partition([first], others(cluster, first));
@@ -47,10 +47,10 @@ test('a minority has no leader until the partition is healed', async () => {
     cluster.crash(leader);
     let healed = false;
     const next = cluster.leader().then((server) => {
-      assert.ok(healed, 'not before');
+      assert.ok(healed, 'no leader before the partition heals');
       return server;
     });
-    // Two elections' time: nothing to wait for, because nothing may happen.
+    // Sleep for two election timeouts. There is no event to wait for, because nothing should happen.
     await new Promise((resolve) => setTimeout(resolve, 600));
     healed = true;
     cluster.heal();
@@ -58,7 +58,7 @@ test('a minority has no leader until the partition is healed', async () => {
   });
 });
 
-test('a client finds its way through crashes, and loses and doubles nothing', async () => {
+test('a client survives leader crashes without losing or duplicating writes', async () => {
   await withCluster(3, async (cluster) => {
     const db = await cluster.client();
     let expected = '';
@@ -92,7 +92,7 @@ test('a client that only knows a minority waits until the partition is healed', 
   });
 });
 
-test('a paused server goes on with what it missed', async () => {
+test('a paused server catches up when it resumes', async () => {
   await withCluster(3, async (cluster) => {
     const db = await cluster.client();
     const leader = await cluster.leader();
@@ -112,7 +112,7 @@ test('clients are closed with their cluster', async () => {
   await assert.rejects(cluster.client(), { code: 'CLOSED' });
 });
 
-test('wrong use is refused', async () => {
+test('invalid arguments are rejected', async () => {
   for (const servers of [0, 10, 1.5, '3'] as number[]) {
     await assert.rejects(startTestCluster({ servers }), { code: 'INVALID_ARGUMENT' });
   }
@@ -121,7 +121,7 @@ test('wrong use is refused', async () => {
   }
   const cluster = await startTestCluster({ servers: 1 });
   assert.throws(() => cluster.partition(0 as unknown as number[]), { code: 'INVALID_ARGUMENT' });
-  assert.throws(() => cluster.crash(1), { code: 'INVALID_ARGUMENT', message: /no server 1, only 0 to 0/ });
+  assert.throws(() => cluster.crash(1), { code: 'INVALID_ARGUMENT', message: /unknown server 1: ids range from 0 to 0/ });
   assert.throws(() => cluster.partition([0], [7]), { code: 'INVALID_ARGUMENT' });
   assert.throws(() => cluster.pause(0, -1), { code: 'INVALID_ARGUMENT' });
   await assert.rejects(cluster.client({ servers: [3] }), { code: 'INVALID_ARGUMENT' });
@@ -132,7 +132,7 @@ test('wrong use is refused', async () => {
   await assert.rejects(cluster.leader(), { code: 'CLOSED' });
 });
 
-test('a program can be tested as one of several users', async () => {
+test('a test can connect as different users', async () => {
   await withCluster(1, async (cluster) => {
     const { access } = await cluster.client();
     await access.setRole('app', { write: ['app/'] });

@@ -21,10 +21,10 @@ import { realTime } from './real-time.ts';
 
 const MIB = 1024 * 1024;
 const PRNG_SEED_MAX = 2 ** 48 - 1;
-/** The machine of the clients, which no partition names. */
+/** The simulated machine that hosts the clients. It is never part of a partition. */
 const CLIENT = -1;
 
-/** A network and disks that do what they are told, as fast as the event loop turns. */
+/** A network without faults or delays. */
 const NETWORK: NetworkFaults = {
   delayMsMin: 0,
   delayMsMax: 0,
@@ -35,7 +35,7 @@ const NETWORK: NetworkFaults = {
   slowMsMax: 0,
 };
 
-/** Elections are quick, and all data lives in the memory of a test. */
+/** Disks without delays, short election timeouts, and small limits, because all data lives in the test's memory. */
 const WORLD: MachineWorld = {
   clockDrift: 0,
   crashPointChance: 0,
@@ -58,24 +58,24 @@ const WORLD: MachineWorld = {
   kvLimits: { valueBytesMax: limits.valueBytesCeiling },
 };
 
-/** Somebody who waits until something is so; called after everything that happens, and returns whether it is. */
+/** A pending wait for a condition. `check` runs after every event and returns whether the condition holds. */
 interface Waiter {
   readonly check: () => boolean;
   readonly reject: (error: Error) => void;
 }
 
-/** A cluster in this process, on a network and on disks that are simulated, in real time. */
+/** An in-process cluster that runs in real time on a simulated network and simulated disks. */
 export class TestCluster implements AsyncDisposable {
   readonly #network: SimNetwork;
   readonly #servers: readonly SimServer[];
   readonly #waiters = new Set<Waiter>();
-  /** Where all clients run. */
+  /** The simulated process that hosts all clients. */
   readonly #program = new SimProcess(realTime, { rate: 1, wallOffsetMs: 0 }, (callback) => callback());
-  /** Those that are not closed. */
+  /** Clients that are still open. */
   readonly #clients = new Set<Client>();
   #isClosed = false;
 
-  /** `startTestCluster` makes one. */
+  /** Use `startTestCluster` to create a cluster. */
   constructor(size: number, seed: number) {
     const prng = createPrng(seed);
     const fork = (): ReturnType<typeof createPrng> => createPrng(prng.uint32());
@@ -92,12 +92,12 @@ export class TestCluster implements AsyncDisposable {
     for (const server of this.#servers) server.start();
   }
 
-  /** How many servers there are; they are numbered from 0 on. */
+  /** The number of servers. Server ids start at 0. */
   get size(): number {
     return this.#servers.length;
   }
 
-  /** Connects a client; it is closed with the cluster, or before. */
+  /** Connects a new client. Closing the cluster also closes the client. */
   async client({ servers, ...options }: TestClientOptions = {}): Promise<Client> {
     const known = servers ?? this.#servers.map(({ id }) => id);
     return openClient(
@@ -111,36 +111,36 @@ export class TestCluster implements AsyncDisposable {
     );
   }
 
-  /** Resolves with the number of the server that leads, once a majority of all servers follows it. */
+  /** Resolves with the id of the leader, once a majority of all servers follows it. */
   leader(): Promise<number> {
     return this.#until(() => this.#leader());
   }
 
-  /** Resolves once every server has joined the cluster that was founded. */
+  /** Resolves once the cluster has bootstrapped and every server has joined it. */
   async founded(): Promise<void> {
     await this.#until(() =>
       this.#servers.every(({ open }) => open?.replica.status().clusterId) ? true : null,
     );
   }
 
-  /** Whether the server runs. */
+  /** Whether the server is running. */
   isUp(server: number): boolean {
     return this.#server(server).isUp;
   }
 
-  /** Kills the process of a server, as `kill -9` does; what it had written stays on its disk. */
+  /** Kills a server, like `kill -9`. Data that it has written stays on its disk. */
   crash(server: number): void {
     this.#server(server).crash();
   }
 
-  /** Starts a server again, from its disk. One that runs is killed before. */
+  /** Restarts a server from its disk. A running server is killed first. */
   restart(server: number): void {
     const restarted = this.#server(server);
     restarted.crash();
     restarted.start();
   }
 
-  /** Holds a server up, as a long garbage collection does; it goes on, late, with what came meanwhile. */
+  /** Pauses a server, like a long garbage collection. It then processes the events that arrived in the meantime. */
   pause(server: number, durationMs: number): void {
     const { process } = this.#server(server);
     if (!(durationMs >= 0)) throw invalid(`${String(durationMs)} is not a number of milliseconds`);
@@ -148,25 +148,25 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Lets only servers of the same group reach each other; one of no group reaches none. Clients still reach all. Takes
-   * the place of the partition before.
+   * Partitions the network so that only servers in the same group can reach each other. A server that is in
+   * no group is isolated. Clients can still reach all servers. Replaces the previous partition.
    */
   partition(...groups: readonly (readonly number[])[]): void {
     for (const group of groups) {
-      if (!Array.isArray(group)) throw invalid(`${String(group)} is not a group: give lists of servers`);
+      if (!Array.isArray(group)) throw invalid(`${String(group)} is not a group: pass arrays of server ids`);
     }
     for (const server of groups.flat()) this.#server(server);
-    // Also those that are down now: they are cut off when they come back.
+    // Include servers that are down, so that they are isolated when they restart.
     const others = this.#servers.filter(({ id }) => !groups.flat().includes(id));
     this.#network.partition(...groups, ...others.map(({ id }) => [id]));
   }
 
-  /** Ends a partition. Servers that were crashed stay down. */
+  /** Removes the partition. Crashed servers stay down. */
   heal(): void {
     this.#network.heal();
   }
 
-  /** Ends everything. May be called again. */
+  /** Closes all clients and stops all servers. Safe to call more than once. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -184,11 +184,11 @@ export class TestCluster implements AsyncDisposable {
     if (this.#isClosed) throw closed();
     const server = this.#servers[number];
     if (server === undefined)
-      throw invalid(`there is no server ${String(number)}, only 0 to ${this.#servers.length - 1}`);
+      throw invalid(`unknown server ${String(number)}: ids range from 0 to ${this.#servers.length - 1}`);
     return server;
   }
 
-  /** Resolves with what the probe gives, once it gives something. */
+  /** Resolves with the first non-null result of `probe`. */
   #until<T>(probe: () => T | null): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) return reject(closed());
@@ -215,7 +215,7 @@ export class TestCluster implements AsyncDisposable {
 
   readonly #dial: Dial = (address, handler) => {
     const server = this.#servers[simServerAt(address)];
-    assert(server !== undefined, 'only addresses that were given out are dialled');
+    assert(server !== undefined, 'clients dial only the addresses of this cluster');
     return new ClientPipe(this.#network, realTime, { id: CLIENT, process: this.#program }, server, handler);
   };
 
@@ -242,27 +242,27 @@ export interface TestClientOptions extends Pick<
   ConnectOptions,
   'signal' | 'timeout' | 'connectTimeout' | 'logger' | 'user' | 'password' | 'token' | 'credentials'
 > {
-  /** The only servers that the client reaches; all without it. */
+  /** The ids of the only servers that the client connects to. Default: all servers. */
   readonly servers?: readonly number[];
 }
 
 export interface TestClusterOptions {
-  /** From 1 to 9; 3 without it. */
+  /** The number of servers, from 1 to 9. Default: 3. */
   readonly servers?: number;
 }
 
 const optionNames = new Set(['servers']);
 
 /**
- * Starts a cluster for the tests of a program that uses kvraft: real servers in this process, without ports and
- * files. Resolves once all of them are a cluster. It keeps the process alive until it is closed, as servers do: close it
- * in a hook that runs when the test fails, too.
+ * Starts a cluster for testing a program that uses kvraft. It runs the real server code in this process,
+ * without ports or files. Resolves once all servers have joined. The cluster keeps the process alive until it
+ * is closed, so close it in a hook that also runs when the test fails.
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkNames(options, optionNames);
   const { servers = 3 } = options;
   if (!Number.isInteger(servers) || servers < 1 || servers > limits.serversMax) {
-    throw invalid(`servers: ${String(servers)} is not from 1 to ${limits.serversMax}`);
+    throw invalid(`servers: must be an integer from 1 to ${limits.serversMax}, got ${String(servers)}`);
   }
   const cluster = new TestCluster(servers, randomInt(PRNG_SEED_MAX));
   await cluster.founded();

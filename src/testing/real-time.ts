@@ -1,10 +1,10 @@
 import { nodeClock } from '../base/node-clock.ts';
 import type { Scheduling } from '../verification/sim/scheduler.ts';
 
-/** A timer of the event loop takes a millisecond at least; what is sooner runs in its next turn. */
+/** Node.js timers take at least one millisecond, so shorter delays are deferred to the event loop instead. */
 const TIMER_MS_MIN = 1;
 
-/** The time line of this process. */
+/** A scheduler that follows the real clock of this process. */
 export const realTime: Scheduling = {
   get nowMs() {
     return nodeClock.monotonicMs();

@@ -5,20 +5,20 @@ import { generate } from 'selfsigned';
 const DAY_MS = 86_400_000;
 
 export interface Issue {
-  /** Names of hosts and IP addresses. */
+  /** Host names and IP addresses. */
   readonly hosts?: readonly string[];
-  /** Whether its time has passed. */
+  /** Issue a certificate that has already expired. */
   readonly expired?: boolean;
 }
 
-/** Files as the configuration names them. */
+/** File paths, in the form of the `tls` configuration. */
 export interface IssuedFiles {
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
 }
 
-/** A CA that writes the certificates it signs into a folder. */
+/** A test CA that writes the certificates that it signs to a directory. */
 export class Authority {
   readonly folder: string;
   readonly #ca: { readonly cert: string; readonly key: string };
@@ -28,7 +28,7 @@ export class Authority {
     this.#ca = ca;
   }
 
-  /** `folder` is made where it is missing. */
+  /** Creates a CA, and its directory if needed. */
   static async create(folder: string): Promise<Authority> {
     mkdirSync(folder, { recursive: true });
     const { cert, private: key } = await generate([{ name: 'commonName', value: 'authority' }], {
@@ -40,7 +40,7 @@ export class Authority {
     return new Authority(folder, { cert, key });
   }
 
-  /** Writes a certificate and its key under a name; over those that are there. */
+  /** Writes a certificate and its key as `<name>.pem` and `<name>.key`, overwriting existing files. */
   async issue(name: string, { hosts = [], expired = false }: Issue = {}): Promise<IssuedFiles> {
     const fromMs = Date.now() - 2 * DAY_MS;
     const altNames = hosts.map((host) =>

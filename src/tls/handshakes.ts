@@ -5,25 +5,34 @@ import type { Logger } from '../base/logger.ts';
 import { ReasonLog } from '../base/reason-log.ts';
 import { certificateFault, explainFault, tlsFault } from './tls-faults.ts';
 
-/** How a server deals with those who connect, until they have agreed on keys. */
+/** How a server handles incoming connections until their TLS handshake completes. */
 export interface Handshakes {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether they must show a certificate of a CA that is trusted here. */
+  /** Whether clients must present a certificate from a trusted CA. */
   readonly wantsCertificate: boolean;
-  /** Takes a place for a connection until what it gives is called. Null: there is none, and the connection is closed. */
+  /**
+   * Reserves a connection slot and returns a function that releases it. Returns null if no slot is free; the
+   * connection is then closed.
+   */
   readonly begin: (socket: Socket) => (() => void) | null;
 }
 
-/** An honest handshake is two messages; Node's own limit is for silence alone, and a byte a minute is none. */
+/**
+ * A normal handshake takes two messages. Node's own timeout covers only inactivity, so one byte a minute
+ * would evade it.
+ */
 const handshakeMsMax = 10_000;
 
-/** Bounds handshakes in time and number, and tells the log why some fail. */
+/** Limits the duration and number of handshakes, and logs why a handshake failed. */
 export function guardHandshakes(server: Server, { clock, logger, begin }: Handshakes): void {
   const reasons = new ReasonLog(clock);
-  /** What ends the handshake of each connection, by its two ends: Node does not say which one it has secured. */
+  /**
+   * The cleanup function of each pending handshake, keyed by its endpoints, because Node does not say which
+   * raw socket a TLS socket belongs to.
+   */
   const underWay = new Map<string, () => void>();
-  /** The address is not known any more when Node says why it has closed a connection, right after it did. */
+  /** Node reports a handshake error just after it closes the socket, when the remote address is no longer available. */
   let lastClosed = 'nowhere';
 
   server.prependListener('connection', (socket: Socket) => {

@@ -7,11 +7,11 @@ import type { Logger } from '../base/logger.ts';
 import { ReasonLog } from '../base/reason-log.ts';
 import type { TlsFiles } from './tls-files.ts';
 
-/** The files as they were when they were last in order. */
+/** The last valid contents of the TLS files. */
 export interface Keys {
   readonly pems: Pems;
   readonly context: SecureContext;
-  /** What this end shows of itself, if anything. */
+  /** The local certificate, if there is one. */
   readonly certificate: X509Certificate | null;
 }
 
@@ -19,16 +19,16 @@ type Pems = { readonly [Name in keyof TlsFiles]: Buffer };
 
 const names = ['ca', 'cert', 'key'] as const;
 
-/** At most so often it is looked whether the files have changed. */
+/** The minimum interval between checks for changed files. */
 const READ_EVERY_MS = 1_000;
 
 const DAY_MS = 86_400_000;
-/** A certificate that has no more than this part of its time left should have been renewed. */
+/** Warn when no more than this fraction of a certificate's lifetime remains. */
 const LAST_PART = 1 / 10;
 
 /**
- * Certificates and keys, which are renewed while whoever uses them runs: the files are read again when a connection is
- * made, and as long as they are not in order, the former ones are used on.
+ * Certificates and keys that can be renewed at run time. The files are reread when a connection is opened.
+ * While they are invalid, the previous contents stay in use.
  */
 export class KeyFiles {
   readonly #files: TlsFiles;
@@ -38,7 +38,7 @@ export class KeyFiles {
   #keys: Keys;
   #readMs: number;
 
-  /** Throws `INVALID_CONFIG`. */
+  /** Throws `INVALID_CONFIG` if the files are unreadable or invalid. */
   constructor(files: TlsFiles, clock: Clock, logger: Logger) {
     this.#files = files;
     this.#clock = clock;
@@ -49,13 +49,13 @@ export class KeyFiles {
     this.#watchExpiry();
   }
 
-  /** When the own certificate expires, by the wall clock; null where there is none. */
+  /** The wall-clock time at which the local certificate expires, or null if there is none. */
   get expiresAtMs(): number | null {
     const { certificate } = this.current();
     return certificate && msOf(certificate.validTo);
   }
 
-  /** For a new connection. */
+  /** Returns the keys to use for a new connection. */
   current(): Keys {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#readMs >= READ_EVERY_MS) {
@@ -71,13 +71,13 @@ export class KeyFiles {
       const pems = readAll(this.#files);
       if (names.some((name) => !isSame(pems[name], this.#keys.pems[name]))) {
         this.#keys = this.#load(pems);
-        this.#logger.info({}, 'the TLS files have changed: new connections use them');
+        this.#logger.info({}, 'reloaded the TLS files: new connections use them');
       }
       this.#reasons.settle('files');
     } catch (error) {
       const reason = messageOf(error);
       if (!this.#reasons.isNews('files', reason)) return;
-      this.#logger.warn({}, `the TLS files have changed and are not used, the former ones stay: ${reason}`);
+      this.#logger.warn({}, `the changed TLS files are invalid, keeping the previous ones: ${reason}`);
     }
   }
 
@@ -86,14 +86,14 @@ export class KeyFiles {
     return { pems, context: contextOf(pems), certificate };
   }
 
-  /** Says once a day that the own certificate has expired, or soon will. */
+  /** Warns once a day if the local certificate has expired or is about to. */
   #watchExpiry(): void {
     const { certificate } = this.#keys;
     if (certificate === null) return;
     const { validFrom, validTo } = certificate;
     const leftMs = msOf(validTo) - this.#clock.wallMs();
     if (leftMs > LAST_PART * (msOf(validTo) - msOf(validFrom))) return;
-    const fault = leftMs < 0 ? 'has expired, and is refused by everybody' : 'expires soon';
+    const fault = leftMs < 0 ? 'has expired and will be rejected' : 'expires soon';
     const message = `tls.cert: ${this.#files.cert}, valid until ${validTo}, ${fault}: renew it`;
     const daysLeft = Math.floor(leftMs / DAY_MS);
     if (this.#reasons.isNews('expiry', `${message} ${daysLeft}`)) this.#logger.warn({}, message);
@@ -113,28 +113,30 @@ function readAll(files: TlsFiles): Pems {
   return { ...read('ca'), ...read('cert'), ...read('key') };
 }
 
-/** Gives the own certificate back. Throws `INVALID_CONFIG` for what OpenSSL would refuse in words of its own. */
+/**
+ * Validates the files and returns the local certificate. Throws `INVALID_CONFIG` with a clearer message than OpenSSL's.
+ */
 function check(files: TlsFiles, { ca, cert, key }: Pems): X509Certificate | null {
   if (ca !== undefined) certificateIn(ca, `tls.ca: ${files.ca}`);
   if (cert === undefined && key === undefined) return null;
   if (cert === undefined || key === undefined)
-    throw invalid('tls.cert and tls.key: one is of no use without the other');
+    throw invalid('tls.cert and tls.key must be set together');
   const certificate = certificateIn(cert, `tls.cert: ${files.cert}`);
   if (certificate.checkPrivateKey(keyIn(key, `tls.key: ${files.key}`))) return certificate;
-  throw invalid(`tls.key: ${files.key} is not the key of the certificate in ${files.cert}`);
+  throw invalid(`tls.key: ${files.key} does not match the certificate in ${files.cert}`);
 }
 
-/** A certificate in a file, whether it is whole or not. */
+/** Matches a PEM certificate, even a truncated one. */
 const pemCertificate = /-----BEGIN (?:\w+ )?CERTIFICATE-----[^-]*(?:-----END (?:\w+ )?CERTIFICATE-----)?/g;
 
-/** The first one. All are looked at: OpenSSL passes over those CAs that are cut short. */
+/** Returns the first certificate, but parses all of them, because OpenSSL silently skips truncated CA certificates. */
 function certificateIn(pem: Buffer, place: string): X509Certificate {
   const texts = pem.toString('latin1').match(pemCertificate) ?? [''];
   try {
     const [first] = texts.map((text) => new X509Certificate(text));
     return first as X509Certificate;
   } catch (cause) {
-    throw invalid(`${place} holds no certificate in PEM, or one that is cut short`, cause);
+    throw invalid(`${place} contains no PEM certificate, or a truncated one`, cause);
   }
 }
 
@@ -142,7 +144,7 @@ function keyIn(pem: Buffer, place: string): KeyObject {
   try {
     return createPrivateKey(pem);
   } catch (cause) {
-    throw invalid(`${place} holds no private key in PEM that is without a passphrase`, cause);
+    throw invalid(`${place} contains no unencrypted PEM private key`, cause);
   }
 }
 

@@ -3,7 +3,7 @@ import { silentLogger, type Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import type { Tls } from './tls.ts';
 
-/** Reads the files. Null gives null: who wants no TLS loads none. Rejects with `INVALID_CONFIG`. */
+/** Reads the TLS files. Returns null for null, without loading the TLS module. Rejects with `INVALID_CONFIG`. */
 export async function openTls(files: TlsFiles, logger?: Logger): Promise<Tls>;
 export async function openTls(files: TlsFiles | null, logger?: Logger): Promise<Tls | null>;
 export async function openTls(files: TlsFiles | null, logger: Logger = silentLogger): Promise<Tls | null> {

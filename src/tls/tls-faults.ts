@@ -1,18 +1,18 @@
 /*
- * What goes wrong between the two ends of a TLS connection, for people: Node.js has a code for it, and OpenSSL's words.
- * "It" is the other end, whichever of them called.
+ * Translates the error codes of Node.js and the messages of OpenSSL into messages that say what to do. "The
+ * peer" is the other end of the connection, whether it is the client or the server.
  */
 
-const notTrusted = 'its certificate is of no CA that is trusted here: check tls.ca here and tls.cert there';
-const notTls = 'it does not speak TLS: both ends need "tls", or neither';
+const notTrusted = "the peer's certificate is not from a trusted CA: check the local tls.ca and the peer's tls.cert";
+const notTls = 'the peer does not use TLS: configure "tls" on both ends or on neither';
 const otherUse =
-  'its certificate is for another use: its extendedKeyUsage must allow serverAuth, and clientAuth to call others';
-const notTaken = 'it does not take the certificate of this end: check tls.cert here and tls.ca there';
+  "the peer's certificate has the wrong purpose: its extendedKeyUsage must allow serverAuth, and clientAuth for outgoing connections";
+const notTaken = "the peer rejected the local certificate: check the local tls.cert and the peer's tls.ca";
 
-/** None of these passes by itself. */
+/** Permanent errors, which a retry does not fix. */
 const faults: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: 'its certificate has expired: renew it there',
-  CERT_NOT_YET_VALID: 'its certificate is not valid yet: compare the clocks of both machines',
+  CERT_HAS_EXPIRED: "the peer's certificate has expired: renew it",
+  CERT_NOT_YET_VALID: "the peer's certificate is not valid yet: compare the clocks of both machines",
   DEPTH_ZERO_SELF_SIGNED_CERT: notTrusted,
   SELF_SIGNED_CERT_IN_CHAIN: notTrusted,
   UNABLE_TO_GET_ISSUER_CERT: notTrusted,
@@ -24,41 +24,43 @@ const faults: Readonly<Record<string, string>> = {
   ERR_SSL_PACKET_LENGTH_TOO_LONG: notTls,
   ERR_SSL_HTTP_REQUEST: notTls,
   ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE:
-    'it shows no certificate, and needs one: give it tls.cert and tls.key',
-  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'it wants a certificate: give this end tls.cert and tls.key',
+    'the peer presented no certificate: set tls.cert and tls.key on the peer',
+  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'the peer requires a client certificate: set tls.cert and tls.key',
   ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: notTaken,
   ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: notTaken,
   ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: notTaken,
   ERR_SSL_SSLV3_ALERT_CERTIFICATE_UNKNOWN: notTaken,
 };
 
-/** What is known when a certificate names other hosts than the one that was called. */
+/** The error for a certificate that does not match the requested host. */
 interface NameError extends Error {
   readonly host: string;
   readonly cert: { readonly subjectaltname?: string };
 }
 
-/** What OpenSSL says, between much that helps nobody. */
+/** Extracts the reason from a verbose OpenSSL message. */
 const opensslReason = (error: Error): string | undefined =>
   /:SSL routines:[^:]*:([^:]+):/.exec(error.message)?.[1];
 
-/** Node has no code of its own for what is found wrong while something is written. */
+/**
+ * Returns the error code. Node reports TLS errors during a write only as `EPROTO`, so derive a code from the message.
+ */
 function codeOf(error: Error): string {
   const code = 'code' in error ? String(error.code) : '';
   return code === 'EPROTO' ? `ERR_SSL_${opensslReason(error)?.toUpperCase().replaceAll(' ', '_')}` : code;
 }
 
-/** Null for what is no fault of the two ends: a network that fails may be well again soon. */
+/** Describes a permanent TLS error. Returns null for other errors, such as network failures, which may be temporary. */
 export function tlsFault(error: unknown): string | null {
   if (!(error instanceof Error)) return null;
   const code = codeOf(error);
   if (code !== 'ERR_TLS_CERT_ALTNAME_INVALID') return faults[code] ?? null;
   const { host, cert } = error as NameError;
-  const names = cert.subjectaltname ?? 'no host at all';
-  return `its certificate is for ${names}, not for ${host}: make one whose subjectAltName has that, too`;
+  const names = cert.subjectaltname ?? 'no host';
+  return `the peer's certificate is for ${names}, not for ${host}: issue one with that host in its subjectAltName`;
 }
 
-/** Makes the message of an error one that is read. Its code stays, or becomes one. */
+/** Replaces an error's message with a readable one. Keeps its code, or sets the one derived by `codeOf`. */
 export function explainFault(error: Error): void {
   const reason = opensslReason(error);
   const message = tlsFault(error) ?? (reason === undefined ? error.message : `TLS failed: ${reason}`);
@@ -66,13 +68,13 @@ export function explainFault(error: Error): void {
   Object.assign(error, { message, ...(code !== '' && { code }) });
 }
 
-/** The same for what Node.js found wrong with a certificate, of which it gives the code alone. */
+/** Describes a certificate verification error, for which Node.js provides only a code. */
 export const certificateFault = (code: string): string =>
-  faults[code] ?? `its certificate is refused: ${code}`;
+  faults[code] ?? `the peer's certificate was rejected: ${code}`;
 
-/** Of a server that hung up before it said anything. */
+/** Messages for a server that closed the connection without sending any data. */
 export const silenceFaults = {
-  handshake: 'it closed the connection during the TLS handshake: it is full, or does not speak TLS',
+  handshake: 'the peer closed the connection during the TLS handshake: it is at its connection limit or does not use TLS',
   secured:
-    'it closed the connection after the TLS handshake: it may want a certificate, or another one than it got',
+    'the peer closed the connection after the TLS handshake: the client certificate may be missing or untrusted',
 } as const;

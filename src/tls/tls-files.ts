@@ -1,8 +1,8 @@
-/** Where certificates and keys stand, each in a file of its own, in PEM. */
+/** The paths of the PEM files for TLS. */
 export interface TlsFiles {
-  /** Certificates of the CAs that are trusted; those that Node.js knows without it. */
+  /** The certificates of the trusted CAs. Default: the CAs that Node.js trusts. */
   readonly ca?: string;
-  /** What this end shows of itself, with those of the intermediate CAs. */
+  /** The certificate to present to the peer, followed by those of any intermediate CAs. */
   readonly cert?: string;
   /** The private key of `cert`, without a passphrase. */
   readonly key?: string;

@@ -21,7 +21,7 @@ const authority = await Authority.create(folder);
 const other = await Authority.create(join(folder, 'other'));
 const files = await authority.issue('server', { hosts: [host] });
 
-/** Keeps what is told, but for details. */
+/** Records all log messages above the debug level. */
 class Log implements Logger {
   readonly lines: string[] = [];
   readonly debug = (): void => undefined;
@@ -30,7 +30,7 @@ class Log implements Logger {
   readonly error = this.info;
 }
 
-/** Gives the port. Whoever gets through is told `hello`. */
+/** Starts a server that sends `hello` on every accepted connection. Returns its port. */
 async function listen(t: TestContext, server: Server, event = 'connection'): Promise<number> {
   server.on(event, (socket: Socket) => {
     socket.on('error', () => undefined);
@@ -52,7 +52,7 @@ const handshakes: Handshakes = {
 const serve = (t: TestContext, tls: Tls, options: Partial<Handshakes> = {}): Promise<number> =>
   listen(t, tls.createServer({}, { ...handshakes, ...options }), 'secureConnection');
 
-/** What comes of a call: what the server says, or the fault. */
+/** Connects, and returns the server's response or the error message. */
 async function call(port: number, tls: Tls, name = host): Promise<string> {
   const socket = tls.connect({ port, host: name });
   socket.write('a greeting');
@@ -64,7 +64,7 @@ async function call(port: number, tls: Tls, name = host): Promise<string> {
   }
 }
 
-test('files that cannot be used are named, with what is wrong', async () => {
+test('an invalid TLS file is reported with its path and the problem', async () => {
   const second = await authority.issue('second');
   const text = join(folder, 'text');
   writeFileSync(text, 'no certificate');
@@ -76,47 +76,47 @@ test('files that cannot be used are named, with what is wrong', async () => {
   writeFileSync(cut, readFileSync(twoCas).subarray(0, -100));
   const cases: [TlsFiles, RegExp][] = [
     [{ ...files, key: '/nowhere/key' }, /^tls\.key: ENOENT.*\/nowhere\/key/],
-    [{ ...files, cert: text }, /^tls\.cert: .*text holds no certificate in PEM/],
-    [{ ...files, ca: text }, /^tls\.ca: .*text holds no certificate in PEM/],
-    [{ ...files, ca: cut }, /^tls\.ca: .*cut holds no certificate in PEM, or one that is cut short/],
-    [{ ...files, key: text }, /^tls\.key: .*text holds no private key/],
-    [{ ...files, key: second.key }, /^tls\.key: .*second\.key is not the key of the certificate in .*server/],
-    [{ ca: files.ca, cert: files.cert }, /^tls\.cert and tls\.key: one is of no use without the other/],
+    [{ ...files, cert: text }, /^tls\.cert: .*text contains no PEM certificate/],
+    [{ ...files, ca: text }, /^tls\.ca: .*text contains no PEM certificate/],
+    [{ ...files, ca: cut }, /^tls\.ca: .*cut contains no PEM certificate, or a truncated one/],
+    [{ ...files, key: text }, /^tls\.key: .*text contains no unencrypted PEM private key/],
+    [{ ...files, key: second.key }, /^tls\.key: .*second\.key does not match the certificate in .*server/],
+    [{ ca: files.ca, cert: files.cert }, /^tls\.cert and tls\.key must be set together/],
   ];
   for (const [faulty, message] of cases)
     await assert.rejects(openTls(faulty), { code: 'INVALID_CONFIG', message });
 });
 
-test('who calls is told why the two ends do not come together', async (t) => {
+test('a client is told why the TLS handshake failed', async (t) => {
   const own = await openTls(files);
   const client = await openTls({ ca: files.ca });
   const port = await serve(t, own);
   assert.equal(await call(port, client), 'hello');
-  assert.match(await call(port, await openTls({})), /is of no CA that is trusted here/);
+  assert.match(await call(port, await openTls({})), /is not from a trusted CA/);
   assert.match(
     await call(port, client, 'localhost'),
-    /is for IP Address:127\.0\.0\.1, not for localhost: make/,
+    /is for IP Address:127\.0\.0\.1, not for localhost: issue/,
   );
 
   const expired = await openTls(await authority.issue('expired', { hosts: [host], expired: true }));
-  assert.match(await call(await serve(t, expired), client), /has expired: renew it there/);
+  assert.match(await call(await serve(t, expired), client), /has expired: renew it/);
 
   const strict = await serve(t, own, { wantsCertificate: true });
   assert.equal(await call(strict, own), 'hello');
-  assert.match(await call(strict, client), /wants a certificate: give this end/);
+  assert.match(await call(strict, client), /requires a client certificate: set tls\.cert/);
   const stranger = await openTls({ ...(await other.issue('stranger')), ca: files.ca });
-  assert.match(await call(strict, stranger), /it may want a certificate, or another one/);
+  assert.match(await call(strict, stranger), /the client certificate may be missing or untrusted/);
 
-  assert.match(await call(await listen(t, createServer()), client), /does not speak TLS: both ends need/);
+  assert.match(await call(await listen(t, createServer()), client), /does not use TLS: configure "tls" on both ends/);
   const mute = createServer((socket) => socket.destroy()).listen(0, host);
   t.after(() => mute.close());
   await once(mute, 'listening');
-  assert.match(await call((mute.address() as AddressInfo).port, client), /it is full, or does not speak TLS/);
+  assert.match(await call((mute.address() as AddressInfo).port, client), /it is at its connection limit or does not use TLS/);
 });
 
-test('who is named after a machine is not taken for it', async (t) => {
+test('a common name that matches the host does not count as a host certificate', async (t) => {
   const named = await openTls(await authority.issue('localhost'));
-  assert.match(await call(await serve(t, named), named, 'localhost'), /is for no host at all, not for local/);
+  assert.match(await call(await serve(t, named), named, 'localhost'), /is for no host, not for local/);
 
   const own = await openTls(files);
   const server = own.createServer({}, { ...handshakes, wantsCertificate: true });
@@ -127,7 +127,7 @@ test('who is named after a machine is not taken for it', async (t) => {
   assert.deepEqual(members, [false, true]);
 });
 
-test('nobody comes in by a session that was begun with a certificate', async (t) => {
+test('TLS session resumption cannot bypass the client certificate check', async (t) => {
   const port = await serve(t, await openTls(files), { wantsCertificate: true });
   const pems = { ca: readFileSync(files.ca), cert: readFileSync(files.cert), key: readFileSync(files.key) };
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
@@ -143,7 +143,7 @@ test('nobody comes in by a session that was begun with a certificate', async (t)
   }
 });
 
-test('the log tells of each machine that is refused', async () => {
+test('a refused connection is logged once for each remote address', async () => {
   let nowMs = 0;
   const logger = new Log();
   const clock = { ...nodeClock, monotonicMs: () => (nowMs += 1_000) };
@@ -152,16 +152,16 @@ test('the log tells of each machine that is refused', async () => {
     const error = Object.assign(new Error(), { code: 'CERT_HAS_EXPIRED' });
     server.emit('tlsClientError', error, { remoteAddress } as TLSSocket);
   }
-  const reason = 'its certificate has expired: renew it there';
+  const reason = 'the peer\'s certificate has expired: renew it';
   assert.deepEqual(logger.lines, [
     `refused a TLS connection from 10.0.0.1: ${reason}`,
     `refused a TLS connection from 10.0.0.2: ${reason}`,
   ]);
 });
 
-test('the log tells every day that the own certificate expires soon, or has', async () => {
+test('a warning is logged daily when the local certificate is about to expire or has expired', async () => {
   const dayMs = 86_400_000;
-  // For 28 more days, of 30.
+  // The certificate has 28 of its 30 days left.
   const old = await authority.issue('old');
   const startMs = nodeClock.wallMs() + 1_000;
   const log = new Log();
@@ -178,7 +178,7 @@ test('the log tells every day that the own certificate expires soon, or has', as
   ]);
 });
 
-test('renewed files are used for new connections, and broken ones are not', async (t) => {
+test('new connections use renewed files, but not invalid ones', async (t) => {
   let nowMs = 0;
   const log = new Log();
   const tls = new Tls(files, { ...nodeClock, monotonicMs: () => nowMs }, log);
@@ -204,8 +204,8 @@ test('renewed files are used for new connections, and broken ones are not', asyn
   assert.notEqual(await serial(), first);
 
   const [half, mismatch, taken, ...rest] = log.lines;
-  assert.match(half ?? '', /are not used, the former ones stay: tls\.cert: .* holds no certificate/);
-  assert.match(mismatch ?? '', /are not used, the former ones stay: tls\.key: .* is not the key/);
+  assert.match(half ?? '', /are invalid, keeping the previous ones: tls\.cert: .* contains no PEM certificate/);
+  assert.match(mismatch ?? '', /are invalid, keeping the previous ones: tls\.key: .* does not match the certificate/);
   assert.match(taken ?? '', /new connections use them/);
   assert.deepEqual(rest, []);
 });

@@ -17,38 +17,38 @@ import { KeyFiles, type Keys } from './key-files.ts';
 import type { TlsFiles } from './tls-files.ts';
 import { explainFault, silenceFaults, tlsFault } from './tls-faults.ts';
 
-/** Of a server; `ALPNProtocols`: what it tells clients that it speaks. */
+/** Server options. `ALPNProtocols` lists the protocols advertised to clients. */
 export type TlsServerOpts = ServerOpts & Pick<TlsOptions, 'ALPNProtocols'>;
 
-/** Makes the sockets of whoever wants TLS, with the same options as those of `node:net`. */
+/** Creates TLS sockets and servers with the same options as `node:net`. */
 export class Tls {
   readonly #files: KeyFiles;
 
-  /** Throws `INVALID_CONFIG`. */
+  /** Throws `INVALID_CONFIG` if the files are unreadable or invalid. */
   constructor(files: TlsFiles, clock: Clock, logger: Logger) {
     this.#files = new KeyFiles(files, clock, logger);
   }
 
-  /** When the own certificate expires, by the wall clock; null where there is none. */
+  /** The wall-clock time at which the local certificate expires, or null if there is none. */
   get expiresAtMs(): number | null {
     return this.#files.expiresAtMs;
   }
 
-  /** Looks whether the files have changed, and tells the log: other threads of this process read them, too, and say nothing. */
+  /** Checks the files for changes and logs the result. Other threads read the same files but do not log. */
   look(): void {
     this.#files.current();
   }
 
   /**
-   * As `connect` of `node:net`. What is written before the handshake is sent after it, and only to a server whose
-   * certificate is trusted and names the host that was called.
+   * Like `connect` in `node:net`. Data written before the handshake is sent after it, and only if the
+   * server's certificate is trusted and matches the host.
    */
   connect(options: TcpNetConnectOpts): Socket {
     const { host = 'localhost', noDelay, keepAlive, keepAliveInitialDelay } = options;
     const { context: secureContext } = this.#files.current();
     const servername = isIP(host) === 0 ? { servername: host } : {};
     const socket = connect({ ...options, ...servername, secureContext, checkServerIdentity: identityFault });
-    // Node heeds these two for plain sockets alone.
+    // Node applies these two options only to plain sockets.
     socket.once('connect', () => {
       socket.setNoDelay(noDelay === true);
       socket.setKeepAlive(keepAlive, keepAliveInitialDelay);
@@ -57,12 +57,12 @@ export class Tls {
     return socket;
   }
 
-  /** A server whose sockets come by `secureConnection`. */
+  /** Creates a server that emits its sockets as `secureConnection` events. */
   createServer(options: TlsServerOpts, handshakes: Handshakes): Server {
     return this.#guarded(createServer({ ...options, ...this.#serverOptions(handshakes) }), handshakes);
   }
 
-  /** Whether who connected shows the certificate of one of these hosts. */
+  /** Whether the peer presented a certificate for one of these hosts. */
   isOneOf(hosts: Iterable<string>, socket: Socket): boolean {
     const certificate = (socket as TLSSocket).getPeerCertificate();
     return [...hosts].some((host) => identityFault(host, certificate) === undefined);
@@ -89,22 +89,26 @@ export class Tls {
   }
 }
 
-/** Of a server. Sessions are not resumed: nobody would look at the certificate again, which may have expired since. */
+/**
+ * Server context options. Session resumption is disabled because it skips the check of a certificate that may
+ * have expired since.
+ */
 const contextOptions = ({ pems }: Keys): SecureContextOptions => ({
   ...pems,
   secureOptions: constants.SSL_OP_NO_TICKET,
 });
 
 /**
- * What is wrong when a certificate is to be that of a host. Only its subjectAltName counts: Node takes the subject where
- * that is missing, and then a client that is named after its machine would be the server there.
+ * Checks a certificate against a host, using only its subjectAltName. Node would fall back to the subject,
+ * which would let a client that is named after its machine impersonate the server there.
  */
 const identityFault = (host: string, certificate: PeerCertificate): Error | undefined =>
   checkServerIdentity(host, { ...certificate, subject: {} });
 
 /**
- * Whoever listens to the socket reads what to do, and not the words of OpenSSL. A server that does not take the client's certificate
- * hangs up after the handshake, which the client has finished first: that is made an error, too.
+ * Replaces OpenSSL's messages in the socket's errors with ones that say what to do. A server that rejects the
+ * client certificate closes the connection after the client has finished its handshake, so that case is
+ * turned into an error too.
  */
 function explainFaults(socket: TLSSocket): void {
   let silence = '';
@@ -112,7 +116,7 @@ function explainFaults(socket: TLSSocket): void {
   socket.once('connect', () => (silence = silenceFaults.handshake));
   socket.once('secureConnect', () => (silence = silenceFaults.secured));
   socket.once('end', () => {
-    if (socket.bytesRead === 0 && !socket.writableEnded && !hasFailed) socket.destroy(new Error('it ended'));
+    if (socket.bytesRead === 0 && !socket.writableEnded && !hasFailed) socket.destroy(new Error('end of stream'));
   });
   socket.once('error', (error) => {
     hasFailed = true;

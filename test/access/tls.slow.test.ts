@@ -90,15 +90,15 @@ test('an embedded server has clients show certificates, and says to others what 
   await using db = await connect({ servers, tls: client });
   assert.equal((await db.get('key'))?.string(), 'value');
   const refused = { code: 'UNREACHABLE', retryable: false };
-  await assert.rejects(connect({ servers, tls: { ca } }), { ...refused, message: /it wants a certificate/ });
+  await assert.rejects(connect({ servers, tls: { ca } }), { ...refused, message: /the peer requires a client certificate/ });
   await assert.rejects(connect({ servers, tls: {} }), {
     ...refused,
-    message: /no CA that is trusted/,
+    message: /not from a trusted CA/,
   });
   const configFile = join(folder, 'plain.json');
   writeFileSync(configFile, JSON.stringify({ servers: config.servers }));
   const status = await kvraft('status', '--config', configFile);
-  assert.match(status.stdout, /server 0 does not answer: .* one end speaks TLS and the other does not/);
+  assert.match(status.stdout, /server 0 does not answer: .* only one end uses TLS/);
   const plain = connect({ servers, connectTimeout: 1_000 });
   await assert.rejects(plain, { code: 'UNREACHABLE', message: /a client needs the option tls/ });
 });

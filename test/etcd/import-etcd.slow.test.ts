@@ -313,7 +313,7 @@ test('an import says soon why nobody answers', async () => {
   const [closed = 0] = await freePorts(1);
   for (const [endpoint, reason] of [
     [`127.0.0.1:${closed}`, /does not answer yet: trying again \(.*ECONNREFUSED/],
-    [`https://${at}`, /trying again \(.*it does not speak TLS/],
+    [`https://${at}`, /trying again \(.*the peer does not use TLS/],
     [`http://${at}`, /trying again \(.*if it speaks TLS, name it with https/],
   ] as const) {
     using command = new Command('import', 'etcd', endpoint, '--to', at);
