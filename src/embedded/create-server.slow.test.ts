@@ -87,8 +87,8 @@ describe('an embedded server', () => {
 
   test('keeps its term while the program blocks its event loop for longer than the election timeout', async () => {
     const config = { ...(await makeConfig(3)), electionTimeoutMs: ELECTION_TIMEOUT_MS };
-    const folder = join(dataDir, 'blocked');
-    const servers = await Promise.all([0, 1, 2].map((id) => createServer({ id, config, dataDir: folder })));
+    const directory = join(dataDir, 'blocked');
+    const servers = await Promise.all([0, 1, 2].map((id) => createServer({ id, config, dataDir: directory })));
     try {
       const before = await settled(servers);
       for (let i = 0; i < (full ? 10 : 2); i++) {
@@ -109,10 +109,10 @@ describe('an embedded server', () => {
     { skip: !full },
     async () => {
       const config = { ...(await makeConfig(3)), electionTimeoutMs: ELECTION_TIMEOUT_MS };
-      const folder = join(dataDir, 'on-the-loop');
-      const others = await Promise.all([1, 2].map((id) => createServer({ id, config, dataDir: folder })));
+      const directory = join(dataDir, 'on-the-loop');
+      const others = await Promise.all([1, 2].map((id) => createServer({ id, config, dataDir: directory })));
       const onLoop = await startServer({
-        config: parseConfig(JSON.stringify({ ...config, path: folder }), 'config'),
+        config: parseConfig(JSON.stringify({ ...config, path: directory }), 'config'),
         serverId: 0,
         rebuild: false,
         logger: silentLogger,
@@ -123,7 +123,7 @@ describe('an embedded server', () => {
         let leader = leaderOf(await settled(servers));
         while (leader.id !== 0) {
           await others[leader.id - 1]?.close();
-          const again = await createServer({ id: leader.id, config, dataDir: folder });
+          const again = await createServer({ id: leader.id, config, dataDir: directory });
           others[leader.id - 1] = servers[leader.id] = again;
           leader = leaderOf(await settled(servers));
         }
@@ -143,8 +143,8 @@ describe('an embedded server', () => {
 
   test('serves an in-process client, also after the program has blocked its event loop', async () => {
     const config = await makeConfig(3);
-    const folder = join(dataDir, 'clients');
-    const servers = await Promise.all([0, 1, 2].map((id) => createServer({ id, config, dataDir: folder })));
+    const directory = join(dataDir, 'clients');
+    const servers = await Promise.all([0, 1, 2].map((id) => createServer({ id, config, dataDir: directory })));
     let clients: Client[] = [];
     try {
       clients = await Promise.all(
@@ -194,16 +194,16 @@ describe('an embedded server', () => {
 
   test('releases its data directory and ports on close, and keeps its identity across restarts', async () => {
     const config = await makeConfig(1);
-    const folder = join(dataDir, 'again');
-    const first = await createServer({ id: 0, config, dataDir: folder });
+    const directory = join(dataDir, 'again');
+    const first = await createServer({ id: 0, config, dataDir: directory });
     const [{ clusterId, term }] = (await settled([first])) as [ServerStatus];
     await first.close();
     await first.closed;
     await assert.rejects(first.status(), { code: 'STOPPED' });
     await assert.rejects(first.client(), { code: 'STOPPED' });
-    assert.ok(existsSync(join(folder, 'server-0', 'identity.json')));
+    assert.ok(existsSync(join(directory, 'server-0', 'identity.json')));
 
-    const second = await createServer({ id: 0, config, dataDir: folder });
+    const second = await createServer({ id: 0, config, dataDir: directory });
     const [status] = (await settled([second])) as [ServerStatus];
     assert.equal(status.clusterId, clusterId);
     assert.ok(status.term > term);
@@ -302,17 +302,17 @@ describe('an embedded server', () => {
 
   test('refuses to start standalone on the data of a multi-server cluster', async () => {
     const config = await makeConfig(2);
-    const folder = join(dataDir, 'company');
-    const servers = await Promise.all([0, 1].map((id) => createServer({ id, config, dataDir: folder })));
+    const directory = join(dataDir, 'company');
+    const servers = await Promise.all([0, 1].map((id) => createServer({ id, config, dataDir: directory })));
     await settled(servers);
     await Promise.all(servers.map((server) => server.close()));
     const refused = {
       code: 'INVALID_CONFIG',
       message: /server-0 belongs to a cluster of the servers 0, 1: /,
     };
-    await assert.rejects(createServer({ dataDir: folder }), refused);
+    await assert.rejects(createServer({ dataDir: directory }), refused);
     // The failed start has released the data directory.
-    await assert.rejects(createServer({ dataDir: folder }), refused);
+    await assert.rejects(createServer({ dataDir: directory }), refused);
   });
 
   test('aborts its startup when the signal is aborted', async () => {

@@ -120,16 +120,16 @@ export class WorkerServer implements EmbeddedServer {
       if (this.#ended !== null || this.#isClosing) return reject(this.#ended ?? stopped(this.id));
       this.#lastId++;
       this.#pending.set(this.#lastId, { resolve, reject });
-      this.#tell({ type: 'status', id: this.#lastId });
+      this.#post({ type: 'status', id: this.#lastId });
     });
   }
 
   async close(): Promise<void> {
     if (this.#ended === null && !this.#isClosing) {
       this.#isClosing = true;
-      this.#tell({ type: 'stop' });
-      const patience = nodeClock.setTimer(this.#stopMsMax, () => void this.#worker.terminate());
-      await this.closed.finally(() => patience.cancel());
+      this.#post({ type: 'stop' });
+      const timeout = nodeClock.setTimer(this.#stopMsMax, () => void this.#worker.terminate());
+      await this.closed.finally(() => timeout.cancel());
       return;
     }
     // If the server stopped on its own, `closed` has reported the error and there is nothing left to close.
@@ -146,14 +146,14 @@ export class WorkerServer implements EmbeddedServer {
     void this.#worker.terminate();
   }
 
-  #tell(message: HostMessage, transfer: MessagePort[] = []): void {
+  #post(message: HostMessage, transfer: MessagePort[] = []): void {
     this.#worker.postMessage(message, transfer);
   }
 
   readonly #dial: Dial = (_address, handler) => {
     const { port1, port2 } = new MessageChannel();
     const stream = new PortClientStream(port1, handler);
-    this.#tell({ type: 'connect', port: port2 }, [port2]);
+    this.#post({ type: 'connect', port: port2 }, [port2]);
     return stream;
   };
 
@@ -180,7 +180,7 @@ export class WorkerServer implements EmbeddedServer {
   #acknowledgeLog(): void {
     if (this.#readLogs++ > 0) return;
     nodeClock.defer(() => {
-      this.#tell({ type: 'logs-read', count: this.#readLogs });
+      this.#post({ type: 'logs-read', count: this.#readLogs });
       this.#readLogs = 0;
     });
   }

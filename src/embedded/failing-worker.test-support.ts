@@ -11,10 +11,10 @@ export const failures = {
 
 if (parentPort !== null) {
   const port = parentPort;
-  const tell = (message: WorkerMessage): void => port.postMessage(message);
+  const post = (message: WorkerMessage): void => port.postMessage(message);
   const { serverId } = workerData as WorkerSetup;
   if (serverId === failures.endsBeforeStart) process.exit(7);
-  tell({ type: 'started' });
+  post({ type: 'started' });
   port.on('message', ({ type }: HostMessage) => {
     if (type !== 'status') return;
     if (serverId === failures.throwsWhenAsked) throw new Error('a bug');
@@ -25,7 +25,7 @@ if (parentPort !== null) {
         outcome: 'not-applied',
         retryable: false,
       } as const;
-      tell({ type: 'failed', error });
+      post({ type: 'failed', error });
       process.exit(1);
     }
   });

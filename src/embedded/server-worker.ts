@@ -17,12 +17,12 @@ const port = parentPort;
 assert(port !== null, 'runs as a worker thread');
 const { config, serverId, rebuild, logs } = workerData as WorkerSetup;
 
-const tell = (message: WorkerMessage): void => port.postMessage(message);
-const logger = new WorkerLogger((level, fields, message) => tell({ type: 'log', level, fields, message }));
+const post = (message: WorkerMessage): void => port.postMessage(message);
+const logger = new WorkerLogger((level, fields, message) => post({ type: 'log', level, fields, message }));
 
 /** Exits the thread at once, so that nothing more is acknowledged. Messages already posted are still delivered. */
 function fail(error: unknown): never {
-  tell({ type: 'failed', error: errorFields(error) });
+  post({ type: 'failed', error: errorFields(error) });
   process.exit(1);
 }
 
@@ -40,7 +40,7 @@ let isStopping = false;
 port.on('message', (message: HostMessage) => {
   switch (message.type) {
     case 'status':
-      if (server !== null) tell({ type: 'status', id: message.id, status: server.status() });
+      if (server !== null) post({ type: 'status', id: message.id, status: server.status() });
       return;
     case 'connect':
       PortConnectionStream.serve(message.port, (stream) => server?.accept(stream) ?? null);
@@ -56,7 +56,7 @@ port.on('message', (message: HostMessage) => {
 async function stop(): Promise<void> {
   if (server === null) return;
   await server.stop();
-  tell({ type: 'stopped' });
+  post({ type: 'stopped' });
   process.exit(0);
 }
 
@@ -67,5 +67,5 @@ server = await startServer({
   logger: logs ? logger : silentLogger,
   onFatal: fail,
 }).catch(refuse);
-tell({ type: 'started' });
+post({ type: 'started' });
 if (isStopping) await stop();

@@ -38,8 +38,8 @@ export async function openReplica<Result>(options: OpenReplicaOptions<Result>): 
   const keys = await openClusterKeys(parsed, logger);
   const servers = parsed.servers.map((server) => ({ ...server, ...keys }));
   const config = { ...parsed, servers };
-  const { id: serverId, folder, rebuild } = config;
-  const lock = await lockFolder(folder);
+  const { id: serverId, dataDir, rebuild } = config;
+  const lock = await lockFolder(dataDir);
   let replica: RunningReplica<Result> | null = null;
   const own = servers.find(({ id }) => id === serverId);
   const others = servers.filter((server) => server !== own);
@@ -58,7 +58,7 @@ export async function openReplica<Result>(options: OpenReplicaOptions<Result>): 
   try {
     await listen(transport);
     const identity = { serverId, foundingServers: servers.map(({ id }) => id), prng: randomPrng() };
-    if (rebuild) await prepareRebuild(folder, identity, others, logger);
+    if (rebuild) await prepareRebuild(dataDir, identity, others, logger);
     const onOpened = (part: OpenPart): void => void opened.push(part);
     replica = new RunningReplica({ config, stateMachine, logger, lock, transport, onOpened });
     return replica;

@@ -82,7 +82,7 @@ export interface Member extends Address {
 export interface ReplicaConfig {
   readonly id: number;
   readonly servers: readonly Member[];
-  readonly folder: string;
+  readonly dataDir: string;
   readonly rebuild: boolean;
   readonly requestTimeoutMs: number;
   readonly replica: ReplicaOptions;
@@ -114,8 +114,8 @@ export function parseOptions(options: object): ReplicaConfig {
     const { hostname: host, bind } = placeOf(entry, entries);
     return { id: entry.id, host, port: entry.port, bind };
   });
-  const folder = top.text('dataDir', '');
-  if (folder === '') throw top.fault('dataDir', 'must be a directory path');
+  const dataDir = top.text('dataDir', '');
+  if (dataDir === '') throw top.fault('dataDir', 'must be a directory path');
   const rebuild = top.flag('rebuild', false);
   const requestTimeoutMs = top.integer('requestTimeoutMs', 1, 3_600_000, REQUEST_TIMEOUT_MS);
   const { electionTimeoutMs, heartbeatIntervalMs } = defaultReplicaOptions;
@@ -139,7 +139,7 @@ export function parseOptions(options: object): ReplicaConfig {
   ]);
   const twice = names.find((name, at) => names.indexOf(name) < at);
   if (twice !== undefined) throw top.fault('servers', `duplicate ${twice}`);
-  return { id, servers, folder: resolve(folder), rebuild, requestTimeoutMs, replica, tls, secret };
+  return { id, servers, dataDir: resolve(dataDir), rebuild, requestTimeoutMs, replica, tls, secret };
 }
 
 /** Throws `INVALID_ARGUMENT` if `options` is not an object. */

@@ -42,7 +42,7 @@ export interface ProposerOptions<Result> {
 export class Proposer<Result> {
   readonly #options: ProposerOptions<Result>;
   readonly #waiting = new RingQueue<Call<Result>>();
-  readonly #underWay = new Set<number>();
+  readonly #inFlight = new Set<number>();
   /** The lowest sequence number in flight, or the next one to assign. */
   #lowest = 1;
   /** The highest sequence number that failed with an unknown outcome and may still be executed. */
@@ -87,11 +87,11 @@ export class Proposer<Result> {
   #submit({ data, deadlineMs, done }: Call<Result>): void {
     const { replicator, run } = this.#options;
     const number = ++this.#lastNumber;
-    this.#underWay.add(number);
+    this.#inFlight.add(number);
     const command = encodeCommand({ ...run, number, lowest: this.#lowest, data });
     replicator.propose(command, deadlineMs, (outcome) => {
-      this.#underWay.delete(number);
-      while (this.#lowest <= this.#lastNumber && !this.#underWay.has(this.#lowest)) this.#lowest++;
+      this.#inFlight.delete(number);
+      while (this.#lowest <= this.#lastNumber && !this.#inFlight.has(this.#lowest)) this.#lowest++;
       if (!outcome.ok && outcome.error.outcome === 'unknown')
         this.#openNumber = Math.max(this.#openNumber, number);
       done(answerOf(outcome));

@@ -11,8 +11,8 @@ import type { Context, StateMachine } from './state-machine.ts';
 
 /** A key-value server uses the same key, so that neither mistakes the other's data directory for an empty one. */
 const HEADER_KEY: StateKey = `${namespaces.machine}header`;
-const pieceKey = (piece: number): StateKey =>
-  `${namespaces.machine}snapshot-${String(piece).padStart(6, '0')}`;
+const chunkKey = (chunk: number): StateKey =>
+  `${namespaces.machine}snapshot-${String(chunk).padStart(6, '0')}`;
 const FORMAT = 1;
 
 interface Header {
@@ -44,7 +44,7 @@ export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> 
   #number = 0;
   /** A checksum of all commands, including skipped duplicates. */
   #digest = 0;
-  #pieces = 0;
+  #chunkCount = 0;
 
   constructor(storage: StateStorage, machine: StateMachine<Result>) {
     this.#storage = storage;
@@ -65,19 +65,19 @@ export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> 
   save(): boolean {
     const given = call('snapshot', () => this.#machine.snapshot());
     const snapshot = givenBytes(given, 'a snapshot');
-    const before = this.#pieces;
-    this.#pieces = Math.ceil(snapshot.length / limits.snapshotChunkBytes);
-    for (let piece = 0; piece < this.#pieces; piece++) {
-      const start = piece * limits.snapshotChunkBytes;
-      this.#storage.put(pieceKey(piece), snapshot.subarray(start, start + limits.snapshotChunkBytes));
+    const before = this.#chunkCount;
+    this.#chunkCount = Math.ceil(snapshot.length / limits.snapshotChunkBytes);
+    for (let chunk = 0; chunk < this.#chunkCount; chunk++) {
+      const start = chunk * limits.snapshotChunkBytes;
+      this.#storage.put(chunkKey(chunk), snapshot.subarray(start, start + limits.snapshotChunkBytes));
     }
-    for (let piece = this.#pieces; piece < before; piece++) this.#storage.delete(pieceKey(piece));
+    for (let chunk = this.#chunkCount; chunk < before; chunk++) this.#storage.delete(chunkKey(chunk));
     const header: Header = {
       format: FORMAT,
       number: this.#number,
       digest: this.#digest,
       executed: this.#executed.save(),
-      pieces: this.#pieces,
+      pieces: this.#chunkCount,
     };
     this.#storage.put(HEADER_KEY, Buffer.from(JSON.stringify(header), 'utf8'));
     return true;
@@ -94,8 +94,8 @@ export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> 
     this.#number = number;
     this.#digest = digest;
     this.#executed.load(executed);
-    this.#pieces = pieces;
-    const snapshot = Buffer.concat(Array.from({ length: pieces }, (_, piece) => this.#piece(piece)));
+    this.#chunkCount = pieces;
+    const snapshot = Buffer.concat(Array.from({ length: pieces }, (_, chunk) => this.#chunk(chunk)));
     call('restore', () => this.#machine.restore(snapshot));
   }
 
@@ -132,9 +132,9 @@ export class ReplicatedMachine<Result> implements Replicated<Execution<Result>> 
     return { status: 'executed', result };
   }
 
-  #piece(piece: number): Uint8Array {
-    const bytes = this.#storage.get(pieceKey(piece));
-    if (bytes === undefined) throw damaged(`snapshot chunk ${piece} is missing`);
+  #chunk(chunk: number): Uint8Array {
+    const bytes = this.#storage.get(chunkKey(chunk));
+    if (bytes === undefined) throw damaged(`snapshot chunk ${chunk} is missing`);
     return bytes;
   }
 }

@@ -164,7 +164,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     return openReplica({
       serverId: config.id,
       servers: config.servers.map(({ id }) => id),
-      folder: config.folder,
+      folder: config.dataDir,
       vfs: nodeVfs,
       // No cache is needed, because the stored state is not read again until the next start.
       openStore: (path) =>

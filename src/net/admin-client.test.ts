@@ -14,7 +14,7 @@ import {
   RawPeer,
   startServer,
   until,
-  type RawPeer as Guest,
+  type RawPeer as IncomingConnection,
   type TestServer,
 } from './transport.test-support.ts';
 
@@ -38,7 +38,7 @@ const failsWith = (
   });
 
 /** Waits until the raw peer has received `count` frames. */
-const frames = (guest: Guest, count: number): Promise<void> => until(() => guest.payloads.length === count);
+const frames = (incoming: IncomingConnection, count: number): Promise<void> => until(() => incoming.payloads.length === count);
 
 test('a handler can respond immediately or later, with any plain value', options, async (t) => {
   const clock = new ManualClock();
@@ -106,9 +106,9 @@ test('a slow DNS lookup does not count against the request timeout', options, as
 });
 
 test('a disconnect after the request was sent has an unknown outcome', options, async (t) => {
-  const server = await listenRaw(t, (guest) => {
-    guest.socket.write(encodeWelcome(identityOf(0)));
-    void frames(guest, 2).then(() => guest.socket.destroy());
+  const server = await listenRaw(t, (incoming) => {
+    incoming.socket.write(encodeWelcome(identityOf(0)));
+    void frames(incoming, 2).then(() => incoming.socket.destroy());
   });
   await failsWith(ask(server, 1), 'UNREACHABLE', 'unknown', /without a response/);
 });
@@ -121,13 +121,13 @@ test('a foreign protocol, an unsupported version and a refusal give distinct err
     [encodeRefusal('busy'), 'UNREACHABLE', /handshake rejected: busy/],
   ];
   for (const [bytes, code, message] of cases) {
-    const server = await listenRaw(t, (guest) => guest.socket.write(bytes));
+    const server = await listenRaw(t, (incoming) => incoming.socket.write(bytes));
     await failsWith(ask(server, 1), code, 'not-applied', message);
   }
-  const liar = await listenRaw(t, (guest) => {
-    guest.socket.write(encodeWelcome(identityOf(0)));
-    void frames(guest, 2).then(() =>
-      guest.socket.write(Buffer.concat([packFrame(1).subarray(0, 8), Buffer.of(2)])),
+  const liar = await listenRaw(t, (incoming) => {
+    incoming.socket.write(encodeWelcome(identityOf(0)));
+    void frames(incoming, 2).then(() =>
+      incoming.socket.write(Buffer.concat([packFrame(1).subarray(0, 8), Buffer.of(2)])),
     );
   });
   await failsWith(ask(liar, 1), 'PROTOCOL', 'unknown', /wrong checksum/);

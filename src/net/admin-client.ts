@@ -48,7 +48,7 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
       reject(new KvraftError(code, `${name}: ${fault}`, { outcome, retryable: code !== 'PROTOCOL', cause }));
       socket.destroy(null);
     };
-    const turnAway = (code: 'UNREACHABLE' | 'PROTOCOL', reason: string): void => {
+    const refuse = (code: 'UNREACHABLE' | 'PROTOCOL', reason: string): void => {
       reject(new Unwelcome(code, `${name}: ${reason}`, { retryable: code !== 'PROTOCOL' }));
       socket.destroy(null);
     };
@@ -56,8 +56,8 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
       const answer = introduction.onFrame(payload);
       if (answer === null) return;
       if (answer.kind === 'call-again') return end(CALL_AGAIN);
-      if (answer.kind === 'refused') return turnAway('UNREACHABLE', `handshake rejected: ${answer.reason}`);
-      if (answer.kind === 'unfit') return turnAway('PROTOCOL', answer.reason);
+      if (answer.kind === 'refused') return refuse('UNREACHABLE', `handshake rejected: ${answer.reason}`);
+      if (answer.kind === 'unfit') return refuse('PROTOCOL', answer.reason);
       asked = true;
       socket.frameBytesMax = netLimits.adminResponseBytesMax;
       socket.send(request);

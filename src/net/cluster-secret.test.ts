@@ -28,12 +28,12 @@ import {
   append,
   heartbeat,
   identityOf,
-  listenBetween,
+  listenProxy,
   listenRaw,
   ManualClock,
   orderOf,
   RawPeer,
-  standing,
+  establishedCount,
   startServer,
   until,
   type TestServer,
@@ -83,8 +83,8 @@ async function startLone(
     respond(request);
   };
   const server = await startServer(t, { serverId: 0, clock, onAdmin, secret: required(OLD), ...more });
-  const nobody = await listenRaw(t, () => undefined);
-  server.transport.setPeers(new Map([[1, [nobody.address]]]));
+  const silentPeer = await listenRaw(t, () => undefined);
+  server.transport.setPeers(new Map([[1, [silentPeer.address]]]));
   return { server, asked, clock };
 }
 
@@ -106,7 +106,7 @@ for (const [what, secrets] of Object.entries({
 })) {
   test(`servers can communicate with ${what}`, options, async (t) => {
     const [a, b] = await startPair(t, secrets);
-    await until(() => standing(a) === 2 && standing(b) === 2);
+    await until(() => establishedCount(a) === 2 && establishedCount(b) === 2);
     for (const round of [1, 2, 3]) {
       a.send(
         b.member,
@@ -124,7 +124,7 @@ for (const [what, secrets] of Object.entries({
 test('heartbeats work on authenticated connections', options, async (t) => {
   const clock = new ManualClock();
   const [a, b] = await startPair(t, [required(OLD), required(OLD)], clock);
-  await until(() => standing(a) === 2 && standing(b) === 2);
+  await until(() => establishedCount(a) === 2 && establishedCount(b) === 2);
   const { counters } = b.transport;
   const enough = counters.bytesReceived + 10 * EMPTY_FRAME.length;
   // The next heartbeat is sent only after the previous reply, which takes a few event-loop iterations.
@@ -267,7 +267,7 @@ test('a proof is bound to the caller, the callee and the direction', options, as
 
 test('a server rejects its own hello when a proxy reflects it', options, async (t) => {
   const { server } = await startLone(t);
-  const between = await listenBetween(t, server.address);
+  const between = await listenProxy(t, server.address);
   server.transport.setPeers(new Map([[1, [{ ...between, secret: required(OLD) }]]]));
   const refusal = 'dialed server 1, but reached server 0';
   await until(() => server.warnings.some((text) => text.includes(refusal)));
@@ -277,7 +277,7 @@ test('a server rejects its own hello when a proxy reflects it', options, async (
 test('a proxy cannot modify an admin request', options, async (t) => {
   const { server, asked } = await startLone(t);
   const forged = packFrame({ ask: 'remove' });
-  const between = await listenBetween(t, server.address, (chunk) =>
+  const between = await listenProxy(t, server.address, (chunk) =>
     chunk.includes('status') ? Buffer.concat([forged, chunk.subarray(-16)]) : chunk,
   );
   const address = { ...between, secret: required(OLD), timeoutMs: 15_000 };
@@ -353,13 +353,13 @@ test(
   options,
   async (t) => {
     // A release 1 server refuses any other protocol version, and sends the refusal in its own version.
-    const old = await listenRaw(t, (guest) => {
-      guest.socket.once('data', (chunk: Buffer) => {
+    const old = await listenRaw(t, (incoming) => {
+      incoming.socket.once('data', (chunk: Buffer) => {
         const isKnown = chunk.equals(encodeHello({ kind: 'admin' }));
         if (!isKnown)
-          return void guest.socket.end(packFrame([MAGIC, FIRST_VERSION, 'refused', 'it speaks version 3']));
-        guest.socket.write(encodeWelcome(identityOf(0), FIRST_VERSION));
-        void until(() => guest.payloads.length === 2).then(() => guest.socket.end(packFrame('well')));
+          return void incoming.socket.end(packFrame([MAGIC, FIRST_VERSION, 'refused', 'it speaks version 3']));
+        incoming.socket.write(encodeWelcome(identityOf(0), FIRST_VERSION));
+        void until(() => incoming.payloads.length === 2).then(() => incoming.socket.end(packFrame('well')));
       });
     });
     const ask = (secret: ClusterSecret): Promise<unknown> =>

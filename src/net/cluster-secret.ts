@@ -78,7 +78,7 @@ const DIGEST_BYTES = 32;
 const NUMBER_BYTES = 8;
 
 /** Scratch space for assembling the input of a one-shot hash. */
-const room = Buffer.allocUnsafeSlow(BLOCK_BYTES + NUMBER_BYTES + SHORT_BYTES_MAX);
+const scratch = Buffer.allocUnsafeSlow(BLOCK_BYTES + NUMBER_BYTES + SHORT_BYTES_MAX);
 
 /** HMAC-SHA-256 over the frame number and the frame. The number detects omitted and repeated frames. */
 class Seal implements FrameSeal {
@@ -111,8 +111,8 @@ class Seal implements FrameSeal {
 
   #ofShort(frame: readonly Buffer[]): Buffer {
     let end = 0;
-    for (const part of [this.#inner, this.#number, ...frame]) end += part.copy(room, end);
-    this.#outer.write(hash('sha256', room.subarray(0, end), 'binary'), BLOCK_BYTES, 'latin1');
+    for (const part of [this.#inner, this.#number, ...frame]) end += part.copy(scratch, end);
+    this.#outer.write(hash('sha256', scratch.subarray(0, end), 'binary'), BLOCK_BYTES, 'latin1');
     return Buffer.from(hash('sha256', this.#outer, 'binary').slice(0, SEAL_BYTES), 'latin1');
   }
 

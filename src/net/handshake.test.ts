@@ -19,7 +19,7 @@ import {
   PROTOCOL_VERSION,
   refusalOfHello,
   refusalOfWelcome,
-  type Judge,
+  type Admission,
   type PeerHello,
 } from './handshake.ts';
 import { pack, unpack } from '../base/msgpack.ts';
@@ -44,7 +44,7 @@ const hello: PeerHello = {
   offer: NO_OFFER,
 };
 
-const judge = (admit: Judge['admit'] = () => null): Judge => ({ identity: () => identityOf(1), admit });
+const judge = (admit: Admission['admit'] = () => null): Admission => ({ identity: () => identityOf(1), admit });
 const knowsAll = (): boolean => true;
 
 const payloadOf = (frame: Buffer): Buffer => frame.subarray(FRAME_HEADER_BYTES);

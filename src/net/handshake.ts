@@ -7,7 +7,7 @@ import { unpack } from '../base/msgpack.ts';
 import { KEY_NAME_CHARS, NONCE_BYTES, NO_OFFER, type SecretOffer } from './cluster-secret.ts';
 import { netLimits } from './net-limits.ts';
 import { protocolError } from '../base/protocol-error.ts';
-import { isPlace, type OwnAddress } from './server-address.ts';
+import { isEndpoints, type OwnAddress } from './server-address.ts';
 
 export const MAGIC = 'KVRP';
 /** The version that a caller tries first. If the server refuses it, the caller redials with the previous version. */
@@ -81,18 +81,18 @@ function identityFields(identity: PeerIdentity, version: SpokenVersion): unknown
     draft * DRAFT_FACTOR + release,
     needs.release,
     needs.version,
-    place === undefined ? null : placeFields(place),
+    place === undefined ? null : addressFields(place),
   ];
 }
 
-const placeFields = ({ host, logPort, clients, isReplicated }: OwnAddress): unknown[] => [
+const addressFields = ({ host, logPort, clients, isReplicated }: OwnAddress): unknown[] => [
   host,
   logPort,
   clients,
   isReplicated,
 ];
 
-function parsePlace(list: readonly unknown[]): OwnAddress {
+function parseAddress(list: readonly unknown[]): OwnAddress {
   const f = new PeerFields(list, 'server address');
   const [host, logPort, ports] = [f.text(HOST_CHARS_MAX), f.uint(), f.list()];
   const clients = new PeerFields(ports, 'client ports');
@@ -103,7 +103,7 @@ function parsePlace(list: readonly unknown[]): OwnAddress {
     isReplicated: f.bool(),
   };
   f.end();
-  if (!isPlace(place)) throw protocolError('invalid server address');
+  if (!isEndpoints(place)) throw protocolError('invalid server address');
   return place;
 }
 
@@ -113,7 +113,7 @@ function parseIdentity(f: PeerFields, version: SpokenVersion): PeerIdentity {
   const supported = f.uint();
   const [release, draft] = [supported % DRAFT_FACTOR, Math.floor(supported / DRAFT_FACTOR)];
   const needs = { release: f.uint(), version: f.text(VERSION_CHARS_MAX) };
-  const place = f.optional(() => parsePlace(f.list()));
+  const place = f.optional(() => parseAddress(f.list()));
   return { ...identity, release, ...(draft !== 0 && { draft }), needs, ...(place !== null && { place }) };
 }
 
@@ -197,7 +197,7 @@ function decodeHead(payload: Buffer): { fields: PeerFields; version: number; kin
 }
 
 /** The part of a transport handler that decides whether to admit a peer. */
-export type Judge = Pick<TransportHandler, 'identity' | 'admit'>;
+export type Admission = Pick<TransportHandler, 'identity' | 'admit'>;
 
 /**
  * Returns the reason to reject a caller, or null to admit it. `knows` reports whether a server id is in the
@@ -205,7 +205,7 @@ export type Judge = Pick<TransportHandler, 'identity' | 'admit'>;
  */
 export function refusalOfHello(
   hello: PeerHello,
-  judge: Judge,
+  judge: Admission,
   knows: (serverId: number) => boolean,
 ): string | null {
   const caller = serverOf(hello.identity.member);
@@ -226,7 +226,7 @@ export function refusalOfHello(
  * Returns the reason to reject the server that responded, or null to admit it. `calledServer` is the id that
  * was dialed.
  */
-export function refusalOfWelcome(answer: PeerIdentity, calledServer: number, judge: Judge): string | null {
+export function refusalOfWelcome(answer: PeerIdentity, calledServer: number, judge: Admission): string | null {
   const answering = serverOf(answer.member);
   if (answering !== calledServer) {
     return (

@@ -40,7 +40,7 @@ export const netLimits = {
   reconnectMsMin: 50,
   reconnectMsMax: 2_000,
   /** A connection that stayed up this long resets the backoff, so the next attempt is immediate. */
-  stoodMsMin: 1_000,
+  stableMsMin: 1_000,
 } as const;
 
 assert(netLimits.controlFrameBytesMax <= netLimits.controlQueueBytesMax, 'a queue holds a control frame');

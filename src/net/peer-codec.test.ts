@@ -84,9 +84,9 @@ test('mutated messages decode or throw the protocol error, never anything else',
     fc.property(anyMessage, fc.array(mutation, { minLength: 1, maxLength: 4 }), (message, mutations) => {
       const bytes = [...payloadOf(message)];
       for (const { at, byte, kind } of mutations) {
-        const place = at % bytes.length;
-        if (kind === 'set') bytes[place] = byte;
-        else bytes.splice(place, kind === 'remove' ? 1 : 0, ...(kind === 'insert' ? [byte] : []));
+        const offset = at % bytes.length;
+        if (kind === 'set') bytes[offset] = byte;
+        else bytes.splice(offset, kind === 'remove' ? 1 : 0, ...(kind === 'insert' ? [byte] : []));
         if (bytes.length === 0) bytes.push(byte);
       }
       try {

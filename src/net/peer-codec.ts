@@ -40,23 +40,23 @@ const parseViewEnvelope = (f: PeerFields): { from: number; to: number; view: num
   to: f.member(),
   view: f.uint(),
 });
-const lifeFields = (life: Incarnation | null): unknown[] =>
-  life === null ? [] : [life.server, life.folder, life.boot];
-function parseLife(value: unknown): Incarnation | null {
+const incarnationFields = (incarnation: Incarnation | null): unknown[] =>
+  incarnation === null ? [] : [incarnation.server, incarnation.folder, incarnation.boot];
+function parseIncarnation(value: unknown): Incarnation | null {
   if (Array.isArray(value) && value.length === 0) return null;
-  const f = new PeerFields(value, 'life');
-  const life = { server: f.member(), folder: f.hex(16), boot: f.uint() };
+  const f = new PeerFields(value, 'incarnation');
+  const incarnation = { server: f.member(), folder: f.hex(16), boot: f.uint() };
   f.end();
-  return life;
+  return incarnation;
 }
-type News = Pick<AppendEntriesResponse, 'syncMs' | 'isWatched'>;
+type SyncReport = Pick<AppendEntriesResponse, 'syncMs' | 'isWatched'>;
 /**
  * Optional trailing fields, omitted if a release 1 server may receive them. The sync duration is sent in
  * whole microseconds.
  */
-const newsFields = ({ syncMs, isWatched = false }: News): unknown[] =>
+const syncReportFields = ({ syncMs, isWatched = false }: SyncReport): unknown[] =>
   syncMs === undefined ? [] : [Math.round(syncMs * 1_000), ...(isWatched ? [true] : [])];
-const parseNews = (f: PeerFields): News =>
+const parseSyncReport = (f: PeerFields): SyncReport =>
   f.hasMore ? { syncMs: f.uint() / 1_000, isWatched: f.hasMore && f.bool() } : {};
 
 /** The maximum length of a view service's waiting reason and of a disk error message. */
@@ -94,7 +94,7 @@ const codecs: Codecs = {
   },
   AppendEntriesResponse: {
     type: 4,
-    fields: (m) => [...envelope(m), m.success, m.index, m.hintIndex, m.hintTerm, ...newsFields(m)],
+    fields: (m) => [...envelope(m), m.success, m.index, m.hintIndex, m.hintTerm, ...syncReportFields(m)],
     parse: (f) => ({
       type: 'AppendEntriesResponse',
       ...parseEnvelope(f),
@@ -102,7 +102,7 @@ const codecs: Codecs = {
       index: f.uint(),
       hintIndex: f.uint(),
       hintTerm: f.uint(),
-      ...parseNews(f),
+      ...parseSyncReport(f),
     }),
   },
   Heartbeat: {
@@ -224,7 +224,7 @@ const codecs: Codecs = {
     type: 33,
     fields: (m) => [
       ...[...viewEnvelope(m), m.folder, m.boot, m.accepted, m.index, m.hintIndex, m.hintView],
-      ...newsFields(m),
+      ...syncReportFields(m),
     ],
     parse: (f) => ({
       type: 'PrepareOk',
@@ -235,7 +235,7 @@ const codecs: Codecs = {
       index: f.uint(),
       hintIndex: f.uint(),
       hintView: f.uint(),
-      ...parseNews(f),
+      ...parseSyncReport(f),
     }),
   },
   Commit: {
@@ -307,15 +307,15 @@ const codecs: Codecs = {
     type: 49,
     fields: ({ view, waiting, question, clusterId }) => [
       view.number,
-      lifeFields(view.primary),
-      lifeFields(view.backup),
+      incarnationFields(view.primary),
+      incarnationFields(view.backup),
       waiting.slice(0, REASON_CHARS_MAX),
       question,
       clusterId,
     ],
     parse: (f) => ({
       type: 'ViewNotice',
-      view: { number: f.uint(), primary: parseLife(f.list()), backup: parseLife(f.list()) },
+      view: { number: f.uint(), primary: parseIncarnation(f.list()), backup: parseIncarnation(f.list()) },
       waiting: f.text(REASON_CHARS_MAX),
       question: f.uint(),
       clusterId: f.hex(0, 32),

@@ -47,8 +47,8 @@ const appendEntries: fc.Arbitrary<AppendEntries> = fc
   });
 
 const viewEnvelope = { from: member, to: member, view: uint };
-const life = { folder: fc.constantFrom('0123456789abcdef', 'ffffffffffffffff'), boot: uint };
-const maybeLife = fc.option(plain({ server: member, ...life }));
+const incarnation = { folder: fc.constantFrom('0123456789abcdef', 'ffffffffffffffff'), boot: uint };
+const maybeIncarnation = fc.option(plain({ server: member, ...incarnation }));
 
 /** The primary/backup equivalent of AppendEntries. */
 const prepare: fc.Arbitrary<PeerMessage> = appendEntries.map(
@@ -147,7 +147,7 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
   Prepare: prepare,
   PrepareOk: of<Of<'PrepareOk'>>('PrepareOk', {
     ...viewEnvelope,
-    ...life,
+    ...incarnation,
     accepted: bool,
     index: uint,
     hintIndex: uint,
@@ -156,7 +156,7 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
     isWatched: fc.boolean(),
   }),
   Commit: of<Of<'Commit'>>('Commit', { ...viewEnvelope, committed: uint, round: uint }),
-  CommitOk: of<Of<'CommitOk'>>('CommitOk', { ...viewEnvelope, ...life, round: uint }),
+  CommitOk: of<Of<'CommitOk'>>('CommitOk', { ...viewEnvelope, ...incarnation, round: uint }),
   Deposed: of<Of<'Deposed'>>('Deposed', viewEnvelope),
   AskRead: of<Of<'AskRead'>>('AskRead', { ...viewEnvelope, context: uint }),
   ReadConfirmed: of<Of<'ReadConfirmed'>>('ReadConfirmed', {
@@ -166,7 +166,7 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
     stampMs: uint,
   }),
   Ping: of<Of<'Ping'>>('Ping', {
-    ...life,
+    ...incarnation,
     acknowledged: uint,
     inSync: bool,
     unreachable: bool,
@@ -177,7 +177,7 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
     lastIndex: uint,
   }),
   ViewNotice: of<Of<'ViewNotice'>>('ViewNotice', {
-    view: plain({ number: uint, primary: maybeLife, backup: maybeLife }),
+    view: plain({ number: uint, primary: maybeIncarnation, backup: maybeIncarnation }),
     waiting: fc.string({ maxLength: 100 }),
     question: uint,
     clusterId: fc.constantFrom('', '0123456789abcdef0123456789abcdef'),

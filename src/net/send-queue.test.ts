@@ -6,19 +6,19 @@ import { SendQueue } from './tcp-frame-sender.ts';
 test('the queue preserves its bytes for any push and take sizes', () => {
   const pushes = fc.array(fc.oneof(fc.nat(50), fc.nat(20_000)), { maxLength: 30 });
   fc.assert(
-    fc.property(pushes, fc.array(fc.integer({ min: 1, max: 30_000 }), { minLength: 1 }), (sizes, rooms) => {
+    fc.property(pushes, fc.array(fc.integer({ min: 1, max: 30_000 }), { minLength: 1 }), (sizes, takeSizes) => {
       const queue = new SendQueue();
       const buffers = sizes.map((size, i) => Buffer.alloc(size, i));
       for (const buffer of buffers) queue.push(buffer);
       const taken: Buffer[] = [];
       for (let i = 0; queue.bytes > 0; i++) {
-        const room = rooms[i % rooms.length]!;
+        const capacity = takeSizes[i % takeSizes.length]!;
         const before = queue.bytes;
-        const pieces = queue.take(room);
-        const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
-        assert.equal(bytes, Math.min(room, before));
+        const chunks = queue.take(capacity);
+        const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+        assert.equal(bytes, Math.min(capacity, before));
         assert.equal(queue.bytes, before - bytes);
-        taken.push(...pieces);
+        taken.push(...chunks);
       }
       assert.deepEqual(Buffer.concat(taken), Buffer.concat(buffers));
     }),
@@ -30,12 +30,12 @@ test('small buffers are joined into one, large ones are not copied', () => {
   const queue = new SendQueue();
   const large = Buffer.alloc(100_000);
   for (const buffer of [Buffer.of(1), Buffer.of(2), large, Buffer.of(3)]) queue.push(buffer);
-  const pieces = queue.take(200_000);
+  const chunks = queue.take(200_000);
   assert.deepEqual(
-    pieces.map((piece) => piece.length),
+    chunks.map((chunk) => chunk.length),
     [2, 100_000, 1],
   );
-  assert.equal(pieces[1]?.buffer, large.buffer);
+  assert.equal(chunks[1]?.buffer, large.buffer);
 });
 
 test('take returns nothing for an empty queue or a limit of zero', () => {

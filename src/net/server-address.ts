@@ -28,7 +28,7 @@ const isPort = (port: unknown): boolean =>
  * Whether a value is a valid `ServerEndpoints`. Unknown protocol names are allowed, because the server may be
  * newer than this build.
  */
-export function isPlace(value: unknown): value is ServerEndpoints {
+export function isEndpoints(value: unknown): value is ServerEndpoints {
   if (typeof value !== 'object' || value === null) return false;
   const { host, logPort, clients } = value as Partial<Record<keyof ServerEndpoints, unknown>>;
   return (

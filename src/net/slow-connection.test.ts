@@ -20,7 +20,7 @@ const bytesOf = (message: Message | ServerMessage): number =>
 /** A bandwidth-limited bulk channel to one server. It delivers messages in order as their bytes get through. */
 class SlowChannel<M extends Message | ServerMessage> {
   readonly #to: number;
-  #underWay: M[] = [];
+  #inFlight: M[] = [];
   #passedBytes = 0;
   sentBytes = 0;
 
@@ -31,7 +31,7 @@ class SlowChannel<M extends Message | ServerMessage> {
   /** Queues the message if it belongs on this channel, and returns whether it does. */
   takes(message: M): boolean {
     if (message.to !== this.#to || channelOf(message) !== 'bulk') return false;
-    this.#underWay.push(message);
+    this.#inFlight.push(message);
     this.sentBytes += bytesOf(message);
     return true;
   }
@@ -39,10 +39,10 @@ class SlowChannel<M extends Message | ServerMessage> {
   tick(deliver: (message: M) => void): void {
     this.#passedBytes += BYTES_A_TICK;
     for (;;) {
-      const next = this.#underWay[0];
+      const next = this.#inFlight[0];
       if (next === undefined) this.#passedBytes = 0;
       if (next === undefined || bytesOf(next) > this.#passedBytes) return;
-      this.#underWay.shift();
+      this.#inFlight.shift();
       this.#passedBytes -= bytesOf(next);
       deliver(next);
     }
@@ -50,7 +50,7 @@ class SlowChannel<M extends Message | ServerMessage> {
 
   /** Drops all messages in flight. */
   cut(): void {
-    this.#underWay = [];
+    this.#inFlight = [];
   }
 }
 

@@ -32,7 +32,7 @@ export interface AcceptorOptions {
   readonly onPeer: (serverId: number) => void;
 }
 
-interface Guest {
+interface IncomingConnection {
   readonly socket: FramedSocket;
   readonly remote: string;
   /** For the handshake and for administrative requests. Messages of a peer go to the replica, and are not guarded. */
@@ -55,7 +55,7 @@ const noSecret =
   'the cluster secret is required: use the same clusterSecretFile as the other servers';
 const otherSecret = 'the cluster secrets differ: compare the clusterSecretFile on both sides';
 
-const theCommandLine = 'an admin client';
+const adminClient = 'an admin client';
 
 const keyOf = (member: MemberId, channel: Channel): string => `${member} ${channel}`;
 
@@ -66,12 +66,12 @@ const keyOf = (member: MemberId, channel: Channel): string => `${member} ${chann
 export class Acceptor {
   readonly #options: AcceptorOptions;
   /** Connections that have not completed the hello, or were rejected and are about to close. Oldest first. */
-  readonly #pending = new Set<Guest>();
+  readonly #pending = new Set<IncomingConnection>();
   /** Sockets that are still in their TLS handshake. */
   readonly #handshakes = new Set<Socket>();
-  readonly #admins = new Map<Guest, AdminConversation>();
+  readonly #admins = new Map<IncomingConnection, AdminConversation>();
   /** Keyed by member and channel, because a server that is being moved has two members at once. */
-  readonly #peers = new Map<string, Guest>();
+  readonly #peers = new Map<string, IncomingConnection>();
 
   constructor(options: AcceptorOptions) {
     this.#options = options;
@@ -82,29 +82,29 @@ export class Acceptor {
    */
   onHandshake(socket: Socket): () => void {
     this.#handshakes.add(socket);
-    this.#makeRoom();
+    this.#evictIfFull();
     return () => this.#handshakes.delete(socket);
   }
 
   /** `isMember` is false if the socket's certificate matches no configured host. */
   onSocket(socket: Socket, isMember: boolean): void {
-    const guest: Guest = {
+    const incoming: IncomingConnection = {
       socket: new FramedSocket(socket, netLimits.helloBytesMax, {
         onFrame: (payload) =>
-          guest.member === NO_MEMBER ? guest.guard.run(guest.onFrame, payload) : guest.onFrame(payload),
-        onClose: (error) => this.#onClose(guest, error),
+          incoming.member === NO_MEMBER ? incoming.guard.run(incoming.onFrame, payload) : incoming.onFrame(payload),
+        onClose: (error) => this.#onClose(incoming, error),
       }),
       remote: socket.remoteAddress ?? 'nowhere',
-      guard: new Guard(this.#options.onException, () => guest.socket.destroy(null)),
-      onFrame: (payload) => this.#onHello(guest, payload),
+      guard: new Guard(this.#options.onException, () => incoming.socket.destroy(null)),
+      onFrame: (payload) => this.#onHello(incoming, payload),
       name: null,
       member: NO_MEMBER,
       version: PROTOCOL_VERSION,
       ticks: 0,
     };
-    this.#pending.add(guest);
-    this.#makeRoom();
-    if (!isMember) this.#turnAway(guest, 'a connection', 'certificates', notMember);
+    this.#pending.add(incoming);
+    this.#evictIfFull();
+    if (!isMember) this.#refuse(incoming, 'a connection', 'certificates', notMember);
   }
 
   /**
@@ -112,20 +112,20 @@ export class Acceptor {
    * that is still in its TLS handshake, then the oldest. A legitimate handshake is quick, so the oldest is
    * most likely idle.
    */
-  #makeRoom(): void {
+  #evictIfFull(): void {
     if (this.#pending.size + this.#handshakes.size <= netLimits.pendingHandshakesMax) return;
-    const turnedAway = [...this.#pending].find(({ name }) => name !== null);
+    const refused = [...this.#pending].find(({ name }) => name !== null);
     const [stranger] = this.#handshakes;
     const [oldest] = this.#pending;
-    if (turnedAway !== undefined) this.#evict(turnedAway);
+    if (refused !== undefined) this.#evict(refused);
     else if (stranger !== undefined) stranger.destroy();
     else if (oldest !== undefined) this.#evict(oldest);
   }
 
   /** Called once a second. */
   tick(): void {
-    for (const guest of this.#pending) {
-      if (++guest.ticks > netLimits.handshakeTicksMax) this.#evict(guest);
+    for (const incoming of this.#pending) {
+      if (++incoming.ticks > netLimits.handshakeTicksMax) this.#evict(incoming);
     }
     for (const conversation of this.#admins.values()) conversation.tick();
   }
@@ -137,105 +137,105 @@ export class Acceptor {
   }
 
   close(): void {
-    const guests = [...this.#pending, ...this.#admins.keys(), ...this.#peers.values()];
-    for (const guest of guests) guest.socket.destroy(null);
+    const connections = [...this.#pending, ...this.#admins.keys(), ...this.#peers.values()];
+    for (const incoming of connections) incoming.socket.destroy(null);
     for (const socket of this.#handshakes) socket.destroy();
   }
 
-  #evict(guest: Guest): void {
-    this.#pending.delete(guest);
-    guest.socket.destroy(null);
+  #evict(incoming: IncomingConnection): void {
+    this.#pending.delete(incoming);
+    incoming.socket.destroy(null);
   }
 
-  #onHello(guest: Guest, payload: Buffer): void {
+  #onHello(incoming: IncomingConnection, payload: Buffer): void {
     const hello = decoded(() => decodeHello(payload));
-    if (hello instanceof KvraftError) return guest.socket.destroy(hello);
+    if (hello instanceof KvraftError) return incoming.socket.destroy(hello);
     if (hello.kind === 'other-version')
-      return this.#turnAway(guest, 'a server', 'strangers', otherVersionReason(hello.version));
-    guest.version = hello.version;
+      return this.#refuse(incoming, 'a server', 'strangers', otherVersionReason(hello.version));
+    incoming.version = hello.version;
     const { secret } = this.#options;
     const key = secret?.current().find(({ name }) => hello.offer.keys.includes(name));
-    if (key === undefined) return this.#judge(guest, hello);
+    if (key === undefined) return this.#judge(incoming, hello);
     const challenge = encodeChallenge(key.name, newNonce());
-    guest.socket.send(challenge);
+    incoming.socket.send(challenge);
     const { caller, called } = sealsOf(key, payload, challenge.subarray(FRAME_HEADER_BYTES));
-    guest.socket.seal(called, caller);
-    guest.onFrame = (proof) => {
-      if (proof.length === 0) this.#judge(guest, hello);
-      else guest.socket.destroy(protocolError('expected an authentication proof'));
+    incoming.socket.seal(called, caller);
+    incoming.onFrame = (proof) => {
+      if (proof.length === 0) this.#judge(incoming, hello);
+      else incoming.socket.destroy(protocolError('expected an authentication proof'));
     };
   }
 
   /** Admits or rejects a connection. Authentication comes first: nothing in the hello is trusted before it. */
-  #judge(guest: Guest, hello: PeerHello | AdminHello): void {
+  #judge(incoming: IncomingConnection, hello: PeerHello | AdminHello): void {
     const { context, secret } = this.#options;
-    const isStranger = secret?.isRequired === true && !guest.socket.isSealed;
+    const isStranger = secret?.isRequired === true && !incoming.socket.isSealed;
     const fault = hello.offer.keys.length === 0 ? noSecret : otherSecret;
     if (hello.kind === 'admin')
-      return isStranger ? this.#turnAway(guest, theCommandLine, 'admin', fault) : this.#admitAdmin(guest);
+      return isStranger ? this.#refuse(incoming, adminClient, 'admin', fault) : this.#admitAdmin(incoming);
     const serverId = serverOf(hello.identity.member);
     const refusal = isStranger ? fault : refusalOfHello(hello, context.handler, context.knows);
-    if (refusal === null) return this.#admitPeer(guest, hello, serverId);
+    if (refusal === null) return this.#admitPeer(incoming, hello, serverId);
     const subject = context.knows(serverId) ? `from server ${serverId}` : 'strangers';
-    this.#turnAway(guest, `server ${serverId}`, subject, refusal);
+    this.#refuse(incoming, `server ${serverId}`, subject, refusal);
   }
 
-  #turnAway(guest: Guest, name: string, subject: string, reason: string): void {
+  #refuse(incoming: IncomingConnection, name: string, subject: string, reason: string): void {
     const { logger, reasons } = this.#options.context;
-    guest.name = name;
+    incoming.name = name;
     const level = reasons.isNews(subject, reason) ? 'warn' : 'debug';
-    logger[level]({ remote: guest.remote }, `refused ${name} from ${guest.remote}: ${reason}`);
-    guest.socket.end(encodeRefusal(reason, guest.version));
+    logger[level]({ remote: incoming.remote }, `refused ${name} from ${incoming.remote}: ${reason}`);
+    incoming.socket.end(encodeRefusal(reason, incoming.version));
   }
 
-  #admitPeer(guest: Guest, hello: PeerHello, serverId: number): void {
+  #admitPeer(incoming: IncomingConnection, hello: PeerHello, serverId: number): void {
     const { context, onPeer } = this.#options;
     const { member } = hello.identity;
     const key = keyOf(member, hello.kind);
     // The peer uses the newer connection. The older one was left behind by a crash or a network failure.
     this.#peers.get(key)?.socket.destroy(null);
-    this.#pending.delete(guest);
-    this.#peers.set(key, guest);
-    guest.name = `server ${serverId}`;
-    guest.member = member;
-    guest.socket.frameBytesMax = frameBytesMax[hello.kind];
-    const conversation = new PeerConversation(context, guest.socket, hello);
-    guest.onFrame = (payload) => conversation.onFrame(payload);
-    guest.socket.send(encodeWelcome(context.handler.identity(), guest.version));
+    this.#pending.delete(incoming);
+    this.#peers.set(key, incoming);
+    incoming.name = `server ${serverId}`;
+    incoming.member = member;
+    incoming.socket.frameBytesMax = frameBytesMax[hello.kind];
+    const conversation = new PeerConversation(context, incoming.socket, hello);
+    incoming.onFrame = (payload) => conversation.onFrame(payload);
+    incoming.socket.send(encodeWelcome(context.handler.identity(), incoming.version));
     context.reasons.settle(`from server ${serverId}`);
     onPeer(serverId);
   }
 
-  #admitAdmin(guest: Guest): void {
+  #admitAdmin(incoming: IncomingConnection): void {
     const { context, onAdmin } = this.#options;
     if (onAdmin === null)
-      return this.#turnAway(guest, theCommandLine, 'admin', 'this server does not accept admin requests');
+      return this.#refuse(incoming, adminClient, 'admin', 'this server does not accept admin requests');
     if (this.#admins.size >= netLimits.adminConnectionsMax) {
-      return this.#turnAway(guest, theCommandLine, 'admin', 'too many concurrent requests: try again');
+      return this.#refuse(incoming, adminClient, 'admin', 'too many concurrent requests: try again');
     }
-    const conversation = new AdminConversation(context, guest.socket, onAdmin, guest.remote, guest.guard);
-    this.#pending.delete(guest);
-    this.#admins.set(guest, conversation);
-    guest.name = theCommandLine;
-    guest.socket.frameBytesMax = netLimits.adminRequestBytesMax;
-    guest.onFrame = (payload) => conversation.onFrame(payload);
-    guest.socket.send(encodeWelcome(context.handler.identity(), guest.version));
+    const conversation = new AdminConversation(context, incoming.socket, onAdmin, incoming.remote, incoming.guard);
+    this.#pending.delete(incoming);
+    this.#admins.set(incoming, conversation);
+    incoming.name = adminClient;
+    incoming.socket.frameBytesMax = netLimits.adminRequestBytesMax;
+    incoming.onFrame = (payload) => conversation.onFrame(payload);
+    incoming.socket.send(encodeWelcome(context.handler.identity(), incoming.version));
   }
 
-  #onClose(guest: Guest, error: Error | null): void {
-    this.#pending.delete(guest);
-    this.#admins.delete(guest);
-    for (const [key, peer] of this.#peers) if (peer === guest) this.#peers.delete(key);
+  #onClose(incoming: IncomingConnection, error: Error | null): void {
+    this.#pending.delete(incoming);
+    this.#admins.delete(incoming);
+    for (const [key, peer] of this.#peers) if (peer === incoming) this.#peers.delete(key);
     const { counters, logger, reasons } = this.#options.context;
-    const name = guest.name ?? 'an unidentified peer';
+    const name = incoming.name ?? 'an unidentified peer';
     const reason = error?.message ?? 'end of stream';
-    if (guest.name === null) counters.strangers++;
-    const isFault = error instanceof KvraftError && error.code === 'PROTOCOL' && guest.name !== null;
+    if (incoming.name === null) counters.strangers++;
+    const isFault = error instanceof KvraftError && error.code === 'PROTOCOL' && incoming.name !== null;
     if (isFault) counters.protocolErrors++;
     const level = isFault && reasons.isNews(`frames of ${name}`, reason) ? 'warn' : 'debug';
     logger[level](
-      { remote: guest.remote },
-      `closed the connection of ${name} from ${guest.remote}: ${reason}`,
+      { remote: incoming.remote },
+      `closed the connection of ${name} from ${incoming.remote}: ${reason}`,
     );
   }
 }

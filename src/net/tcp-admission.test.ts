@@ -12,7 +12,7 @@ import {
   ManualClock,
   orderOf,
   RawPeer,
-  standing,
+  establishedCount,
   startServer,
   startServers,
   TestServer,
@@ -108,14 +108,14 @@ test('a server that is dialed under the id of another server refuses the connect
   const a = await startServer(t, { serverId: 0, clock });
   const c = await startServer(t, { serverId: 2, clock }, [[0, a.address]]);
   a.transport.setPeers(new Map([[1, [c.address]]]));
-  const told =
+  const reported =
     /rejected this server: server 0 dialed server 1, but reached server 2: check the addresses/;
-  await until(() => a.warnings.some((text) => told.test(text)));
+  await until(() => a.warnings.some((text) => reported.test(text)));
 });
 
 test('the dialer rejects a response from the wrong server', options, async (t) => {
   const clock = new ManualClock();
-  const impostor = await listenRaw(t, (guest) => guest.socket.write(encodeWelcome(identityOf(2))));
+  const impostor = await listenRaw(t, (incoming) => incoming.socket.write(encodeWelcome(identityOf(2))));
   const a = await startServer(t, { serverId: 0, clock }, [[1, impostor.address]]);
   await until(() => a.warnings.length === 1);
   assert.match(a.warnings[0] ?? '', /dialed server 1, but server 2 responded/);
@@ -138,7 +138,7 @@ test('an unsupported protocol version is refused with an explanation', options, 
   await until(() => peer.closed);
   assert.match(answerTo(peer), /uses protocol version 7, but only versions 2 to 3 are supported: run the same version/);
 
-  const newer = await listenRaw(t, (guest) => guest.socket.write(packFrame([MAGIC, 7, 'hi'])));
+  const newer = await listenRaw(t, (incoming) => incoming.socket.write(packFrame([MAGIC, 7, 'hi'])));
   const b = await startServer(t, { serverId: 1, clock }, [[0, newer.address]]);
   await until(() => b.warnings.length === 1);
   assert.match(b.warnings[0] ?? '', /uses protocol version 7/);
@@ -159,8 +159,8 @@ test('a message whose sender or recipient does not match its connection closes t
 test('a newer connection of the same server and channel replaces the older one', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
-  const nobody = await listenRaw(t, () => undefined);
-  a.transport.setPeers(new Map([[1, [nobody.address]]]));
+  const silentPeer = await listenRaw(t, () => undefined);
+  a.transport.setPeers(new Map([[1, [silentPeer.address]]]));
   const first = await RawPeer.greet(t, a, identityOf(1));
   const bulk = await RawPeer.greet(t, a, identityOf(1), 'bulk');
   const second = await RawPeer.greet(t, a, identityOf(1));
@@ -193,24 +193,24 @@ test('no connection is accepted before the transport starts', options, async (t)
   assert.deepEqual(early.payloads, []);
 
   a.transport.start(a);
-  const nobody = await listenRaw(t, () => undefined);
-  a.transport.setPeers(new Map([[1, [nobody.address]]]));
+  const silentPeer = await listenRaw(t, () => undefined);
+  a.transport.setPeers(new Map([[1, [silentPeer.address]]]));
   assert.equal(answerTo(await RawPeer.greet(t, a, identityOf(1))), 'welcome');
 });
 
 test('a server that never answers a hello is redialed', options, async (t) => {
   const clock = new ManualClock();
   const hellos: number[] = [];
-  const mute = await listenRaw(t, (guest) =>
-    guest.socket.once('data', (chunk: Buffer) => hellos.push(chunk.length)),
+  const mute = await listenRaw(t, (incoming) =>
+    incoming.socket.once('data', (chunk: Buffer) => hellos.push(chunk.length)),
   );
   const a = await startServer(t, { serverId: 0, clock }, [[1, mute.address]]);
   await until(() => hellos.length === 2);
   assert.ok(hellos.every((bytes) => bytes > FRAME_HEADER_BYTES));
   clock.advance(6_000);
-  await until(() => mute.guests.every(({ closed }) => closed));
+  await until(() => mute.connections.every(({ closed }) => closed));
   await until(() => a.log.some(({ level, text }) => level === 'info' && text.includes('timed out')));
   clock.advance(2_000);
   await until(() => hellos.length === 4);
-  assert.equal(standing(a), 0);
+  assert.equal(establishedCount(a), 0);
 });

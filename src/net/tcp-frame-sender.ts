@@ -8,11 +8,11 @@ import type { TransportCounters } from './tcp-context.ts';
 import type { FramedSocket } from './tcp-framed-socket.ts';
 
 /**
- * A connection that has sent at most `CALM_BYTES_MAX` since the last heartbeat is idle, and sends the next
- * one only after `CALM_TICKS`.
+ * A connection that has sent at most `IDLE_BYTES_MAX` since the last heartbeat is idle, and sends the next
+ * one only after `IDLE_TICKS`.
  */
-const CALM_TICKS = 5;
-const CALM_BYTES_MAX = 4_096;
+const IDLE_TICKS = 5;
+const IDLE_BYTES_MAX = 4_096;
 
 /** The socket methods that a sender uses. */
 export type SenderSocket = Pick<FramedSocket, 'sealed' | 'write' | 'destroy'>;
@@ -33,7 +33,7 @@ export class FrameSender {
   #askedAtByte: number | null = null;
   /** The stream offset that the last heartbeat reply confirmed, and the idle ticks since then. */
   #arrivedBytes = -Infinity;
-  #calmTicks = 0;
+  #idleTicks = 0;
   /** Ticks since the connection last made progress. */
   #silentTicks = 0;
 
@@ -60,13 +60,13 @@ export class FrameSender {
   /** Writes queued bytes to the socket, up to its buffer limit. */
   send(): void {
     for (;;) {
-      const room = netLimits.socketBytesMax - (this.#writtenBytes - this.#takenBytes);
-      const pieces = this.#queue.take(Math.min(room, netLimits.writeBytesMax));
-      if (pieces.length === 0) return;
-      const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
+      const capacity = netLimits.socketBytesMax - (this.#writtenBytes - this.#takenBytes);
+      const chunks = this.#queue.take(Math.min(capacity, netLimits.writeBytesMax));
+      if (chunks.length === 0) return;
+      const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
       this.#writtenBytes += bytes;
       this.#counters.bytesSent += bytes;
-      this.#socket.write(pieces, () => this.#onTaken(bytes));
+      this.#socket.write(chunks, () => this.#onTaken(bytes));
     }
   }
 
@@ -75,8 +75,8 @@ export class FrameSender {
    */
   tick(): void {
     if (this.#askedAtByte === null) {
-      const isCalm = this.#writtenBytes + this.#queue.bytes - this.#arrivedBytes <= CALM_BYTES_MAX;
-      if (isCalm && ++this.#calmTicks < CALM_TICKS) return;
+      const isIdle = this.#writtenBytes + this.#queue.bytes - this.#arrivedBytes <= IDLE_BYTES_MAX;
+      if (isIdle && ++this.#idleTicks < IDLE_TICKS) return;
       this.push([EMPTY_FRAME]);
       this.#askedAtByte = this.#writtenBytes + this.#queue.bytes;
       this.#silentTicks = 0;
@@ -91,7 +91,7 @@ export class FrameSender {
       return this.#socket.destroy(protocolError('unexpected frame on a send-only connection'));
     }
     this.#arrivedBytes = this.#askedAtByte;
-    this.#calmTicks = 0;
+    this.#idleTicks = 0;
     this.#askedAtByte = null;
   }
 
@@ -128,35 +128,35 @@ export class SendQueue {
    * splits large ones.
    */
   take(bytesMax: number): Buffer[] {
-    const pieces: Buffer[] = [];
+    const chunks: Buffer[] = [];
     let small: Buffer[] = [];
     const join = (): void => {
-      if (small.length > 0) pieces.push(small.length === 1 ? (small[0] as Buffer) : Buffer.concat(small));
+      if (small.length > 0) chunks.push(small.length === 1 ? (small[0] as Buffer) : Buffer.concat(small));
       small = [];
     };
-    for (let room = bytesMax; room > 0 && this.#bytes > 0;) {
-      const piece = this.#shift(room);
-      room -= piece.length;
-      if (piece.length <= JOIN_BYTES_MAX) small.push(piece);
+    for (let capacity = bytesMax; capacity > 0 && this.#bytes > 0;) {
+      const chunk = this.#shift(capacity);
+      capacity -= chunk.length;
+      if (chunk.length <= JOIN_BYTES_MAX) small.push(chunk);
       else {
         join();
-        pieces.push(piece);
+        chunks.push(chunk);
       }
     }
     join();
-    return pieces;
+    return chunks;
   }
 
   #shift(bytesMax: number): Buffer {
     const first = this.#buffers.peek();
     assert(first !== undefined, 'a queue with bytes has a buffer');
-    const piece = first.subarray(this.#taken, this.#taken + bytesMax);
-    this.#taken += piece.length;
-    this.#bytes -= piece.length;
+    const chunk = first.subarray(this.#taken, this.#taken + bytesMax);
+    this.#taken += chunk.length;
+    this.#bytes -= chunk.length;
     if (this.#taken === first.length) {
       this.#buffers.shift();
       this.#taken = 0;
     }
-    return piece;
+    return chunk;
   }
 }

@@ -27,8 +27,8 @@ const hello = (target: TestServer): Buffer =>
 
 /** Starts server 0 with one peer, server 1, that never responds. */
 async function startAlone(t: TestContext, clock = new ManualClock()): Promise<TestServer> {
-  const nobody = await listenRaw(t, () => undefined);
-  return startServer(t, { serverId: 0, clock }, [[1, nobody.address]]);
+  const silentPeer = await listenRaw(t, () => undefined);
+  return startServer(t, { serverId: 0, clock }, [[1, silentPeer.address]]);
 }
 
 /** Asserts that the server still admits its peer and receives its messages. */
@@ -175,7 +175,7 @@ test(
         [2, [stalled.address]],
       ]),
     );
-    await until(() => a.transport.connected(2) && stalled.guests.length === 2);
+    await until(() => a.transport.connected(2) && stalled.connections.length === 2);
     await until(
       () => a.log.filter(({ text }) => text.includes('connected to a server: server 2')).length === 2,
     );

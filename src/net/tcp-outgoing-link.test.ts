@@ -20,7 +20,7 @@ function makeLink(t: TestContext, address: Address, call: (address: Address) => 
   const clock = new ManualClock();
   const sockets: Socket[] = [];
   const closed = new Set<Socket>();
-  const told: string[] = [];
+  const reported: string[] = [];
   const context = {
     clock,
     prng: createPrng(1),
@@ -46,14 +46,14 @@ function makeLink(t: TestContext, address: Address, call: (address: Address) => 
     context,
     { serverId: 1, channel: 'control', address },
     {
-      onStanding: () => told.push('standing'),
-      onLost: () => told.push('lost'),
+      onEstablished: () => reported.push('established'),
+      onLost: () => reported.push('lost'),
       hasOther: () => false,
-      onRefusedByMachine: () => told.push('refused'),
+      onRefusedByMachine: () => reported.push('refused'),
     },
   );
   t.after(() => link.close());
-  return { clock, link, sockets, closed, told };
+  return { clock, link, sockets, closed, reported };
 }
 
 const nowhere: Address = { host: '127.0.0.1', port: 1 };
@@ -75,9 +75,9 @@ test(
   'if DNS is slower than the connect timeout, the next attempt reuses the lookup and succeeds',
   options,
   async (t) => {
-    const server = await listenRaw(t, (guest) => guest.socket.write(encodeWelcome(identityOf(1))));
+    const server = await listenRaw(t, (incoming) => incoming.socket.write(encodeWelcome(identityOf(1))));
     const lookups = holdLookups(t);
-    const { clock, link, sockets, closed, told } = makeLink(
+    const { clock, link, sockets, closed, reported } = makeLink(
       t,
       { ...server.address, host: 'peer.test' },
       dial,
@@ -87,8 +87,8 @@ test(
     clock.advance(netLimits.reconnectMsMin);
     assert.deepEqual([sockets.length, lookups.length], [2, 1]);
     lookups[0]?.(server.address.host);
-    await until(() => told.length === 1);
-    assert.deepEqual(told, ['standing']);
+    await until(() => reported.length === 1);
+    assert.deepEqual(reported, ['established']);
   },
 );
 
@@ -112,56 +112,56 @@ test(
   'a long-lived connection is redialed at once, and a short-lived one after a delay',
   options,
   async (t) => {
-    const server = await listenRaw(t, (guest) => guest.socket.write(encodeWelcome(identityOf(1))));
-    const { clock, link, sockets, told } = makeLink(t, server.address, dial);
-    await until(() => told.length === 1);
-    clock.advance(netLimits.stoodMsMin);
-    server.guests[0]?.socket.destroy();
-    await until(() => told.length === 2);
+    const server = await listenRaw(t, (incoming) => incoming.socket.write(encodeWelcome(identityOf(1))));
+    const { clock, link, sockets, reported } = makeLink(t, server.address, dial);
+    await until(() => reported.length === 1);
+    clock.advance(netLimits.stableMsMin);
+    server.connections[0]?.socket.destroy();
+    await until(() => reported.length === 2);
     assert.equal(link.member, NO_MEMBER);
     clock.advance(0);
     assert.equal(sockets.length, 2);
 
-    await until(() => told.length === 3);
-    server.guests[1]?.socket.destroy();
-    await until(() => told.length === 4);
+    await until(() => reported.length === 3);
+    server.connections[1]?.socket.destroy();
+    await until(() => reported.length === 4);
     clock.advance(0);
     assert.equal(sockets.length, 2);
     clock.advance(netLimits.reconnectMsMin);
     assert.equal(sockets.length, 3);
-    assert.deepEqual(told, ['standing', 'lost', 'standing', 'lost']);
+    assert.deepEqual(reported, ['established', 'lost', 'established', 'lost']);
   },
 );
 
 test('a release 1 server is redialed at once with its protocol version', options, async (t) => {
   const said: unknown[] = [];
-  const server = await listenRaw(t, (guest) => {
-    void until(() => guest.payloads.length === 1).then(() => {
-      const hello = decodeHello(guest.payloads[0]!);
+  const server = await listenRaw(t, (incoming) => {
+    void until(() => incoming.payloads.length === 1).then(() => {
+      const hello = decodeHello(incoming.payloads[0]!);
       said.push('version' in hello ? hello.version : 0);
       const refusal = packFrame([MAGIC, FIRST_VERSION, 'refused', 'it speaks version 3']);
-      guest.socket.write(said.length === 1 ? refusal : encodeWelcome(identityOf(1), FIRST_VERSION));
+      incoming.socket.write(said.length === 1 ? refusal : encodeWelcome(identityOf(1), FIRST_VERSION));
     });
   });
-  const { clock, told, link } = makeLink(t, server.address, dial);
-  await until(() => told.length === 1);
-  assert.deepEqual([said, told, link.member], [[3, 2], ['standing'], identityOf(1).member]);
+  const { clock, reported, link } = makeLink(t, server.address, dial);
+  await until(() => reported.length === 1);
+  assert.deepEqual([said, reported, link.member], [[3, 2], ['established'], identityOf(1).member]);
   // The peer may be upgraded before it comes back, so the next attempt uses the newest version.
-  clock.advance(netLimits.stoodMsMin);
-  server.guests[1]?.socket.destroy();
-  await until(() => told.length === 2);
+  clock.advance(netLimits.stableMsMin);
+  server.connections[1]?.socket.destroy();
+  await until(() => reported.length === 2);
   clock.advance(0);
   await until(() => said.length === 3);
   assert.equal(said[2], 3);
 });
 
 test('a closed link emits no events and does not redial', options, async (t) => {
-  const server = await listenRaw(t, (guest) => guest.socket.write(encodeWelcome(identityOf(1))));
-  const { clock, link, sockets, closed, told } = makeLink(t, server.address, dial);
-  await until(() => told.length === 1);
+  const server = await listenRaw(t, (incoming) => incoming.socket.write(encodeWelcome(identityOf(1))));
+  const { clock, link, sockets, closed, reported } = makeLink(t, server.address, dial);
+  await until(() => reported.length === 1);
   link.close();
   await until(() => closed.size === 1);
   clock.advance(10_000);
   link.hurry();
-  assert.deepEqual([told, sockets.length], [['standing'], 1]);
+  assert.deepEqual([reported, sockets.length], [['established'], 1]);
 });

@@ -20,7 +20,7 @@ export interface LinkTarget {
 
 export interface LinkEvents {
   /** The peer answered and was admitted. */
-  onStanding(member: MemberId): void;
+  onEstablished(member: MemberId): void;
   /** An established connection was lost. */
   onLost(): void;
   /** The peer's host refused the connection, so no process is listening. */
@@ -38,8 +38,8 @@ interface Calling {
   ticks: number;
 }
 
-interface Standing {
-  readonly kind: 'standing';
+interface Established {
+  readonly kind: 'established';
   readonly socket: FramedSocket;
   readonly member: MemberId;
   readonly sender: FrameSender;
@@ -56,7 +56,7 @@ export class OutgoingLink {
   readonly #context: TcpContext;
   readonly #target: LinkTarget;
   readonly #events: LinkEvents;
-  #state: Calling | Standing | Waiting | { readonly kind: 'closed' };
+  #state: Calling | Established | Waiting | { readonly kind: 'closed' };
   /** Consecutive failed attempts. */
   #failures = 0;
   /** The member that was last connected at this address. */
@@ -73,19 +73,19 @@ export class OutgoingLink {
 
   /** The connected member, or `NO_MEMBER` while disconnected. */
   get member(): MemberId {
-    return this.#state.kind === 'standing' ? this.#state.member : NO_MEMBER;
+    return this.#state.kind === 'established' ? this.#state.member : NO_MEMBER;
   }
 
   /** Null while disconnected. */
   get sender(): FrameSender | null {
-    return this.#state.kind === 'standing' ? this.#state.sender : null;
+    return this.#state.kind === 'established' ? this.#state.sender : null;
   }
 
   /** Skips the reconnect delay, because the peer has just been seen to be up. */
   hurry(): void {
     const state = this.#state;
     if (state.kind === 'waiting') {
-      if (this.#isNeedless) return;
+      if (this.#isRedundant) return;
       state.retry.cancel();
       this.#state = this.#call();
     } else if (state.kind === 'calling' && state.introduction === null && state.ticks > 0) {
@@ -98,7 +98,7 @@ export class OutgoingLink {
   /** Called once a second. */
   tick(): void {
     const state = this.#state;
-    if (state.kind === 'standing') return state.sender.tick();
+    if (state.kind === 'established') return state.sender.tick();
     if (state.kind !== 'calling') return;
     const ticksMax = state.introduction === null ? netLimits.connectTicksMax : netLimits.handshakeTicksMax;
     if (++state.ticks <= ticksMax) return;
@@ -132,17 +132,17 @@ export class OutgoingLink {
 
   #onFrame(socket: FramedSocket, payload: Buffer): void {
     const state = this.#state;
-    if (state.kind === 'standing') return state.sender.onFrame(payload);
+    if (state.kind === 'established') return state.sender.onFrame(payload);
     if (state.kind !== 'calling') return;
     const answer = decoded(() => state.introduction?.onFrame(payload) ?? null);
     if (answer === null) return;
     if (answer instanceof KvraftError) return socket.destroy(answer);
-    if (answer.kind === 'refused') return this.#turnAway(socket, `the peer rejected this server: ${answer.reason}`);
+    if (answer.kind === 'refused') return this.#refuse(socket, `the peer rejected this server: ${answer.reason}`);
     if (answer.kind === 'call-again') return this.#callAgain(socket);
-    if (answer.kind === 'unfit') return this.#turnAway(socket, answer.reason);
+    if (answer.kind === 'unfit') return this.#refuse(socket, answer.reason);
     const refusal = refusalOfWelcome(answer.identity, this.#target.serverId, this.#context.handler);
-    if (refusal !== null) return this.#turnAway(socket, refusal);
-    this.#stand(socket, answer.identity.member);
+    if (refusal !== null) return this.#refuse(socket, refusal);
+    this.#establish(socket, answer.identity.member);
   }
 
   /** Redials a release 1 server with the first protocol version. Later reconnects try the newest version again. */
@@ -152,35 +152,35 @@ export class OutgoingLink {
     socket.destroy(null);
   }
 
-  #stand(socket: FramedSocket, member: MemberId): void {
+  #establish(socket: FramedSocket, member: MemberId): void {
     const { clock, counters, reasons } = this.#context;
     const sender = new FrameSender(socket, this.#target.channel, counters);
-    this.#state = { kind: 'standing', socket, member, sender, sinceMs: clock.monotonicMs() };
+    this.#state = { kind: 'established', socket, member, sender, sinceMs: clock.monotonicMs() };
     this.#lastMember = member;
     reasons.settle(this.#subject);
     this.#log(this.#level, 'connected to a server', null);
-    this.#events.onStanding(member);
+    this.#events.onEstablished(member);
   }
 
-  #turnAway(socket: FramedSocket, reason: string): void {
+  #refuse(socket: FramedSocket, reason: string): void {
     this.#failures++;
     this.#wait();
     socket.destroy(null);
-    this.#tell('warn', 'peer handshake failed', reason);
+    this.#logOnce('warn', 'peer handshake failed', reason);
   }
 
   #onClose(socket: FramedSocket, error: Error | null): void {
     const state = this.#state;
-    if ((state.kind !== 'calling' && state.kind !== 'standing') || state.socket !== socket) return;
+    if ((state.kind !== 'calling' && state.kind !== 'established') || state.socket !== socket) return;
     if (error instanceof KvraftError && error.code === 'PROTOCOL') this.#context.counters.protocolErrors++;
     if (state.kind === 'calling') {
       this.#failures++;
       this.#wait();
-      this.#tell('info', 'cannot connect to a server', unansweredText(error));
+      this.#logOnce('info', 'cannot connect to a server', unansweredText(error));
       if (error !== null && isRefusedByMachine(error)) this.#events.onRefusedByMachine();
     } else {
-      const stoodMs = this.#context.clock.monotonicMs() - state.sinceMs;
-      this.#failures = stoodMs < netLimits.stoodMsMin ? this.#failures + 1 : 0;
+      const uptimeMs = this.#context.clock.monotonicMs() - state.sinceMs;
+      this.#failures = uptimeMs < netLimits.stableMsMin ? this.#failures + 1 : 0;
       this.#wait();
       this.#log(this.#level, 'lost the connection to a server', faultText(error));
       this.#events.onLost();
@@ -190,7 +190,7 @@ export class OutgoingLink {
   #wait(delayMs = reconnectDelayMs(this.#failures, this.#context.prng)): void {
     this.#version = PROTOCOL_VERSION;
     const retry = this.#context.clock.setTimer(delayMs, () => {
-      if (this.#isNeedless) this.#wait(netLimits.tickMs);
+      if (this.#isRedundant) this.#wait(netLimits.tickMs);
       else this.#state = this.#call();
     });
     this.#state = { kind: 'waiting', retry };
@@ -200,7 +200,7 @@ export class OutgoingLink {
    * True if another address already reaches the same process. That process keeps one connection per server,
    * so redialing would close the other one.
    */
-  get #isNeedless(): boolean {
+  get #isRedundant(): boolean {
     return this.#lastMember !== NO_MEMBER && this.#events.hasOther(this.#lastMember);
   }
 
@@ -214,7 +214,7 @@ export class OutgoingLink {
     return this.#target.channel === 'control' ? 'info' : 'debug';
   }
 
-  #tell(level: 'info' | 'warn', message: string, reason: string): void {
+  #logOnce(level: 'info' | 'warn', message: string, reason: string): void {
     const isNews = this.#context.reasons.isNews(this.#subject, reason);
     this.#log(isNews ? level : 'debug', message, reason);
   }

@@ -28,7 +28,7 @@ export class PeerLinks {
       context,
       { serverId, channel: 'control', address },
       {
-        onStanding: (member) => {
+        onEstablished: (member) => {
           this.#lost = false;
           handler.onConnected(member);
         },
@@ -48,7 +48,7 @@ export class PeerLinks {
     const bulk = new OutgoingLink(
       context,
       { serverId, channel: 'bulk', address },
-      { onStanding: nothing, onLost: nothing, onRefusedByMachine: nothing, hasOther },
+      { onEstablished: nothing, onLost: nothing, onRefusedByMachine: nothing, hasOther },
     );
     this.#links = { control, bulk };
   }

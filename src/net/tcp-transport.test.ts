@@ -13,7 +13,7 @@ import {
   listenRaw,
   ManualClock,
   orderOf,
-  standing,
+  establishedCount,
   startServer,
   startServers,
   TestServer,
@@ -99,8 +99,8 @@ test(
       await until(() => refusals() >= before + 2);
     }
     assert.equal(a.disconnections.length, 2, 'reported once');
-    const told = a.log.filter(({ level, text }) => level === 'info' && text.includes('ECONNREFUSED'));
-    assert.equal(told.length, 1, 'logged once');
+    const reported = a.log.filter(({ level, text }) => level === 'info' && text.includes('ECONNREFUSED'));
+    assert.equal(reported.length, 1, 'logged once');
 
     const again = await startServer(t, { serverId: 1, clock, port }, [[0, a.address]]);
     clock.advance(2_000);
@@ -152,7 +152,7 @@ test(
     const rebuilt = await startServer(t, { serverId: 1, clock, port, identity: identityOf(1, 1) }, [
       [0, a.address],
     ]);
-    await until(() => a.connections.length === 2 && standing(rebuilt) === 2);
+    await until(() => a.connections.length === 2 && establishedCount(rebuilt) === 2);
     assert.equal(a.connections[1], memberId(1, 1));
     assert.equal(serverOf(rebuilt.member), 1);
 
@@ -194,9 +194,9 @@ test('while a server is being moved, each of its two incarnations receives its o
   const old = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
   const next = await startServer(t, { serverId: 1, clock, identity: identityOf(1, 1) }, [[0, a.address]]);
   a.transport.setPeers(new Map([[1, [old.address, next.address]]]));
-  await until(() => a.connections.length === 2 && standing(old) === 2 && standing(next) === 2);
+  await until(() => a.connections.length === 2 && establishedCount(old) === 2 && establishedCount(next) === 2);
   for (const [at, { member }] of [old, next].entries()) a.send(member, heartbeat(a.member, member, at + 1));
-  for (const life of [old, next]) life.send(a.member, heartbeat(life.member, a.member));
+  for (const incarnation of [old, next]) incarnation.send(a.member, heartbeat(incarnation.member, a.member));
   await until(() => a.received.length === 2);
   await until(() => old.received.length === 1 && next.received.length === 1);
   assert.deepEqual([orderOf(old, 0, 'Heartbeat'), orderOf(next, 0, 'Heartbeat')], [[1], [2]]);
@@ -210,15 +210,15 @@ test('two addresses of the same process settle on one connection', options, asyn
   const a = await startServer(t, { serverId: 0, clock });
   const b = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
   a.transport.setPeers(new Map([[1, [b.address, { ...b.address, host: 'localhost' }]]]));
-  await until(() => standing(a) >= 2 && a.transport.connected(1));
+  await until(() => establishedCount(a) >= 2 && a.transport.connected(1));
   for (let second = 0; second < 5; second++) {
     clock.advance(1_000);
     for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
   }
-  const made = standing(a);
+  const made = establishedCount(a);
   clock.advance(10_000);
   for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
-  assert.equal(standing(a), made);
+  assert.equal(establishedCount(a), made);
   a.send(b.member, heartbeat(a.member, b.member, 7));
   await until(() => orderOf(b, 0, 'Heartbeat').includes(7));
 });

@@ -19,9 +19,9 @@ import {
 } from './transport.test-support.ts';
 
 const options = { timeout: 20_000 };
-const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-after(() => rmSync(folder, { recursive: true, force: true }));
-const authority = await Authority.create(folder);
+const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+after(() => rmSync(directory, { recursive: true, force: true }));
+const authority = await Authority.create(directory);
 const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
 const tls = await openTls(files);
 
@@ -47,7 +47,7 @@ test(
 test('a peer without a server certificate is rejected and cannot affect the cluster', options, async (t) => {
   const clock = new ManualClock();
   const [a] = (await startServers(t, clock, 2, tls)) as [TestServer];
-  const other = await Authority.create(join(folder, 'other'));
+  const other = await Authority.create(join(directory, 'other'));
   const { address } = a;
   const strangers = {
     'does not use TLS': null,

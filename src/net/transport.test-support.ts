@@ -209,12 +209,12 @@ export async function startServers(
     servers.push(await startServer(t, { serverId, clock, ...(tls !== undefined && { tls }) }));
   const peers = new Map(servers.map((server) => [server.serverId, [server.address]]));
   for (const server of servers) server.transport.setPeers(peers);
-  await until(() => servers.every((server) => standing(server) === 2 * (count - 1)));
+  await until(() => servers.every((server) => establishedCount(server) === 2 * (count - 1)));
   return servers;
 }
 
 /** The number of outgoing connections established so far, on both channels. */
-export const standing = (server: TestServer): number =>
+export const establishedCount = (server: TestServer): number =>
   server.log.filter(({ text }) => text.startsWith('connected to a server')).length;
 
 /** One end of a connection on which a test can write arbitrary bytes. */
@@ -262,36 +262,36 @@ export class RawPeer {
 
 export interface RawServer {
   readonly address: Address;
-  readonly guests: RawPeer[];
+  readonly connections: RawPeer[];
 }
 
 /** Starts a raw TCP server that passes each connection to a callback. */
-export async function listenRaw(t: TestContext, onGuest: (guest: RawPeer) => void): Promise<RawServer> {
-  const guests: RawPeer[] = [];
+export async function listenRaw(t: TestContext, onConnection: (incoming: RawPeer) => void): Promise<RawServer> {
+  const connections: RawPeer[] = [];
   const server: Server = createServer((socket) => {
-    const guest = new RawPeer(t, socket);
-    guests.push(guest);
-    onGuest(guest);
+    const incoming = new RawPeer(t, socket);
+    connections.push(incoming);
+    onConnection(incoming);
   });
   server.listen(0, HOST);
   await once(server, 'listening');
   t.after(() => server.close());
-  return { address: { host: HOST, port: (server.address() as AddressInfo).port }, guests };
+  return { address: { host: HOST, port: (server.address() as AddressInfo).port }, connections };
 }
 
 /** Starts a TCP proxy to `target`. `change` can modify the data that callers send. */
-export async function listenBetween(
+export async function listenProxy(
   t: TestContext,
   target: Address,
   change = (chunk: Buffer): Buffer => chunk,
 ): Promise<Address> {
-  const server = createServer((guest) => {
+  const server = createServer((incoming) => {
     const onward = connect(target);
-    t.after(() => [guest, onward].forEach((socket) => socket.destroy()));
-    guest.on('data', (chunk) => onward.write(change(chunk)));
-    onward.pipe(guest);
-    for (const socket of [guest, onward]) socket.on('error', () => undefined);
-    guest.on('close', () => onward.destroy());
+    t.after(() => [incoming, onward].forEach((socket) => socket.destroy()));
+    incoming.on('data', (chunk) => onward.write(change(chunk)));
+    onward.pipe(incoming);
+    for (const socket of [incoming, onward]) socket.on('error', () => undefined);
+    incoming.on('close', () => onward.destroy());
   });
   server.listen(0, HOST);
   await once(server, 'listening');
@@ -302,10 +302,10 @@ export async function listenBetween(
 /** A peer that accepts any hello and then stops reading. */
 export const welcomeAndStall =
   (identity: PeerIdentity) =>
-  (guest: RawPeer): void => {
-    guest.socket.once('data', () => {
-      guest.socket.pause();
-      guest.socket.write(encodeWelcome(identity));
+  (incoming: RawPeer): void => {
+    incoming.socket.once('data', () => {
+      incoming.socket.pause();
+      incoming.socket.write(encodeWelcome(identity));
     });
   };
 

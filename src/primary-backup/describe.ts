@@ -1,11 +1,11 @@
 import type { Incarnation, Ping, ServerMessage, View, ViewNotice } from './types.ts';
 
-const describeLife = (life: Incarnation | null): string =>
-  life === null ? '-' : `${life.server}#${life.boot}`;
+const describeIncarnation = (incarnation: Incarnation | null): string =>
+  incarnation === null ? '-' : `${incarnation.server}#${incarnation.boot}`;
 
 /** Formats a view as one human-readable line. */
 export const describeView = ({ number, primary, backup }: View): string =>
-  `v${number} primary ${describeLife(primary)} backup ${describeLife(backup)}`;
+  `v${number} primary ${describeIncarnation(primary)} backup ${describeIncarnation(backup)}`;
 
 /** Formats a message as one human-readable line. */
 export function describeServerMessage(message: ServerMessage): string {

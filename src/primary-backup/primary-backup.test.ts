@@ -94,7 +94,7 @@ test('a view that is older than the known one changes nothing', () => {
   const old = cluster.view;
   cluster.makeView(2, 3);
   cluster.at(1).core.onView(old);
-  assert.equal(cluster.at(1).core.place, 'spare');
+  assert.equal(cluster.at(1).core.viewRole, 'spare');
 });
 
 test('an idle primary does not grow its queues', (context) => {
@@ -166,7 +166,7 @@ test('a duplicated or reordered Prepare changes nothing', () => {
 test('acknowledgements from a restarted backup do not count in the view of its previous incarnation', () => {
   const cluster = pair();
   cluster.at(2).restart();
-  cluster.tell(2);
+  cluster.announceView(2);
   cluster.propose(1, 'a');
   cluster.tick(3);
   assert.equal(cluster.at(1).applied, '');
@@ -175,8 +175,8 @@ test('acknowledgements from a restarted backup do not count in the view of its p
 test('a restarted primary is no longer the primary of its view', () => {
   const cluster = pair();
   cluster.at(1).restart();
-  cluster.tell(1);
-  assert.equal(cluster.at(1).core.place, 'spare');
+  cluster.announceView(1);
+  assert.equal(cluster.at(1).core.viewRole, 'spare');
   assert.equal(cluster.propose(1, 'a'), 'not-leader');
 });
 
@@ -310,7 +310,7 @@ test('the primary discards the progress of a server that returns with an empty d
   const { disk } = cluster.at(2);
   Object.assign(disk, { view: 0, committed: 0, entries: [], applied: [], appliedIndex: 0 });
   cluster.at(2).restart();
-  cluster.tell(2);
+  cluster.announceView(2);
   cluster.tick(4);
   assert.equal(cluster.at(2).applied, 'a', 'the server receives the log from the start');
 });

@@ -4,7 +4,7 @@ import { receiveAppend, receiveSnapshot } from '../raft/replication.ts';
 import { NO_MEMBER, type ConfState, type MemberId } from '../raft/types.ts';
 import { Primacy, type Sync } from './primary.ts';
 import { ServerState, type ServerConfig } from './server-state.ts';
-import type { Commit, Ping, Place, ServerInput, ServerMessage, View } from './types.ts';
+import type { Commit, Ping, ViewRole, ServerInput, ServerMessage, View } from './types.ts';
 
 /**
  * The core of one primary/backup server. The caller feeds it ticks, messages, views and proposals, and
@@ -27,8 +27,8 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     return this.#server.view;
   }
 
-  get place(): Place {
-    return this.#server.place;
+  get viewRole(): ViewRole {
+    return this.#server.viewRole;
   }
 
   /**
@@ -58,7 +58,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   /** The contents of the next ping. The caller adds `leaving` and `answer`. */
   ping(): Omit<Ping, 'type' | 'leaving' | 'answer'> {
     const { config, durableVote, view, log, persistedIndex } = this.#server;
-    const { folder, boot } = config.life;
+    const { folder, boot } = config.incarnation;
     const durableView = durableVote.term;
     const acknowledged = view.number > 0 && durableView === view.number ? view.number : 0;
     return {
@@ -81,8 +81,8 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     const { id: from, term: view, leads, leaderId, others, config } = this.#server;
     const common = { from, view, round: 0 };
     if (leads) return [...others.keys()].map((to) => ({ ...common, type: 'Commit', to, committed: 0 }));
-    const { folder, boot } = config.life;
-    return this.place === 'backup' && leaderId !== NO_MEMBER
+    const { folder, boot } = config.incarnation;
+    return this.viewRole === 'backup' && leaderId !== NO_MEMBER
       ? [{ ...common, type: 'CommitOk', to: leaderId, folder, boot }]
       : [];
   }
@@ -98,7 +98,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   onView(view: View): void {
     const server = this.#server;
     if (view.number < server.term || view.number <= server.view.number) return;
-    const former = server.place === 'primary' ? this.#primacy : null;
+    const former = server.viewRole === 'primary' ? this.#primacy : null;
     server.view = view;
     server.term = view.number;
     // The view service has just heard from the primary, so reset the silence counter.
@@ -108,7 +108,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     server.uncommittedBytes = 0;
     server.snapshotsWanted = [];
     server.messagesAfterAppend = [];
-    if (server.place !== 'primary') return;
+    if (server.viewRole !== 'primary') return;
     this.#primacy = new Primacy(server);
     if (former !== null) this.#primacy.takeOver(former);
   }
@@ -117,7 +117,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     const server = this.#server;
     if (message.type === 'InstallSnapshot') {
       const { term, from } = message;
-      if (term === server.view.number && from === server.leaderId && server.place !== 'primary')
+      if (term === server.view.number && from === server.leaderId && server.viewRole !== 'primary')
         receiveSnapshot(server, message);
       return;
     }
@@ -153,7 +153,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
 
   /** Whether the message comes from the current primary. If so, also resets the silence counter. */
   #obeys({ from }: ServerMessage): boolean {
-    if (this.#server.place === 'primary' || this.#server.view.primary?.server !== from) return false;
+    if (this.#server.viewRole === 'primary' || this.#server.view.primary?.server !== from) return false;
     this.#silentTicks = 0;
     return true;
   }
@@ -170,7 +170,7 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     const { id, log, term, config } = server;
     // Commit only if this log is known to match the primary's, that is, if its last operation is from the current view.
     if (log.lastTerm === term) server.commitTo(Math.min(committed, log.lastIndex));
-    const { folder, boot } = config.life;
+    const { folder, boot } = config.incarnation;
     server.messages.push({ type: 'CommitOk', from: id, to: from, view: term, folder, boot, round });
   }
 

@@ -42,7 +42,7 @@ export class Primacy {
   readonly server: ServerState;
   readonly #reading: Reading;
   /** The incarnation that each server's progress refers to. */
-  readonly #lives = new Map<MemberId, Incarnation>();
+  readonly #incarnations = new Map<MemberId, Incarnation>();
   sync: Sync = 'alone';
   #ticks = 0;
   /** When the backup was last heard from, in ticks since the view began. */
@@ -119,16 +119,16 @@ export class Primacy {
     const { from, folder, boot } = message;
     let peer = others.get(from);
     if (peer === undefined) return undefined;
-    const life: Incarnation = { server: from, folder, boot };
+    const incarnation: Incarnation = { server: from, folder, boot };
     if (this.#isBackup(message)) {
       this.#heardAt = this.#ticks;
     } else if (this.server.view.backup?.server === from) {
       // A different incarnation of the backup does not count in this view. A new view will follow shortly.
       return undefined;
     }
-    const known = this.#lives.get(from) ?? life;
-    this.#lives.set(from, life);
-    if (!sameIncarnation(known, life)) {
+    const known = this.#incarnations.get(from) ?? incarnation;
+    this.#incarnations.set(from, incarnation);
+    if (!sameIncarnation(known, incarnation)) {
       // The new incarnation may have different data, so reset its progress and probe from the last operation.
       peer = new Progress(from, log.lastIndex, config);
       others.set(from, peer);

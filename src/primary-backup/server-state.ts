@@ -7,13 +7,13 @@ import {
   sameIncarnation,
   type Incarnation,
   type Operation,
-  type Place,
+  type ViewRole,
   type ServerMessage,
   type View,
 } from './types.ts';
 
 export interface ServerConfig extends LogTuning {
-  readonly life: Incarnation;
+  readonly incarnation: Incarnation;
   /** All servers of the configuration, this one included. */
   readonly servers: readonly MemberId[];
   /** The stored log. Its terms are view numbers, and its vote is unused. */
@@ -40,17 +40,17 @@ export class ServerState extends CoreState<ServerMessage> {
   }
 
   get id(): MemberId {
-    return this.config.life.server;
+    return this.config.incarnation.server;
   }
 
-  get place(): Place {
-    if (sameIncarnation(this.config.life, this.view.primary)) return 'primary';
-    return sameIncarnation(this.config.life, this.view.backup) ? 'backup' : 'spare';
+  get viewRole(): ViewRole {
+    if (sameIncarnation(this.config.incarnation, this.view.primary)) return 'primary';
+    return sameIncarnation(this.config.incarnation, this.view.backup) ? 'backup' : 'spare';
   }
 
   /** Whether this server may act as the primary: the view names it, and it knows of no later view. */
   get leads(): boolean {
-    return this.place === 'primary' && this.heardView <= this.view.number;
+    return this.viewRole === 'primary' && this.heardView <= this.view.number;
   }
 
   get role(): Role {
@@ -90,7 +90,7 @@ export class ServerState extends CoreState<ServerMessage> {
     hintView: number,
   ): void {
     const { id: from, term: view } = this;
-    const { folder, boot } = this.config.life;
+    const { folder, boot } = this.config.incarnation;
     this.messagesAfterAppend.push({
       type: 'PrepareOk',
       from,

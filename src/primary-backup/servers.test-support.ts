@@ -49,7 +49,7 @@ export class TestServer {
     this.core = this.#open();
   }
 
-  get life(): Incarnation {
+  get incarnation(): Incarnation {
     return { server: this.id, folder: FOLDER, boot: this.boot };
   }
 
@@ -69,7 +69,7 @@ export class TestServer {
     this.boot++;
     const { view, committed, base, entries, appliedIndex } = this.disk;
     return new PrimaryBackup({
-      life: this.life,
+      incarnation: this.incarnation,
       servers: this.#servers,
       initial: {
         hardState: {
@@ -163,14 +163,14 @@ export class TestServers {
   makeView(primary: MemberId, backup: MemberId | null, unaware: readonly MemberId[] = []): void {
     this.view = {
       number: this.view.number + 1,
-      primary: this.at(primary).life,
-      backup: backup === null ? null : this.at(backup).life,
+      primary: this.at(primary).incarnation,
+      backup: backup === null ? null : this.at(backup).incarnation,
     };
-    for (const { id } of this.servers.values()) if (!unaware.includes(id)) this.tell(id);
+    for (const { id } of this.servers.values()) if (!unaware.includes(id)) this.announceView(id);
     this.settle();
   }
 
-  tell(id: MemberId): void {
+  announceView(id: MemberId): void {
     this.at(id).core.onView(this.view);
   }
 

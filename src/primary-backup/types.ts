@@ -30,11 +30,11 @@ export const sameIncarnation = (a: Incarnation | null, b: Incarnation | null): b
   (a !== null && b !== null && a.server === b.server && a.folder === b.folder && a.boot === b.boot);
 
 /** Whether `later` is a restart of `earlier` on the same data directory. */
-export const isSuccessor = (later: Incarnation, life: Incarnation): boolean =>
-  later.server === life.server && later.folder === life.folder && later.boot > life.boot;
+export const isSuccessor = (later: Incarnation, earlier: Incarnation): boolean =>
+  later.server === earlier.server && later.folder === earlier.folder && later.boot > earlier.boot;
 
 /** A server's role in its current view. A server that knows no view is a `spare`. */
-export type Place = 'primary' | 'backup' | 'spare';
+export type ViewRole = 'primary' | 'backup' | 'spare';
 
 /**
  * An operation is a log entry whose index is the operation number and whose term is the view that ordered it.

@@ -77,17 +77,17 @@ export function decodeViewCommand(bytes: Uint8Array): ViewCommand | null {
   } catch {
     return null;
   }
-  if (typeof value !== 'object' || value === null || !isLife(value['primary'])) return null;
+  if (typeof value !== 'object' || value === null || !isIncarnation(value['primary'])) return null;
   const { command, primary, backup, number, after } = value;
   if (command === 'acknowledge' || command === 'in-sync')
     return isUint(number) ? { command, number, primary } : null;
-  if (command !== 'change' || !isUint(after) || !(backup === null || isLife(backup))) return null;
+  if (command !== 'change' || !isUint(after) || !(backup === null || isIncarnation(backup))) return null;
   return { command, after, primary, backup };
 }
 
 const isUint = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 
-function isLife(value: unknown): value is Incarnation {
+function isIncarnation(value: unknown): value is Incarnation {
   if (typeof value !== 'object' || value === null) return false;
   const { server, folder, boot } = value as Partial<Record<keyof Incarnation, unknown>>;
   return isUint(server) && isUint(boot) && typeof folder === 'string' && /^[0-9a-f]{16}$/.test(folder);

@@ -32,14 +32,14 @@ class Scene {
     this.up.delete(server);
   }
 
-  life(server: number): Incarnation {
+  incarnation(server: number): Incarnation {
     return { server, folder: FOLDER, boot: this.boots.get(server) ?? 1 };
   }
 
   ping(server: number, more: Partial<Ping> = {}): void {
     const { view } = this.state;
     const isMember = [view.primary, view.backup].some(
-      (life) => life?.server === server && life.boot === this.boots.get(server),
+      (incarnation) => incarnation?.server === server && incarnation.boot === this.boots.get(server),
     );
     const command = this.service.ping(this.state, server, {
       type: 'Ping',
@@ -121,8 +121,8 @@ test('a primary loses its role even if it restarts immediately', () => {
   scene.sync();
   scene.start(1);
   scene.ping(1);
-  assert.deepEqual(scene.view.primary, scene.life(2));
-  assert.deepEqual(scene.view.backup, scene.life(1));
+  assert.deepEqual(scene.view.primary, scene.incarnation(2));
+  assert.deepEqual(scene.view.backup, scene.incarnation(1));
 });
 
 test('a dead backup is replaced, and the primary stays', () => {
@@ -142,7 +142,7 @@ test('a backup that is not in sync is not promoted, and the service reports that
   assert.match(scene.service.waiting(scene.state), /only server 1 has the acknowledged writes of view 2/);
   scene.start(1);
   scene.intervals(1);
-  assert.deepEqual(scene.view.primary, scene.life(1));
+  assert.deepEqual(scene.view.primary, scene.incarnation(1));
   assert.equal(scene.service.waiting(scene.state), '');
 });
 
@@ -171,7 +171,7 @@ test('after the primary and backup both stop, either can resume but a spare cann
     assert.match(scene.service.waiting(scene.state), /both are down/);
     scene.start(first);
     scene.intervals(1);
-    assert.deepEqual(scene.view.primary, scene.life(first));
+    assert.deepEqual(scene.view.primary, scene.incarnation(first));
   }
 });
 
@@ -186,7 +186,7 @@ test('a dead backup that has not timed out yet is not promoted, so either server
     assert.deepEqual(scene.pair, [1, 2]);
     scene.start(first);
     scene.intervals(1);
-    assert.deepEqual(scene.view.primary, scene.life(first));
+    assert.deepEqual(scene.view.primary, scene.incarnation(first));
   }
 });
 
@@ -221,7 +221,7 @@ test('the view does not change while both servers are stopping, so either can re
     scene.says.clear();
     scene.start(first);
     scene.intervals(1);
-    assert.deepEqual(scene.view.primary, scene.life(first));
+    assert.deepEqual(scene.view.primary, scene.incarnation(first));
   }
 });
 
@@ -289,7 +289,7 @@ test('a delayed ping from an earlier incarnation is ignored', () => {
   const before = scene.view;
   scene.ping(1, { boot: 1, acknowledged: 2, inSync: true });
   assert.deepEqual(scene.view, before);
-  assert.deepEqual(scene.view.backup, scene.life(1));
+  assert.deepEqual(scene.view.backup, scene.incarnation(1));
 });
 
 test('a stopping primary is replaced at once if its backup is in sync, and stays otherwise', () => {

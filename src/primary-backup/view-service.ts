@@ -20,7 +20,7 @@ const SHUN_INTERVALS = 20;
 const QUESTIONS_MAX = 2 ** 32;
 
 interface Heard {
-  readonly life: Incarnation;
+  readonly incarnation: Incarnation;
   readonly ping: Ping;
   /** The interval of the server's last ping. */
   at: number;
@@ -69,21 +69,21 @@ export class ViewService {
 
   /** Records a ping, and returns the command that it requires, if any. */
   ping(state: ViewState, server: MemberId, ping: Ping): ViewCommand | null {
-    const life: Incarnation = { server, folder: ping.folder, boot: ping.boot };
+    const incarnation: Incarnation = { server, folder: ping.folder, boot: ping.boot };
     const known = this.#heard.get(server);
     // Ignore a delayed ping from an earlier incarnation.
-    if (known !== undefined && isSuccessor(known.life, life)) return null;
+    if (known !== undefined && isSuccessor(known.incarnation, incarnation)) return null;
     const { view } = state;
-    const isPrimary = sameIncarnation(life, view.primary) && ping.acknowledged === view.number;
+    const isPrimary = sameIncarnation(incarnation, view.primary) && ping.acknowledged === view.number;
     const shunnedUntil = known?.shunnedUntil ?? 0;
-    this.#heard.set(server, { life, ping, at: this.#interval, shunnedUntil });
+    this.#heard.set(server, { incarnation, ping, at: this.#interval, shunnedUntil });
     if (!isPrimary) return null;
     if (ping.unreachable && view.backup !== null) {
       const backup = this.#heard.get(view.backup.server);
       if (backup !== undefined) backup.shunnedUntil = this.#interval + SHUN_INTERVALS;
     }
-    if (!isAcknowledged(state)) return { command: 'acknowledge', number: view.number, primary: life };
-    if (ping.inSync && !state.inSync) return { command: 'in-sync', number: view.number, primary: life };
+    if (!isAcknowledged(state)) return { command: 'acknowledge', number: view.number, primary: incarnation };
+    if (ping.inSync && !state.inSync) return { command: 'in-sync', number: view.number, primary: incarnation };
     return null;
   }
 
@@ -91,7 +91,7 @@ export class ViewService {
   next(state: ViewState): ViewCommand | null {
     const command = this.#wanted(state);
     if (command === null) this.#question = null;
-    return command !== null && this.#isThere(command.primary) ? command : null;
+    return command !== null && this.#hasAnsweredProbe(command.primary) ? command : null;
   }
 
   /** Explains why a needed view change is blocked. Returns an empty string if nothing blocks it. */
@@ -118,7 +118,7 @@ export class ViewService {
 
   /** The servers that are alive. */
   servers(): MemberId[] {
-    return this.#live().map(({ life }) => life.server);
+    return this.#live().map(({ incarnation }) => incarnation.server);
   }
 
   /** The probe that must be answered before the view can change, or null. Updated by `next`. */
@@ -149,7 +149,7 @@ export class ViewService {
    * together, and their timeouts expire only later. If a view started with a dead primary, only a restart of
    * that server could end it, whereas now a restart of either copy is enough.
    */
-  #isThere({ server: to }: Incarnation): boolean {
+  #hasAnsweredProbe({ server: to }: Incarnation): boolean {
     if (this.#question?.to !== to) {
       this.#question = { to, number: 1 + this.#options.prng.below(QUESTIONS_MAX - 1) };
     }
@@ -173,25 +173,25 @@ export class ViewService {
    * has lost its data.
    */
   #first(): Incarnation | null {
-    return this.#stray() === null ? (this.#live()[0]?.life ?? null) : null;
+    return this.#stray() === null ? (this.#live()[0]?.incarnation ?? null) : null;
   }
 
   #stray(): string | null {
     const stray = this.#live().find(({ ping }) => ping.durableView > 0);
     if (stray === undefined) return null;
-    const { life, ping } = stray;
+    const { incarnation, ping } = stray;
     return (
-      `server ${life.server} knows view ${ping.durableView}, but the view service knows none: ` +
+      `server ${incarnation.server} knows view ${ping.durableView}, but the view service knows none: ` +
       'restore the data directory of the monitors'
     );
   }
 
   /** Returns the successor of an incarnation, if it is alive and still has its predecessor's data. */
-  #restarted(life: Incarnation | null, { acknowledged }: ViewState): Incarnation | null {
-    if (life === null) return null;
-    const heard = this.#heard.get(life.server);
-    if (heard === undefined || !isSuccessor(heard.life, life) || !this.#isLive(heard.life)) return null;
-    return heard.ping.durableView >= acknowledged ? heard.life : null;
+  #restarted(incarnation: Incarnation | null, { acknowledged }: ViewState): Incarnation | null {
+    if (incarnation === null) return null;
+    const heard = this.#heard.get(incarnation.server);
+    if (heard === undefined || !isSuccessor(heard.incarnation, incarnation) || !this.#isLive(heard.incarnation)) return null;
+    return heard.ping.durableView >= acknowledged ? heard.incarnation : null;
   }
 
   /**
@@ -200,27 +200,27 @@ export class ViewService {
    */
   #spare(primary: Incarnation, former: Incarnation | null): Incarnation | null {
     const candidates = this.#live().filter(
-      ({ life, ping }) => life.server !== primary.server && !ping.leaving && !this.#isShunned(life),
+      ({ incarnation, ping }) => incarnation.server !== primary.server && !ping.leaving && !this.#isShunned(incarnation),
     );
-    const rank = ({ life, ping }: Heard): [number, number, number] => [
-      sameIncarnation(life, former) ? 0 : 1,
+    const rank = ({ incarnation, ping }: Heard): [number, number, number] => [
+      sameIncarnation(incarnation, former) ? 0 : 1,
       ping.lastView,
       ping.lastIndex,
     ];
-    candidates.sort((a, b) => compare(rank(b), rank(a)) || a.life.server - b.life.server);
-    return candidates[0]?.life ?? null;
+    candidates.sort((a, b) => compare(rank(b), rank(a)) || a.incarnation.server - b.incarnation.server);
+    return candidates[0]?.incarnation ?? null;
   }
 
   #live(): Heard[] {
-    const live = [...this.#heard.values()].filter(({ life }) => this.#isLive(life));
-    return live.toSorted((a, b) => a.life.server - b.life.server);
+    const live = [...this.#heard.values()].filter(({ incarnation }) => this.#isLive(incarnation));
+    return live.toSorted((a, b) => a.incarnation.server - b.incarnation.server);
   }
 
   /** Whether an incarnation is alive: it has not timed out, and no other incarnation of its server has replaced it. */
-  #isLive(life: Incarnation): boolean {
-    const heard = this.#heard.get(life.server);
+  #isLive(incarnation: Incarnation): boolean {
+    const heard = this.#heard.get(incarnation.server);
     const at = heard?.at ?? 0;
-    if (heard !== undefined && !sameIncarnation(heard.life, life)) return false;
+    if (heard !== undefined && !sameIncarnation(heard.incarnation, incarnation)) return false;
     return this.#interval - at < this.#options.deadPings;
   }
 

@@ -35,7 +35,7 @@ export function openPrimaryBackup<Machine extends StateMachine>(
   const servers = setup.servers.map((server) => memberId(server, 0));
   const node = new PrimaryBackup({
     ...defaultTuning,
-    life: { server: identity.member, folder: identity.incarnation, boot: wal.openings },
+    incarnation: { server: identity.member, folder: identity.incarnation, boot: wal.openings },
     servers,
     initial,
     heartbeatTicks: ticks(options.heartbeatIntervalMs),

@@ -83,7 +83,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     const { primary, backup } = this.node.view;
     const named = [primary, backup].flatMap((life) => (life === null ? [] : [serverOf(life.server)]));
     return {
-      role: this.node.place,
+      role: this.node.viewRole,
       voters: named,
       learners: servers.map(serverOf).filter((server) => !named.includes(server)),
       members: servers,
@@ -138,7 +138,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     const before = this.node.view.number;
     this.node.onView(notice.view);
     if (this.node.view.number !== before)
-      logger.info({ place: this.node.place }, describeView(this.node.view));
+      logger.info({ place: this.node.viewRole }, describeView(this.node.view));
   }
 
   /**

@@ -24,7 +24,7 @@ const cores: Readonly<Record<string, (initial: InitialLog) => Core>> = {
       initial: { ...initial, confState: NO_CONF },
     }),
   'primary-backup': (initial) =>
-    new PrimaryBackup({ ...defaultTuning, life: LIFE, servers: [1], unreachableTicks: 10, initial }),
+    new PrimaryBackup({ ...defaultTuning, incarnation: LIFE, servers: [1], unreachableTicks: 10, initial }),
 };
 
 /** A core that found one entry on its disk, which is executed already. */

@@ -20,24 +20,24 @@ export interface IssuedFiles {
 
 /** A test CA that writes the certificates that it signs to a directory. */
 export class Authority {
-  readonly folder: string;
+  readonly directory: string;
   readonly #ca: { readonly cert: string; readonly key: string };
 
-  private constructor(folder: string, ca: { readonly cert: string; readonly key: string }) {
-    this.folder = folder;
+  private constructor(directory: string, ca: { readonly cert: string; readonly key: string }) {
+    this.directory = directory;
     this.#ca = ca;
   }
 
   /** Creates a CA, and its directory if needed. */
-  static async create(folder: string): Promise<Authority> {
-    mkdirSync(folder, { recursive: true });
+  static async create(directory: string): Promise<Authority> {
+    mkdirSync(directory, { recursive: true });
     const { cert, private: key } = await generate([{ name: 'commonName', value: 'authority' }], {
       keyType: 'ec',
       algorithm: 'sha256',
       extensions: [{ name: 'basicConstraints', cA: true, critical: true }],
     });
-    writeFileSync(join(folder, 'ca.pem'), cert);
-    return new Authority(folder, { cert, key });
+    writeFileSync(join(directory, 'ca.pem'), cert);
+    return new Authority(directory, { cert, key });
   }
 
   /** Writes a certificate and its key as `<name>.pem` and `<name>.key`, overwriting existing files. */
@@ -58,9 +58,9 @@ export class Authority {
       ],
     });
     const files = {
-      ca: join(this.folder, 'ca.pem'),
-      cert: join(this.folder, `${name}.pem`),
-      key: join(this.folder, `${name}.key`),
+      ca: join(this.directory, 'ca.pem'),
+      cert: join(this.directory, `${name}.pem`),
+      key: join(this.directory, `${name}.key`),
     };
     writeFileSync(files.cert, cert);
     writeFileSync(files.key, key);

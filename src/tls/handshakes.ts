@@ -31,7 +31,7 @@ export function guardHandshakes(server: Server, { clock, logger, begin }: Handsh
    * The cleanup function of each pending handshake, keyed by its endpoints, because Node does not say which
    * raw socket a TLS socket belongs to.
    */
-  const underWay = new Map<string, () => void>();
+  const inFlight = new Map<string, () => void>();
   /** Node reports a handshake error just after it closes the socket, when the remote address is no longer available. */
   let lastClosed = 'nowhere';
 
@@ -42,23 +42,23 @@ export function guardHandshakes(server: Server, { clock, logger, begin }: Handsh
       return;
     }
     const name = endsOf(socket);
-    const patience = clock.setTimer(handshakeMsMax, () => socket.destroy());
+    const timeout = clock.setTimer(handshakeMsMax, () => socket.destroy());
     let isOver = false;
     const end = (): void => {
       if (isOver) return;
       isOver = true;
-      if (underWay.get(name) === end) underWay.delete(name);
-      patience.cancel();
+      if (inFlight.get(name) === end) inFlight.delete(name);
+      timeout.cancel();
       release();
     };
-    underWay.set(name, end);
+    inFlight.set(name, end);
     const remote = socket.remoteAddress ?? 'nowhere';
     socket.once('close', () => {
       lastClosed = remote;
       end();
     });
   });
-  server.on('secureConnection', (socket) => underWay.get(endsOf(socket))?.());
+  server.on('secureConnection', (socket) => inFlight.get(endsOf(socket))?.());
   server.on('tlsClientError', (error, socket) => {
     const remote = socket.remoteAddress ?? lastClosed;
     const reason = refusalOf(error, socket);

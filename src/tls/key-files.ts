@@ -130,21 +130,21 @@ function check(files: TlsFiles, { ca, cert, key }: Pems): X509Certificate | null
 const pemCertificate = /-----BEGIN (?:\w+ )?CERTIFICATE-----[^-]*(?:-----END (?:\w+ )?CERTIFICATE-----)?/g;
 
 /** Returns the first certificate, but parses all of them, because OpenSSL silently skips truncated CA certificates. */
-function certificateIn(pem: Buffer, place: string): X509Certificate {
+function certificateIn(pem: Buffer, source: string): X509Certificate {
   const texts = pem.toString('latin1').match(pemCertificate) ?? [''];
   try {
     const [first] = texts.map((text) => new X509Certificate(text));
     return first as X509Certificate;
   } catch (cause) {
-    throw invalid(`${place} contains no PEM certificate, or a truncated one`, cause);
+    throw invalid(`${source} contains no PEM certificate, or a truncated one`, cause);
   }
 }
 
-function keyIn(pem: Buffer, place: string): KeyObject {
+function keyIn(pem: Buffer, source: string): KeyObject {
   try {
     return createPrivateKey(pem);
   } catch (cause) {
-    throw invalid(`${place} contains no unencrypted PEM private key`, cause);
+    throw invalid(`${source} contains no unencrypted PEM private key`, cause);
   }
 }
 

@@ -15,10 +15,10 @@ import type { TlsFiles } from './tls-files.ts';
 import { Tls } from './tls.ts';
 
 const host = '127.0.0.1';
-const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-after(() => rmSync(folder, { recursive: true, force: true }));
-const authority = await Authority.create(folder);
-const other = await Authority.create(join(folder, 'other'));
+const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+after(() => rmSync(directory, { recursive: true, force: true }));
+const authority = await Authority.create(directory);
+const other = await Authority.create(join(directory, 'other'));
 const files = await authority.issue('server', { hosts: [host] });
 
 /** Records all log messages above the debug level. */
@@ -66,13 +66,13 @@ async function call(port: number, tls: Tls, name = host): Promise<string> {
 
 test('an invalid TLS file is reported with its path and the problem', async () => {
   const second = await authority.issue('second');
-  const text = join(folder, 'text');
+  const text = join(directory, 'text');
   writeFileSync(text, 'no certificate');
-  const twoCas = join(folder, 'two-cas');
+  const twoCas = join(directory, 'two-cas');
   const ca = readFileSync(files.ca, 'latin1');
   writeFileSync(twoCas, `the old one\n${ca}the new one\n${ca}`);
   await openTls({ ca: twoCas });
-  const cut = join(folder, 'cut');
+  const cut = join(directory, 'cut');
   writeFileSync(cut, readFileSync(twoCas).subarray(0, -100));
   const cases: [TlsFiles, RegExp][] = [
     [{ ...files, key: '/nowhere/key' }, /^tls\.key: ENOENT.*\/nowhere\/key/],
@@ -171,8 +171,8 @@ test('a warning is logged daily when the local certificate is about to expire or
     const leftMs = (tls.expiresAtMs ?? 0) - startMs;
     assert.ok(leftMs > 27 * dayMs && leftMs < 28 * dayMs);
   }
-  const told = log.lines.map((line) => /expires soon|has expired/.exec(line)?.[0]);
-  assert.deepEqual(told, [
+  const warnings = log.lines.map((line) => /expires soon|has expired/.exec(line)?.[0]);
+  assert.deepEqual(warnings, [
     ...new Array<string>(3).fill('expires soon'),
     ...new Array<string>(2).fill('has expired'),
   ]);

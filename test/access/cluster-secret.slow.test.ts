@@ -58,7 +58,7 @@ class Writer {
 async function withoutSecret(cluster: ProcessCluster): Promise<number[]> {
   const env = { KVRAFT_CLUSTER_SECRET: OLD, KVRAFT_CLUSTER_SECRET_REQUIRED: 'true' };
   const { stdout } = await kvraftIn({ env }, 'status', '--config', cluster.configFile);
-  const lines = stdout.matchAll(/^server (\d) does not answer: .* it does not know the cluster secret/gm);
+  const lines = stdout.matchAll(/^server (\d) does not answer: .* does not have the required cluster secret/gm);
   return [...lines].map(([, id]) => Number(id));
 }
 
@@ -99,7 +99,7 @@ async function roll(t: TestContext, builds: readonly string[]): Promise<void> {
   }
   const stranger = await kvraft('status', '--config', cluster.configFile);
   assert.equal(stranger.code, 4);
-  assert.match(stranger.stdout, /server 0 does not answer: .* it does not know the cluster secret/);
+  assert.match(stranger.stdout, /server 0 does not answer: .* the cluster secret is required/);
 
   // It is changed without a restart: all get to know the new one, and then forget the old one.
   for (const id of cluster.ids) write(id, OLD, NEW);
@@ -135,11 +135,11 @@ test('a server that lacks the secret is left out and says why, and the others se
     return rows.every((row) => row !== null && row.leaderId !== null && row.leaderId === rows[0]?.leaderId);
   });
   await until('the third one says why', async () =>
-    /it refuses this server: it does not know the cluster secret/.test(cluster.logs.get(2) ?? ''),
+    /the peer rejected this server: the cluster secret is required/.test(cluster.logs.get(2) ?? ''),
   );
   assert.equal((await cluster.status(2))?.leaderId, null);
 
   const target = `127.0.0.1:${cluster.address(0).LogPort}`;
   const joining = await kvraftIn({ env: { KVRAFT_PATH: cluster.folder } }, 'server', '3', '--join', target);
-  assert.match(joining.stderr, /does not know the cluster secret.*KVRAFT_CLUSTER_SECRET_FILE/);
+  assert.match(joining.stderr, /the cluster secret is required.*KVRAFT_CLUSTER_SECRET_FILE/);
 });

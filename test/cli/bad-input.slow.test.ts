@@ -221,7 +221,7 @@ test('a server that comes back with an emptied folder is turned away, does not v
       ?.includes(`server ${empty} comes with a data folder that is not the one its cluster knows`),
   );
   await until('it is told why', async () =>
-    /it refuses this server: .*give it back its old data folder, or rebuild it/.test(
+    /the peer rejected this server: .*give it back its old data folder, or rebuild it/.test(
       cluster.logs.get(empty) ?? '',
     ),
   );

@@ -76,7 +76,7 @@ test(
     for (let i = 0; i < 50; i++) assert.match(await client.set(`k${i}`, `value ${i}`), /^OK/);
     await servers.kill('SIGKILL', 0, 1);
     await until('the service says what it waits for', async () =>
-      /start (it|one of them) again with its data/.test((await cluster.service())?.waiting ?? ''),
+      /restart (it|one of them) with its data/.test((await cluster.service())?.waiting ?? ''),
     );
     servers.startRebuild(0);
     assert.equal(await servers.exitOf(0), 4, 'its data may be the only copy');

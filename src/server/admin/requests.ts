@@ -3,7 +3,7 @@
  * fields are the wire format, which every release must keep. HTTP and the etcd API call the other rows on behalf of a user.
  */
 import { KvraftError } from '../../base/errors.ts';
-import { isPlace } from '../../net/server-address.ts';
+import { isEndpoints } from '../../net/server-address.ts';
 import {
   flag,
   list,
@@ -66,7 +66,7 @@ export const serverId = whole(0, SERVER_ID_MAX);
 const endpoints = made(
   fields({ host: text, logPort: integer, clients: list(text, CLIENT_PORTS_MAX) }),
   (place) => {
-    if (isPlace(place)) return place;
+    if (isEndpoints(place)) return place;
     throw new KvraftError('INVALID_ARGUMENT', 'a server needs a valid host name and ports from 1 to 65535');
   },
 );

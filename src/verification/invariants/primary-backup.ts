@@ -46,7 +46,7 @@ export class PrimaryBackupInvariants {
       `server ${node.id} forgot that ${seen.committed} is committed`,
     );
     this.#checkView(node.view);
-    const took = node.place === 'primary' && node.view.number !== seen.view;
+    const took = node.viewRole === 'primary' && node.view.number !== seen.view;
     if (took) this.#checkTakeover(node);
     this.#checkCommitted(node, seen.committed);
     this.#seen.set(node.id, { committed: node.commitIndex, view: node.term });

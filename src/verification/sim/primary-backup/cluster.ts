@@ -111,7 +111,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
   }
 
   isWhole(): boolean {
-    const places = this.servers.map(({ open }) => open?.replica.node.place);
+    const places = this.servers.map(({ open }) => open?.replica.node.viewRole);
     const indexes = this.servers.flatMap(({ open }) => [
       open?.store.position.index ?? -1,
       open?.replica.node.commitIndex ?? -2,

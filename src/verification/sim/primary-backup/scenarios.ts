@@ -78,7 +78,7 @@ function transferIncomplete(stage: PrimaryBackupStage): void {
   primary.crash();
   stage.run(1_000);
   stage.expect(stage.views.view.primary?.server === primary.id, 'nobody takes its place');
-  stage.expect(/alone holds what was answered/.test(stage.waiting), 'the service says what it waits for');
+  stage.expect(/only server \d+ has the acknowledged writes/.test(stage.waiting), 'the service says what it waits for');
   release('deliver');
   primary.start();
   const value = clients.mustCall('c', stage.leader(), get).value;
@@ -233,7 +233,7 @@ function viewServerLosesData(stage: PrimaryBackupStage): void {
   viewServer.disk.wipe();
   Object.assign(viewServer.disk.faults, { syncMsMin: 20, syncMsMax: 20 });
   viewServer.start();
-  stage.until('it asks for its data', () => /knows view .* this view service none/.test(stage.waiting));
+  stage.until('it asks for its data', () => /knows view .* the view service knows none/.test(stage.waiting));
   stage.run(100);
   clients.mustCall('c', primary, append('a;'));
   stage.expect(clients.mustCall('c', backup, get).value === 'a;', 'clients notice nothing');

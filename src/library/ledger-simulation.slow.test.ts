@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LedgerWorld } from './ledger-world.test-support.ts';
+import { LedgerSimulation } from './ledger-simulation.test-support.ts';
 
 const SEEDS = Number(process.env['KVRAFT_SEEDS'] ?? (process.env['KVRAFT_TEST_FULL'] === '1' ? 1_000 : 10));
 
 test(`in ${SEEDS} simulations with faults, replicas agree and every command runs once, as reported to its client`, () => {
   const counts = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const world = new LedgerWorld(seed);
+    const world = new LedgerSimulation(seed);
     try {
       for (const [kind, count] of world.run()) counts.set(kind, (counts.get(kind) ?? 0) + count);
     } catch (error) {
@@ -18,7 +18,7 @@ test(`in ${SEEDS} simulations with faults, replicas agree and every command runs
 });
 
 test('replicas can restart with full disks', () => {
-  const world = new LedgerWorld(1);
+  const world = new LedgerSimulation(1);
   world.run();
   for (const machine of world.machines) {
     machine.disk.capacityBytes = machine.disk.usedBytes;

@@ -21,7 +21,7 @@ import { ReplicatedMachine } from './replicated-machine.ts';
 
 const RESTART_MS_MAX = 300;
 const CLIENTS_PER_REPLICA = 3;
-const PATIENCE_MS = 60_000;
+const SETTLE_MS_MAX = 60_000;
 const STEP_MS = 20;
 
 interface LedgerMachineOptions extends MachineOptions<LedgerMachine> {
@@ -74,7 +74,7 @@ interface Call {
 }
 
 /** Simulates ledger replicas under fault injection, with clients that each propose one line at a time. */
-export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<LedgerMachine> {
+export class LedgerSimulation implements FaultTarget<LedgerMachine>, MachineEvents<LedgerMachine> {
   readonly network: SimNetwork;
   readonly machines: readonly LedgerMachine[];
   readonly transcript: Transcript;
@@ -118,7 +118,7 @@ export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<Le
     this.#scheduler.runFor(1_000);
     this.#isOver = true;
     const isSettled = (): boolean => this.#calls.flat().every(({ answer }) => answer !== null);
-    const endMs = this.#scheduler.nowMs + PATIENCE_MS;
+    const endMs = this.#scheduler.nowMs + SETTLE_MS_MAX;
     while (!(isSettled() && this.#agree())) {
       this.#scheduler.runFor(STEP_MS);
       if (this.#scheduler.nowMs > endMs)
@@ -202,15 +202,15 @@ export class LedgerWorld implements FaultTarget<LedgerMachine>, MachineEvents<Le
     for (const calls of this.#calls) {
       let last = -1;
       for (const { text, answer } of calls) {
-        const place = lines.indexOf(text);
-        if (place !== lines.lastIndexOf(text)) this.fail(`${text} was executed twice`);
-        if (typeof answer === 'number' && place !== answer)
-          this.fail(`${text} is at position ${place}, expected ${answer}`);
-        if ((answer === 'threw' || answer === 'executed') && place === -1) this.fail(`${text} is lost`);
-        if (answer === 'not-applied' && place !== -1) this.fail(`${text} was executed although it was reported as not applied`);
-        if (place !== -1 && place < last)
+        const position = lines.indexOf(text);
+        if (position !== lines.lastIndexOf(text)) this.fail(`${text} was executed twice`);
+        if (typeof answer === 'number' && position !== answer)
+          this.fail(`${text} is at position ${position}, expected ${answer}`);
+        if ((answer === 'threw' || answer === 'executed') && position === -1) this.fail(`${text} is lost`);
+        if (answer === 'not-applied' && position !== -1) this.fail(`${text} was executed although it was reported as not applied`);
+        if (position !== -1 && position < last)
           this.fail(`${text} was executed before an earlier command of the same client`);
-        last = Math.max(last, place);
+        last = Math.max(last, position);
         const kind = typeof answer === 'number' ? 'ok' : String(answer);
         counts.set(kind, (counts.get(kind) ?? 0) + 1);
       }
