@@ -12,7 +12,7 @@ function history(): ConfHistory {
   return confs;
 }
 
-test('§6 the last configuration is active, and each was in force from its entry on', () => {
+test('§6 the last configuration is active, and each one applies from its own index', () => {
   const confs = history();
   assert.equal(confs.active, third);
   assert.equal(confs.activeIndex, 12);
@@ -23,7 +23,7 @@ test('§6 the last configuration is active, and each was in force from its entry
   assert.throws(() => confs.at(4), /at 4 is known/);
 });
 
-test('§6 a truncated log goes back to the configuration before', () => {
+test('§6 truncating the log restores the previous configuration', () => {
   const confs = history();
   assert.equal(confs.truncateFrom(13), false);
   assert.equal(confs.active, third);
@@ -36,7 +36,7 @@ test('§6 a truncated log goes back to the configuration before', () => {
   assert.equal(confs.active, third);
 });
 
-test('a compacted history still knows what is in force from there on', () => {
+test('compaction keeps the configurations that apply at and after the compacted index', () => {
   const confs = history();
   confs.compact(11);
   assert.equal(confs.at(11), second);
@@ -46,7 +46,7 @@ test('a compacted history still knows what is in force from there on', () => {
   assert.equal(confs.active, third);
 });
 
-test('§7 a snapshot takes the place of all that was known', () => {
+test('§7 a snapshot replaces the whole configuration history', () => {
   const confs = history();
   confs.reset(40, second);
   assert.equal(confs.active, second);

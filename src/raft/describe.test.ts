@@ -37,13 +37,13 @@ import {
 import type { Message } from './types.ts';
 import { NO_MEMBER, memberId } from './types.ts';
 
-test('a member is told by its configured id, and its life when it was rebuilt', () => {
+test('a member is shown as its server id, plus its incarnation if it was rebuilt', () => {
   assert.equal(describeMember(3), '3');
   assert.equal(describeMember(memberId(3, 2)), '3.2');
   assert.equal(describeMember(NO_MEMBER), 'none');
 });
 
-test('configurations and their changes', () => {
+test('configurations and changes are formatted compactly', () => {
   assert.equal(describeConfState(conf([1, 2])), '(1 2)');
   const joint = conf([1, 4], { votersOutgoing: [1, 2], learners: [5], learnersNext: [2] });
   assert.equal(describeConfState(joint), '(1 4)&(1 2) learners(5) next(2)');
@@ -51,14 +51,14 @@ test('configurations and their changes', () => {
   assert.equal(describeConfChange(change()), 'leave-joint');
 });
 
-test('data is text where it is printable, and short', () => {
+test('data is shown as text if printable and as hex otherwise, and is truncated', () => {
   assert.equal(describeData(bytes('set x')), '"set x"');
   assert.equal(describeData(Uint8Array.of(0, 255)), 'x00ff');
   assert.equal(describeData(bytes('a"b')), 'x612262');
   assert.equal(describeData(bytes('y'.repeat(50))), `"${'y'.repeat(40)}"…50B`);
 });
 
-test('entries', () => {
+test('entries are formatted with their index, term and data', () => {
   assert.equal(describeEntry(entry(7, 2, 'x')), '7/2 "x"');
   assert.equal(describeEntry({ ...entry(7, 2, ''), stampMs: 12 }), '7/2@12 no-op');
   const data = encodeConfEntry({ change: change('+4'), conf: conf([1, 4]) });
@@ -95,11 +95,11 @@ const messages: readonly (readonly [Message, string])[] = [
     '1->2 t3 ReadIndexAck #6 at 8 @44',
   ],
 ];
-test('every message is one line', () => {
+test('every message is formatted as one line', () => {
   for (const [message, line] of messages) assert.equal(describeMessage(message), line);
 });
 
-test('states', () => {
+test('hard, soft, snapshot and read states are formatted compactly', () => {
   assert.equal(
     describeHardState({ term: 2, votedFor: NO_MEMBER, commitIndex: 4 }),
     'term 2 vote none commit 4',
@@ -113,7 +113,7 @@ test('states', () => {
   assert.equal(describeRefusal('overloaded'), 'refused: overloaded');
 });
 
-test('a node is one line', () => {
+test('a node is formatted as one line', () => {
   const cluster = new Cluster({ voters: [1, 2] });
   cluster.elect(1);
   assert.equal(
@@ -122,7 +122,7 @@ test('a node is one line', () => {
   );
 });
 
-test('a Ready tells what it holds, in the order of doing', () => {
+test('a Ready is formatted in the order in which it must be processed', () => {
   const empty = {
     seq: 4,
     softState: null,

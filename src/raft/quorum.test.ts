@@ -25,7 +25,7 @@ test('the committed index is the highest that a majority has reached', () => {
   );
 });
 
-test('a vote is won with a majority, lost once there can be none, and open until then', () => {
+test('a vote is won with a majority, lost once a majority is impossible, and pending until then', () => {
   fc.assert(
     fc.property(someVoters, votes, (members, answers) => {
       const result = voteResult(members, (voter) => answers[voter]);
@@ -58,7 +58,7 @@ test('an even number of voters needs more than half', () => {
   );
 });
 
-test('no voters agree to everything, so an empty half of a configuration decides nothing', () => {
+test('an empty voter set agrees to everything, so an empty half of a configuration has no effect', () => {
   const reached = () => 4;
   assert.equal(committedIndex([], reached), Infinity);
   assert.equal(

@@ -5,10 +5,10 @@ import { ENTRY_BYTES, RaftLog } from './raft-log.ts';
 import { entry, logOf } from './test/messages.ts';
 import type { Entry } from './types.ts';
 
-/** Entries 5 to 10; the one before them has term 2. */
+/** A log with entries 5 to 10, whose base entry 4 has term 2. */
 const log = (): RaftLog => new RaftLog(4, 2, logOf([2, 3, 3, 3, 6, 6], 4));
 
-test('a log knows its ends, and the term of the entry before its first', () => {
+test('a log reports its first and last index, and the term of its base entry', () => {
   const { firstIndex, lastIndex, lastTerm } = log();
   assert.deepEqual([firstIndex, lastIndex, lastTerm], [5, 10, 6]);
   assert.deepEqual(
@@ -17,19 +17,19 @@ test('a log knows its ends, and the term of the entry before its first', () => {
   );
 });
 
-test('an empty log stands on its base', () => {
+test('an empty log reports the index, term and timestamp of its base', () => {
   const empty = new RaftLog(4, 2, [], 77);
   assert.deepEqual([empty.firstIndex, empty.lastIndex, empty.lastTerm, empty.lastStampMs], [5, 4, 2, 77]);
   empty.append(entry(5, 2));
   assert.equal(empty.lastIndex, 5);
 });
 
-test('entries follow one another, with terms that never fall', () => {
+test('appended entries must be contiguous, with non-decreasing terms', () => {
   assert.throws(() => log().append(entry(12, 6)), /12\/6 follows 10\/6/);
   assert.throws(() => log().append(entry(11, 5)), /11\/5 follows 10\/6/);
 });
 
-test('a piece of the log keeps the bounds of count and bytes, but holds at least one entry', () => {
+test('a slice respects the count and byte limits, but contains at least one entry', () => {
   const indexes = (count: number, bytes: number): number[] =>
     log()
       .sliceWithin(6, count, bytes)
@@ -41,7 +41,7 @@ test('a piece of the log keeps the bounds of count and bytes, but holds at least
   assert.deepEqual(log().sliceWithin(11, 5, 100), []);
 });
 
-test('a piece outside of the log is an error', () => {
+test('a slice outside the log throws', () => {
   assert.throws(() => log().slice(4, 6), /are in the log/);
   assert.throws(() => log().slice(6, 12), /are in the log/);
   assert.deepEqual(log().slice(11, 11), []);
@@ -53,7 +53,7 @@ test('§5.3 logs back up to the last entry whose term could be shared', () => {
     return [found.index, found.term];
   };
   assert.deepEqual(share(99, 6), [10, 6]);
-  assert.deepEqual(share(10, 5), [8, 3], 'the whole of term 6 is passed over at once');
+  assert.deepEqual(share(10, 5), [8, 3], 'all of term 6 is skipped at once');
   assert.deepEqual(share(7, 6), [7, 3]);
   assert.deepEqual(share(10, 2), [5, 2]);
   assert.deepEqual(share(10, 1), [4, 2], 'the base, whatever its term');
@@ -61,14 +61,14 @@ test('§5.3 logs back up to the last entry whose term could be shared', () => {
   assert.deepEqual(share(2, 9), [2, 0], 'before the base nothing is known');
 });
 
-test('the first index of the last bytes', () => {
+test('indexFromEnd returns the start of the longest suffix that fits in a byte limit', () => {
   assert.equal(log().indexFromEnd(10_000), 5);
   const two = 2 * (ENTRY_BYTES + 4);
-  assert.equal(log().indexFromEnd(two + 9), 9, 'the entry before has few bytes of data, and does not fit');
+  assert.equal(log().indexFromEnd(two + 9), 9, 'the previous entry does not fit although its data is small');
   assert.equal(log().indexFromEnd(0), 11);
 });
 
-test('a snapshot takes the place of the whole log', () => {
+test('a snapshot replaces the whole log', () => {
   const reset = log();
   reset.reset(50, 7, 123);
   assert.deepEqual([reset.firstIndex, reset.lastIndex, reset.lastTerm, reset.bytes], [51, 50, 7, 0]);
@@ -76,7 +76,7 @@ test('a snapshot takes the place of the whole log', () => {
   assert.equal(reset.termAt(10), undefined);
 });
 
-test('a long log that is compacted again and again stays whole', () => {
+test('a long log stays consistent across repeated compactions', () => {
   const long = new RaftLog(0, 0, []);
   for (let index = 1; index <= 60_000; index++) {
     long.append(entry(index, 1 + Math.floor(index / 1_000), 'x'));
@@ -95,7 +95,7 @@ type Move =
   | { readonly type: 'append'; readonly bytes: number; readonly newTerm: boolean }
   | { readonly type: 'truncate' | 'compact'; readonly part: number };
 
-test('a log does what an array of its entries does', () => {
+test('a log behaves like an array of its entries', () => {
   const part = fc.double({ min: 0, max: 1, noNaN: true });
   const move: fc.Arbitrary<Move> = fc.oneof(
     {

@@ -13,7 +13,7 @@ const read = (context: number, minIndex = 0): PendingRead => ({
 
 const contextsOf = (reads: readonly PendingRead[]): number[] => reads.map(({ context }) => context);
 
-test('§6.4 a read takes the commit index when it comes, or the index that it must include', () => {
+test('§6.4 a read index is the commit index on arrival, or the requested minimum if higher', () => {
   const reads = new ReadOnly();
   reads.add(read(1), true, 7);
   reads.add(read(2, 9), true, 8);
@@ -24,7 +24,7 @@ test('§6.4 a read takes the commit index when it comes, or the index that it mu
   );
 });
 
-test('§8 a read that comes before the first commit of the term waits for it, and takes that index', () => {
+test('§8 a read waits for the first commit of the term and uses that index', () => {
   const reads = new ReadOnly();
   reads.add(read(1), false, 3);
   assert.equal(reads.roundDue, false);
@@ -34,7 +34,7 @@ test('§8 a read that comes before the first commit of the term waits for it, an
   assert.equal(reads.endRound()[0]?.index, 6);
 });
 
-test('reads that come while a round is under way share the next one', () => {
+test('reads that arrive during a round share the next round', () => {
   const reads = new ReadOnly();
   reads.add(read(1), true, 1);
   reads.add(read(2), true, 1);
@@ -50,15 +50,15 @@ test('reads that come while a round is under way share the next one', () => {
   assert.equal(reads.count, 0);
 });
 
-test('an answer counts for the round that it names, and nobody else answers for it', () => {
+test('an acknowledgement counts only for its own round and sender', () => {
   const reads = new ReadOnly();
   reads.add(read(1), true, 1);
   const first = reads.startRound(1);
   reads.endRound();
-  assert.equal(reads.acknowledge(2, first), false, 'it is over');
+  assert.equal(reads.acknowledge(2, first), false, 'the round has ended');
   reads.add(read(2), true, 1);
   const second = reads.startRound(1);
-  assert.equal(reads.acknowledge(2, first), false, 'it was sent before the read came');
+  assert.equal(reads.acknowledge(2, first), false, 'that round started before the read arrived');
   assert.equal(reads.acknowledgedBy(2), undefined);
   assert.equal(reads.acknowledge(2, second), true);
   assert.equal(reads.acknowledgedBy(2), true);
@@ -66,7 +66,7 @@ test('an answer counts for the round that it names, and nobody else answers for 
   assert.equal(reads.acknowledgedBy(3), undefined);
 });
 
-test('with the leadership all reads end, and old answers fit no later round', () => {
+test('losing leadership drops all reads, and old acknowledgements match no later round', () => {
   const reads = new ReadOnly();
   reads.add(read(1), false, 0);
   reads.add(read(2), true, 1);
@@ -82,7 +82,7 @@ test('with the leadership all reads end, and old answers fit no later round', ()
   assert.deepEqual(contextsOf(reads.endRound()), [4]);
 });
 
-test('reads that wait are bounded', () => {
+test('the number of pending reads is bounded', () => {
   const reads = new ReadOnly();
   for (let i = 0; i < WAITING_MAX; i++) assert.ok(reads.add(read(i), i % 2 === 0, 1));
   assert.equal(reads.add(read(WAITING_MAX), true, 1), false);
@@ -91,7 +91,7 @@ test('reads that wait are bounded', () => {
   assert.equal(reads.add(read(WAITING_MAX), true, 1), true);
 });
 
-test('an answer to a follower counts once, and what was asked first is given up first', () => {
+test('a follower accepts each read response once, and evicts its oldest request first', () => {
   const asked = new AskedReads();
   asked.add(7);
   assert.equal(asked.take(7), true);

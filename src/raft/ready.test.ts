@@ -20,7 +20,7 @@ import { testTuning } from './test/node.ts';
 import type { Tuning } from './config.ts';
 import type { MemberId } from './types.ts';
 
-/** What a Ready holds, and what its durability means. The disk is played by the test. */
+/** Tests the contents of a Ready and the effect of persisting it. The test acts as the disk. */
 
 function nodeOf(voters: readonly MemberId[], sketch: LogSketch, tuning: Partial<Tuning> = {}): RawNode {
   const initial = initialOf(voters, sketch);
@@ -34,7 +34,7 @@ function take(node: RawNode): Ready {
 
 const indexesOf = (ready: Ready): number[] => ready.entries.map(({ index }) => index);
 
-/** A leader by its own vote. */
+/** Creates the leader of a single-voter cluster. */
 function single(tuning: Partial<Tuning> = {}): RawNode {
   const node = nodeOf([1], { terms: [] }, tuning);
   node.campaign();
@@ -45,11 +45,11 @@ function single(tuning: Partial<Tuning> = {}): RawNode {
   return node;
 }
 
-test('nothing is to be done for a member that starts', () => {
+test('a newly started member has no Ready', () => {
   assert.equal(nodeOf([1, 2, 3], { terms: [1, 1], commit: 0 }).hasReady(), false);
 });
 
-test('what was committed before a restart is handed out again behind the applied state', () => {
+test('after a restart, committed entries above the applied index are returned again', () => {
   const node = nodeOf([1, 2, 3], { terms: [1, 1, 1], commit: 2 });
   assert.deepEqual(
     take(node).committedEntries.map(({ index }) => index),
@@ -58,7 +58,7 @@ test('what was committed before a restart is handed out again behind the applied
   assert.equal(node.hasReady(), false);
 });
 
-test('a Ready is taken when it is returned: the next one holds only what came after', () => {
+test('each Ready contains only what happened since the previous one', () => {
   const node = nodeOf([1, 2, 3], { terms: [] });
   node.step(append(2, 1, 1, { entries: logOf([1, 1]) }));
   const first = take(node);
@@ -71,7 +71,7 @@ test('a Ready is taken when it is returned: the next one holds only what came af
   assert.equal(node.hasReady(), false);
 });
 
-test('a Ready that is durable covers those before it', () => {
+test('persisting a Ready also persists all earlier ones', () => {
   const node = nodeOf([1, 2, 3], { terms: [] });
   node.step(append(2, 1, 1, { entries: logOf([1]) }));
   take(node);
@@ -84,7 +84,7 @@ test('a Ready that is durable covers those before it', () => {
   assert.equal(node.persistedIndex, 2);
 });
 
-test('entries that are replaced before they were handed out are never handed out', () => {
+test('entries replaced before they appear in a Ready never appear in one', () => {
   const node = nodeOf([1, 2, 3], { terms: [1] });
   node.step(append(2, 1, 2, { prevLogIndex: 1, prevLogTerm: 1, entries: logOf([2, 2, 2], 1) }));
   node.step(append(3, 1, 3, { prevLogIndex: 1, prevLogTerm: 1, entries: logOf([3], 1) }));
@@ -94,7 +94,7 @@ test('entries that are replaced before they were handed out are never handed out
   assert.equal(node.persistedIndex, 2);
 });
 
-test('entries that are replaced after they were handed out are handed out anew, from the first that differs', () => {
+test('when entries from an earlier Ready are replaced, the next Ready starts at the first difference', () => {
   const node = nodeOf([1, 2, 3], { terms: [1] });
   node.step(append(2, 1, 2, { prevLogIndex: 1, prevLogTerm: 1, entries: logOf([2, 2, 2], 1) }));
   const lost = take(node);
@@ -108,14 +108,14 @@ test('entries that are replaced after they were handed out are handed out anew, 
   assert.equal(node.persistedIndex, 3);
 });
 
-test('what was durable and is replaced does not count as durable any more', () => {
+test('replacing durable entries lowers the persisted index', () => {
   const node = nodeOf([1, 2, 3], { terms: [1, 1, 1] });
   assert.equal(node.persistedIndex, 3);
   node.step(append(2, 1, 2, { prevLogIndex: 1, prevLogTerm: 1, entries: logOf([2], 1) }));
   assert.equal(node.persistedIndex, 1);
 });
 
-test('§7 a snapshot and the entries behind it come in one Ready, with the commit index', () => {
+test('§7 a snapshot, the entries after it and the commit index come in one Ready', () => {
   const node = nodeOf([1, 2, 3], { terms: [1, 1] });
   const snapshot = { index: 9, term: 2, stampMs: 70, confState: conf([1, 2, 3, 4]) };
   node.step(installSnapshot(2, 1, 3, snapshot));
@@ -131,13 +131,13 @@ test('§7 a snapshot and the entries behind it come in one Ready, with the commi
     [10],
   );
   assert.equal(ready.hardState?.commitIndex, 10);
-  assert.equal(node.pendingSnapshotIndex, 0, 'it was handed out');
+  assert.equal(node.pendingSnapshotIndex, 0, 'the snapshot is no longer pending');
   assert.equal(node.persistedIndex, 0);
   node.persisted(ready.seq);
   assert.equal(node.persistedIndex, 11);
 });
 
-test('§7 what the state machine reports late, from before a snapshot, says nothing', () => {
+test('§7 a late applied index from before a snapshot is ignored', () => {
   const node = nodeOf([1, 2, 3], { terms: [1, 1], commit: 2 });
   take(node);
   node.step(installSnapshot(2, 1, 3, { index: 9, term: 2, stampMs: 70, confState: conf([1, 2, 3]) }));
@@ -146,7 +146,7 @@ test('§7 what the state machine reports late, from before a snapshot, says noth
   assert.throws(() => node.applied(10), /entry 10 is committed/);
 });
 
-test('only what promises something must be synced', () => {
+test('new entries and votes require a sync, but a new commit index does not', () => {
   const node = single();
   node.propose(bytes('x'), 0);
   const entry = take(node);
@@ -160,7 +160,7 @@ test('only what promises something must be synced', () => {
   assert.equal(take(voter).mustSync, true);
 });
 
-test('while nothing is written, nothing is kept of what was handed out', (context) => {
+test('an idle node does not grow its queues', (context) => {
   const node = nodeOf([1, 2, 3], { terms: [1] });
   const { mock } = context.mock.method(RingQueue.prototype, 'push');
   for (let i = 0; i < 1_000; i++) {
@@ -170,7 +170,7 @@ test('while nothing is written, nothing is kept of what was handed out', (contex
   assert.equal(mock.callCount(), 0);
 });
 
-test('committed entries come in pieces of bounded size, and nothing else is held up', () => {
+test('committed entries are returned in batches of bounded size', () => {
   const node = single({ committedBytesMax: 10 });
   for (let i = 0; i < 5; i++) node.propose(bytes('1234'), 0);
   node.persisted(take(node).seq);
@@ -179,7 +179,7 @@ test('committed entries come in pieces of bounded size, and nothing else is held
   assert.deepEqual(sizes, [2, 2, 1]);
 });
 
-test('the log in memory is cut only behind what was applied', () => {
+test('the in-memory log can be compacted only up to the applied index', () => {
   const node = single();
   for (let i = 0; i < 5; i++) node.propose(bytes('1234'), i);
   node.persisted(take(node).seq);
@@ -190,5 +190,5 @@ test('the log in memory is cut only behind what was applied', () => {
   assert.deepEqual([node.firstIndex, node.lastIndex, node.termAt(3)], [4, 6, 1]);
   assert.equal(node.logBytes, 3 * (ENTRY_BYTES + 4));
   node.compact(2);
-  assert.equal(node.firstIndex, 4, 'cut already');
+  assert.equal(node.firstIndex, 4, 'already compacted');
 });

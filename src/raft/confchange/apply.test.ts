@@ -28,30 +28,30 @@ const anyConf = fc
     ),
   );
 
-test('§4.1 one voter comes or goes in a single step', () => {
+test('§4.1 one voter is added or removed in a single step', () => {
   assert.deepEqual(apply(conf([1, 2, 3]), '+4'), conf([1, 2, 3, 4]));
   assert.deepEqual(apply(conf([1, 2, 3]), '-2'), conf([1, 3]));
 });
 
-test('§4.2.1 learners come, go and become voters in a single step', () => {
+test('§4.2.1 learners are added, removed and promoted in a single step', () => {
   assert.deepEqual(apply(conf([1, 2]), '~3', '~4'), conf([1, 2], { learners: [3, 4] }));
   assert.deepEqual(apply(conf([1, 2], { learners: [3] }), '+3'), conf([1, 2, 3]));
   assert.deepEqual(apply(conf([1, 2], { learners: [3] }), '-3'), conf([1, 2]));
   assert.deepEqual(apply(conf([1, 2, 3]), '~3'), conf([1, 2], { learners: [3] }));
 });
 
-test('§4.3 more than one voter changes through a joint configuration', () => {
+test('§4.3 changing more than one voter uses a joint configuration', () => {
   assert.deepEqual(apply(conf([1, 2, 3]), '+4', '-3'), conf([1, 2, 4], { votersOutgoing: [1, 2, 3] }));
   assert.deepEqual(apply(conf([1]), '+2', '+3'), conf([1, 2, 3], { votersOutgoing: [1] }));
 });
 
-test('§4.3 a voter that becomes a learner through a joint configuration votes until that is left', () => {
+test('§4.3 a demoted voter keeps its vote until the joint configuration ends', () => {
   const joint = apply(conf([1, 2, 3]), '~3', '+4');
   assert.deepEqual(joint, conf([1, 2, 4], { votersOutgoing: [1, 2, 3], learnersNext: [3] }));
   assert.deepEqual(joint && apply(joint), conf([1, 2, 4], { learners: [3] }));
 });
 
-test('changes that cannot be made are refused', () => {
+test('impossible membership changes are rejected', () => {
   assert.equal(apply(conf([1, 2])), null, 'nothing to leave');
   assert.equal(apply(conf([1])), null);
   assert.equal(apply(conf([1]), '-1'), null, 'no voter left');
@@ -60,7 +60,7 @@ test('changes that cannot be made are refused', () => {
   assert.equal(apply(conf([1, 2], { votersOutgoing: [1, 3] }), '+4'), null, 'joint already');
 });
 
-test('whatever is changed, configurations stay well-formed and are entered and left in order', () => {
+test('any change yields a well-formed configuration and valid joint transitions', () => {
   let joint = 0;
   fc.assert(
     fc.property(anyConf, anySteps, (before, steps) => {
@@ -94,7 +94,7 @@ test('§4.1, §4.3 a quorum before a change and one after it share a voter', () 
   );
 });
 
-test('what a change says of a member last is what it becomes', () => {
+test('the last step for a member determines its role', () => {
   fc.assert(
     fc.property(anyConf, anySteps, (before, steps) => {
       const after = applyConfChange(before, steps);

@@ -9,7 +9,7 @@ const entryOf = (...steps: string[]) => ({
   conf: conf([1, 2, 65_540], { learners: [7], votersOutgoing: [1, 2], learnersNext: [2] }),
 });
 
-test('a change and what it leads to come back as they were', () => {
+test('a change and its resulting configuration survive an encoding round trip', () => {
   for (const entry of [entryOf('+65540', '~7', '-3'), entryOf()]) {
     const decoded = decodeConfEntry(encodeConfEntry(entry));
     assert.deepEqual(decoded?.conf, entry.conf);
@@ -18,7 +18,7 @@ test('a change and what it leads to come back as they were', () => {
   }
 });
 
-test('bytes that are no change are told from one, and never throw', () => {
+test('an invalid configuration entry decodes to null without throwing', () => {
   const good = JSON.parse(Buffer.from(encodeConfEntry(entryOf('+4'))).toString()) as Record<string, unknown>;
   const broken: unknown[] = [
     null,

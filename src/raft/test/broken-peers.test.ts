@@ -18,7 +18,7 @@ import { lead, ofType, soloOf } from './solo.ts';
 import type { Solo } from './solo.ts';
 import type { Entry, Message } from '../types.ts';
 
-/** Messages that no correct member sends. They must neither throw nor change anything. */
+/** Tests messages that no correct member sends. They must neither throw nor change any state. */
 
 const three = [1, 2, 3];
 
@@ -45,13 +45,13 @@ function ignores(solo: Solo, message: Message): void {
 
 const after2 = { prevLogIndex: 2, prevLogTerm: 3 };
 const broken: Record<string, readonly Entry[]> = {
-  'do not follow the position': [entry(4, 3)],
+  'do not follow prevLogIndex': [entry(4, 3)],
   'leave a gap': [entry(3, 3), entry(5, 3)],
   'repeat an index': [entry(3, 3), entry(3, 3)],
-  'fall in term': [entry(3, 3), entry(4, 2)],
-  'start below the term before': [entry(3, 2)],
-  'are of a term to come': [entry(3, 4)],
-  'hold a change that cannot be read': [{ ...entry(3, 3), type: 'conf-change', data: bytes('{"steps":7}') }],
+  'have decreasing terms': [entry(3, 3), entry(4, 2)],
+  'start below prevLogTerm': [entry(3, 2)],
+  'have a future term': [entry(3, 4)],
+  'contain an undecodable membership change': [{ ...entry(3, 3), type: 'conf-change', data: bytes('{"steps":7}') }],
 };
 for (const [what, entries] of Object.entries(broken)) {
   test(`an append whose entries ${what} is dropped`, () => {
@@ -59,7 +59,7 @@ for (const [what, entries] of Object.entries(broken)) {
   });
 }
 
-test('an append that contradicts what is committed is refused', () => {
+test('an append that conflicts with committed entries is rejected', () => {
   const solo = follower();
   const before = stateOf(solo);
   const entries = logOf([2, 3, 3]);
@@ -68,7 +68,7 @@ test('an append that contradicts what is committed is refused', () => {
   assert.deepEqual(stateOf(solo), before);
 });
 
-test('a late append that starts below the commit index adds what lies behind it', () => {
+test('a late append that starts below the commit index still adds its new entries', () => {
   const solo = follower();
   const entries = logOf([1, 3, 3, 3]);
   const [answer] = ofType(solo.step(append(2, 1, 3, { entries, leaderCommit: 3 })), 'AppendEntriesResponse');
@@ -76,18 +76,18 @@ test('a late append that starts below the commit index adds what lies behind it'
   assert.deepEqual([solo.raw.lastIndex, solo.raw.commitIndex], [4, 3]);
 });
 
-test('§5.2 a second leader in the term of the first is none', () => {
+test('§5.2 a second leader in the same term is ignored', () => {
   const entries = [entry(3, 3)];
   ignores(follower(), append(3, 1, 3, { ...after2, entries }));
   ignores(follower(), heartbeat(3, 1, 3, { leaderCommit: 2 }));
 });
 
-test('messages for somebody else, and from oneself, are dropped', () => {
+test('messages addressed to another member, or sent by the receiver itself, are dropped', () => {
   ignores(follower(), heartbeat(2, 3, 9));
   ignores(follower(), heartbeat(1, 1, 9));
 });
 
-test('a term that leaves no room for another is not taken', () => {
+test('a term too large to be incremented safely is ignored', () => {
   for (const term of [2 ** 52 + 1, Number.MAX_SAFE_INTEGER]) {
     ignores(follower(), heartbeat(2, 1, term));
     ignores(follower(), requestVote(2, 1, term, { transfer: true, lastLogIndex: 9, lastLogTerm: 9 }));
@@ -97,7 +97,7 @@ test('a term that leaves no room for another is not taken', () => {
   assert.equal(solo.raw.term, 2 ** 52);
 });
 
-test('a leader drops what it cannot have been sent', () => {
+test('a leader drops messages that no correct peer could have sent', () => {
   const solo = soloOf(1, three);
   lead(solo);
   for (const message of [
@@ -114,7 +114,7 @@ test('a leader drops what it cannot have been sent', () => {
   assert.equal(solo.raw.progress()[1]?.matchIndex, 0);
 });
 
-test('a change that others could not read is refused, and never gets into the log', () => {
+test('a membership change that followers could not decode is rejected before it reaches the log', () => {
   const solo = soloOf(1, [1]);
   lead(solo);
   const { lastIndex } = solo.raw;
@@ -126,7 +126,7 @@ test('a change that others could not read is refused, and never gets into the lo
   assert.equal(solo.raw.lastIndex, lastIndex);
 });
 
-test('a change in an append is taken with the configuration that it carries', () => {
+test('a follower adopts the configuration carried by an appended change', () => {
   const solo = follower();
   const data = encodeConfEntry({ change: change('+4'), conf: conf([1, 2, 3, 4]) });
   const entries: Entry[] = [{ ...entry(3, 3), type: 'conf-change', data }];

@@ -4,7 +4,7 @@ import { bytes, change } from './messages.ts';
 import type { TestNode } from './node.ts';
 import type { MemberId } from '../types.ts';
 
-/** Servers of one run, those included that join later. */
+/** The maximum number of servers in a run, including those that join later. */
 const SERVERS_MAX = 7;
 
 const pick = <T>(chaos: Chaos, list: readonly T[]): T | undefined =>
@@ -12,7 +12,7 @@ const pick = <T>(chaos: Chaos, list: readonly T[]): T | undefined =>
 
 const running = (chaos: Chaos): TestNode[] => chaos.cluster.nodes.filter((node) => node.isUp);
 
-/** Any server that believes to lead, a deposed one too. */
+/** Picks any server that believes it is the leader, even a deposed one. */
 const anyLeader = (chaos: Chaos): TestNode | undefined =>
   pick(
     chaos,
@@ -28,7 +28,7 @@ function propose(chaos: Chaos): void {
     const result = leader.call((raw) => raw.propose(bytes(text), chaos.stampOf(leader.id)));
     chaos.count(typeof result === 'number' ? 'proposals' : `refused ${result}`);
     if (typeof result === 'number' && result !== last + 1)
-      throw new Error(`proposed ${result} behind ${last}`);
+      throw new Error(`proposal got index ${result} after last index ${last}`);
   }
 }
 
@@ -36,7 +36,7 @@ function proposeToFollower(chaos: Chaos): void {
   const node = pick(chaos, running(chaos));
   if (node === undefined || node.raw.role === 'leader') return;
   const result = node.call((raw) => raw.propose(bytes('no'), 0));
-  if (result !== 'not-leader') throw new Error(`member ${node.id} takes a proposal as ${node.raw.role}`);
+  if (result !== 'not-leader') throw new Error(`member ${node.id} accepted a proposal as ${node.raw.role}`);
 }
 
 function read(chaos: Chaos): void {
@@ -55,7 +55,7 @@ function readOnLeader(chaos: Chaos): void {
   chaos.count('reads asked');
 }
 
-/** One step that is possible in the leader's configuration, or not, for the refusals. */
+/** Picks a random membership step. Some steps are invalid on purpose, to exercise rejections. */
 function drawStep(chaos: Chaos, leader: TestNode): string {
   const { voters, learners } = leader.raw.confState();
   const known = [...voters, ...learners];
@@ -91,7 +91,7 @@ function changeMembers(chaos: Chaos): void {
   chaos.trace(() => `change at ${leader.id}: ${steps.join(' ')} → ${result}`);
   if (typeof result !== 'number') chaos.count(`change refused ${result}`);
   else chaos.count(leader.raw.confState().votersOutgoing.length > 0 ? 'joint changes' : 'simple changes');
-  // The time before a change is committed is short, and the one in which things go wrong.
+  // The window before a change commits is short and error-prone, so inject extra faults there.
   if (chaos.prng.chance(0.3)) chaos.soon(() => partition(chaos));
   if (chaos.prng.chance(0.2)) chaos.soon(() => leader.isUp && chaos.crash(leader));
 }
@@ -138,7 +138,7 @@ function isolateLeader(chaos: Chaos): void {
   chaos.count('partitions');
 }
 
-/** A leader takes entries that nobody hears of: it ends with a tail that others have to replace. */
+/** Isolates the leader and makes it append entries, so that a later leader must replace its tail. */
 function strandLeader(chaos: Chaos): void {
   const leader = chaos.cluster.leader();
   if (leader === null) return;
@@ -170,7 +170,7 @@ function store(chaos: Chaos): void {
   if (chaos.prng.chance(0.7)) node.compact(node.disk.applied.index - chaos.prng.below(5));
 }
 
-/** What the connections and the disk of a server may tell its core, rightly or not. */
+/** Sends a core one of the hints that its network or disk could give, whether or not the hint is true. */
 function hints(chaos: Chaos): void {
   const node = pick(chaos, running(chaos));
   const other = pick(chaos, chaos.cluster.ids);
@@ -188,9 +188,9 @@ function hints(chaos: Chaos): void {
 }
 
 interface Action {
-  /** How often it happens, compared with the others. */
+  /** The relative frequency of the action. */
   readonly weight: number;
-  /** Whether runs may do without it or do it much more often: what is rare in a mix of everything is found so. */
+  /** Whether a run may disable or boost the action. This finds bugs that a uniform mix would rarely hit. */
   readonly varies: boolean;
   readonly run: ChaosAction;
 }
@@ -216,7 +216,7 @@ const actions: readonly Action[] = [
   varying(2, hints),
 ];
 
-/** What happens in one run, and how often: the function returned draws from it. */
+/** Picks the action weights for one run, and returns a function that samples an action by those weights. */
 function drawActions(prng: Prng): () => ChaosAction {
   const weights = actions.map(({ weight, varies }) =>
     varies ? weight * ([0, 0.2, 1, 1, 3, 8][prng.below(6)] as number) : weight,

@@ -7,48 +7,48 @@ import { EventQueue } from './event-queue.ts';
 import type { TestNode } from './node.ts';
 import type { MemberId, Message } from '../types.ts';
 
-/** Time units of one tick; delays of network and disk are drawn in units. */
+/** Time units per tick. Network and disk delays are measured in these units. */
 export const TICK = 10;
 
-/** How bad a run is; drawn from its seed. */
-export interface Weather {
+/** The fault rates and delays of a run, derived from its seed. */
+export interface FaultProfile {
   readonly dropChance: number;
   readonly duplicateChance: number;
-  /** A few messages are late by this much. */
+  /** The probability that a message is delayed by up to `lateUnitsMax`. */
   readonly lateChance: number;
   readonly lateUnitsMax: number;
   readonly delayUnitsMax: number;
   readonly diskUnitsMax: number;
   readonly applyUnitsMax: number;
-  /** Mean time between two actions of clients, operators and faults. */
+  /** The mean time between two actions (client requests, operator commands and faults). */
   readonly actionUnits: number;
 }
 
-/** What happened in a run; tests demand that over all seeds everything did. */
+/** The statistics of a run. Tests require each kind of event to occur across the seeds. */
 export interface ChaosReport {
   readonly counts: Map<string, number>;
-  /** Hash of all messages delivered and states reached: two runs of a seed give the same. */
+  /** A hash of all delivered messages and reached states. Runs with the same seed have the same hash. */
   traceHash: number;
   committed: number;
-  /** Ticks that the healed cluster needed until its last leader was elected, and until all agreed. */
+  /** Ticks from healing until the last election, and until all members converged. */
   electionTicks: number;
   healTicks: number;
 }
 
 export interface ChaosOptions {
-  /** How long the faults go on. */
+  /** How long faults are injected. */
   readonly ticks?: number;
-  /** Gets one line for every event, to read a failing seed. */
+  /** Receives one line per event, for debugging a failing seed. */
   readonly trace?: (line: string) => void;
 }
 
 const CHAOS_TICKS = 600;
-/** In election timeouts: how long a healed cluster may take to elect its leader. */
+/** How many election timeouts a healed cluster may take to elect its leader. */
 const ELECTION_TIMEOUTS_MAX = 12;
-/** The same to bring up all members, through the small windows that some runs have, and agree. */
+/** How many election timeouts a healed cluster may take to converge, even with small flow-control windows. */
 const HEAL_TIMEOUTS_MAX = 40;
 
-/** Something that clients, operators or faults do. */
+/** A client request, an operator command or a fault. */
 export type ChaosAction = (chaos: Chaos) => void;
 
 /** A cluster under random faults, driven by one seed. */
@@ -62,24 +62,24 @@ export class Chaos {
     electionTicks: 0,
     healTicks: 0,
   };
-  weather: Weather;
-  /** No more faults, clients or operators: the cluster is left to recover. */
+  faults: FaultProfile;
+  /** Once set, no more actions run and the cluster is left to recover. */
   isHealed = false;
   readonly #queue = new EventQueue();
   readonly #options: ChaosOptions;
   readonly #drawAction: () => ChaosAction;
-  /** Lives of each member, so that what a crashed one had scheduled comes to nothing. */
-  readonly #lives = new Map<MemberId, number>();
+  /** The incarnation of each member, used to cancel events that it scheduled before a crash. */
+  readonly #incarnations = new Map<MemberId, number>();
   readonly #diskBusy = new Set<MemberId>();
   readonly #applyBusy = new Set<MemberId>();
   #electedAt = 0;
-  /** Skew of each member's clock, for the stamps it gives. */
+  /** The clock skew of each member, applied to its timestamps. */
   readonly #skews = new Map<MemberId, number>();
 
   constructor(seed: number, drawActions: (prng: Prng) => () => ChaosAction, options: ChaosOptions) {
     this.prng = createPrng(seed);
     this.#options = options;
-    this.weather = drawWeather(this.prng);
+    this.faults = drawFaultProfile(this.prng);
     this.#drawAction = drawActions(this.prng);
     const voters = Array.from(
       { length: [1, 2, 3, 3, 3, 4, 5, 5][this.prng.below(8)] as number },
@@ -98,7 +98,7 @@ export class Chaos {
     return this.#queue.now;
   }
 
-  /** Time as a member sees it, in milliseconds. */
+  /** The time on a member's clock, in milliseconds. */
   stampOf(id: MemberId): number {
     return Math.max(0, this.#queue.now + (this.#skews.get(id) ?? 0));
   }
@@ -111,7 +111,7 @@ export class Chaos {
     this.#options.trace?.(`${this.#queue.now} ${line()}`);
   }
 
-  /** Traces what also makes the hash of the run. */
+  /** Traces a line and adds it to the run's hash. */
   #traced(line: () => string): void {
     const text = line();
     let hash = this.report.traceHash;
@@ -120,7 +120,7 @@ export class Chaos {
     this.trace(() => text);
   }
 
-  /** Takes a new server in: its disk and state machine get slow, its clock gets skewed, its ticks start. */
+  /** Adds a server to the simulation: delays its disk and state machine, skews its clock and starts its ticks. */
   enlist(node: TestNode): void {
     node.autoDisk = false;
     node.autoApply = false;
@@ -136,18 +136,18 @@ export class Chaos {
   }
 
   #started(node: TestNode): void {
-    this.#lives.set(node.id, (this.#lives.get(node.id) ?? 0) + 1);
+    this.#incarnations.set(node.id, (this.#incarnations.get(node.id) ?? 0) + 1);
     this.#diskBusy.delete(node.id);
     this.#applyBusy.delete(node.id);
     this.#later(node, this.prng.below(TICK), () => this.#tick(node));
     this.arm(node);
   }
 
-  /** Runs something on a member later, unless it crashes before. */
+  /** Schedules a callback on a member. It is skipped if the member crashes first. */
   #later(node: TestNode, delay: number, run: () => void): void {
-    const life = this.#lives.get(node.id);
+    const incarnation = this.#incarnations.get(node.id);
     this.#queue.after(delay, () => {
-      if (!node.isUp || this.#lives.get(node.id) !== life) return;
+      if (!node.isUp || this.#incarnations.get(node.id) !== incarnation) return;
       run();
       if (node.isUp) this.arm(node);
     });
@@ -158,20 +158,20 @@ export class Chaos {
     this.#later(node, TICK - 2 + this.prng.below(5), () => this.#tick(node));
   }
 
-  /** Has the disk, the state machine and the snapshots of a member go on with what there is to do. */
+  /** Schedules a member's pending disk writes and applies, and sends its requested snapshots. */
   arm(node: TestNode): void {
-    const { prng, weather } = this;
+    const { prng, faults } = this;
     if (node.pendingWrites > 0 && !this.#diskBusy.has(node.id)) {
       this.#diskBusy.add(node.id);
       const count = prng.chance(0.7) ? node.pendingWrites : 1 + prng.below(node.pendingWrites);
-      this.#later(node, prng.below(weather.diskUnitsMax), () => {
+      this.#later(node, prng.below(faults.diskUnitsMax), () => {
         this.#diskBusy.delete(node.id);
         node.completeWrites(count);
       });
     }
     if (node.pendingEntries > 0 && !this.#applyBusy.has(node.id)) {
       this.#applyBusy.add(node.id);
-      this.#later(node, prng.below(weather.applyUnitsMax), () => {
+      this.#later(node, prng.below(faults.applyUnitsMax), () => {
         this.#applyBusy.delete(node.id);
         node.applyEntries(1 + prng.below(Math.max(1, node.pendingEntries)));
       });
@@ -183,14 +183,14 @@ export class Chaos {
   }
 
   #onSend(message: Message): boolean {
-    const { prng, weather } = this;
-    const copies = prng.chance(weather.duplicateChance) ? 2 : 1;
+    const { prng, faults } = this;
+    const copies = prng.chance(faults.duplicateChance) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
-      const isLate = prng.chance(weather.lateChance);
-      const delay = 1 + prng.below(isLate ? weather.lateUnitsMax : weather.delayUnitsMax);
-      // Chunks of a snapshot take their time.
+      const isLate = prng.chance(faults.lateChance);
+      const delay = 1 + prng.below(isLate ? faults.lateUnitsMax : faults.delayUnitsMax);
+      // Snapshots take longer to transfer.
       const duration = message.type === 'InstallSnapshot' ? delay * 5 : delay;
-      const isDropped = prng.chance(weather.dropChance);
+      const isDropped = prng.chance(faults.dropChance);
       this.#queue.after(duration, () => {
         const receiver = this.cluster.node(message.to);
         if (isDropped) this.cluster.lose(message);
@@ -205,10 +205,10 @@ export class Chaos {
     if (this.isHealed) return;
     this.#drawAction()(this);
     for (const node of this.cluster.nodes) if (node.isUp) this.arm(node);
-    this.#queue.after(1 + this.prng.below(2 * this.weather.actionUnits), () => this.#act());
+    this.#queue.after(1 + this.prng.below(2 * this.faults.actionUnits), () => this.#act());
   }
 
-  /** Does something a few ticks from now, unless peace has come. */
+  /** Runs a callback within the next few ticks, unless the cluster has healed by then. */
   soon(run: () => void): void {
     this.#queue.after(this.prng.below(4 * TICK), () => {
       if (!this.isHealed) run();
@@ -229,7 +229,7 @@ export class Chaos {
     this.#started(node);
   }
 
-  /** The faults, then peace; throws when an invariant breaks or the healed cluster does not recover. */
+  /** Injects faults, then heals the cluster. Throws if an invariant is violated or the cluster does not recover. */
   run(): ChaosReport {
     const end = (this.#options.ticks ?? CHAOS_TICKS) * TICK;
     while (this.#queue.now < end) this.#queue.runNext();
@@ -243,11 +243,11 @@ export class Chaos {
     this.isHealed = true;
     this.trace(() => 'heal');
     this.cluster.heal();
-    this.weather = { ...calm };
+    this.faults = { ...calm };
     for (const node of this.cluster.nodes) this.restart(node);
     const start = this.#queue.now;
     const end = start + HEAL_TIMEOUTS_MAX * this.cluster.tuning.electionTicks * TICK;
-    // What was late arrives late, too; nobody is confused by it.
+    // Messages delayed before healing still arrive, and must do no harm.
     let proposed = 0;
     this.#runUntil('a leader that commits', end, () => {
       const leader = this.cluster.leader();
@@ -261,7 +261,7 @@ export class Chaos {
     const electionTicksMax = ELECTION_TIMEOUTS_MAX * this.cluster.tuning.electionTicks;
     assert(
       this.report.electionTicks <= electionTicksMax,
-      `healed cluster: the last election came ${this.report.electionTicks} ticks after peace`,
+      `healed cluster: the last election came ${this.report.electionTicks} ticks after healing`,
     );
     this.#readEverywhere(end);
   }
@@ -272,7 +272,7 @@ export class Chaos {
     return typeof result === 'number' ? result : 0;
   }
 
-  /** Reads of all members of a healthy cluster are confirmed. */
+  /** Checks that every member of the healed cluster can confirm a read. */
   #readEverywhere(end: number): void {
     const conf = this.cluster.leader()?.raw.confState();
     assert(conf !== undefined, 'a healed cluster has a leader');
@@ -289,12 +289,12 @@ export class Chaos {
       const states = this.cluster.nodes.map((node) =>
         node.isUp ? describeNode(node.raw) : `${node.id} down`,
       );
-      assert(false, `healed cluster: ${what} did not come about:\n${states.join('\n')}`);
+      assert(false, `healed cluster: timed out waiting for ${what}:\n${states.join('\n')}`);
     }
   }
 }
 
-const calm: Weather = {
+const calm: FaultProfile = {
   dropChance: 0,
   duplicateChance: 0,
   lateChance: 0,
@@ -305,7 +305,7 @@ const calm: Weather = {
   actionUnits: 1,
 };
 
-function drawWeather(prng: Prng): Weather {
+function drawFaultProfile(prng: Prng): FaultProfile {
   const isWild = prng.chance(0.5);
   return {
     dropChance: isWild ? prng.float() * 0.2 : 0.01,

@@ -7,7 +7,7 @@ import type { RawNode } from '../raw-node.ts';
 import { bytes, change, initialOf } from './messages.ts';
 import type { LogSketch } from './messages.ts';
 import { TestNode, testTuning } from './node.ts';
-import type { AppliedState, Disk, World } from './node.ts';
+import type { AppliedState, Disk, Environment } from './node.ts';
 import type { ConfState, MemberId, Message, SnapshotMeta } from '../types.ts';
 import { NO_MEMBER } from '../types.ts';
 
@@ -16,11 +16,11 @@ export interface ClusterOptions {
   readonly learners?: readonly MemberId[];
   readonly seed?: number;
   readonly tuning?: Partial<Tuning>;
-  /** What members start with; those not named start empty. */
+  /** The initial log of each member. Members that are not listed start empty. */
   readonly logs?: Readonly<Record<number, LogSketch>>;
 }
 
-/** Delivered more often than this without rest, messages answer each other for ever. */
+/** More consecutive deliveries than this indicate an endless message loop. */
 const SETTLE_STEPS_MAX = 100_000;
 
 /**
@@ -33,15 +33,15 @@ export class Cluster {
   readonly tuning: Tuning;
   readonly #seed: number;
   readonly #nodes = new Map<MemberId, TestNode>();
-  /** Links that lose everything, as `from>to`. */
+  /** Links that drop all messages, as `from>to`. */
   readonly #cuts = new Set<string>();
-  /** Hash of the state after each index; a snapshot of the index carries it. */
+  /** The applied state after each index, which a snapshot at that index carries. */
   readonly #states = new Map<number, AppliedState>();
   #inFlight: Message[] = [];
   #contexts = 0;
-  /** Whether wanted snapshots are sent by themselves. */
+  /** Whether `settle` sends requested snapshots automatically. */
   autoSnapshot = true;
-  /** Called for each message as it leaves; takes it out of `inFlight` when it returns true. */
+  /** Called for each sent message. If it returns true, the message is not added to `inFlight`. */
   onSend: ((message: Message) => boolean) | null = null;
   onDeliver: ((message: Message) => void) | null = null;
 
@@ -63,12 +63,12 @@ export class Cluster {
     const applied = this.#states.get(0) as AppliedState;
     const disk: Disk = { hardState, baseIndex: 0, baseTerm: 0, entries: [...entries], applied, confState };
     const prng = createPrng(this.#seed * 1000 + id);
-    const node = new TestNode(id, disk, prng, this.tuning, this.#world());
+    const node = new TestNode(id, disk, prng, this.tuning, this.#environment());
     this.#nodes.set(id, node);
     return node;
   }
 
-  #world(): World {
+  #environment(): Environment {
     const { invariants } = this;
     return {
       observe: (raw) => invariants.observe(raw),
@@ -114,7 +114,7 @@ export class Cluster {
     return this.node(id).raw;
   }
 
-  /** A server that is no member yet: it learns the membership from the log or a snapshot. */
+  /** Adds a server that is not a member yet. It learns the membership from the log or a snapshot. */
   addServer(id: MemberId): TestNode {
     return this.#add(id, [], { terms: [] }, []);
   }
@@ -125,12 +125,12 @@ export class Cluster {
 
   // Network
 
-  /** Messages that left and did not arrive yet, oldest first. */
+  /** Messages that were sent but not yet delivered, oldest first. */
   get inFlight(): readonly Message[] {
     return this.#inFlight;
   }
 
-  /** Both directions between two members. */
+  /** Cuts the link between two members in both directions. */
   cut(a: MemberId, b: MemberId): void {
     this.cutOneWay(a, b);
     this.cutOneWay(b, a);
@@ -144,7 +144,7 @@ export class Cluster {
     for (const other of this.ids) if (other !== id) this.cut(id, other);
   }
 
-  /** Members hear only those of their own group; those in no group hear nobody. */
+  /** Lets members reach only their own group. Members in no group are isolated. */
   partition(...groups: readonly (readonly MemberId[])[]): void {
     this.heal();
     const groupOf = (id: MemberId) => groups.findIndex((group) => group.includes(id));
@@ -163,7 +163,7 @@ export class Cluster {
     return this.#cuts.has(`${from}>${to}`);
   }
 
-  /** Removes the messages that fulfil the condition and returns them. */
+  /** Drops the matching messages in flight and returns them. */
   drop(which: (message: Message) => boolean = () => true): Message[] {
     const dropped = this.#inFlight.filter(which);
     this.#inFlight = this.#inFlight.filter((message) => !which(message));
@@ -171,7 +171,7 @@ export class Cluster {
     return dropped;
   }
 
-  /** Delivers the oldest message that fulfils the condition; false when there is none. */
+  /** Delivers the oldest matching message. Returns false if there is none. */
   deliverOne(which: (message: Message) => boolean = () => true): boolean {
     const at = this.#inFlight.findIndex(which);
     if (at < 0) return false;
@@ -191,23 +191,23 @@ export class Cluster {
     receiver.receive(message);
   }
 
-  /** Who streams a snapshot learns that it failed; any other message is lost without notice. */
+  /** Loses a message. The sender is notified only if the message was a snapshot. */
   lose(message: Message): void {
     const sender = this.#nodes.get(message.from);
     if (message.type !== 'InstallSnapshot' || sender === undefined || !sender.isUp) return;
     sender.call((raw) => raw.snapshotFailed(message.to));
   }
 
-  /** Delivers messages, and those that they cause, until none that fulfils the condition is left. */
+  /** Delivers matching messages, including the ones that they cause, until none is left. */
   settle(which?: (message: Message) => boolean): void {
     for (let step = 0; step < SETTLE_STEPS_MAX; step++) {
       if (this.autoSnapshot) for (const node of this.nodes) this.sendSnapshots(node);
       if (!this.deliverOne(which)) return;
     }
-    assert(false, 'messages never come to rest');
+    assert(false, 'the cluster never stops sending messages');
   }
 
-  /** Starts to stream a snapshot to every follower that the node's core wants one for. */
+  /** Sends a snapshot to every follower for which the node's core has requested one. */
   sendSnapshots(node: TestNode): void {
     for (const to of node.snapshotsWanted.splice(0)) {
       if (!node.isUp || node.raw.role !== 'leader' || node.state.index < node.raw.firstIndex - 1) continue;
@@ -228,7 +228,7 @@ export class Cluster {
     for (let i = 0; i < times; i++) this.call(id, (raw) => raw.tick());
   }
 
-  /** Ticks all running members, and lets messages come to rest after each tick. */
+  /** Ticks all running members, and delivers all messages after each tick. */
   tickAll(times = 1): void {
     for (let i = 0; i < times; i++) {
       for (const node of this.nodes) if (node.isUp) node.call((raw) => raw.tick());
@@ -236,16 +236,16 @@ export class Cluster {
     }
   }
 
-  /** Ticks all until something holds; throws after `ticksMax`. Returns the number of ticks. */
+  /** Ticks all members until the condition holds, and returns the number of ticks. Throws after `ticksMax`. */
   tickUntil(what: string, holds: () => boolean, ticksMax = 20 * this.tuning.electionTicks): number {
     for (let ticks = 0; ticks <= ticksMax; ticks++) {
       if (holds()) return ticks;
       this.tickAll();
     }
-    assert(false, `${what} did not come about in ${ticksMax} ticks`);
+    assert(false, `timed out after ${ticksMax} ticks waiting for ${what}`);
   }
 
-  /** Has a member campaign and all messages delivered; it must win. */
+  /** Makes a member campaign, delivers all messages and asserts that it won. */
   elect(id: MemberId): void {
     this.call(id, (raw) => raw.campaign());
     this.settle();
@@ -255,21 +255,21 @@ export class Cluster {
     );
   }
 
-  /** The running leader of the highest term. */
+  /** The running leader with the highest term. */
   leader(): TestNode | null {
     const leaders = this.nodes.filter((node) => node.isUp && node.raw.role === 'leader');
     leaders.sort((a, b) => b.raw.term - a.raw.term);
     return leaders[0] ?? null;
   }
 
-  /** Proposes, which must not be refused, and returns the index. */
+  /** Proposes a command, asserts that it was accepted and returns its index. */
   propose(id: MemberId, text: string, stampMs = 0): number {
     const result = this.call(id, (raw) => raw.propose(bytes(text), stampMs));
     assert(typeof result === 'number', `proposal refused: ${result}`);
     return result;
   }
 
-  /** Asks a member for a read and returns the context, which is new each time. */
+  /** Starts a read on a member and returns its unique context. */
   read(id: MemberId): number {
     const context = ++this.#contexts;
     this.invariants.readAsked(context);
@@ -279,7 +279,7 @@ export class Cluster {
 
   changeMembers(id: MemberId, ...steps: readonly string[]): number {
     const result = this.call(id, (raw) => raw.proposeConfChange(change(...steps), 0));
-    assert(typeof result === 'number', `change of the membership refused: ${result}`);
+    assert(typeof result === 'number', `membership change refused: ${result}`);
     return result;
   }
 
@@ -313,7 +313,7 @@ export class Cluster {
     });
   }
 
-  /** The checks that cost the length of the logs. */
+  /** Runs the invariant checks that scan whole logs. */
   checkLogs(): void {
     for (const node of this.nodes) if (node.isUp) this.invariants.checkWhole(node.raw);
   }

@@ -44,14 +44,14 @@ const largerTerms: Record<string, Message> = {
   RequestVoteResponse: vote(2, 1, 7, { granted: false }),
 };
 for (const [type, message] of Object.entries(largerTerms)) {
-  test(`§5.1 a candidate that sees a larger term in ${type} takes it and becomes follower`, () => {
+  test(`§5.1 a candidate that sees a higher term in ${type} adopts it and becomes a follower`, () => {
     const solo = candidateOf(three);
     solo.step(message);
     assert.equal(solo.raw.role, 'follower');
     assert.equal(solo.raw.term, 7);
     assert.equal(solo.raw.votedFor, NO_MEMBER);
   });
-  test(`§5.1 a leader that sees a larger term in ${type} takes it and becomes follower`, () => {
+  test(`§5.1 a leader that sees a higher term in ${type} adopts it and becomes a follower`, () => {
     const solo = soloOf(1, three);
     lead(solo);
     solo.step(message);
@@ -60,7 +60,7 @@ for (const [type, message] of Object.entries(largerTerms)) {
   });
 }
 
-test('§5.1 a follower takes a larger term from a candidate, and votes in it', () => {
+test('§5.1 a follower adopts a higher term from a candidate and votes in it', () => {
   const solo = soloOf(1, three);
   const sent = solo.step(requestVote(2, 1, 4));
   assert.equal(solo.raw.term, 4);
@@ -79,11 +79,11 @@ test('§5.1 a stale AppendEntries changes nothing and is answered with the curre
   assert.equal(sent[0]?.term, 5);
 });
 
-test('§5.1 a stale leader learns the larger term from the answer and steps down', () => {
+test('§5.1 a stale leader learns the higher term from a response and steps down', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.isolate(1);
-  // The others miss the leader; they elect another.
+  // The followers time out and elect a new leader.
   for (
     let i = 0;
     i < 10 * electionTicks && !cluster.nodes.some((n) => n.id !== 1 && n.raw.role === 'leader');
@@ -107,13 +107,13 @@ test('§5.1 a stale vote request is refused with the current term', () => {
   assert.equal(solo.raw.votedFor, NO_MEMBER);
 });
 
-test('§5.2 a leader sends heartbeats to all others, again and again', () => {
+test('§5.2 a leader sends periodic heartbeats to all followers', () => {
   const solo = soloOf(1, three);
   lead(solo);
   for (let round = 0; round < 3; round++) {
     const beats = ofType(solo.tick(heartbeatTicks), 'Heartbeat');
     assert.deepEqual(beats.map(({ to }) => to).sort(), [2, 3]);
-    // Followers answer, so that the quorum check is content.
+    // The followers respond so that the quorum check passes.
     for (const id of [2, 3]) solo.step(heartbeatResponse(id, 1, solo.raw.term));
   }
 });
@@ -145,7 +145,7 @@ test('§5.2 a granted vote restarts the election timer', () => {
   assert.equal(solo.raw.role, 'follower');
 });
 
-test('§5.2 a candidate increments its term, votes for itself and asks all others at once', () => {
+test('§5.2 a candidate increments its term, votes for itself and requests votes in parallel', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 2], term: 3 });
   solo.node.call((raw) => raw.campaign());
   solo.take();
@@ -159,7 +159,7 @@ test('§5.2 a candidate increments its term, votes for itself and asks all other
 });
 
 for (const size of [1, 2, 3, 4, 5, 7]) {
-  test(`§5.2 of ${size} servers a candidate needs the votes of a majority`, () => {
+  test(`§5.2 a candidate needs a majority of votes in a cluster of ${size}`, () => {
     const voters = Array.from({ length: size }, (_, i) => i + 1);
     const needed = Math.floor(size / 2) + 1;
     if (size === 1) {
@@ -177,7 +177,7 @@ for (const size of [1, 2, 3, 4, 5, 7]) {
   });
 }
 
-test('§5.2 refusals elect nobody', () => {
+test('§5.2 rejected votes do not count toward a majority', () => {
   const solo = candidateOf([1, 2, 3, 4, 5]);
   for (const id of [2, 3]) solo.step(vote(id, 1, 1, { granted: false }));
   solo.step(vote(4, 1, 1));
@@ -190,7 +190,7 @@ test('§5.2 a vote that arrives twice counts once', () => {
   assert.equal(solo.raw.role, 'candidate');
 });
 
-test('§5.2 votes of other terms and of servers that are no voters do not count', () => {
+test('§5.2 votes from other terms and from non-voters do not count', () => {
   const solo = candidateOf([1, 2, 3, 4, 5]);
   solo.step(vote(2, 1, 0), vote(3, 1, 0), vote(8, 1, 1), vote(9, 1, 1));
   assert.equal(solo.raw.role, 'candidate');
@@ -202,7 +202,7 @@ test('§5.2 pre-votes do not count as votes', () => {
   assert.equal(solo.raw.role, 'candidate');
 });
 
-test('§5.2 a server votes once a term, for who comes first', () => {
+test('§5.2 a server votes once per term, for the first candidate that asks', () => {
   const solo = soloOf(1, three);
   assert.deepEqual(solo.step(requestVote(2, 1, 1)), [vote(1, 2, 1)]);
   assert.deepEqual(solo.step(requestVote(3, 1, 1)), [vote(1, 3, 1, { granted: false })]);
@@ -210,7 +210,7 @@ test('§5.2 a server votes once a term, for who comes first', () => {
   assert.deepEqual(solo.step(requestVote(3, 1, 2)), [vote(1, 3, 2)], 'a new term has a new vote');
 });
 
-test('§5.2 a vote outlasts a restart', () => {
+test('§5.2 a vote survives a restart', () => {
   const solo = soloOf(1, three);
   solo.step(requestVote(2, 1, 1));
   solo.node.crash();
@@ -218,14 +218,14 @@ test('§5.2 a vote outlasts a restart', () => {
   assert.deepEqual(solo.step(requestVote(3, 1, 1)), [vote(1, 3, 1, { granted: false })]);
 });
 
-test('§5.2 a candidate follows the leader of its own term, and ignores one of an older', () => {
+test('§5.2 a candidate follows a leader of its own term and ignores one of an older term', () => {
   const solo = candidateOf(three);
   solo.step(heartbeat(3, 1, 0));
   assert.equal(solo.raw.role, 'candidate');
   solo.step(heartbeat(3, 1, 1));
   assert.equal(solo.raw.role, 'follower');
   assert.equal(solo.raw.leaderId, 3);
-  assert.equal(solo.raw.votedFor, 1, 'its vote stays given');
+  assert.equal(solo.raw.votedFor, 1, 'its vote is unchanged');
 });
 
 test('§5.2 after a split vote a candidate starts over with a new term', () => {
@@ -239,7 +239,7 @@ test('§5.2 after a split vote a candidate starts over with a new term', () => {
   assert.equal(solo.raw.role, 'candidate');
 });
 
-test('§5.2 two candidates that split the votes of four are followed by one leader', () => {
+test('§5.2 a cluster of four elects a leader after a split vote', () => {
   const cluster = new Cluster({ voters: [1, 2, 3, 4] });
   cluster.partition([1, 3], [2, 4]);
   for (const id of [1, 2]) cluster.call(id, (raw) => raw.campaign());
@@ -263,7 +263,7 @@ test('§5.2 election timeouts are spread over [timeout, 2 timeouts)', () => {
   assert.ok(Math.min(...seen) >= electionTicks && Math.max(...seen) <= 2 * electionTicks, [...seen].join());
 });
 
-test('§5.2 the timeout is drawn anew for each election', () => {
+test('§5.2 the timeout is randomized again for each election', () => {
   const solo = soloOf(1, three);
   const waits = new Set<number>();
   for (let election = 0; election < 20; election++) {
@@ -278,7 +278,7 @@ test('§5.2 the timeout is drawn anew for each election', () => {
   assert.ok(waits.size > 3, [...waits].join());
 });
 
-test('§5.6 a cluster without leader elects one by itself, and keeps it while messages arrive', () => {
+test('§5.6 a leaderless cluster elects a leader and keeps it while messages are delivered', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const cluster = new Cluster({ voters: [1, 2, 3, 4, 5], seed });
     cluster.tickUntil('a leader', () => cluster.leader() !== null);
@@ -290,7 +290,7 @@ test('§5.6 a cluster without leader elects one by itself, and keeps it while me
   }
 });
 
-test('§5.6 the loss of a leader is followed by the next', () => {
+test('§5.6 a new leader is elected after the leader crashes', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.crash(1);

@@ -6,7 +6,7 @@ interface Event {
 
 const isBefore = (a: Event, b: Event): boolean => a.time < b.time || (a.time === b.time && a.order < b.order);
 
-/** What happens later, earliest first; of the same time in the order in which it was added. A binary heap. */
+/** A binary heap of scheduled events, ordered by time and then by insertion order. */
 export class EventQueue {
   #heap: Event[] = [];
   #order = 0;
@@ -31,7 +31,7 @@ export class EventQueue {
     heap[at] = event;
   }
 
-  /** Runs the earliest event; false when there is none. */
+  /** Runs the earliest event. Returns false if the queue is empty. */
   runNext(): boolean {
     const heap = this.#heap;
     const first = heap[0];

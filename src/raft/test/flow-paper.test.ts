@@ -34,7 +34,7 @@ test('a leader probes a follower with one append at a time until one is answered
   assert.equal(progressOf(solo, 3)?.state, 'replicate');
 });
 
-test('what came of a probe is asked once an interval, and only what is lost is sent again', () => {
+test('an unanswered probe is checked once per heartbeat interval, and only lost entries are resent', () => {
   const solo = leaderOf();
   for (let i = 0; i < 3; i++) {
     solo.tick(heartbeatTicks);
@@ -46,7 +46,7 @@ test('what came of a probe is asked once an interval, and only what is lost is s
     propose(solo, 'x');
     assert.equal(appendsTo(solo, 3).length, 0);
     solo.node.call((raw) => raw.step(heartbeatResponse(3, 1, 1)));
-    assert.equal(appendsTo(solo, 3).length, 0, 'rounds of reads are answered more often');
+    assert.equal(appendsTo(solo, 3).length, 0, 'extra responses, as from read rounds, trigger no further probe');
   }
   solo.node.call((raw) => raw.step(appended(3, 1, 1, 0)));
   assert.deepEqual(
@@ -55,7 +55,7 @@ test('what came of a probe is asked once an interval, and only what is lost is s
   );
 });
 
-test('§10.2.2 appends are pipelined to a follower that keeps up, up to a bound of messages', () => {
+test('§10.2.2 appends are pipelined to a follower that keeps up, up to a message limit', () => {
   const solo = leaderOf();
   for (let i = 0; i < inflightMessagesMax + 5; i++) propose(solo, `x${i}`);
   const appends = appendsTo(solo, 2);
@@ -65,7 +65,7 @@ test('§10.2.2 appends are pipelined to a follower that keeps up, up to a bound 
     appends.map((_, i) => i + 1),
   );
   const more = ofType(solo.step(appended(2, 1, 1, 2)), 'AppendEntries').filter(({ to }) => to === 2);
-  assert.equal(more.length, 1, 'one answer makes room for one');
+  assert.equal(more.length, 1, 'one acknowledgement frees one slot');
   assert.equal(more[0]?.prevLogIndex, inflightMessagesMax + 1);
 });
 
@@ -76,7 +76,7 @@ test('pipelined appends are bounded in bytes', () => {
   assert.ok(appends.length >= 2 && appends.length <= 4, `${appends.length}`);
 });
 
-test('one append is bounded in entries and bytes, but holds at least one entry', () => {
+test('an append is limited in entries and bytes, but contains at least one entry', () => {
   const terms = Array<number>(40).fill(1);
   const solo = soloOf(1, three, { terms });
   lead(solo);
@@ -90,7 +90,7 @@ test('one append is bounded in entries and bytes, but holds at least one entry',
   assert.equal(appendsTo(small, 2)[0]?.entries.length, 1);
 });
 
-test('a follower that answers in order is sent whole batches, each entry once', () => {
+test('a follower that responds in order receives each entry exactly once', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.tickAll(heartbeatTicks);
@@ -104,7 +104,7 @@ test('a follower that answers in order is sent whole batches, each entry once', 
   assert.equal(entries, 200);
 });
 
-test('lost appends of a pipeline are found without a new proposal', () => {
+test('lost pipelined appends are resent without a new proposal', () => {
   for (const kept of [0, 1, 3]) {
     const cluster = new Cluster({ voters: three });
     cluster.elect(1);
@@ -117,7 +117,7 @@ test('lost appends of a pipeline are found without a new proposal', () => {
   }
 });
 
-test('a whole pipeline that is lost is found, too', () => {
+test('the leader recovers when all pipelined appends are lost', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.tickAll(heartbeatTicks);
@@ -127,7 +127,7 @@ test('a whole pipeline that is lost is found, too', () => {
   assert.ok(cluster.isConverged());
 });
 
-test('heartbeats go on while appends are held back', () => {
+test('heartbeats continue while flow control pauses appends', () => {
   const solo = leaderOf();
   for (let i = 0; i < 2 * inflightMessagesMax; i++) propose(solo, 'x');
   solo.take();
@@ -144,7 +144,7 @@ test('an unreachable follower is probed again', () => {
   assert.equal(progressOf(solo, 2)?.nextIndex, 2);
 });
 
-test('§5.3 a refusal makes the leader go back, and the follower is brought to its log', () => {
+test('§5.3 after a rejection, the leader retries from an earlier index', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1, 1], term: 1 });
   lead(solo);
   const [retry] = ofType(solo.step(rejected(2, 1, 2, 4, 2, 1)), 'AppendEntries');
@@ -152,7 +152,7 @@ test('§5.3 a refusal makes the leader go back, and the follower is brought to i
   assert.deepEqual(retry?.entries.slice(0, 2), logOf([1, 1, 1, 1]).slice(2));
 });
 
-test('§5.3 a refusal of an older probe, or of what is known to match, is ignored', () => {
+test('§5.3 a rejection of an older probe, or of an index known to match, is ignored', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1, 1], term: 1 });
   lead(solo);
   solo.step(rejected(2, 1, 2, 4, 1, 1));
@@ -165,7 +165,7 @@ test('§5.3 a refusal of an older probe, or of what is known to match, is ignore
   assert.equal(progressOf(solo, 2)?.state, 'replicate');
 });
 
-test('§5.3 a follower that is short hints at its end', () => {
+test('§5.3 a follower with a shorter log hints at its last entry', () => {
   const solo = soloOf(1, three, { terms: [1, 1], term: 1 });
   const [answer] = ofType(
     solo.step(append(2, 1, 2, { prevLogIndex: 9, prevLogTerm: 2 })),
@@ -187,14 +187,14 @@ test('§5.3 a follower in conflict hints at its last entry that the leader may s
   );
 });
 
-/** Rounds of refused appends until a follower has the leader's log. */
+/** Counts the rejected appends until a follower has the leader's log. */
 function refusals(leaderTerms: readonly number[], followerTerms: readonly number[]): number {
   const term = Math.max(...leaderTerms, ...followerTerms);
   const cluster = new Cluster({
     voters: three,
     logs: { 1: { terms: leaderTerms, term }, 2: { terms: followerTerms, term }, 3: { terms: [], term } },
   });
-  // Server 3 is brought up first, so that the leader's first append to 2 is refused.
+  // Elect the leader without server 2, so that its first append to server 2 is rejected.
   cluster.isolate(2);
   cluster.elect(1);
   cluster.heal();
@@ -208,7 +208,7 @@ function refusals(leaderTerms: readonly number[], followerTerms: readonly number
 
 const repeat = (term: number, times: number): number[] => Array<number>(times).fill(term);
 
-test('§5.3 backing up over a long diverged tail takes one round a term, not one an entry', () => {
+test('§5.3 backing up over a long divergent tail takes one round per term, not per entry', () => {
   assert.ok(refusals([...repeat(1, 5), ...repeat(3, 200)], [...repeat(1, 5), ...repeat(2, 300)]) <= 3);
   assert.ok(refusals([...repeat(1, 5), ...repeat(3, 300)], [...repeat(1, 5), ...repeat(2, 100)]) <= 3);
   assert.ok(refusals(repeat(1, 300), []) <= 2);
@@ -223,7 +223,7 @@ test('§5.3 backing up over interleaved terms is bounded by the number of terms'
   assert.ok(refusals(leader, fewer) <= 6);
 });
 
-test('proposals past the bound of uncommitted bytes are refused until some are committed', () => {
+test('proposals over the uncommitted byte limit are rejected until entries commit', () => {
   const solo = leaderOf({ uncommittedBytesMax: 1000 });
   const results: unknown[] = [];
   for (let i = 0; i < 12; i++) results.push(propose(solo, 'x'.repeat(200)));
@@ -239,7 +239,7 @@ test('one proposal always fits, however large', () => {
   assert.equal(propose(solo, 'x'), 'overloaded');
 });
 
-test('committed entries are handed out in bounded pieces, and none is left out', () => {
+test('all committed entries are returned, in batches of bounded size', () => {
   const cluster = new Cluster({ voters: three, tuning: { committedBytesMax: 100 } });
   cluster.elect(1);
   const sizes: number[] = [];

@@ -36,7 +36,7 @@ test('thesis §4.2.1 the acknowledgement of a learner commits nothing', () => {
   assert.equal(solo.raw.commitIndex, 1);
 });
 
-test('thesis §4.2.1 a learner does not campaign, neither by time nor by order', () => {
+test('thesis §4.2.1 a learner does not campaign, either on a timeout or on request', () => {
   const solo = withLearner(4);
   solo.tick(5 * electionTicks);
   solo.step(timeoutNow(1, 4, 0));
@@ -45,7 +45,7 @@ test('thesis §4.2.1 a learner does not campaign, neither by time nor by order',
   assert.deepEqual(ofType(solo.take(), 'RequestVote'), []);
 });
 
-test('thesis §4.2.1 the vote of a learner elects nobody', () => {
+test('thesis §4.2.1 the vote of a learner does not count', () => {
   const solo = withLearner(1);
   solo.node.call((raw) => raw.campaign());
   solo.step(vote(4, 1, 1, { preVote: true }));
@@ -55,13 +55,13 @@ test('thesis §4.2.1 the vote of a learner elects nobody', () => {
   assert.equal(solo.raw.role, 'candidate');
 });
 
-test('thesis §4.2.1 a learner that is asked for a vote may know less than the candidate, and gives it', () => {
-  // It may be a voter already, without having the entry that says so.
+test('thesis §4.2.1 a learner grants a vote when a candidate asks for one', () => {
+  // The learner may already be a voter, but lack the entry that promoted it.
   const solo = withLearner(4);
   assert.deepEqual(solo.step(requestVote(1, 4, 1)), [vote(4, 1, 1)]);
 });
 
-test('thesis §4.2.1 a candidate asks no learner', () => {
+test('thesis §4.2.1 a candidate does not request votes from learners', () => {
   const solo = withLearner(1);
   solo.node.call((raw) => raw.campaign());
   assert.deepEqual(
@@ -72,7 +72,7 @@ test('thesis §4.2.1 a candidate asks no learner', () => {
   );
 });
 
-test('thesis §4.2.1 a leader that hears only learners steps down', () => {
+test('thesis §4.2.1 a leader that hears only from learners steps down', () => {
   const solo = withLearner(1);
   lead(solo);
   for (let i = 0; i < 3 * electionTicks && solo.raw.role === 'leader'; i++) {
@@ -96,7 +96,7 @@ test('thesis §6.4 a learner confirms no read', () => {
   assert.equal(solo.node.reads.length, 1);
 });
 
-test('thesis §4.2.1 a new server catches up as learner and is then made a voter', () => {
+test('thesis §4.2.1 a new server catches up as a learner and is then promoted to voter', () => {
   const cluster = new Cluster({ voters: three });
   cluster.addServer(4);
   cluster.elect(1);
@@ -109,7 +109,7 @@ test('thesis §4.2.1 a new server catches up as learner and is then made a voter
   assert.deepEqual(cluster.raw(4).confState(), conf([1, 2, 3, 4]));
 });
 
-test('thesis §4.2.1 learners need no majority: a cluster goes on while all are down', () => {
+test('thesis §4.2.1 a cluster keeps committing while all learners are down', () => {
   const cluster = new Cluster({ voters: three, learners: [4, 5, 6, 7] });
   for (const id of [4, 5, 6, 7]) cluster.crash(id);
   cluster.elect(1);
@@ -118,7 +118,7 @@ test('thesis §4.2.1 learners need no majority: a cluster goes on while all are 
   assert.deepEqual(cluster.node(1).appliedTexts, ['x']);
 });
 
-test('a voter of a joint configuration becomes a learner when it is left', () => {
+test('a demoted voter becomes a learner when the joint configuration ends', () => {
   const cluster = new Cluster({ voters: three });
   cluster.addServer(4);
   cluster.elect(1);

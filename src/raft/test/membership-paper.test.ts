@@ -22,23 +22,23 @@ function leaderOf(voters: readonly number[] = three): Solo {
   return solo;
 }
 
-/** Has all others acknowledge everything. */
+/** Makes the given members acknowledge the leader's whole log. */
 function acknowledge(solo: Solo, ...ids: number[]): void {
   for (const id of ids) solo.step(appended(id, 1, solo.raw.term, solo.raw.lastIndex));
 }
 
-test('§6 a configuration is in force as soon as it is in the log', () => {
+test('§6 a configuration takes effect as soon as it is in the log', () => {
   const solo = leaderOf();
   assert.equal(propose(solo, '+4'), 2);
   assert.deepEqual(solo.raw.confState(), conf([1, 2, 3, 4]));
   assert.equal(solo.raw.commitIndex, 1);
   acknowledge(solo, 2);
-  assert.equal(solo.raw.commitIndex, 1, 'two of four are no majority');
+  assert.equal(solo.raw.commitIndex, 1, 'two of four is not a majority');
   acknowledge(solo, 3);
   assert.equal(solo.raw.commitIndex, 2);
 });
 
-test('§6 a follower takes a configuration when it appends it, and drops it with its entry', () => {
+test('§6 a server adopts a configuration when it appends it, and drops it if the entry is truncated', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.partition([1, 2], [3]);
@@ -54,7 +54,7 @@ test('§6 a follower takes a configuration when it appends it, and drops it with
   assert.deepEqual(cluster.raw(1).confState(), conf(three));
 });
 
-test('§4.1 one change at a time', () => {
+test('§4.1 only one membership change can be pending at a time', () => {
   const solo = leaderOf();
   propose(solo, '+4');
   assert.equal(propose(solo, '+5'), 'conf-change-pending');
@@ -62,7 +62,7 @@ test('§4.1 one change at a time', () => {
   assert.equal(propose(solo, '+5'), 3);
 });
 
-test('a new leader takes no change before an entry of its own term is committed', () => {
+test('a new leader rejects membership changes until it has committed an entry of its own term', () => {
   const solo = soloOf(1, three, { terms: [1], term: 1 });
   lead(solo);
   assert.equal(propose(solo, '+4'), 'conf-change-pending');
@@ -71,7 +71,8 @@ test('a new leader takes no change before an entry of its own term is committed'
 });
 
 test('two leaders that each change the membership by one cannot both commit', () => {
-  // The flaw of the first published one-server change: each leader removes another server of four.
+  // This is the bug in the original single-server change algorithm: each leader removes a different one of
+  // four servers.
   const cluster = new Cluster({ voters: [1, 2, 3, 4] });
   cluster.elect(1);
   cluster.partition([1], [2, 3, 4]);
@@ -91,10 +92,10 @@ test('two leaders that each change the membership by one cannot both commit', ()
 });
 
 const impossible: Record<string, string[]> = {
-  'the removal of a stranger': ['-9'],
-  'the removal of all voters': ['-1', '-2', '-3'],
-  'leaving no joint configuration': [],
-  'all voters as learners': ['~1', '~2', '~3'],
+  'removing a non-member': ['-9'],
+  'removing all voters': ['-1', '-2', '-3'],
+  'leaving a joint configuration when not in one': [],
+  'demoting all voters': ['~1', '~2', '~3'],
 };
 for (const [name, steps] of Object.entries(impossible)) {
   test(`an impossible change is refused: ${name}`, () => {
@@ -104,7 +105,7 @@ for (const [name, steps] of Object.entries(impossible)) {
   });
 }
 
-test('a follower takes no change', () => {
+test('a follower rejects membership changes', () => {
   const solo = soloOf(1, three);
   assert.equal(propose(solo, '+4'), 'not-leader');
 });
@@ -119,7 +120,7 @@ test('§4.3 a change of several voters goes through a joint configuration and le
   solo.step(appended(4, 1, 1, 2));
   assert.equal(solo.raw.commitIndex, 2);
   assert.deepEqual(solo.raw.confState(), conf([1, 2, 4, 5]));
-  assert.equal(solo.raw.lastIndex, 3, 'the leader left the joint configuration by itself');
+  assert.equal(solo.raw.lastIndex, 3, 'the leader left the joint configuration automatically');
   assert.deepEqual(solo.raw.confStateAt(2), joint);
   assert.deepEqual(solo.raw.confStateAt(1), conf(three));
 });
@@ -138,13 +139,13 @@ test('§4.3 a joint configuration elects with majorities of both halves', () => 
   for (const id of [4, 5]) cluster.addServer(id);
   cluster.elect(1);
   cluster.changeMembers(1, '+4', '+5', '-2', '-3');
-  // All hold the joint configuration, nobody committed it.
+  // All servers have the joint configuration, but it is not committed.
   cluster.settle((message) => message.type === 'AppendEntries');
   cluster.drop();
   cluster.crash(1);
   cluster.partition([4, 5], [2, 3]);
   cluster.tickAll(10 * electionTicks);
-  assert.equal(cluster.leader(), null, 'the new voters alone elect nobody, the old alone neither');
+  assert.equal(cluster.leader(), null, 'neither the new nor the old voters alone can elect a leader');
   cluster.heal();
   cluster.tickUntil('a leader', () => cluster.leader() !== null);
 });
@@ -171,7 +172,7 @@ test('§4.2.2 a leader that removes itself leads until that is committed, and do
   assert.equal(solo.raw.commitIndex, 2);
 });
 
-test('§4.2.2 a leader that removed itself is followed by another, who knows the commit', () => {
+test('§4.2.2 after a leader removes itself, its successor knows that the removal is committed', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   const index = cluster.changeMembers(1, '-1');
@@ -184,7 +185,7 @@ test('§4.2.2 a leader that removed itself is followed by another, who knows the
   assert.deepEqual(cluster.leader()?.raw.confState(), conf([2, 3]));
 });
 
-test('§4.2.2 the leadership is handed over, so that nobody waits for a timeout', () => {
+test('§4.2.2 a leader that removes itself transfers leadership without waiting for a timeout', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.changeMembers(1, '-1');
@@ -192,7 +193,7 @@ test('§4.2.2 the leadership is handed over, so that nobody waits for a timeout'
   assert.notEqual(cluster.leader(), null);
 });
 
-test('§4.2.2 a leader that is made a learner steps down', () => {
+test('§4.2.2 a leader that is demoted to learner steps down', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.changeMembers(1, '~1');
@@ -214,8 +215,8 @@ test('§4.2.2 a server that is not in its own configuration does not campaign', 
   assert.deepEqual(ofType(solo.take(), 'RequestVote'), []);
 });
 
-test('§4.2.2 a server that only an uncommitted change leaves out campaigns, because nobody else can win', () => {
-  // Leader 2 of two makes itself a learner, and loses its leadership before server 1 hears of it.
+test('§4.2.2 a server removed by an uncommitted change still campaigns, because no other can win', () => {
+  // The leader of two servers, server 2, demotes itself and loses leadership before server 1 receives the change.
   const cluster = new Cluster({ voters: [1, 2] });
   cluster.elect(2);
   cluster.isolate(2);
@@ -228,7 +229,7 @@ test('§4.2.2 a server that only an uncommitted change leaves out campaigns, bec
   assert.deepEqual(cluster.node(1).appliedTexts, ['x']);
 });
 
-test('§4.2.2 a server that a committed change leaves out does not campaign', () => {
+test('§4.2.2 a server removed by a committed change does not campaign', () => {
   const solo = soloOf(3, three, { terms: [], term: 1 });
   solo.step(installSnapshot(1, 3, 1, { index: 4, term: 1, stampMs: 0, confState: conf([1, 2]) }));
   solo.tick(5 * electionTicks);
@@ -249,7 +250,7 @@ test('§6 a server votes for a candidate that it does not know', () => {
   assert.deepEqual(solo.step(requestVote(9, 1, 1)), [vote(1, 9, 1)]);
 });
 
-test('§6 a server without configuration accepts entries, votes, and does not campaign', () => {
+test('§6 a server without a configuration accepts entries and votes, but does not campaign', () => {
   const cluster = new Cluster({ voters: three });
   const node = cluster.addServer(4);
   cluster.tick(4, 5 * electionTicks);
@@ -266,7 +267,7 @@ test('§6 a server without configuration accepts entries, votes, and does not ca
   cluster.tickUntil('a leader with the vote of the new one', () => cluster.leader() !== null);
 });
 
-test('§6 a removed server gets nothing more', () => {
+test('§6 a removed server receives no more entries', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.changeMembers(1, '-3');
@@ -286,7 +287,7 @@ test('§6 a removed server gets nothing more', () => {
   );
 });
 
-test('§6 what a removed server says does not count', () => {
+test('§6 acknowledgements from a removed server do not count', () => {
   const solo = leaderOf();
   propose(solo, '-3');
   acknowledge(solo, 2);
@@ -297,7 +298,7 @@ test('§6 what a removed server says does not count', () => {
   assert.equal(solo.raw.commitIndex, before);
 });
 
-test('a cluster shrinks to one and grows again', () => {
+test('a cluster can shrink to one server and grow again', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   for (const id of [3, 2]) {
@@ -315,7 +316,7 @@ test('a cluster shrinks to one and grows again', () => {
   assert.deepEqual(cluster.node(3).appliedTexts, ['x']);
 });
 
-test('after a restart the configuration is that of the stored state and the log above it', () => {
+test('a restart restores the configuration from the stored state and the log after it', () => {
   const cluster = new Cluster({ voters: three });
   for (const id of [4, 5]) cluster.addServer(id);
   cluster.elect(1);
@@ -330,7 +331,7 @@ test('after a restart the configuration is that of the stored state and the log 
   assert.deepEqual(cluster.raw(1).confState(), conf([1, 2, 3, 4], { learners: [5] }));
 });
 
-test('an entry of a configuration that was cut off leaves the log as it was on restart', () => {
+test('truncating a configuration entry after a restart restores the previous configuration', () => {
   const solo = leaderOf();
   propose(solo, '+4');
   solo.node.crash();

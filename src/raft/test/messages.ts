@@ -17,7 +17,7 @@ import type {
 } from '../types.ts';
 import { NO_MEMBER } from '../types.ts';
 
-/** Short ways to write down messages, logs and configurations in tests. */
+/** Shorthand constructors for messages, logs and configurations in tests. */
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text);
 
@@ -29,7 +29,7 @@ export const conf = (voters: readonly MemberId[], rest: Partial<ConfState> = {})
   ...rest,
 });
 
-/** `change('+4', '~5', '-2')`: adds voter 4 and learner 5, removes 2; without arguments it leaves a joint one. */
+/** `change('+4', '~5', '-2')` adds voter 4 and learner 5, and removes 2. `change()` leaves a joint configuration. */
 export function change(...steps: readonly string[]): ConfChange {
   const types: Record<string, ConfChangeStep['type']> = {
     '+': 'add-voter',
@@ -39,7 +39,7 @@ export function change(...steps: readonly string[]): ConfChange {
   return {
     steps: steps.map((step) => {
       const type = types[step[0] as string];
-      if (type === undefined) throw new Error(`no change: ${step}`);
+      if (type === undefined) throw new Error(`invalid change step: ${step}`);
       return { type, member: Number(step.slice(1)) };
     }),
     context: new Uint8Array(0),
@@ -54,7 +54,7 @@ export const entry = (index: number, term: number, text = `${index}.${term}`): E
   data: bytes(text),
 });
 
-/** The entries after `base` that have these terms; equal index and term make equal entries. */
+/** Creates the entries after `base` with the given terms. The same index and term always give the same entry. */
 export const logOf = (terms: readonly number[], base = 0): Entry[] =>
   terms.map((term, i) => entry(base + 1 + i, term));
 

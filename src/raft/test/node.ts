@@ -6,7 +6,7 @@ import { RawNode } from '../raw-node.ts';
 import type { Ready } from '../ready.ts';
 import type { ConfState, Entry, HardState, MemberId, Message, ReadState, SnapshotMeta } from '../types.ts';
 
-/** The bounds are small, so that tests reach them. */
+/** Small limits, so that tests reach them. */
 export const testTuning: Tuning = {
   electionTicks: 10,
   restTicks: 1,
@@ -19,7 +19,7 @@ export const testTuning: Tuning = {
   committedBytesMax: 65_536,
 };
 
-/** What a server's state machine stands at: here a hash over all that was applied. */
+/** The state of a server's state machine, represented by a hash of all applied entries. */
 export interface AppliedState {
   readonly index: number;
   readonly term: number;
@@ -27,7 +27,7 @@ export interface AppliedState {
   readonly hash: number;
 }
 
-/** What survives a crash: hard state, log, and the state as it was stored last. */
+/** The state that survives a crash: the hard state, the log and the last stored applied state. */
 export interface Disk {
   hardState: HardState;
   baseIndex: number;
@@ -37,8 +37,8 @@ export interface Disk {
   confState: ConfState;
 }
 
-/** What a node stands in: where its messages go, and who checks it. */
-export interface World {
+/** A node's environment, which receives its messages and checks its invariants. */
+export interface Environment {
   observe(node: RawNode): void;
   restarted(node: RawNode): void;
   sent(message: Message, disk: DurableState): void;
@@ -62,7 +62,7 @@ const hashEntry = (hash: number, entry: Entry): number => {
 export class TestNode {
   readonly id: MemberId;
   readonly disk: Disk;
-  readonly #world: World;
+  readonly #environment: Environment;
   readonly #config: Omit<RaftConfig, 'initial'>;
   #raw: RawNode | null = null;
   #writes: Ready[] = [];
@@ -70,17 +70,17 @@ export class TestNode {
   #state: AppliedState;
   autoDisk = true;
   autoApply = true;
-  /** Everything applied since this object was made, for tests to look at. */
+  /** All entries applied since this object was created, for tests to inspect. */
   readonly appliedEntries: Entry[] = [];
   readonly reads: ReadState[] = [];
   snapshotsWanted: MemberId[] = [];
-  /** Sees every Ready as it is taken. */
+  /** Called with every Ready before it is processed. */
   onReady: ((ready: Ready) => void) | null = null;
 
-  constructor(id: MemberId, disk: Disk, prng: Prng, tuning: Tuning, world: World) {
+  constructor(id: MemberId, disk: Disk, prng: Prng, tuning: Tuning, environment: Environment) {
     this.id = id;
     this.disk = disk;
-    this.#world = world;
+    this.#environment = environment;
     this.#config = { id, prng, ...tuning };
     this.#state = disk.applied;
     this.start();
@@ -108,7 +108,7 @@ export class TestNode {
   }
 
   start(): void {
-    assert(this.#raw === null, `member ${this.id} runs already`);
+    assert(this.#raw === null, `member ${this.id} is already running`);
     const { hardState, baseIndex, baseTerm, entries, applied, confState } = this.disk;
     const initial: InitialState = {
       hardState,
@@ -121,11 +121,11 @@ export class TestNode {
     };
     this.#state = applied;
     this.#raw = new RawNode({ ...this.#config, initial });
-    this.#world.restarted(this.#raw);
+    this.#environment.restarted(this.#raw);
     this.pump();
   }
 
-  /** Stops at once. The first `writesSurviving` of the pending writes have reached the disk unnoticed. */
+  /** Stops the node. The first `writesSurviving` pending writes reach the disk, but are never acknowledged. */
   crash(writesSurviving = 0): void {
     for (const ready of this.#writes.slice(0, writesSurviving)) this.#write(ready);
     this.#raw = null;
@@ -134,7 +134,7 @@ export class TestNode {
     this.snapshotsWanted = [];
   }
 
-  /** Gives the core a message as a replica does, which asks it for the reads of others. */
+  /** Delivers a message as a replica does: a ReadIndex goes to `readIndex`, and everything else to `step`. */
   receive(message: Message): void {
     this.call((raw) => {
       if (message.type !== 'ReadIndex') raw.step(message);
@@ -143,19 +143,19 @@ export class TestNode {
     });
   }
 
-  /** Calls the core and takes what it wants done. */
+  /** Calls the core and processes the resulting Readys. */
   call<T>(action: (raw: RawNode) => T): T {
     const result = action(this.raw);
-    this.#world.observe(this.raw);
+    this.#environment.observe(this.raw);
     this.pump();
     return result;
   }
 
-  /** Takes every Ready, and does at once what is not left to the test. */
+  /** Processes every Ready. Writes and applies complete at once if `autoDisk` and `autoApply` are set. */
   pump(): void {
     while (this.raw.hasReady()) {
       const ready = this.raw.ready();
-      this.#world.observe(this.raw);
+      this.#environment.observe(this.raw);
       this.onReady?.(ready);
       this.#take(ready);
       if (this.autoDisk) this.#completeWrites(this.#writes.length);
@@ -168,13 +168,13 @@ export class TestNode {
     for (const message of ready.messages) this.#send(message);
     if (ready.snapshot !== null) {
       this.#toApply = [];
-      this.#world.installed(this.id, ready.snapshot);
-      this.#state = this.#world.stateOf(ready.snapshot);
+      this.#environment.installed(this.id, ready.snapshot);
+      this.#state = this.#environment.stateOf(ready.snapshot);
     }
     this.#toApply.push(...ready.committedEntries);
     for (const read of ready.readStates) {
       this.reads.push(read);
-      this.#world.readConfirmed(this.id, read);
+      this.#environment.readConfirmed(this.id, read);
     }
     this.snapshotsWanted.push(...ready.snapshotsWanted);
     this.#writes.push(ready);
@@ -183,10 +183,10 @@ export class TestNode {
   #send(message: Message): void {
     const { hardState, baseIndex, entries } = this.disk;
     const { term, votedFor } = hardState;
-    this.#world.sent(message, { term, votedFor, lastIndex: baseIndex + entries.length });
+    this.#environment.sent(message, { term, votedFor, lastIndex: baseIndex + entries.length });
   }
 
-  /** The first `count` pending writes become durable in one sync; their messages leave. */
+  /** Makes the first `count` pending writes durable in one sync, and sends the messages that waited for them. */
   completeWrites(count = this.#writes.length): void {
     this.#completeWrites(count);
     this.pump();
@@ -198,23 +198,23 @@ export class TestNode {
     if (last === undefined) return;
     for (const ready of done) this.#write(ready);
     this.raw.persisted(last.seq);
-    this.#world.observe(this.raw);
+    this.#environment.observe(this.raw);
     this.#checkPersisted();
     for (const ready of done) ready.messagesAfterAppend.forEach((message) => this.#send(message));
   }
 
-  /** What the core calls persisted is on disk, and no pending write takes it away again. */
+  /** Asserts that the core's persisted index is on disk, and that no pending write will overwrite it. */
   #checkPersisted(): void {
     const { disk, raw } = this;
     const index = raw.persistedIndex;
     const onDisk = index > disk.baseIndex ? disk.entries[index - disk.baseIndex - 1]?.term : disk.baseTerm;
-    const isThere = index === 0 || index < disk.baseIndex || onDisk === raw.termAt(index);
+    const isOnDisk = index === 0 || index < disk.baseIndex || onDisk === raw.termAt(index);
     const stays = this.#writes.every(
       ({ snapshot, entries }) =>
         (snapshot === null || index === 0) && (entries[0]?.index ?? Infinity) > index,
     );
-    if (!isThere || !stays)
-      assert(false, `member ${this.id} calls ${index} persisted, which the disk does not hold`);
+    if (!isOnDisk || !stays)
+      assert(false, `member ${this.id} reports ${index} as persisted, but it is not on disk`);
   }
 
   #write(ready: Ready): void {
@@ -225,7 +225,7 @@ export class TestNode {
       disk.baseTerm = term;
       disk.entries = [];
       disk.confState = confState;
-      disk.applied = this.#world.stateOf(ready.snapshot);
+      disk.applied = this.#environment.stateOf(ready.snapshot);
     }
     const first = ready.entries[0];
     if (first !== undefined) {
@@ -239,7 +239,7 @@ export class TestNode {
     assert(disk.hardState.commitIndex <= last, `member ${this.id} writes a commit index past its log`);
   }
 
-  /** Applies the next `count` committed entries and tells the core. */
+  /** Applies the next `count` committed entries and reports them to the core. */
   applyEntries(count = this.#toApply.length): void {
     this.#applyEntries(count);
     this.pump();
@@ -251,14 +251,14 @@ export class TestNode {
       const { index, term, stampMs } = entry;
       this.#state = { index, term, stampMs, hash: hashEntry(this.#state.hash, entry) };
       this.appliedEntries.push(entry);
-      this.#world.applied(this.id, entry, this.#state);
+      this.#environment.applied(this.id, entry, this.#state);
     }
     if (entries.length === 0) return;
     this.raw.applied(this.#state.index);
-    this.#world.observe(this.raw);
+    this.#environment.observe(this.raw);
   }
 
-  /** Stores the applied state, as far as the log behind it is durable. */
+  /** Stores the applied state, provided that the log is durable up to its index. */
   storeState(): void {
     const { disk, raw } = this;
     const durable = Math.min(raw.persistedIndex, disk.baseIndex + disk.entries.length);
@@ -267,7 +267,7 @@ export class TestNode {
     disk.confState = raw.confStateAt(this.#state.index);
   }
 
-  /** Cuts the log, on disk and in memory, up to what the stored state covers or less. */
+  /** Compacts the log on disk and in memory up to `index`, but not beyond the stored state. */
   compact(index: number): void {
     const { disk } = this;
     const to = Math.min(index, disk.applied.index);

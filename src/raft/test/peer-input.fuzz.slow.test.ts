@@ -10,13 +10,13 @@ import { testTuning } from './node.ts';
 import type { Entry, MemberId, Message, Role } from '../types.ts';
 
 /**
- * A peer may be broken, of another version, or the wrong server at a known address. Whatever well-formed message
- * it sends must not stop this server: an assertion that a message can trigger is a way to kill a cluster.
+ * A peer may be buggy, run another version, or be the wrong server at a known address. No well-formed message
+ * may crash this server, because an assertion that a message can trigger could take down a whole cluster.
  */
 
 const MEMBER = 1;
 
-/** Small numbers collide with what the core holds; a few are far off. */
+/** Mostly small numbers, which collide with the core's state, and occasionally a huge one. */
 const number = (prng: Prng): number => (prng.chance(0.03) ? 2 ** 40 : prng.below(prng.chance(0.5) ? 4 : 14));
 
 const member = (prng: Prng): MemberId => (prng.chance(0.8) ? 1 + prng.below(4) : prng.below(9));
@@ -92,7 +92,7 @@ function draw(prng: Prng, core: RawNode): Message {
   }
 }
 
-/** Takes what the core wants done, as a server with a fast disk does. */
+/** Processes all Readys, like a server with an instant disk. */
 function serve(core: RawNode): void {
   while (core.hasReady()) {
     const ready = core.ready();
@@ -103,14 +103,14 @@ function serve(core: RawNode): void {
   }
 }
 
-/** Lets a campaign succeed, which random messages hardly ever do. */
+/** Makes the core win an election, which random messages rarely do. */
 function elect(core: RawNode): void {
   core.campaign();
   serve(core);
   for (const preVote of [true, false]) core.step(vote(2, MEMBER, core.term + (preVote ? 1 : 0), { preVote }));
 }
 
-/** Feeds one core random messages, and notes them where somebody wants to know. */
+/** Feeds random messages to one core, and records them in `history` if that is given. */
 function feed(seed: number, rolesSeen: Set<Role>, history: string[] | null = null): void {
   const prng = createPrng(seed);
   const terms = Array.from({ length: prng.below(8) }, (_, i) => 1 + (i >> 1));
@@ -133,7 +133,7 @@ function feed(seed: number, rolesSeen: Set<Role>, history: string[] | null = nul
   }
 }
 
-/** What it throws tells the last messages: they are described when the seed runs again. */
+/** Runs a seed. On failure, reruns it with recording so that the error shows the last messages. */
 function run(seed: number, rolesSeen: Set<Role>): void {
   try {
     feed(seed, rolesSeen);
@@ -147,7 +147,7 @@ function run(seed: number, rolesSeen: Set<Role>): void {
   }
 }
 
-test('no message of a peer stops a server, whatever its role', () => {
+test('no peer message crashes a server in any role', () => {
   const rolesSeen = new Set<Role>();
   for (let seed = 1; seed <= 2000; seed++) run(seed, rolesSeen);
   assert.deepEqual([...rolesSeen].sort(), ['candidate', 'follower', 'leader', 'pre-candidate']);

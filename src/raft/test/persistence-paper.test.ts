@@ -23,25 +23,25 @@ import type { Message } from '../types.ts';
 
 const three = [1, 2, 3];
 
-/** A core whose disk writes only when it is told to. */
+/** Makes the core's disk writes complete only when the test says so. */
 function withSlowDisk(solo: Solo): Solo {
   solo.node.autoDisk = false;
   return solo;
 }
 
-/** Writes all that waits, and returns what was sent because of it. */
+/** Completes all pending writes, and returns the messages that this releases. */
 function written(solo: Solo): Message[] {
   solo.node.completeWrites();
   return solo.take();
 }
 
-test('figure 2: a vote leaves only when it is durable', () => {
+test('figure 2: a vote is sent only once it is durable', () => {
   const solo = withSlowDisk(soloOf(1, three));
   assert.deepEqual(solo.step(requestVote(2, 1, 1)), []);
   assert.deepEqual(written(solo), [vote(1, 2, 1)]);
 });
 
-test('figure 2: an acknowledgement leaves only when its entries are durable', () => {
+test('figure 2: an acknowledgement is sent only once its entries are durable', () => {
   const solo = withSlowDisk(soloOf(1, three));
   assert.deepEqual(solo.step(append(2, 1, 1, { entries: logOf([1, 1]) })), []);
   assert.deepEqual(written(solo), [appended(1, 2, 1, 2)]);
@@ -54,7 +54,7 @@ test('figure 2: a heartbeat of a new term is answered only when the term is dura
   assert.equal(ofType(solo.step(heartbeat(2, 1, 1)), 'HeartbeatResponse').length, 1, 'later ones at once');
 });
 
-test('a heartbeat is not held up by entries that wait for the disk', () => {
+test('a heartbeat response is not delayed by pending disk writes', () => {
   const solo = withSlowDisk(soloOf(1, three));
   solo.step(heartbeat(2, 1, 1));
   written(solo);
@@ -62,7 +62,7 @@ test('a heartbeat is not held up by entries that wait for the disk', () => {
   assert.equal(ofType(solo.step(heartbeat(2, 1, 1)), 'HeartbeatResponse').length, 1);
 });
 
-test('§10.2.1 votes are asked for when term and own vote are durable; pre-votes at once', () => {
+test('§10.2.1 vote requests wait until the term and own vote are durable, but pre-vote requests do not', () => {
   const solo = withSlowDisk(soloOf(1, three));
   solo.node.call((raw) => raw.campaign());
   assert.equal(ofType(solo.take(), 'RequestVote').length, 2);
@@ -71,7 +71,7 @@ test('§10.2.1 votes are asked for when term and own vote are durable; pre-votes
   assert.equal(ofType(written(solo), 'RequestVote').length, 2);
 });
 
-test('§10.2.1 a single voter leads when its own vote is durable', () => {
+test('§10.2.1 a single voter becomes leader once its own vote is durable', () => {
   const solo = withSlowDisk(soloOf(1, [1]));
   solo.node.call((raw) => raw.campaign());
   assert.equal(solo.raw.role, 'candidate');
@@ -79,18 +79,18 @@ test('§10.2.1 a single voter leads when its own vote is durable', () => {
   assert.equal(solo.raw.role, 'leader');
 });
 
-test('§10.2.1 the own vote of a candidate counts only when it is durable', () => {
+test('§10.2.1 a candidate counts its own vote only once it is durable', () => {
   const solo = withSlowDisk(soloOf(1, three));
   solo.node.call((raw) => raw.campaign());
   solo.step(vote(2, 1, 1, { preVote: true }));
-  // A vote cannot be here before the request left, except one given to an earlier life in the same term.
+  // A vote can arrive before the request is sent only if it was granted to an earlier incarnation in the same term.
   solo.step(vote(2, 1, 1));
   assert.equal(solo.raw.role, 'candidate');
   written(solo);
   assert.equal(solo.raw.role, 'leader');
 });
 
-/** A leader of term 1 whose disk is slow from now on; all know its no-op. */
+/** A leader of term 1 whose no-op is on all servers and whose disk is now slow. */
 function slowLeader(): Solo {
   const solo = soloOf(1, three);
   solo.node.call((raw) => raw.campaign());
@@ -115,7 +115,7 @@ test('§10.2.1 a leader counts itself only once the entry is durable', () => {
   assert.equal(solo.raw.commitIndex, 2);
 });
 
-test('§10.2.1 others may commit an entry that the leader has not written', () => {
+test('§10.2.1 followers can commit an entry that the leader has not written yet', () => {
   const solo = slowLeader();
   solo.node.call((raw) => raw.propose(bytes('x'), 0));
   solo.step(appended(2, 1, 1, 2), appended(3, 1, 1, 2));
@@ -124,7 +124,7 @@ test('§10.2.1 others may commit an entry that the leader has not written', () =
   assert.deepEqual(solo.node.appliedTexts, ['x']);
 });
 
-test('§10.2.1 a write of an older Ready does not count for what came later', () => {
+test('§10.2.1 persisting an older Ready does not count for later entries', () => {
   const solo = slowLeader();
   for (const text of ['x', 'y', 'z']) solo.node.call((raw) => raw.propose(bytes(text), 0));
   assert.ok(solo.node.pendingWrites >= 3);
@@ -134,7 +134,7 @@ test('§10.2.1 a write of an older Ready does not count for what came later', ()
   assert.equal(solo.raw.persistedIndex, 3);
 });
 
-test('a write that was overtaken by a conflict does not count for the entries that replaced it', () => {
+test('a write superseded by a conflict does not count for the replacement entries', () => {
   const solo = withSlowDisk(soloOf(1, three));
   solo.step(append(2, 1, 1, { entries: logOf([1, 1, 1]) }));
   solo.step(append(3, 1, 2, { prevLogIndex: 1, prevLogTerm: 1, entries: [entry(2, 2), entry(3, 2)] }));
@@ -145,8 +145,8 @@ test('a write that was overtaken by a conflict does not count for the entries th
   assert.equal(solo.raw.persistedIndex, 3);
 });
 
-test('a write that was overtaken does not count for entries that are to be written again', () => {
-  // The write of leader 3 takes the entry of leader 2 off the disk again, and a crash could come just then.
+test('a superseded write does not count for entries that must be written again', () => {
+  // The write for leader 3 removes leader 2's entry from the disk, and a crash could happen at that moment.
   const solo = withSlowDisk(soloOf(1, three));
   solo.step(append(2, 1, 1, { entries: logOf([1, 1]) }));
   solo.step(append(3, 1, 2, { prevLogIndex: 1, prevLogTerm: 1, entries: [entry(2, 2)] }));
@@ -159,7 +159,7 @@ test('a write that was overtaken does not count for entries that are to be writt
   assert.equal(solo.raw.persistedIndex, 3);
 });
 
-test('a write that ends between a conflict and the next Ready does not count for what was replaced', () => {
+test('a write that completes between a conflict and the next Ready does not count for replaced entries', () => {
   const core = new RawNode({
     id: 1,
     prng: createPrng(1),
@@ -175,7 +175,7 @@ test('a write that ends between a conflict and the next Ready does not count for
   assert.ok(core.persistedIndex <= 1, `persisted ${core.persistedIndex}`);
 });
 
-test('a write that a snapshot has overtaken does not count for the snapshot', () => {
+test('a write superseded by a snapshot does not count for the snapshot', () => {
   const solo = withSlowDisk(soloOf(1, three));
   solo.step(append(2, 1, 1, { entries: logOf([1, 1, 1, 1, 1, 1]) }));
   solo.step(installSnapshot(3, 1, 3, { index: 4, term: 2, stampMs: 0, confState: conf(three) }));
@@ -185,7 +185,7 @@ test('a write that a snapshot has overtaken does not count for the snapshot', ()
   assert.equal(solo.raw.persistedIndex, 4);
 });
 
-test('a Ready tells whether it must be synced', () => {
+test('a Ready reports whether it must be synced', () => {
   const solo = soloOf(1, three);
   const syncs: boolean[] = [];
   solo.node.onReady = ({ hardState, entries, mustSync }) => {
@@ -194,10 +194,10 @@ test('a Ready tells whether it must be synced', () => {
   solo.step(heartbeat(2, 1, 1));
   solo.step(append(2, 1, 1, { entries: logOf([1]) }));
   solo.step(heartbeat(2, 1, 1, { leaderCommit: 1 }));
-  assert.deepEqual(syncs, [true, true, false], 'a new commit index alone need not be');
+  assert.deepEqual(syncs, [true, true, false], 'a new commit index alone needs no sync');
 });
 
-test('§5.1 what was acknowledged is there after a restart', () => {
+test('§5.1 acknowledged entries survive a restart', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   for (const text of ['a', 'b']) cluster.propose(1, text);
@@ -208,7 +208,7 @@ test('§5.1 what was acknowledged is there after a restart', () => {
   for (const id of three) assert.deepEqual(cluster.node(id).logTexts, ['a', 'b']);
 });
 
-test('a restart begins to apply behind the stored state', () => {
+test('after a restart, applying resumes from the stored state', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   for (const text of ['a', 'b']) cluster.propose(1, text);
@@ -223,7 +223,7 @@ test('a restart begins to apply behind the stored state', () => {
   assert.deepEqual(cluster.node(1).appliedTexts, ['a', 'b', 'c', 'd', 'c', 'd']);
 });
 
-test('what a crash took from the disk is sent again', () => {
+test('entries lost from the disk in a crash are resent', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.tickAll(3);
@@ -239,7 +239,7 @@ test('what a crash took from the disk is sent again', () => {
   assert.deepEqual(cluster.node(2).logTexts, ['a', 'b', 'c']);
 });
 
-test('a member that has lost what it acknowledged commits nothing in its place, and knows how far it was', () => {
+test('a member that lost acknowledged entries does not advance its commit index, and reports the lost index', () => {
   const solo = soloOf(1, three);
   solo.step(append(2, 1, 1, { entries: logOf([1, 1]) }));
   solo.step(heartbeat(2, 1, 1, { leaderCommit: 5 }));
@@ -250,7 +250,7 @@ test('a member that has lost what it acknowledged commits nothing in its place, 
   assert.deepEqual([raw.commitIndex, raw.lostIndex], [5, 0]);
 });
 
-test('a leader whose disk stalls may hand over by stepping down', () => {
+test('a leader can step down voluntarily, and a new leader is elected', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.call(1, (raw) => raw.stepDown());

@@ -25,7 +25,7 @@ test('thesis §9.6 an election starts with a pre-vote, which changes neither ter
   );
 });
 
-test('thesis §9.6 the term rises only after a majority would vote', () => {
+test('thesis §9.6 the term increases only after a majority grants a pre-vote', () => {
   const solo = soloOf(1, [1, 2, 3, 4, 5]);
   solo.node.call((raw) => raw.campaign());
   solo.step(vote(2, 1, 1, preVote), vote(2, 1, 1, preVote));
@@ -35,7 +35,7 @@ test('thesis §9.6 the term rises only after a majority would vote', () => {
   assert.equal(solo.raw.term, 1);
 });
 
-test('thesis §9.6 a pre-vote binds nobody: several may get one, and term and vote stay', () => {
+test('thesis §9.6 a server can grant several pre-votes, without changing its term or vote', () => {
   const solo = soloOf(1, three, { terms: [1], term: 1 });
   const up = { preVote: true, lastLogIndex: 1, lastLogTerm: 1 };
   for (const id of [2, 3, 2]) {
@@ -47,7 +47,7 @@ test('thesis §9.6 a pre-vote binds nobody: several may get one, and term and vo
   assert.equal(solo.raw.votedFor, NO_MEMBER);
 });
 
-test('thesis §9.6 no pre-vote for a log that is behind', () => {
+test('thesis §9.6 a pre-vote is denied to a candidate whose log is behind', () => {
   const solo = soloOf(1, three, { terms: [1, 2], term: 2 });
   for (const [lastLogIndex, lastLogTerm, granted] of [
     [9, 1, false],
@@ -63,7 +63,7 @@ test('thesis §9.6 no pre-vote for a log that is behind', () => {
   }
 });
 
-test('thesis §9.6 no pre-vote within an election timeout of hearing from a leader', () => {
+test('thesis §9.6 a pre-vote is denied within an election timeout of hearing from a leader', () => {
   const solo = soloOf(1, three);
   solo.step(heartbeat(2, 1, 1));
   const ask = () => ofType(solo.step(requestVote(3, 1, 2, preVote)), 'RequestVoteResponse');
@@ -74,7 +74,7 @@ test('thesis §9.6 no pre-vote within an election timeout of hearing from a lead
   assert.ok(ask().some(({ granted }) => granted));
 });
 
-test('thesis §9.6 a leader gives no pre-vote', () => {
+test('thesis §9.6 a leader grants no pre-vote', () => {
   const solo = soloOf(1, three);
   lead(solo);
   const up = { preVote: true, lastLogIndex: 9, lastLogTerm: 9 };
@@ -85,7 +85,7 @@ test('thesis §9.6 a leader gives no pre-vote', () => {
   assert.equal(solo.raw.term, 1);
 });
 
-test('thesis §9.6 a server that was cut off comes back without raising the term', () => {
+test('thesis §9.6 an isolated server rejoins without raising the term', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.isolate(3);
@@ -100,7 +100,7 @@ test('thesis §9.6 a server that was cut off comes back without raising the term
   assert.deepEqual(cluster.node(3).appliedTexts, ['x']);
 });
 
-test('thesis §4.2.3 a follower with a leader ignores votes of a larger term, and does not take the term', () => {
+test('thesis §4.2.3 a follower with a leader ignores vote requests with a higher term', () => {
   const solo = soloOf(1, three);
   solo.step(append(2, 1, 1));
   const up = { lastLogIndex: 9, lastLogTerm: 5 };
@@ -110,7 +110,7 @@ test('thesis §4.2.3 a follower with a leader ignores votes of a larger term, an
   assert.equal(solo.raw.leaderId, 2);
 });
 
-test('thesis §4.2.3 a leader with a quorum ignores votes of a larger term', () => {
+test('thesis §4.2.3 a leader with a quorum ignores vote requests with a higher term', () => {
   const solo = soloOf(1, three);
   lead(solo);
   solo.step(appended(2, 1, 1, 1));
@@ -119,14 +119,14 @@ test('thesis §4.2.3 a leader with a quorum ignores votes of a larger term', () 
   assert.equal(solo.raw.term, 1);
 });
 
-test('thesis §4.2.3 once the leader is silent for an election timeout, votes are given again', () => {
+test('thesis §4.2.3 votes are granted again once the leader has been silent for an election timeout', () => {
   const solo = soloOf(1, three);
   solo.step(heartbeat(2, 1, 1));
   solo.tickUntil((raw) => raw.role !== 'follower');
   assert.deepEqual(solo.step(requestVote(3, 1, 6)), [vote(1, 3, 6)]);
 });
 
-test('thesis §4.2.3 a removed server that hears nobody does not disturb the others', () => {
+test('thesis §4.2.3 a server that is unaware of its removal does not disrupt the cluster', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.isolate(3);
@@ -134,14 +134,14 @@ test('thesis §4.2.3 a removed server that hears nobody does not disturb the oth
   cluster.settle();
   cluster.heal();
   cluster.drop();
-  // Server 3 does not know that it was removed: nobody sends to it any more.
+  // Server 3 does not know that it was removed, because the leader no longer sends to it.
   cluster.tickAll(10 * electionTicks);
   assert.equal(cluster.raw(1).role, 'leader');
   assert.equal(cluster.raw(1).term, 1);
   assert.equal(cluster.raw(2).term, 1);
 });
 
-test('thesis §6.2 a leader that hears no quorum for an election timeout steps down', () => {
+test('thesis §6.2 a leader that does not hear from a quorum for an election timeout steps down', () => {
   const solo = soloOf(1, [1, 2, 3, 4, 5]);
   lead(solo);
   for (let i = 0; i < 4; i++) {
@@ -157,28 +157,28 @@ test('thesis §6.2 a leader that hears no quorum for an election timeout steps d
   assert.equal(solo.raw.term, 1);
 });
 
-test('thesis §6.2 a single voter needs to hear nobody', () => {
+test('thesis §6.2 a single voter stays leader without hearing from any peer', () => {
   const solo = soloOf(1, [1]);
   lead(solo);
   solo.tick(10 * electionTicks);
   assert.equal(solo.raw.role, 'leader');
 });
 
-test('a leader whose lost connection is known is replaced at once, and votes are not split over it', () => {
+test('a leader known to be disconnected is replaced at once, without a split vote', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const cluster = new Cluster({ voters: [1, 2, 3, 4, 5], seed });
     cluster.elect(2);
     cluster.crash(2);
     const others = [1, 3, 4, 5];
     for (const id of others) cluster.call(id, (raw) => raw.forgetLeader());
-    // They tick together: whoever asks for votes in the same tick asks before it hears of the others.
+    // Tick all servers before delivering, so that candidates in the same tick do not hear from each other first.
     for (const id of others) cluster.call(id, (raw) => raw.tick());
     cluster.settle();
     assert.equal(cluster.leader()?.id, 1, `seed ${seed}`);
   }
 });
 
-test('a server that forgot its leader in error does not depose it while the others hear it', () => {
+test('a server that wrongly forgets its leader cannot depose it while the others still hear from it', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.call(2, (raw) => raw.forgetLeader());
@@ -188,9 +188,9 @@ test('a server that forgot its leader in error does not depose it while the othe
   assert.equal(cluster.raw(2).leaderId, 1);
 });
 
-test('the longest log on a low term is elected although others sit on a higher one', () => {
-  // Server 1 holds a committed entry; servers 2 and 3 went through elections that nobody won, or that
-  // only raised their terms. Pre-vote and the quorum check must not keep them apart for ever.
+test('the server with the longest log is elected even if others have higher terms', () => {
+  // Server 1 has a committed entry. Servers 2 and 3 raised their terms in failed elections. Pre-vote and the
+  // quorum check must not block an election forever.
   const cluster = new Cluster({
     voters: three,
     logs: {
@@ -204,7 +204,7 @@ test('the longest log on a low term is elected although others sit on a higher o
   assert.equal(cluster.leader()?.id, 1);
 });
 
-test('a leader is found in bounded time when each of five servers sits on its own term', () => {
+test('a leader is elected in bounded time when five servers all have different terms', () => {
   for (let seed = 1; seed <= 30; seed++) {
     const cluster = new Cluster({
       voters: [1, 2, 3, 4, 5],
@@ -224,7 +224,7 @@ test('a leader is found in bounded time when each of five servers sits on its ow
   }
 });
 
-test('a candidate with a larger term that was cut off in mid-election comes back', () => {
+test('a candidate that was isolated during an election rejoins the cluster', () => {
   const cluster = new Cluster({ voters: three });
   // Servers 2 and 3 have pre-voted for 1, then 1 is cut off as candidate of term 1.
   cluster.call(1, (raw) => raw.campaign());
@@ -242,8 +242,8 @@ test('a candidate with a larger term that was cut off in mid-election comes back
   assert.deepEqual(cluster.node(1).appliedTexts, ['x']);
 });
 
-test('a follower on a larger term than its leader is taken in again', () => {
-  // It took the term from a candidate that is gone, and the leader of the old term goes on.
+test('a follower with a higher term than the leader rejoins the cluster', () => {
+  // Server 3 adopted its term from a candidate that has since failed, while the leader continues in a lower term.
   const cluster = new Cluster({ voters: three, logs: { 3: { terms: [], term: 7 } } });
   cluster.isolate(3);
   cluster.elect(1);
@@ -254,7 +254,7 @@ test('a follower on a larger term than its leader is taken in again', () => {
   assert.deepEqual(cluster.node(3).appliedTexts, ['x']);
 });
 
-test('a leader counts as heard for an election timeout, and one that leads hears itself', () => {
+test('hearsLeader stays true for an election timeout after a heartbeat, and is always true on a leader', () => {
   const solo = soloOf(1, three, { terms: [1], term: 1 });
   assert.equal(solo.raw.hearsLeader, false);
   solo.step(heartbeat(2, 1, 1));
@@ -262,7 +262,7 @@ test('a leader counts as heard for an election timeout, and one that leads hears
   solo.tick(electionTicks - 1);
   assert.equal(solo.raw.hearsLeader, true);
   solo.tick(1);
-  if (solo.raw.role === 'follower') assert.equal(solo.raw.leaderId, 2, 'it still follows it');
+  if (solo.raw.role === 'follower') assert.equal(solo.raw.leaderId, 2, 'the follower keeps its leader id');
   assert.equal(solo.raw.hearsLeader, false);
   solo.step(heartbeat(2, 1, 1));
   assert.equal(solo.raw.hearsLeader, true);

@@ -4,13 +4,13 @@ import { runChaos } from './chaos-actions.ts';
 import { messageOf } from '../../base/errors.ts';
 
 /**
- * Clusters under random faults, with all invariants after every step. KVRAFT_SEEDS says how many seeds are run,
- * KVRAFT_SEED which one comes first.
+ * Runs clusters under random faults and checks all invariants after every step. KVRAFT_SEEDS sets the number
+ * of seeds, and KVRAFT_SEED the first one.
  */
 const seeds = Number(process.env['KVRAFT_SEEDS'] ?? 150);
 const firstSeed = Number(process.env['KVRAFT_SEED'] ?? 1);
 
-/** Runs a seed; what it throws names the seed. */
+/** Runs a seed, and adds the seed to any error. */
 function run(seed: number): ReturnType<typeof runChaos> {
   try {
     return runChaos(seed);
@@ -19,7 +19,7 @@ function run(seed: number): ReturnType<typeof runChaos> {
   }
 }
 
-test(`${seeds} clusters keep Raft's promises under random faults, and recover from them`, () => {
+test(`${seeds} clusters keep Raft's safety properties under random faults, and recover`, () => {
   const counts = new Map<string, number>();
   let committed = 0;
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
@@ -28,7 +28,7 @@ test(`${seeds} clusters keep Raft's promises under random faults, and recover fr
     for (const [what, count] of report.counts) counts.set(what, (counts.get(what) ?? 0) + count);
   }
   assert.ok(committed > 20 * seeds, `only ${committed} entries were committed`);
-  // A run proves nothing about what did not happen in it.
+  // Require every kind of event, because the runs prove nothing about events that never occurred.
   for (const what of [
     'became leader',
     'crashes',

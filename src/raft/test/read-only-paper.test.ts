@@ -19,7 +19,7 @@ function leaderOf(voters: readonly number[] = three): Solo {
   return solo;
 }
 
-/** Asks the leader for a read and returns the round that is to confirm it. */
+/** Starts a read on the leader, and returns the heartbeat round that will confirm it. */
 function ask(solo: Solo, context: number): number | undefined {
   solo.node.call((raw) => raw.readIndex(context));
   return ofType(solo.take(), 'Heartbeat')[0]?.readRound;
@@ -49,10 +49,10 @@ test('thesis §6.4 answers to older heartbeats confirm nothing', () => {
   assert.deepEqual(confirmed(solo), [7, 8]);
 });
 
-test('thesis §6.4 one round serves all reads that wait when it starts; later ones share the next', () => {
+test('thesis §6.4 one round confirms all reads pending at its start, and later reads share the next', () => {
   const solo = leaderOf();
   const first = ask(solo, 1) ?? 0;
-  assert.equal(ask(solo, 2), undefined, 'no second round while one is under way');
+  assert.equal(ask(solo, 2), undefined, 'no second round while one is in flight');
   assert.equal(ask(solo, 3), undefined);
   const sent = solo.step(heartbeatResponse(2, 1, 1, first));
   assert.deepEqual(confirmed(solo), [1]);
@@ -62,14 +62,14 @@ test('thesis §6.4 one round serves all reads that wait when it starts; later on
   assert.deepEqual(confirmed(solo), [1, 2, 3]);
 });
 
-test('thesis §6.4 a round that was lost is sent again with the next heartbeats', () => {
+test('thesis §6.4 a lost round is resent with the next heartbeats', () => {
   const solo = leaderOf();
   const round = ask(solo, 1);
   const beats = ofType(solo.tick(heartbeatTicks), 'Heartbeat');
   assert.ok(beats.every(({ readRound }) => readRound === round));
 });
 
-test('those who confirmed the last round are asked first, and all others with the next heartbeat', () => {
+test('a read round goes first to the followers that confirmed the last one, then to all with the next heartbeat', () => {
   const solo = leaderOf([1, 2, 3, 4, 5]);
   let round = 0;
   const asked = (messages: readonly Message[]): number[] => {
@@ -111,11 +111,11 @@ test('thesis §6.4 a new leader answers no read before it has committed an entry
   assert.deepEqual(
     solo.node.reads,
     [{ context: 7, index: 3, stampMs: 0 }],
-    'then all that was committed before',
+    'the read index covers all earlier commits',
   );
 });
 
-test('thesis §6.4 the index of a read is the commit index when it was asked, or later', () => {
+test('thesis §6.4 a read index is at least the commit index at the time of the request', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   const index = cluster.propose(1, 'x');
@@ -135,7 +135,7 @@ test('a read may ask for an index above the commit index', () => {
   assert.equal(solo.node.reads[0]?.index, 2);
 });
 
-test('a read tells the log time that the leader gave it', () => {
+test('a confirmed read carries the log time that the leader assigned', () => {
   const solo = leaderOf();
   solo.node.call((raw) => raw.readIndex(7, { stampMs: 99 }));
   const round = ofType(solo.take(), 'Heartbeat')[0]?.readRound ?? 0;
@@ -143,13 +143,13 @@ test('a read tells the log time that the leader gave it', () => {
   assert.equal(solo.node.reads[0]?.stampMs, 99);
 });
 
-test('thesis §6.4 a single voter confirms at once', () => {
+test('thesis §6.4 a single voter confirms a read at once', () => {
   const solo = leaderOf([1]);
   solo.node.call((raw) => raw.readIndex(7));
   assert.deepEqual(confirmed(solo), [7]);
 });
 
-test('thesis §6.4 a follower asks the leader, and reads at the index that it gets', () => {
+test('thesis §6.4 a follower gets its read index from the leader', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   const index = cluster.propose(1, 'x');
@@ -164,7 +164,7 @@ test('thesis §6.4 a follower asks the leader, and reads at the index that it ge
   assert.equal(cluster.node(2).reads[0]?.index, index);
 });
 
-test('a follower that asks vouches for its leader: where the two are a quorum, nobody else is asked', () => {
+test('a read request from a follower counts as its confirmation, so no round is needed if the two form a quorum', () => {
   for (const [voters, rounds] of [
     [three, 0],
     [[1, 2, 3, 4], 1],
@@ -176,7 +176,7 @@ test('a follower that asks vouches for its leader: where the two are a quorum, n
   }
 });
 
-test('thesis §4.3 in a joint configuration it has to be one of both majorities', () => {
+test('thesis §4.3 in a joint configuration, the leader and the requesting follower must form both majorities', () => {
   const solo = leaderOf();
   solo.node.call((raw) => raw.proposeConfChange(change('+4', '+5', '-2', '-3'), 0));
   solo.take();
@@ -184,7 +184,7 @@ test('thesis §4.3 in a joint configuration it has to be one of both majorities'
   assert.deepEqual(ofType(sent, 'ReadIndexResponse'), []);
 });
 
-test('before the leader knows what is committed, its follower waits', () => {
+test('a follower read waits until the leader has committed an entry of its term', () => {
   const solo = soloOf(1, three);
   lead(solo);
   const sent = solo.step({ type: 'ReadIndex', from: 2, to: 1, term: 1, context: 7 });
@@ -199,14 +199,14 @@ test('a read on a server that knows no leader is refused', () => {
   );
 });
 
-test('a read that reaches a server which does not lead any more is not answered', () => {
+test('a read request that reaches a non-leader is not answered', () => {
   const solo = soloOf(1, three);
   solo.step(heartbeat(2, 1, 1));
   const sent = solo.step({ type: 'ReadIndex', from: 3, to: 1, term: 1, context: 7 });
   assert.deepEqual(ofType(sent, 'ReadIndexResponse'), []);
 });
 
-test('thesis §6.4 a leader that was overtaken confirms no read', () => {
+test('thesis §6.4 a deposed leader confirms no read', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.isolate(1);
@@ -216,10 +216,10 @@ test('thesis §6.4 a leader that was overtaken confirms no read', () => {
   const context = cluster.read(1);
   cluster.heal();
   cluster.tickAll(5 * electionTicks);
-  assert.ok(!cluster.isConfirmed(1, context), 'its reads are dropped with its role');
+  assert.ok(!cluster.isConfirmed(1, context), 'its reads are dropped when it steps down');
 });
 
-test('reads that wait are dropped when a leader loses its role, and not confirmed in a later one', () => {
+test('pending reads are dropped when a leader steps down, and are not confirmed in a later term', () => {
   const solo = leaderOf();
   const round = ask(solo, 7) ?? 0;
   solo.step(heartbeat(2, 1, 2));
@@ -229,7 +229,7 @@ test('reads that wait are dropped when a leader loses its role, and not confirme
   assert.deepEqual(confirmed(solo), []);
 });
 
-test('thesis §4.3 in a joint configuration both majorities confirm', () => {
+test('thesis §4.3 in a joint configuration, a read needs both majorities', () => {
   const solo = leaderOf();
   solo.node.call((raw) => raw.proposeConfChange(change('+4', '+5', '-2', '-3'), 0));
   solo.take();
@@ -250,7 +250,7 @@ test('a voter that is removed while a read waits does not confirm it', () => {
   assert.deepEqual(confirmed(solo), [7]);
 });
 
-test('the reads that may wait are bounded', () => {
+test('the number of pending reads is bounded', () => {
   const solo = leaderOf();
   let taken = 0;
   for (let context = 1; context <= 2_000_000; context++) {

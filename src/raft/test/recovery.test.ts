@@ -15,7 +15,7 @@ import { testTuning } from './node.ts';
 import { lead, ofType, Solo, soloOf } from './solo.ts';
 import { NO_MEMBER, type AppendEntries, type MemberId } from '../types.ts';
 
-/** How a leader gets on when an answer is lost or a configuration changes under way. */
+/** Tests how a leader recovers when a response is lost or the configuration changes mid-operation. */
 
 const { heartbeatTicks } = testTuning;
 const three = [1, 2, 3];
@@ -24,7 +24,7 @@ const progressOf = (solo: Solo, id: MemberId) => solo.raw.progress().find(({ mem
 const appendsTo = (solo: Solo, id: MemberId): AppendEntries[] =>
   ofType(solo.take(), 'AppendEntries').filter(({ to }) => to === id);
 
-/** A leader of term 2 whose log is cut at 5 and ends at 7; 3 needs what was cut, and is sent a snapshot of 6. */
+/** A leader of term 2 whose log is compacted to 5 and ends at 7. It is sending server 3 a snapshot at index 6. */
 function sendingSnapshot(): Solo {
   const solo = soloOf(1, three, { terms: [1, 1, 1, 1, 1, 1], term: 1 });
   lead(solo);
@@ -38,10 +38,10 @@ function sendingSnapshot(): Solo {
   return solo;
 }
 
-test('§7 a follower whose acknowledgement of a snapshot was lost is asked whether it has it', () => {
+test('§7 a follower is probed if its snapshot acknowledgement was lost', () => {
   const solo = sendingSnapshot();
   solo.step(rejected(3, 1, 2, 6, 0, 0));
-  assert.equal(progressOf(solo, 3)?.state, 'snapshot', 'it has not arrived yet');
+  assert.equal(progressOf(solo, 3)?.state, 'snapshot', 'the snapshot has not arrived yet');
   solo.tick(heartbeatTicks);
   solo.node.call((raw) => raw.step(heartbeatResponse(3, 1, 2)));
   const [asked] = appendsTo(solo, 3);
@@ -54,14 +54,14 @@ test('§7 a follower whose acknowledgement of a snapshot was lost is asked wheth
   assert.equal(progressOf(solo, 3)?.state, 'replicate');
 });
 
-test('§7 a follower that got a snapshot behind which the log was cut meanwhile gets another', () => {
+test('§7 a follower gets a second snapshot if the log was compacted past the first', () => {
   const solo = sendingSnapshot();
   solo.node.compact(7);
   solo.step(appended(3, 1, 2, 6));
   assert.deepEqual(solo.node.snapshotsWanted, [3]);
 });
 
-test('§7 what a follower acknowledges while a snapshot is on its way does not end that', () => {
+test('§7 an acknowledgement of older entries does not end a snapshot transfer', () => {
   const solo = sendingSnapshot();
   solo.node.compact(7);
   solo.step(appended(3, 1, 2, 4));
@@ -69,7 +69,7 @@ test('§7 what a follower acknowledges while a snapshot is on its way does not e
   assert.deepEqual(solo.node.snapshotsWanted, []);
 });
 
-test('§7 a snapshot behind which the log was cut is not waited for', () => {
+test('§7 the leader stops waiting for a snapshot once the log is compacted past it', () => {
   const solo = sendingSnapshot();
   solo.node.compact(7);
   solo.tick(heartbeatTicks);
@@ -77,7 +77,7 @@ test('§7 a snapshot behind which the log was cut is not waited for', () => {
   assert.deepEqual(solo.node.snapshotsWanted, [3]);
 });
 
-test('§5.3 a follower that needs what was cut far ahead of its hint is not probed in between', () => {
+test('§5.3 a follower whose hint is below the compacted index gets a snapshot without further probes', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1, 1, 1, 1], term: 1 });
   lead(solo);
   solo.step(appended(2, 1, 2, 7));
@@ -87,7 +87,7 @@ test('§5.3 a follower that needs what was cut far ahead of its hint is not prob
   assert.deepEqual(solo.node.snapshotsWanted, [3]);
 });
 
-test('a follower that is idle until a proposal comes is not taken for one that lost it', () => {
+test('a follower that was idle before a proposal is not assumed to have lost it', () => {
   const solo = soloOf(1, three);
   lead(solo);
   for (const id of [2, 3]) solo.step(appended(id, 1, 1, 1));
@@ -98,10 +98,10 @@ test('a follower that is idle until a proposal comes is not taken for one that l
   assert.equal(progressOf(solo, 2)?.state, 'replicate');
   solo.tick(2 * heartbeatTicks);
   solo.node.call((raw) => raw.step(heartbeatResponse(2, 1, 1)));
-  assert.equal(appendsTo(solo, 2).length, 1, 'a whole interval brought no answer');
+  assert.equal(appendsTo(solo, 2).length, 1, 'resent after a whole interval without a response');
 });
 
-test('thesis §6.4 a read that waits for a voter which is removed is confirmed by those who are left', () => {
+test('thesis §6.4 a read that waits for a removed voter is confirmed by the remaining voters', () => {
   const solo = soloOf(1, [1, 2]);
   lead(solo);
   solo.step(appended(2, 1, 1, 1));
@@ -115,7 +115,7 @@ test('thesis §6.4 a read that waits for a voter which is removed is confirmed b
   );
 });
 
-test('a new leader that hears nobody steps down after one election timeout', () => {
+test('a new leader that hears from no follower steps down after one election timeout', () => {
   const solo = soloOf(1, three);
   lead(solo);
   solo.tick(testTuning.electionTicks - 1);
@@ -124,7 +124,7 @@ test('a new leader that hears nobody steps down after one election timeout', () 
   assert.equal(solo.raw.role, 'follower');
 });
 
-test('§5.2 who votes for another while it asks for pre-votes does not go on to a term of its own', () => {
+test('§5.2 a pre-candidate that votes for another server abandons its own campaign', () => {
   const solo = soloOf(1, three, { terms: [1], term: 1 });
   solo.node.call((raw) => raw.campaign());
   assert.equal(solo.raw.role, 'pre-candidate');
@@ -134,7 +134,7 @@ test('§5.2 who votes for another while it asks for pre-votes does not go on to 
   assert.equal(solo.raw.term, 1);
 });
 
-test('§5.2 a candidate that cannot win any more waits as a follower', () => {
+test('§5.2 a candidate that can no longer win becomes a follower', () => {
   for (const preVote of [true, false]) {
     const solo = soloOf(1, three);
     solo.node.call((raw) => raw.campaign());
@@ -147,7 +147,7 @@ test('§5.2 a candidate that cannot win any more waits as a follower', () => {
   }
 });
 
-test('a learner that hears its leader no more asks it no more', () => {
+test('a learner forgets a leader that has gone silent', () => {
   const solo = new Solo(1, initialOf([2, 3], { terms: [] }, [1]));
   solo.step(heartbeat(2, 1, 1));
   assert.equal(solo.raw.leaderId, 2);
@@ -155,7 +155,7 @@ test('a learner that hears its leader no more asks it no more', () => {
   assert.deepEqual([solo.raw.leaderId, solo.raw.role], [NO_MEMBER, 'follower']);
 });
 
-test('a commit that a heartbeat has told is not told again', () => {
+test('a commit index that was already sent is not sent again', () => {
   const solo = soloOf(1, three);
   lead(solo);
   solo.step(appended(2, 1, 1, 1));
@@ -171,7 +171,7 @@ test('a commit that a heartbeat has told is not told again', () => {
   assert.equal(appendsTo(solo, 2).length, 0);
 });
 
-test('§6 a leader that leaves tells each of the commit as far as it holds it, and orders no learner to take over', () => {
+test('§6 a departing leader sends each member the commit index up to its match, and never transfers to a learner', () => {
   const solo = new Solo(1, initialOf([1, 2, 3, 4], { terms: [] }, [5]));
   lead(solo);
   for (const id of [2, 3, 4]) solo.step(appended(id, 1, 1, 1));
@@ -197,7 +197,7 @@ test('§6 a leader that leaves tells each of the commit as far as it holds it, a
   assert.deepEqual(ofType(sent, 'TimeoutNow'), []);
 });
 
-test('bytes that a leader had under way do not count when it leads again', () => {
+test('uncommitted bytes from an earlier term do not count when a server leads again', () => {
   const solo = soloOf(1, three, { terms: [] });
   lead(solo);
   solo.node.call((raw) => raw.propose(bytes('12345'), 0));

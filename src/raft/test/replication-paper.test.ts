@@ -12,7 +12,7 @@ const three = [1, 2, 3];
 const propose = (solo: Solo, text: string): void =>
   void assert.equal(typeof solo.node.call((raw) => raw.propose(bytes(text), 0)), 'number');
 
-/** A leader of term 1 whose no-op has index 1 and is known by all. */
+/** A leader of term 1 whose no-op at index 1 is on all servers. */
 function leaderOf(voters: readonly number[] = three): Solo {
   const solo = soloOf(1, voters);
   lead(solo);
@@ -31,7 +31,7 @@ test('§8 a leader starts its term with a no-op', () => {
   assert.equal(noop?.type, 'normal');
 });
 
-test('§8 the no-op goes to all others at once', () => {
+test('§8 the no-op is sent to all followers at once', () => {
   const solo = soloOf(1, three);
   solo.node.call((raw) => raw.campaign());
   solo.step({ type: 'RequestVoteResponse', from: 2, to: 1, term: 1, preVote: true, granted: true });
@@ -64,7 +64,7 @@ test('§5.3 a leader appends a command to its log and sends it to all others in 
 });
 
 for (const size of [1, 2, 3, 4, 5]) {
-  test(`§5.3 of ${size} servers a majority commits an entry`, () => {
+  test(`§5.3 a majority commits an entry in a cluster of ${size}`, () => {
     const solo = leaderOf(Array.from({ length: size }, (_, i) => i + 1));
     propose(solo, 'x');
     for (let id = 2; id <= Math.floor(size / 2) + 1; id++) {
@@ -76,14 +76,14 @@ for (const size of [1, 2, 3, 4, 5]) {
   });
 }
 
-test('§5.3 acknowledgements of one follower count once', () => {
+test('§5.3 repeated acknowledgements from one follower count once', () => {
   const solo = leaderOf([1, 2, 3, 4, 5]);
   propose(solo, 'x');
   for (let i = 0; i < 3; i++) solo.step(appended(2, 1, 1, 2));
   assert.equal(solo.raw.commitIndex, 1);
 });
 
-test('§5.3 a stale acknowledgement does not lower what a follower is known to hold', () => {
+test('§5.3 a stale acknowledgement does not lower the match index', () => {
   const solo = leaderOf();
   for (const text of ['x', 'y']) propose(solo, text);
   solo.step(appended(2, 1, 1, 3), appended(2, 1, 1, 1), appended(2, 1, 1, 2));
@@ -91,7 +91,7 @@ test('§5.3 a stale acknowledgement does not lower what a follower is known to h
   assert.equal(solo.raw.progress().find(({ member }) => member === 2)?.matchIndex, 3);
 });
 
-test('§5.3 a commit of the leader commits all entries before, those of earlier leaders too', () => {
+test('§5.3 committing an entry commits all earlier entries, including those of earlier leaders', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 2], term: 2 });
   lead(solo);
   solo.step(appended(2, 1, 3, 4));
@@ -110,7 +110,7 @@ test('§5.3 followers learn a commit with the next append or heartbeat, and appl
   for (const id of [2, 3]) assert.deepEqual(cluster.node(id).appliedTexts, ['a', 'b', 'c']);
 });
 
-test('§5.3 a commit can be told to a follower at once', () => {
+test('§5.3 the leader can send a follower the commit index immediately', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   const index = cluster.propose(1, 'x');
@@ -120,10 +120,10 @@ test('§5.3 a commit can be told to a follower at once', () => {
   cluster.settle();
   assert.equal(cluster.raw(2).commitIndex, index);
   cluster.call(1, (raw) => raw.sendCommit(2));
-  assert.equal(cluster.inFlight.length, 0, 'and is told once');
+  assert.equal(cluster.inFlight.length, 0, 'the commit index is sent only once');
 });
 
-test('§5.3 a follower takes the smaller of leader commit and last new entry', () => {
+test('§5.3 a follower commits up to the lower of leaderCommit and its last new entry', () => {
   for (const [leaderCommit, entries, expected] of [
     [1, [], 1],
     [2, [], 1],
@@ -137,14 +137,14 @@ test('§5.3 a follower takes the smaller of leader commit and last new entry', (
   }
 });
 
-test('§5.3 a commit index never falls', () => {
+test('§5.3 the commit index never decreases', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1], term: 1 });
   solo.step(append(2, 1, 1, { prevLogIndex: 3, prevLogTerm: 1, leaderCommit: 3 }));
   solo.step(append(2, 1, 1, { prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1 }), heartbeat(2, 1, 1));
   assert.equal(solo.raw.commitIndex, 3);
 });
 
-test('§5.3 a heartbeat never tells a follower a commit index past what it is known to hold', () => {
+test('§5.3 the commit index in a heartbeat never exceeds the match index of the follower', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1], term: 1 });
   lead(solo);
   solo.step(appended(2, 1, 2, 4));
@@ -172,7 +172,7 @@ test('§5.3 a follower refuses entries whose predecessor it does not have', () =
   }
 });
 
-test('§5.3 an entry that conflicts is replaced, with all that follow', () => {
+test('§5.3 a conflicting entry and all that follow it are replaced', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 2, 2], term: 2 });
   const sent = solo.step(append(2, 1, 3, { prevLogIndex: 2, prevLogTerm: 1, entries: [entry(3, 3)] }));
   assert.deepEqual(solo.raw.entries(1, 4), [entry(1, 1), entry(2, 1), entry(3, 3)]);
@@ -180,7 +180,7 @@ test('§5.3 an entry that conflicts is replaced, with all that follow', () => {
   assert.deepEqual(sent, [appended(1, 2, 3, 3)]);
 });
 
-test('§5.3 entries that match are kept, also when a message holds fewer: it may be late', () => {
+test('§5.3 a late, shorter append does not truncate matching entries', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1, 1], term: 1 });
   const late = append(2, 1, 1, { prevLogIndex: 1, prevLogTerm: 1, entries: [entry(2, 1)] });
   assert.deepEqual(solo.step(late), [appended(1, 2, 1, 2)], 'acknowledged up to its own last entry');
@@ -188,13 +188,13 @@ test('§5.3 entries that match are kept, also when a message holds fewer: it may
   assert.equal(solo.raw.lastIndex, 4);
 });
 
-test('§5.3 a message that partly overlaps adds only what is new', () => {
+test('§5.3 a partly overlapping append adds only the new entries', () => {
   const solo = soloOf(1, three, { terms: [1, 1], term: 1 });
   solo.step(append(2, 1, 1, { prevLogIndex: 1, prevLogTerm: 1, entries: [entry(2, 1), entry(3, 1)] }));
   assert.deepEqual(solo.raw.entries(1, 4), logOf([1, 1, 1]));
 });
 
-test('§5.5 messages that arrive twice or in another order do no harm', () => {
+test('§5.5 duplicated and reordered messages do no harm', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   for (const text of ['a', 'b', 'c', 'd']) cluster.propose(1, text);
@@ -206,7 +206,7 @@ test('§5.5 messages that arrive twice or in another order do no harm', () => {
   assert.deepEqual(cluster.node(2).appliedTexts, ['a', 'b', 'c', 'd']);
 });
 
-test('§5.5 a leader sends again to a follower that crashed, until it has everything', () => {
+test('§5.5 a leader retries a crashed follower until it has caught up', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.crash(3);
@@ -217,14 +217,14 @@ test('§5.5 a leader sends again to a follower that crashed, until it has everyt
   assert.equal(cluster.node(3).appliedTexts.length, 50);
 });
 
-// Figure 7: the logs that may stand beside a leader's when it comes to power.
+// Figure 7: the logs that followers may have when a leader is elected.
 const figure7: Record<string, readonly number[]> = {
-  'a: misses an entry': [1, 1, 1, 4, 4, 5, 5, 6, 6],
-  'b: misses many': [1, 1, 1, 4],
-  'c: one uncommitted more': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6],
-  'd: two uncommitted of a later term': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7],
-  'e: misses and has uncommitted': [1, 1, 1, 4, 4, 4, 4],
-  'f: misses and has uncommitted of several terms': [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
+  'a: a follower that lacks one entry converges': [1, 1, 1, 4, 4, 5, 5, 6, 6],
+  'b: a follower that lacks many entries converges': [1, 1, 1, 4],
+  'c: a follower with an extra uncommitted entry converges': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6],
+  'd: a follower with two uncommitted entries of a later term converges': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7],
+  'e: a follower with missing and uncommitted entries converges': [1, 1, 1, 4, 4, 4, 4],
+  'f: a follower with missing entries and uncommitted ones of several terms converges': [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
 };
 for (const [name, terms] of Object.entries(figure7)) {
   test(`§5.3 figure 7 ${name}`, () => {
@@ -234,7 +234,7 @@ for (const [name, terms] of Object.entries(figure7)) {
       logs: {
         1: { terms: leaderTerms, term: 7 },
         2: { terms, term: 7 },
-        // The third gives its vote, whatever the second does.
+        // Server 3 always grants its vote, so the election does not depend on server 2.
         3: { terms: [], term: 7 },
       },
     });
@@ -247,7 +247,7 @@ for (const [name, terms] of Object.entries(figure7)) {
   });
 }
 
-test('a proposal to any but the leader is refused', () => {
+test('a non-leader rejects proposals', () => {
   const solo = soloOf(1, three);
   assert.equal(
     solo.node.call((raw) => raw.propose(bytes('x'), 0)),
@@ -261,7 +261,7 @@ test('a proposal to any but the leader is refused', () => {
   assert.equal(solo.raw.lastIndex, 0);
 });
 
-test('stamps never fall, whatever a caller gives', () => {
+test('timestamps never decrease, regardless of what the caller passes', () => {
   const solo = leaderOf();
   for (const stampMs of [50, 20, 70]) solo.node.call((raw) => raw.propose(bytes('x'), stampMs));
   assert.deepEqual(

@@ -8,7 +8,9 @@ import { lead, ofType, soloOf, type Solo } from './solo.ts';
 const { electionTicks } = testTuning;
 const three = [1, 2, 3];
 
-/** Lets ticks pass, in which these members answer as followers do. Returns the heartbeats to member 2. */
+/**
+ * Advances by `ticks`, with the `answering` members responding as followers. Returns the heartbeats sent to member 2.
+ */
 function pass(solo: Solo, ticks: number, answering: readonly MemberId[]): Heartbeat[] {
   const heard: Heartbeat[] = [];
   for (let i = 0; i < ticks; i++) {
@@ -20,7 +22,7 @@ function pass(solo: Solo, ticks: number, answering: readonly MemberId[]): Heartb
   return heard;
 }
 
-function leaderAtRest(): Solo {
+function idleLeader(): Solo {
   const solo = soloOf(1, three, { terms: [] }, { restTicks: electionTicks / 2 });
   lead(solo);
   for (const id of [2, 3]) solo.step(appended(id, 1, 1, 1));
@@ -28,25 +30,25 @@ function leaderAtRest(): Solo {
   return solo;
 }
 
-test('a leader at rest sends two heartbeats in an election timeout, and wants an answer to one of them', () => {
-  const solo = leaderAtRest();
+test('an idle leader sends two heartbeats per election timeout, and requests a response to one of them', () => {
+  const solo = idleLeader();
   const heartbeats = pass(solo, 10 * electionTicks, [2, 3]);
   assert.equal(heartbeats.length, 20);
   assert.equal(heartbeats.filter(({ isSilent }) => isSilent).length, 10);
   assert.equal(solo.raw.role, 'leader');
 });
 
-test('who does not answer is asked again and again, and a leader whom nobody answers gives up (thesis §6.2)', () => {
-  const alone = leaderAtRest();
+test('an unresponsive follower gets more heartbeats, and a leader without responses steps down (thesis §6.2)', () => {
+  const alone = idleLeader();
   const heartbeats = pass(alone, 10 * electionTicks, [3]);
   assert.equal(alone.raw.role, 'leader');
   assert.ok(heartbeats.length > 30, `${heartbeats.length}`);
-  const given = leaderAtRest();
+  const given = idleLeader();
   pass(given, 2 * electionTicks, []);
   assert.equal(given.raw.role, 'follower');
 });
 
-test('a follower does not answer a silent heartbeat, and knows by it that the leader lives', () => {
+test('a silent heartbeat resets the election timer of a follower, but gets no response', () => {
   const solo = soloOf(2, three);
   for (let i = 0; i < 5; i++) {
     assert.deepEqual(solo.step({ ...heartbeat(1, 2, 1), isSilent: true }), []);

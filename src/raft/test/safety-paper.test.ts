@@ -7,7 +7,7 @@ import { lead, ofType, soloOf } from './solo.ts';
 const three = [1, 2, 3];
 const five = [1, 2, 3, 4, 5];
 
-test('§5.4.1 a vote goes only to a log that is at least as up-to-date', () => {
+test('§5.4.1 a vote is granted only to a candidate whose log is at least as up-to-date', () => {
   for (const [lastLogTerm, lastLogIndex, granted] of [
     [2, 3, true],
     [2, 4, true],
@@ -20,12 +20,12 @@ test('§5.4.1 a vote goes only to a log that is at least as up-to-date', () => {
     const sent = solo.step(requestVote(2, 1, 5, { lastLogIndex, lastLogTerm }));
     const [answer] = ofType(sent, 'RequestVoteResponse');
     assert.equal(answer?.granted, granted, `${lastLogIndex}/${lastLogTerm}`);
-    assert.equal(solo.raw.term, 5, 'the term is taken either way');
+    assert.equal(solo.raw.term, 5, 'the term is adopted either way');
     assert.equal(solo.raw.votedFor, granted ? 2 : -1);
   }
 });
 
-test('§5.4.1 a refused candidate does not use the vote up', () => {
+test('§5.4.1 rejecting a candidate does not use up the vote', () => {
   const solo = soloOf(1, three, { terms: [1, 2], term: 2 });
   solo.step(requestVote(2, 1, 5, { lastLogIndex: 1, lastLogTerm: 1 }));
   const [answer] = ofType(
@@ -35,7 +35,7 @@ test('§5.4.1 a refused candidate does not use the vote up', () => {
   assert.equal(answer?.granted, true);
 });
 
-test('§5.4.1 a server that misses committed entries is not elected', () => {
+test('§5.4.1 a server that lacks committed entries is not elected', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.isolate(3);
@@ -67,7 +67,8 @@ test('§5.4.2 a leader commits only entries of its own term by counting', () => 
 });
 
 test('§5.4.2 figure 8: an entry of an old term may be lost although a majority holds it', () => {
-  // (a), (b) Server 1 led term 2 and brought its entry to 2; server 5 led term 3 and has another in its place.
+  // (a), (b) Server 1 led term 2 and replicated its entry to server 2. Server 5 led term 3 and has a
+  // different entry at that index.
   const cluster = new Cluster({
     voters: five,
     logs: {
@@ -79,7 +80,7 @@ test('§5.4.2 figure 8: an entry of an old term may be lost although a majority 
     },
     tuning: { appendEntriesMax: 1 },
   });
-  // (c) Server 1 leads term 4, and its old entry, alone, comes to 3.
+  // (c) Server 1 leads term 4 and replicates only its old entry to server 3.
   cluster.isolate(5);
   cluster.call(1, (raw) => raw.campaign());
   cluster.settle(({ type }) => type === 'RequestVote' || type === 'RequestVoteResponse');
@@ -90,7 +91,7 @@ test('§5.4.2 figure 8: an entry of an old term may be lost although a majority 
       message.type !== 'AppendEntries' || message.entries[0]?.term !== 4 || message.prevLogIndex === 2,
   );
   cluster.drop();
-  // What server 2 holds, it may acknowledge.
+  // Server 2 acknowledges the entry that it already has.
   cluster.deliver(appended(2, 1, 4, 2));
   cluster.drop();
   assert.deepEqual(
@@ -136,7 +137,7 @@ test('§5.4.2 figure 8 (e): once an entry of its own term is on a majority, the 
   assert.equal(cluster.raw(5).termAt(2), 2);
 });
 
-test('§5.4.3 all servers apply the same entries in the same order over changes of the leader', () => {
+test('§5.4.3 all servers apply the same entries in the same order across leader changes', () => {
   const cluster = new Cluster({ voters: five });
   for (const leader of [1, 2, 3, 4, 5]) {
     cluster.tickUntil('agreement', () => cluster.leader() === null || cluster.isConverged());
@@ -155,7 +156,7 @@ test('§5.4.3 all servers apply the same entries in the same order over changes 
   for (const id of five) assert.deepEqual(cluster.node(id).appliedTexts, expected);
 });
 
-test('§5.4.3 entries that a cut-off leader took are lost without having been applied', () => {
+test('§5.4.3 entries accepted by a leader in a minority are discarded and never applied', () => {
   const cluster = new Cluster({ voters: five });
   cluster.elect(1);
   cluster.propose(1, 'kept');
@@ -171,7 +172,7 @@ test('§5.4.3 entries that a cut-off leader took are lost without having been ap
   for (const id of five) assert.deepEqual(cluster.node(id).appliedTexts, ['kept', 'taken']);
 });
 
-test('a minority commits nothing, and a leader cut off with it confirms no read', () => {
+test('a leader in a minority commits nothing and confirms no read', () => {
   const cluster = new Cluster({ voters: five });
   cluster.elect(1);
   const committed = cluster.raw(1).commitIndex;
@@ -187,7 +188,7 @@ test('a minority commits nothing, and a leader cut off with it confirms no read'
   assert.equal(cluster.isConfirmed(1, context), false);
 });
 
-test('a member that is asked for a nonexistent term does not answer for its log', () => {
+test('termAt returns undefined for an index beyond the log', () => {
   const solo = soloOf(1, three, { terms: [1, 1], term: 1 });
   assert.equal(solo.raw.termAt(0), 0);
   assert.equal(solo.raw.termAt(2), 1);

@@ -17,7 +17,7 @@ const snapshotAt = (index: number, term: number, voters: readonly number[] = thr
   confState: conf(voters),
 });
 
-/** A leader with a log of 20 entries, cut at 10; server 3 is down since before. */
+/** A cluster with 20 proposals and logs compacted to index 10. Server 3 crashed before the proposals. */
 function clusterWithLaggard(): Cluster {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
@@ -31,7 +31,7 @@ function clusterWithLaggard(): Cluster {
   return cluster;
 }
 
-test('§7 a log is cut behind what was applied, and answers for what it still has', () => {
+test('§7 a compacted log still serves its remaining entries', () => {
   const cluster = clusterWithLaggard();
   const raw = cluster.raw(1);
   assert.equal(raw.firstIndex, 11);
@@ -40,7 +40,7 @@ test('§7 a log is cut behind what was applied, and answers for what it still ha
   assert.equal(raw.entries(11, raw.lastIndex + 1).length, raw.lastIndex - 10);
 });
 
-test('§7 a follower whose next entry was cut off gets a snapshot, then the rest of the log', () => {
+test('§7 a follower whose next entry was compacted gets a snapshot, then the rest of the log', () => {
   const cluster = clusterWithLaggard();
   cluster.restart(3);
   cluster.tickUntil('agreement', () => cluster.isConverged());
@@ -48,7 +48,7 @@ test('§7 a follower whose next entry was cut off gets a snapshot, then the rest
   assert.ok(cluster.raw(3).firstIndex > 11);
 });
 
-test('§7 a snapshot is wanted once, while it is on its way', () => {
+test('§7 no second snapshot is requested while one is in flight', () => {
   const cluster = clusterWithLaggard();
   cluster.autoSnapshot = false;
   cluster.restart(3);
@@ -62,7 +62,7 @@ test('§7 a snapshot is wanted once, while it is on its way', () => {
   assert.equal(leader.raw.progress().find(({ member }) => member === 3)?.state, 'snapshot');
 });
 
-test('§7 a snapshot that failed is wanted again', () => {
+test('§7 a failed snapshot is requested again', () => {
   const cluster = clusterWithLaggard();
   cluster.autoSnapshot = false;
   cluster.restart(3);
@@ -77,14 +77,14 @@ test('§7 a snapshot that failed is wanted again', () => {
   cluster.tickUntil('agreement', () => cluster.isConverged());
 });
 
-test('§7 a snapshot whose acknowledgement was lost is not waited for any longer', () => {
+test('§7 replication resumes even if the snapshot acknowledgement is lost', () => {
   const cluster = clusterWithLaggard();
   cluster.restart(3);
   cluster.tickAll(heartbeatTicks - 1);
   cluster.onSend = (message) =>
     message.type === 'AppendEntriesResponse' && message.success && message.from === 3;
   cluster.tickAll(2 * heartbeatTicks);
-  assert.ok(cluster.raw(3).firstIndex > 11, 'it is installed');
+  assert.ok(cluster.raw(3).firstIndex > 11, 'the snapshot is installed');
   assert.equal(
     cluster
       .raw(1)
@@ -99,7 +99,7 @@ test('§7 a snapshot whose acknowledgement was lost is not waited for any longer
   assert.deepEqual(cluster.node(3).appliedTexts, ['y']);
 });
 
-test('§7 entries that were proposed while the snapshot was sent come after it', () => {
+test('§7 entries proposed during a snapshot transfer are replicated after it', () => {
   const cluster = clusterWithLaggard();
   cluster.autoSnapshot = false;
   cluster.restart(3);
@@ -128,13 +128,13 @@ test('§7 a snapshot replaces log, state and configuration, and is acknowledged 
   assert.equal(solo.raw.persistedIndex, 9);
 });
 
-test('§7 the stamps of a log that starts with a snapshot go on from there', () => {
+test('§7 timestamps continue from the timestamp of an installed snapshot', () => {
   const solo = soloOf(1, three);
   solo.step(installSnapshot(2, 1, 3, snapshotAt(9, 3)));
   assert.equal(solo.raw.lastStampMs, 5);
 });
 
-test('§7 a snapshot of what the log holds keeps the log, and moves the commit', () => {
+test('§7 a snapshot that the log already covers keeps the log and advances the commit index', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1, 1], term: 1 });
   const sent = solo.step(installSnapshot(2, 1, 1, snapshotAt(2, 1)));
   assert.equal(solo.raw.lastIndex, 4);
@@ -143,7 +143,7 @@ test('§7 a snapshot of what the log holds keeps the log, and moves the commit',
   assert.equal(ofType(sent, 'AppendEntriesResponse')[0]?.success, true);
 });
 
-test('§7 a snapshot behind the commit is answered and changes nothing', () => {
+test('§7 a snapshot below the commit index is acknowledged and changes nothing', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 1, 1], term: 1, commit: 3 });
   const [answer] = ofType(solo.step(installSnapshot(2, 1, 1, snapshotAt(2, 1))), 'AppendEntriesResponse');
   assert.equal(solo.raw.lastIndex, 4);
@@ -151,7 +151,7 @@ test('§7 a snapshot behind the commit is answered and changes nothing', () => {
   assert.equal(answer?.success, true);
 });
 
-test('§7 a late snapshot does not take a server back behind what it has installed since', () => {
+test('§7 a late snapshot does not roll back a newer one', () => {
   const solo = soloOf(1, three, { terms: [1], term: 1 });
   solo.step(installSnapshot(2, 1, 1, snapshotAt(9, 1)));
   const [answer] = ofType(solo.step(installSnapshot(2, 1, 1, snapshotAt(5, 1))), 'AppendEntriesResponse');
@@ -159,20 +159,20 @@ test('§7 a late snapshot does not take a server back behind what it has install
   assert.deepEqual([solo.raw.firstIndex, solo.raw.lastIndex, solo.raw.commitIndex], [10, 9, 9]);
 });
 
-test('§7 a snapshot from a deposed leader is not taken', () => {
+test('§7 a snapshot from a deposed leader is ignored', () => {
   const solo = soloOf(1, three, { terms: [1], term: 5 });
   solo.step(installSnapshot(2, 1, 4, snapshotAt(9, 3)));
   assert.equal(solo.raw.lastIndex, 1);
   assert.equal(solo.raw.commitIndex, 0);
 });
 
-test('§7 a snapshot of a term that its sender has not reached is not taken', () => {
+test('§7 a snapshot with a higher term than its sender is ignored', () => {
   const solo = soloOf(1, three, { terms: [1], term: 1 });
   solo.step(installSnapshot(2, 1, 2, snapshotAt(9, 3)));
   assert.deepEqual([solo.raw.firstIndex, solo.raw.lastIndex, solo.raw.commitIndex], [1, 1, 0]);
 });
 
-test('§7 a snapshot throws an unconfirmed tail away', () => {
+test('§7 a snapshot discards an uncommitted tail', () => {
   const solo = soloOf(1, three, { terms: [1, 1, 2, 2, 2, 2], term: 2 });
   solo.step(installSnapshot(2, 1, 4, snapshotAt(4, 3)));
   assert.deepEqual([solo.raw.firstIndex, solo.raw.lastIndex], [5, 4]);
@@ -181,7 +181,7 @@ test('§7 a snapshot throws an unconfirmed tail away', () => {
   assert.deepEqual(solo.node.appliedTexts, ['5.4']);
 });
 
-test('§7 appends that reach behind the cut are taken from there', () => {
+test('§7 an append that starts in the compacted part of the log is accepted', () => {
   const solo = soloOf(1, three, { terms: [], term: 1 });
   solo.step(installSnapshot(2, 1, 3, snapshotAt(4, 1)));
   const late = append(2, 1, 3, { prevLogIndex: 2, prevLogTerm: 1, entries: logOf([1, 1, 2], 2) });
@@ -192,12 +192,12 @@ test('§7 appends that reach behind the cut are taken from there', () => {
   assert.equal(solo.raw.lastIndex, 5);
 });
 
-test('§7 a follower that caught up in another way needs no snapshot', () => {
+test('§7 a follower that has caught up through the log no longer needs a snapshot', () => {
   const solo: Solo = soloOf(1, three, { terms: [1, 1, 1, 1, 1, 1], term: 1, commit: 6 });
   lead(solo);
   solo.node.storeState();
   solo.node.compact(4);
-  // The leader may ask once more at its cut before it knows that it must send a snapshot.
+  // The leader may probe once more at its compacted index before it requests a snapshot.
   solo.step(rejected(2, 1, 2, 6, 1, 1), rejected(2, 1, 2, 4, 1, 1));
   assert.deepEqual(solo.node.snapshotsWanted, [2]);
   solo.node.call((raw) => raw.snapshotStarted(2, 6));
@@ -205,7 +205,7 @@ test('§7 a follower that caught up in another way needs no snapshot', () => {
   assert.notEqual(solo.raw.progress().find(({ member }) => member === 2)?.state, 'snapshot');
 });
 
-test('§7 a restart from a cut log goes on where it was', () => {
+test('§7 a server restarts from a compacted log', () => {
   const cluster = clusterWithLaggard();
   const { lastIndex } = cluster.raw(1);
   cluster.crash(1);
@@ -218,7 +218,7 @@ test('§7 a restart from a cut log goes on where it was', () => {
   cluster.tickUntil('agreement', () => cluster.isConverged());
 });
 
-test('§7 stamps do not start over when a server restarts with a log that was cut behind its last entry', () => {
+test('§7 timestamps survive a restart with a fully compacted log', () => {
   const cluster = new Cluster({ voters: [1] });
   cluster.elect(1);
   const last = cluster.propose(1, 'x', 700);
@@ -241,7 +241,7 @@ test('§7 a crash before a snapshot is durable leaves the log as it was', () => 
   assert.deepEqual([solo.raw.firstIndex, solo.raw.lastIndex, solo.raw.commitIndex], [1, 2, 0]);
 });
 
-test('the bytes of the log fall when it is cut', () => {
+test('compaction reduces the byte size of the log', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   const empty = cluster.raw(1).logBytes;

@@ -10,12 +10,12 @@ import {
 import type { NodeSummary } from '../../verification/invariants/raft-node.ts';
 import type { RawNode } from '../raw-node.ts';
 import { TestNode, testTuning } from './node.ts';
-import type { AppliedState, World } from './node.ts';
+import type { AppliedState, Environment } from './node.ts';
 import { initialOf, vote } from './messages.ts';
 import type { LogSketch } from './messages.ts';
 import type { MemberId, Message } from '../types.ts';
 
-/** One core whose peers are played by the test: messages go in by `step` and come out of `take`. */
+/** One core whose peers are simulated by the test. `step` delivers messages, and `take` returns the sent ones. */
 export class Solo {
   readonly node: TestNode;
   #sent: Message[] = [];
@@ -30,10 +30,10 @@ export class Solo {
       hash: 0,
     };
     const disk = { hardState, baseIndex, baseTerm, entries: [...entries], confState, applied };
-    this.node = new TestNode(id, disk, createPrng(seed), { ...testTuning, ...tuning }, this.#world());
+    this.node = new TestNode(id, disk, createPrng(seed), { ...testTuning, ...tuning }, this.#environment());
   }
 
-  #world(): World {
+  #environment(): Environment {
     let before: NodeSummary | null = null;
     const observe = (raw: RawNode): void => {
       checkNode(raw);
@@ -62,7 +62,7 @@ export class Solo {
     return this.node.raw;
   }
 
-  /** Steps the messages and returns what the core sends because of them. */
+  /** Delivers the messages and returns the messages sent in response. */
   step(...messages: readonly Message[]): Message[] {
     for (const message of messages) this.node.receive(message);
     return this.take();
@@ -73,20 +73,20 @@ export class Solo {
     return this.take();
   }
 
-  /** Ticks until something holds, at most three election timeouts; returns what was sent. */
+  /** Ticks until the condition holds, for at most three maximal election timeouts. Returns the sent messages. */
   tickUntil(holds: (raw: RawNode) => boolean): Message[] {
     const sent: Message[] = [];
     for (let i = 0; i < 3 * testTuning.electionTicks * 2 && !holds(this.raw); i++) sent.push(...this.tick());
     return sent;
   }
 
-  /** What was sent since the last take. */
+  /** Returns the messages sent since the last call. */
   take(): Message[] {
     return this.#sent.splice(0);
   }
 }
 
-/** A core of a cluster of voters that stopped with a log. */
+/** Creates a core for a cluster of voters, restarted from the given log. */
 export const soloOf = (
   id: MemberId,
   voters: readonly MemberId[],
@@ -94,12 +94,12 @@ export const soloOf = (
   tuning: Partial<Tuning> = {},
 ): Solo => new Solo(id, initialOf(voters, sketch), tuning);
 
-/** Makes a core win the next term with the votes of all others; what it sent meanwhile is dropped. */
+/** Makes a core win the next election with all votes, and discards the messages that it sent. */
 export function lead(solo: Solo): void {
   const others = [...solo.raw.confState().voters].filter((member) => member !== solo.raw.id);
   solo.node.call((raw) => raw.campaign());
   for (const preVote of [true, false]) {
-    // A pre-vote is answered in the term that is asked for.
+    // A pre-vote response carries the requested term.
     const term = solo.raw.role === 'pre-candidate' ? solo.raw.term + 1 : solo.raw.term;
     for (const member of others) {
       if (solo.raw.role !== 'leader') solo.step(vote(member, solo.raw.id, term, { preVote }));
@@ -109,7 +109,7 @@ export function lead(solo: Solo): void {
   if (solo.raw.role !== 'leader') throw new Error(`member ${solo.raw.id} is ${solo.raw.role}, not leader`);
 }
 
-/** The messages of one type. */
+/** Filters messages by type. */
 export function ofType<T extends Message['type']>(
   messages: readonly Message[],
   type: T,

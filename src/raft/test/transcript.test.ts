@@ -4,11 +4,11 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { runTranscript } from './transcript.ts';
 
-/** The tests run compiled, in a folder somewhere below the package; the scenarios stay beside the sources. */
+/** Finds the package root. Compiled tests run from a build directory, but the scenarios stay with the sources. */
 function packageRoot(): string {
-  let folder = import.meta.dirname;
-  while (!existsSync(join(folder, 'package.json'))) folder = dirname(folder);
-  return folder;
+  let directory = import.meta.dirname;
+  while (!existsSync(join(directory, 'package.json'))) directory = dirname(directory);
+  return directory;
 }
 
 const testdata = join(packageRoot(), 'src/raft/test/testdata');
@@ -20,10 +20,10 @@ for (const name of readdirSync(testdata).filter((file) => file.endsWith('.txt'))
     const expected = readFileSync(path, 'utf8');
     const actual = runTranscript(expected);
     if (isUpdate) writeFileSync(path, actual);
-    else assert.equal(actual, expected, 'UPDATE_TRANSCRIPTS=1 writes the transcript anew');
+    else assert.equal(actual, expected, 'set UPDATE_TRANSCRIPTS=1 to regenerate the transcript');
   });
 }
 
-test('the transcripts are there', () => {
+test('at least ten transcripts are found', () => {
   assert.ok(readdirSync(testdata).length >= 10);
 });

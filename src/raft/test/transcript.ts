@@ -21,14 +21,14 @@ import type { TestNode } from './node.ts';
 import type { MemberId, Message } from '../types.ts';
 
 /**
- * Runs scenario files: text in which a line that starts with `> ` is a command and the indented lines below it
- * are what it made happen. Everything else (comments, blank lines) is kept as it stands.
+ * Runs scenario files: a line that starts with `> ` is a command, and the indented lines below it
+ * are its output. Comments and blank lines are kept unchanged.
  *
- * Commands; messages wait in the network until they are delivered:
+ * Messages stay in flight until a command delivers them. The commands are:
  *
  *     cluster 1 2 3 learners 4 with electionTicks=10    new cluster
- *     cluster 1 2 3 log 1:1,1,2@3 2:1                   terms of the logs, @ the term that a server is in
- *     server 4                                          a server that is no member yet
+ *     cluster 1 2 3 log 1:1,1,2@3 2:1                   entry terms of each log; @ sets the current term
+ *     server 4                                          a server that is not a member yet
  *     campaign 1 · tick 1 [times] · tick all [times]    `tick all` settles after each tick
  *     propose 1 text · change 1 +4 ~5 -2 · transfer 1 2 · read 2 · stepdown 1 · forget 2 · commit 1 2
  *     snapshots 1                                       streams the snapshots that a leader wants to send
@@ -59,7 +59,7 @@ class Transcript {
     return this.#cluster;
   }
 
-  /** Executes one command and returns what happened, one line each. */
+  /** Executes one command and returns its events, one per line. */
   run(line: string): string[] {
     const [name = '', ...args] = line.split(/\s+/);
     this.#events = [];
@@ -69,18 +69,18 @@ class Transcript {
     return this.#events;
   }
 
-  tell(event: string): void {
+  record(event: string): void {
     this.#events.push(event);
   }
 
   begin(options: ClusterOptions): void {
     const cluster = new Cluster(options);
     this.#cluster = cluster;
-    cluster.onDeliver = (message) => this.tell(describeMessage(message));
+    cluster.onDeliver = (message) => this.record(describeMessage(message));
     for (const node of cluster.nodes) this.watch(node);
   }
 
-  /** Tells of a node what is not a message: changes of role and term, truncation, commit, configuration, reads. */
+  /** Records a node's non-message events: role and term changes, truncations, commits, configurations and reads. */
   watch(node: TestNode): void {
     const name = describeMember(node.id);
     let known = {
@@ -91,29 +91,29 @@ class Transcript {
     node.onReady = (ready: Ready) => {
       const { raw } = node;
       const softState = describeSoftState(raw);
-      if (softState !== known.softState) this.tell(`${name} is ${softState} t${raw.term}`);
-      if (ready.snapshot !== null) this.tell(`${name} installs ${describeSnapshot(ready.snapshot)}`);
+      if (softState !== known.softState) this.record(`${name} is ${softState} t${raw.term}`);
+      if (ready.snapshot !== null) this.record(`${name} installs ${describeSnapshot(ready.snapshot)}`);
       const last = node.disk.baseIndex + node.disk.entries.length;
       const first = ready.entries[0];
-      if (first !== undefined && first.index <= last) this.tell(`${name} replaces ${first.index}..${last}`);
-      if (raw.commitIndex !== known.commit) this.tell(`${name} commits ${raw.commitIndex}`);
+      if (first !== undefined && first.index <= last) this.record(`${name} replaces ${first.index}..${last}`);
+      if (raw.commitIndex !== known.commit) this.record(`${name} commits ${raw.commitIndex}`);
       const conf = describeConfState(raw.confState());
-      if (conf !== known.conf) this.tell(`${name} is in ${conf}`);
-      for (const read of ready.readStates) this.tell(`${name} may read ${describeReadState(read)}`);
-      for (const to of ready.snapshotsWanted) this.tell(`${name} wants a snapshot for ${describeMember(to)}`);
+      if (conf !== known.conf) this.record(`${name} is in ${conf}`);
+      for (const read of ready.readStates) this.record(`${name} may read ${describeReadState(read)}`);
+      for (const to of ready.snapshotsWanted) this.record(`${name} wants a snapshot for ${describeMember(to)}`);
       known = { commit: raw.commitIndex, conf, softState };
     };
   }
 }
 
 const member = (text: string | undefined): MemberId => {
-  assert(text !== undefined && /^\d+$/.test(text), `no member: ${text}`);
+  assert(text !== undefined && /^\d+$/.test(text), `invalid member: ${text}`);
   return Number(text);
 };
 
 const times = (text: string | undefined): number => (text === undefined ? 1 : Number(text));
 
-/** `1->2`, `*->2`, a type of message, or both; nothing means every message. */
+/** Builds a filter from a route (`1->2`, `*->2`), a message type, or both. No arguments match every message. */
 function matcher(args: readonly string[]): (message: Message) => boolean {
   return (message) =>
     args.every((arg) => {
@@ -149,11 +149,11 @@ function clusterOptions(args: readonly string[]): ClusterOptions {
   };
 }
 
-/** Calls a core and tells the result, where it is worth telling. */
+/** Calls a core, and records the result if it is a refusal. */
 function call(transcript: Transcript, id: string | undefined, action: (raw: RawNode) => unknown): void {
   const result = transcript.cluster.call(member(id), action);
-  if (result === false) transcript.tell('refused');
-  else if (typeof result === 'string') transcript.tell(describeRefusal(result as 'invalid'));
+  if (result === false) transcript.record('refused');
+  else if (typeof result === 'string') transcript.record(describeRefusal(result as 'invalid'));
 }
 
 type Command = (transcript: Transcript, args: readonly string[]) => void;
@@ -171,7 +171,7 @@ const commands: Readonly<Record<string, Command>> = {
   change: (transcript, [id, ...steps]) =>
     call(transcript, id, (raw) => raw.proposeConfChange(change(...steps), 0)),
   transfer: (transcript, [id, to]) => call(transcript, id, (raw) => raw.transferLeadership(member(to))),
-  read: (transcript, [id]) => transcript.tell(`read #${transcript.cluster.read(member(id))}`),
+  read: (transcript, [id]) => transcript.record(`read #${transcript.cluster.read(member(id))}`),
   stepdown: (transcript, [id]) => call(transcript, id, (raw) => raw.stepDown()),
   forget: (transcript, [id]) => call(transcript, id, (raw) => raw.forgetLeader()),
   commit: (transcript, [id, to]) => call(transcript, id, (raw) => raw.sendCommit(member(to))),
@@ -179,12 +179,12 @@ const commands: Readonly<Record<string, Command>> = {
   settle: ({ cluster }) => cluster.settle(),
   deliver: ({ cluster }, args) => {
     const wanted = matcher(args);
-    // What is under way now; not what it causes.
+    // Deliver only the messages in flight now, not the ones that they cause.
     for (const message of cluster.inFlight.filter(wanted)) cluster.deliverOne((other) => other === message);
   },
   drop: (transcript, args) => {
     for (const message of transcript.cluster.drop(matcher(args)))
-      transcript.tell(`lost ${describeMessage(message)}`);
+      transcript.record(`lost ${describeMessage(message)}`);
   },
   cut: ({ cluster }, [a, b]) => cluster.cut(member(a), member(b)),
   isolate: ({ cluster }, [id]) => cluster.isolate(member(id)),
@@ -196,7 +196,7 @@ const commands: Readonly<Record<string, Command>> = {
   crash: ({ cluster }, [id, writes]) => cluster.crash(member(id), writes === undefined ? 0 : Number(writes)),
   restart: (transcript, [id]) => {
     transcript.cluster.restart(member(id));
-    transcript.tell(describeNode(transcript.cluster.raw(member(id))));
+    transcript.record(describeNode(transcript.cluster.raw(member(id))));
   },
   disk: ({ cluster }, [id, speed]) => {
     const node = cluster.node(member(id));
@@ -211,11 +211,11 @@ const commands: Readonly<Record<string, Command>> = {
     const ids = args.length > 0 ? args.map(member) : transcript.cluster.ids;
     for (const id of ids) {
       const node = transcript.cluster.node(id);
-      transcript.tell(node.isUp ? describeNode(node.raw) : `${describeMember(id)} is down`);
+      transcript.record(node.isUp ? describeNode(node.raw) : `${describeMember(id)} is down`);
     }
   },
   log: (transcript, [id]) => {
     const raw = transcript.cluster.raw(member(id));
-    for (const entry of raw.entries(raw.firstIndex, raw.lastIndex + 1)) transcript.tell(describeEntry(entry));
+    for (const entry of raw.entries(raw.firstIndex, raw.lastIndex + 1)) transcript.record(describeEntry(entry));
   },
 };

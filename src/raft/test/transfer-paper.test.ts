@@ -18,7 +18,7 @@ import { NO_MEMBER } from '../types.ts';
 const { electionTicks } = testTuning;
 const three = [1, 2, 3];
 
-/** A leader of term 1 whose no-op all hold. */
+/** A leader of term 1 whose no-op is on all servers. */
 function leaderOf(): Solo {
   const solo = soloOf(1, three);
   lead(solo);
@@ -40,7 +40,7 @@ test('thesis §3.10 a transfer makes the target leader of the next term', () => 
   assert.equal(cluster.raw(1).role, 'follower');
 });
 
-test('thesis §3.10 a target that is up to date is told to start at once', () => {
+test('thesis §3.10 an up-to-date target gets TimeoutNow at once', () => {
   const solo = leaderOf();
   solo.node.call((raw) => raw.transferLeadership(2));
   assert.deepEqual(ofType(solo.take(), 'TimeoutNow'), [timeoutNow(1, 2, 1)]);
@@ -56,7 +56,7 @@ test('thesis §3.10 a target that is behind is brought up to date first', () => 
   assert.equal(ofType(solo.step(appended(2, 1, 1, 2)), 'TimeoutNow').length, 1);
 });
 
-test('thesis §3.10 a leader that hands over takes no proposals', () => {
+test('thesis §3.10 a leader rejects proposals during a transfer', () => {
   const solo = leaderOf();
   solo.node.call((raw) => raw.transferLeadership(2));
   assert.equal(
@@ -66,7 +66,7 @@ test('thesis §3.10 a leader that hands over takes no proposals', () => {
   assert.equal(solo.raw.lastIndex, 1);
 });
 
-test('thesis §3.10 a transfer that does not come about is given up after an election timeout', () => {
+test('thesis §3.10 an incomplete transfer is aborted after an election timeout', () => {
   const solo = leaderOf();
   solo.node.call((raw) => raw.transferLeadership(2));
   for (let i = 0; i < electionTicks; i++) {
@@ -79,7 +79,7 @@ test('thesis §3.10 a transfer that does not come about is given up after an ele
   assert.equal(typeof solo.node.call((raw) => raw.propose(bytes('x'), 0)), 'number');
 });
 
-test('thesis §3.10 the target campaigns without pre-vote, and its votes are not refused', () => {
+test('thesis §3.10 the target campaigns without a pre-vote, and followers with a leader still vote for it', () => {
   const solo = soloOf(2, three);
   solo.step(append(1, 2, 1));
   const requests = ofType(solo.step(timeoutNow(1, 2, 1)), 'RequestVote').sort((a, b) => a.to - b.to);
@@ -97,7 +97,7 @@ test('thesis §3.10 the target campaigns without pre-vote, and its votes are not
   );
 });
 
-test('thesis §3.10 a transfer does not lift the rule of the up-to-date log', () => {
+test('thesis §3.10 a transfer target still needs an up-to-date log', () => {
   const voter = soloOf(3, three, { terms: [1, 1], term: 1 });
   voter.step(heartbeat(1, 3, 1));
   const answers = ofType(
@@ -107,7 +107,7 @@ test('thesis §3.10 a transfer does not lift the rule of the up-to-date log', ()
   assert.ok(!answers.some(({ granted }) => granted));
 });
 
-test('thesis §3.10 a stale order to start is ignored', () => {
+test('thesis §3.10 a stale TimeoutNow is ignored', () => {
   const solo = soloOf(2, three);
   solo.step(append(1, 2, 3));
   solo.step(timeoutNow(3, 2, 2));
@@ -115,7 +115,7 @@ test('thesis §3.10 a stale order to start is ignored', () => {
   assert.equal(solo.raw.term, 3);
 });
 
-test('thesis §3.10 learners, strangers and the leader itself are no targets', () => {
+test('thesis §3.10 learners, non-members and the leader itself cannot be transfer targets', () => {
   const cluster = new Cluster({ voters: three, learners: [4] });
   cluster.elect(1);
   for (const to of [4, 9]) {
@@ -131,11 +131,11 @@ test('thesis §3.10 learners, strangers and the leader itself are no targets', (
   assert.equal(
     cluster.call(2, (raw) => raw.transferLeadership(2)),
     false,
-    'only a leader hands over',
+    'only a leader can transfer leadership',
   );
 });
 
-test('thesis §3.10 another target takes the place of the first', () => {
+test('thesis §3.10 a new transfer replaces a pending one', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
   cluster.crash(2);

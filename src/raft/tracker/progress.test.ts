@@ -6,7 +6,7 @@ import { Progress } from './progress.ts';
 const limits = { inflightMessagesMax: 3, inflightBytesMax: 100 };
 const progressAt = (nextIndex: number): Progress => new Progress(2, nextIndex, limits);
 
-/** A member that has acknowledged up to `matchIndex` and is fed ahead. */
+/** A member in the replicate state that has acknowledged up to `matchIndex`. */
 function replicating(matchIndex: number): Progress {
   const progress = progressAt(matchIndex + 1);
   progress.update(matchIndex);
@@ -19,10 +19,10 @@ test('a probe sends one message and waits', () => {
   assert.equal(progress.paused, false);
   progress.sent(9, 10);
   assert.equal(progress.paused, true);
-  assert.equal(progress.nextIndex, 8, 'a probe is not taken for granted');
+  assert.equal(progress.nextIndex, 8, 'a probe does not advance nextIndex');
 });
 
-test('in flow, messages are sent ahead until they are too many', () => {
+test('in the replicate state, messages are pipelined up to the count limit', () => {
   const progress = replicating(4);
   for (const index of [5, 6, 9]) {
     assert.equal(progress.paused, false);
@@ -34,7 +34,7 @@ test('in flow, messages are sent ahead until they are too many', () => {
   assert.equal(progress.paused, false, 'one answer covers two messages');
 });
 
-test('in flow, messages are sent ahead until they are too large', () => {
+test('in the replicate state, messages are pipelined up to the byte limit', () => {
   const progress = replicating(4);
   progress.sent(5, 99);
   assert.equal(progress.paused, false);
@@ -46,16 +46,16 @@ test('in flow, messages are sent ahead until they are too large', () => {
   assert.equal(progress.paused, false);
 });
 
-test('only an acknowledgement of more is news', () => {
+test('only an acknowledgement above the match index counts as progress', () => {
   const progress = replicating(4);
   assert.equal(progress.update(4), false);
   assert.equal(progress.update(3), false);
   assert.equal(progress.matchIndex, 4);
   assert.equal(progress.update(7), true);
-  assert.equal(progress.nextIndex, 8, 'what it holds is not sent');
+  assert.equal(progress.nextIndex, 8, 'acknowledged entries are not sent');
 });
 
-test('a probe that was accepted is news, though it brought nothing', () => {
+test('an accepted probe counts as progress even if the match index is unchanged', () => {
   const progress = progressAt(1);
   assert.equal(progress.update(0), true);
   progress.update(3);
@@ -64,7 +64,7 @@ test('a probe that was accepted is news, though it brought nothing', () => {
   assert.equal(progress.update(3), true);
 });
 
-test('whoever is probed anew gets what follows its match', () => {
+test('returning to the probe state resumes after the match index', () => {
   const progress = replicating(4);
   progress.sent(9, 1);
   progress.becomeProbe();
@@ -73,7 +73,7 @@ test('whoever is probed anew gets what follows its match', () => {
   progress.becomeReplicate();
   progress.sent(6, 1);
   progress.sent(7, 1);
-  assert.equal(progress.paused, false, 'what was under way before is forgotten');
+  assert.equal(progress.paused, false, 'earlier messages in flight no longer count');
 });
 
 test('nothing is sent to a member that waits for a snapshot', () => {
@@ -87,21 +87,21 @@ test('nothing is sent to a member that waits for a snapshot', () => {
   assert.equal(progress.snapshotIndex, 0);
 });
 
-test('a member is stuck when a whole heartbeat interval acknowledged nothing of what was under way', () => {
+test('a member is stuck if it acknowledges nothing in flight for a whole heartbeat interval', () => {
   const progress = replicating(4);
   progress.beat();
   progress.beat();
   progress.sent(5, 1);
-  assert.equal(progress.stuck, false, 'nothing was under way in the interval before');
+  assert.equal(progress.stuck, false, 'nothing was in flight in the previous interval');
   progress.beat();
-  assert.equal(progress.stuck, false, 'it may have been sent just before this heartbeat');
+  assert.equal(progress.stuck, false, 'the message may have been sent just before this heartbeat');
   progress.beat();
   assert.equal(progress.stuck, true);
   progress.update(5);
   assert.equal(progress.stuck, false);
 });
 
-test('the window counts exactly what was sent and is not acknowledged', () => {
+test('the window counts exactly the unacknowledged messages', () => {
   const move = fc.oneof(
     fc.record({ send: fc.integer({ min: 1, max: 3 }), bytes: fc.integer({ min: 0, max: 60 }) }),
     fc.record({ ack: fc.integer({ min: 0, max: 40 }) }),

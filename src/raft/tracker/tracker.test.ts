@@ -13,7 +13,7 @@ function trackerOf(...parts: Parameters<typeof conf>): Tracker {
 
 const membersOf = (tracker: Tracker): number[] => [...tracker.peers].map(({ member }) => member);
 
-test('a new leader tracks every other member, from the end of its log, and has heard nobody', () => {
+test('a new leader tracks every other member as inactive, starting at the end of its log', () => {
   const tracker = trackerOf([1, 2], { votersOutgoing: [1, 3], learners: [4] });
   assert.deepEqual(membersOf(tracker), [2, 3, 4]);
   for (const { state, matchIndex, nextIndex, recentActive } of tracker.peers) {
@@ -22,18 +22,18 @@ test('a new leader tracks every other member, from the end of its log, and has h
   assert.equal(tracker.takeQuorumActive(conf([1, 2])), false);
 });
 
-test('a change of the configuration keeps what is known of those who stay', () => {
+test('a configuration change keeps the progress of the remaining members', () => {
   const tracker = trackerOf([1, 2, 3]);
   tracker.get(2)?.update(7);
   tracker.follow(conf([1, 2, 5]), 12);
   assert.deepEqual(membersOf(tracker), [2, 5]);
   assert.equal(tracker.get(2)?.matchIndex, 7);
   assert.equal(tracker.get(5)?.nextIndex, 13);
-  assert.equal(tracker.takeQuorumActive(conf([1, 2, 5])), true, 'a new member has its time to answer');
-  assert.equal(tracker.takeQuorumActive(conf([1, 2, 5])), false, 'but no more than that');
+  assert.equal(tracker.takeQuorumActive(conf([1, 2, 5])), true, 'a new member counts as active for one check');
+  assert.equal(tracker.takeQuorumActive(conf([1, 2, 5])), false, 'but not for a second check');
 });
 
-test('§5.3 the committed index counts the own log only as far as it is durable, and no learner', () => {
+test('§5.3 the committed index counts only the durable part of the local log, and ignores learners', () => {
   const members = conf([1, 2, 3], { learners: [4] });
   const tracker = trackerOf(members.voters, members);
   tracker.get(4)?.update(9);
@@ -54,14 +54,14 @@ test('§6 in a joint configuration the committed index needs both halves', () =>
   assert.equal(tracker.committedIndex(joint, 9), 6);
 });
 
-test('a leader that is no member of the configuration does not count itself', () => {
+test('a leader outside the configuration does not count itself', () => {
   const tracker = trackerOf([2, 3]);
   tracker.get(2)?.update(9);
   assert.equal(tracker.committedIndex(conf([2, 3]), 9), 0);
   assert.equal(tracker.takeQuorumActive(conf([2])), false);
 });
 
-test('check-quorum asks each time who was heard since the last time, and learners do not help', () => {
+test('check-quorum counts only the voters heard from since the previous check', () => {
   const members = conf([1, 2, 3], { learners: [4] });
   const tracker = trackerOf(members.voters, members);
   const heard = (member: number): void => {
