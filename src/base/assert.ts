@@ -1,11 +1,11 @@
-/** A broken assertion is a bug in kvraft, never a fault of the environment or of a caller's input. */
+/** A failed assertion is a bug in kvraft, never a problem with the environment or a caller's input. */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError';
 }
 
 /**
- * Stops the program flow when something that cannot be is. Assertions stay on in production: a server that
- * has reached an impossible state must not go on and acknowledge writes.
+ * Throws if an invariant is violated. Assertions stay enabled in production, because a server in an
+ * impossible state must not continue to acknowledge writes.
  */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);

@@ -5,7 +5,7 @@ import { runInThisContext } from 'node:vm';
 import { beginCollection } from './begin-collection.ts';
 
 setFlagsFromString('--allow-natives-syntax');
-// What the bits of a status mean is another thing in each version of V8.
+// The meaning of the status bits differs between V8 versions, so the test only compares statuses.
 const { optimize, statusOf } = runInThisContext(`({
   optimize(code) { %PrepareFunctionForOptimization(code); code(); %OptimizeFunctionOnNextCall(code); code(); },
   statusOf: (code) => %GetOptimizationStatus(code),
@@ -19,10 +19,10 @@ let last: Pair | null = null;
 const usePair = (): number => (last = new Pair()).left + last.right;
 
 let onCollected: (what: string) => void = () => undefined;
-// Nobody is told of anything once it is garbage itself.
+// Keep the registry at module level, because a collected registry stops calling back.
 const registry = new FinalizationRegistry((what: string) => onCollected(what));
 
-test('garbage goes, and code for objects of which there are none just now stays optimized', async () => {
+test('garbage is collected without deoptimizing code for classes that have no live instances', async () => {
   const plain = statusOf(usePair);
   optimize(usePair);
   const optimized = statusOf(usePair);
@@ -30,11 +30,11 @@ test('garbage goes, and code for objects of which there are none just now stays 
   const collected = new Promise((resolve) => (onCollected = resolve));
   registry.register(last ?? {}, 'pair');
   last = null;
-  // A collection that is under way may have seen it.
+  // Repeat, because a collection that was already in progress may have marked the object.
   const timer = setInterval(beginCollection, 50);
   assert.equal(await collected, 'pair');
   clearInterval(timer);
-  // Code that is given up goes when it is to run next.
+  // Invalidated code is deoptimized only on its next call.
   usePair();
   assert.equal(statusOf(usePair), optimized);
 });

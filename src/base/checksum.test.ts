@@ -4,7 +4,7 @@ import { crc32 } from 'node:zlib';
 import { checksumOf, joinedChecksum } from './checksum.ts';
 import { createPrng } from './prng.ts';
 
-test('the checksum of bytes that follow each other comes from theirs', () => {
+test('the checksum of a concatenation can be computed from the checksums of its parts', () => {
   const prng = createPrng(1);
   const random = (length: number): Buffer => Buffer.from(Uint8Array.from({ length }, () => prng.below(256)));
   for (const [first, second] of [
@@ -24,7 +24,7 @@ test('the checksum of bytes that follow each other comes from theirs', () => {
   }
 });
 
-test('the checksum of long bytes is computed once', () => {
+test('the checksum of a large buffer is cached', () => {
   const bytes = Buffer.alloc(4_096, 'a');
   const before = checksumOf(bytes);
   assert.equal(before, crc32(bytes));

@@ -5,21 +5,23 @@ export interface Timer {
 }
 
 /**
- * Time as the core of the server sees it. Real in production, virtual in the simulator. Callbacks run one at
- * a time, never inside the call that set them.
+ * The server core's source of time: real in production, virtual in the simulator. Callbacks run one at a
+ * time, and never inside the call that scheduled them.
  */
 export interface Clock {
-  /** Milliseconds since an arbitrary start; never goes back. May stand still while the machine sleeps: see `Stopwatch`. */
+  /**
+   * Milliseconds since an arbitrary origin. Never decreases, but may pause while the machine sleeps (see `Stopwatch`).
+   */
   monotonicMs(): number;
-  /** Milliseconds since 1970 as this machine believes; may jump. Only for people and for absolute expiry times. */
+  /** Milliseconds since the Unix epoch, which may jump. Use it only for display and for absolute expiry times. */
   wallMs(): number;
   /** Runs `callback` once, after `delayMs`. */
   setTimer(delayMs: number, callback: () => void): Timer;
   /**
-   * Runs `callback` once this turn's input has been read: where work of one turn is batched. Some turns later where clients are
-   * connecting.
+   * Runs `callback` after the input of this event-loop iteration has been read, so that its work can be
+   * batched. While clients are connecting, this may be a few iterations later.
    */
   defer(callback: () => void): void;
-  /** The same in the next turn, after new input has been looked for: where more may come that is better done together. */
+  /** Runs `callback` in the next event-loop iteration, after polling for new input, to collect a larger batch. */
   nextTurn(callback: () => void): void;
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { copyShared } from './copy-shared.ts';
 
-test('bytes of any length go to shared memory and back, and what lies beside them stays', () => {
+test('buffers of any length are copied to and from shared memory without touching adjacent bytes', () => {
   for (const length of [0, 1, 255, 256, 257, 70_001]) {
     const source = Uint8Array.from({ length }, (_, i) => (i % 251) + 1);
     const shared = Buffer.from(new SharedArrayBuffer(length + 5));

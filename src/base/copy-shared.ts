@@ -1,9 +1,10 @@
-/** Below, `set` is done before `fill` has begun. */
+/** For smaller buffers, `set` is faster than the call overhead of `fill`. */
 const FILLED_BYTES_MIN = 256;
 
 /**
- * Copies `source` to `target` from `at` on, where one of them is memory that threads share and no other thread uses meanwhile. V8 copies such
- * memory byte by byte unless both places are aligned alike, ten times as slowly as `memcpy`, which is what `fill` of Node.js calls.
+ * Copies `source` into `target` at offset `at`, where one of them is shared memory that no other thread is
+ * using. Unless both have the same alignment, V8 copies shared memory byte by byte, ten times slower than the
+ * `memcpy` behind Node's `fill`.
  */
 export function copyShared(source: Uint8Array, target: Buffer, at: number): void {
   if (source.length < FILLED_BYTES_MIN) target.set(source, at);

@@ -1,12 +1,12 @@
-/** Upper bounds of the groups that durations are counted in, in milliseconds: from a quick sync to a long outage. */
+/** The upper bounds of the histogram buckets in milliseconds, from a fast sync to a long outage. */
 export const durationBoundsMs: readonly number[] = [
   ...[0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500],
   ...[1_000, 2_500, 5_000, 10_000, 30_000],
 ];
 
-/** Counts durations by their length. It takes a few steps to add one, and no memory. */
+/** A histogram of durations. Adding a sample is cheap and allocates nothing. */
 export class Durations {
-  /** For each bound those that are no longer, and longer than the bound before; behind them all that are longer still. */
+  /** The non-cumulative count of each bucket, followed by the count of durations above the last bound. */
   readonly counts: Float64Array = new Float64Array(durationBoundsMs.length + 1);
   #sumMs = 0;
 
@@ -23,8 +23,8 @@ export class Durations {
 }
 
 /**
- * The duration that this share of those that were counted does not exceed, or about that: within its group they count as evenly
- * spread. NaN if none was counted.
+ * Estimates a quantile (`share` from 0 to 1) by linear interpolation within its bucket. Returns NaN if there
+ * are no samples.
  */
 export function durationPercentile(counts: Float64Array, share: number): number {
   const all = counts.reduce((sum, count) => sum + count, 0);
@@ -32,7 +32,7 @@ export function durationPercentile(counts: Float64Array, share: number): number 
   let left = share * all;
   for (const [at, count] of counts.entries()) {
     const from = durationBoundsMs[at - 1] ?? 0;
-    // Nobody knows how long the longest are.
+    // The last bucket has no upper bound, so use its lower bound.
     const to = durationBoundsMs[at] ?? from;
     if (left <= count && count > 0) return from + (to - from) * (left / count);
     left -= count;

@@ -1,6 +1,6 @@
 /**
- * What is known of an operation that failed: `not-applied`, it surely did not happen and never will;
- * `unknown`, it may have happened or may still happen.
+ * What is known about a failed operation. `not-applied` means that it did not and never will take effect.
+ * `unknown` means that it may have taken effect, or may still do so.
  */
 export type Outcome = 'not-applied' | 'unknown';
 
@@ -51,17 +51,17 @@ export interface KvraftErrorOptions {
   readonly index?: number;
 }
 
-/** The one error class that leaves kvraft. The message says what is wrong and what to do about it. */
+/** The only error class that kvraft throws. Check `code` in programs; the message explains the problem to people. */
 export class KvraftError extends Error {
   override readonly name = 'KvraftError';
   readonly code: ErrorCode;
-  /** Whether the operation surely did not happen. */
+  /** Whether the operation definitely did not take effect (`not-applied`) or may have (`unknown`). */
   readonly outcome: Outcome;
   /** Whether the same call may succeed later without any change by the caller. */
   readonly retryable: boolean;
-  /** Of a condition that did not hold: the version that the key has. */
+  /** The key's current version, if a version condition failed. */
   readonly version?: number;
-  /** Of a batch: the place of the operation that could not be done. */
+  /** The index of the failed operation, if the request was a batch. */
   readonly index?: number;
 
   constructor(code: ErrorCode, message: string, options: KvraftErrorOptions = {}) {
@@ -74,27 +74,29 @@ export class KvraftError extends Error {
   }
 }
 
-/** The message of whatever was thrown. */
+/** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
-  // Node's error of a host with several addresses has no message of its own.
+  // When all addresses of a host fail, Node throws an AggregateError with an empty message.
   if (error instanceof AggregateError && error.message === '')
     return error.errors.map((each) => messageOf(each)).join(', ');
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Whether the system refused something (no permission, no space): the message says all, and a stack adds nothing. */
+/** Whether the error comes from a system call (no permission, no space). Such errors need no stack trace. */
 export function isSystemError(error: unknown): boolean {
   return error instanceof Error && 'syscall' in error;
 }
 
-/** What the system refuses for now: another process may end, a network come up, or a disk be well again, with nothing changed here. */
-const passing: ReadonlySet<unknown> = new Set([
+/**
+ * System errors that may clear without intervention, when another process exits, a network comes up or a disk recovers.
+ */
+const transient: ReadonlySet<unknown> = new Set([
   ...['EADDRINUSE', 'EADDRNOTAVAIL', 'EAI_AGAIN'],
   ...['EROFS', 'ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'],
 ]);
 
-/** Of a port or a folder that the system does not let a server have; `retryable` where that may pass by itself. */
+/** Creates the error for an unavailable port or directory. It is `retryable` if the cause may be temporary. */
 export function refusedBySystem(message: string, cause: unknown): KvraftError {
-  const retryable = passing.has((cause as { readonly code?: unknown }).code);
+  const retryable = transient.has((cause as { readonly code?: unknown }).code);
   return new KvraftError('INVALID_CONFIG', message, { cause, retryable });
 }

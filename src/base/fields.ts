@@ -1,8 +1,8 @@
 import { protocolError } from './protocol-error.ts';
 
 /**
- * The fields of a received array, taken one after the other, each checked for what it has to be. Every method
- * throws `PROTOCOL` when the next field is missing or something else.
+ * Reads and validates the fields of a received array in order. Every method throws `PROTOCOL` if the next
+ * field is missing or invalid.
  */
 export class Fields {
   readonly #values: readonly unknown[];
@@ -36,7 +36,7 @@ export class Fields {
     return value;
   }
 
-  /** So many bytes. */
+  /** Reads exactly `length` bytes. */
   bytesOf(length: number): Uint8Array {
     const value = this.bytes();
     if (value.length !== length) this.fail(`not ${length} bytes`);
@@ -45,32 +45,32 @@ export class Fields {
 
   text(charsMax: number): string {
     const value = this.#next();
-    if (typeof value !== 'string' || value.length > charsMax) this.fail('not a text, or too long');
+    if (typeof value !== 'string' || value.length > charsMax) this.fail('not a string, or too long');
     return value;
   }
 
-  /** Text in lower-case hexadecimal digits, of one of the given lengths. */
+  /** Reads a lowercase hexadecimal string with one of the given lengths. */
   hex(...lengths: readonly number[]): string {
     const value = this.text(Math.max(...lengths));
     if (!lengths.includes(value.length) || !/^[0-9a-f]*$/.test(value)) this.fail('not hexadecimal digits');
     return value;
   }
 
-  /** One of the choices, sent as its place among them. */
+  /** Reads one of the choices, encoded as its index. */
   choice<T>(choices: readonly T[]): T {
     const value = choices[this.uint()];
     if (value === undefined) this.fail('not one of the choices');
     return value;
   }
 
-  /** What `read` takes, or null if the next field is nil. */
+  /** Returns null if the next field is nil, and otherwise the result of `read`. */
   optional<T>(read: () => T): T | null {
     if (this.#values[this.#at] !== null) return read();
     this.#at++;
     return null;
   }
 
-  /** Whether there is a further one. */
+  /** Whether any fields remain. */
   get hasMore(): boolean {
     return this.#at < this.#values.length;
   }
@@ -81,7 +81,7 @@ export class Fields {
     return value as unknown[];
   }
 
-  /** To be called last: there are no further fields. */
+  /** Throws if any fields remain. Call this last. */
   end(): void {
     if (this.#at !== this.#values.length) throw protocolError(`${this.what}: too many fields`);
   }

@@ -1,4 +1,4 @@
-/** 32-bit FNV-1a (Fowler, Noll, Vo; public domain) over all parts, one after the other. */
+/** The 32-bit FNV-1a hash (Fowler, Noll, Vo; public domain) of the concatenated parts. */
 export function fnv1a(...parts: readonly Uint8Array[]): number {
   let hash = 0x811c9dc5;
   for (const part of parts) {

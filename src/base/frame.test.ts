@@ -20,19 +20,19 @@ const values: readonly unknown[] = [
 ];
 const stream = Buffer.concat(values.map((value) => packFrame(value)));
 
-/** Feeds the pieces one after the other and returns the payloads, decoded. */
-function decode(pieces: readonly Buffer[], frameBytesMax = MIB): unknown[] {
+/** Feeds the chunks to a decoder in order, and returns the decoded payloads. */
+function decode(chunks: readonly Buffer[], frameBytesMax = MIB): unknown[] {
   const decoder = new FrameDecoder(frameBytesMax);
   const payloads: Buffer[] = [];
-  for (const piece of pieces) {
-    decoder.push(piece);
+  for (const chunk of chunks) {
+    decoder.push(chunk);
     for (let payload = decoder.next(); payload !== null; payload = decoder.next()) payloads.push(payload);
   }
-  // Only at the end: what was handed out must not be overwritten by what came later.
+  // Decode only at the end, to check that later input does not overwrite earlier payloads.
   return payloads.map((payload) => (payload.length === 0 ? 'empty' : unpack(payload)));
 }
 
-test('frames are found in one piece, split at every point, and byte by byte', () => {
+test('frames are decoded from one chunk, from any split, and byte by byte', () => {
   assert.deepEqual(decode([stream]), values);
   for (let at = 0; at <= stream.length; at++) {
     assert.deepEqual(decode([stream.subarray(0, at), stream.subarray(at)]), values);
@@ -40,7 +40,7 @@ test('frames are found in one piece, split at every point, and byte by byte', ()
   assert.deepEqual(decode([...stream].map((byte) => Buffer.of(byte))), values);
 });
 
-test('a frame without a payload comes out as one, whole or in pieces', () => {
+test('an empty frame is decoded, whole or in chunks', () => {
   const twice = Buffer.concat([EMPTY_FRAME, EMPTY_FRAME]);
   assert.deepEqual(decode([twice]), ['empty', 'empty']);
   assert.deepEqual(decode([...twice].map((byte) => Buffer.of(byte))), ['empty', 'empty']);
@@ -53,7 +53,7 @@ test('a frame may be sealed in several parts', () => {
   assert.deepEqual(Buffer.concat([head, whole.subarray(10)]), whole);
 });
 
-test('a frame that came in one piece aliases it, any other has bytes of its own', () => {
+test('a frame from a single chunk aliases it, and any other frame is copied', () => {
   const frame = packFrame('abc');
   const decoder = new FrameDecoder(MIB);
   decoder.push(frame);
@@ -64,7 +64,7 @@ test('a frame that came in one piece aliases it, any other has bytes of its own'
   assert.notEqual(decoder.next()?.buffer, frame.buffer);
 });
 
-test('a frame that has begun is announced in whole, once its header is there', () => {
+test('the full size of a partial frame is reported once its header has arrived', () => {
   const decoder = new FrameDecoder(MIB);
   const frame = packFrame('abc');
   const announced = [...frame].map((byte) => {
@@ -80,14 +80,15 @@ test('a frame that has begun is announced in whole, once its header is there', (
   ]);
 });
 
-test('every damaged byte of a frame is noticed', () => {
+test('corruption of any byte of a frame is detected', () => {
   const frame = packFrame([1, 'abc', 2]);
   for (let at = 0; at < frame.length; at++) {
     const damaged = Buffer.from(frame);
     damaged[at] = damaged[at]! ^ 0x10;
     const decoder = new FrameDecoder(frame.length);
     decoder.push(damaged);
-    // A length that became larger, but is allowed, waits for bytes that would then not fit the checksum.
+    // If the corrupted length is larger but within the limit, the decoder waits for more bytes, which would
+    // then fail the checksum.
     try {
       assert.equal(decoder.next(), null);
       assert.ok(at < 4);
@@ -97,10 +98,10 @@ test('every damaged byte of a frame is noticed', () => {
   }
 });
 
-test('a frame longer than allowed is refused by its header alone', () => {
+test('an oversized frame is rejected from its header alone', () => {
   const header = Buffer.alloc(FRAME_HEADER_BYTES);
   header.writeUInt32LE(1_001);
-  assert.throws(() => decode([header], 1_000), /a frame of 1001 bytes, where 1000 are allowed/);
+  assert.throws(() => decode([header], 1_000), /a frame of 1001 bytes exceeds the limit of 1000/);
   assert.throws(
     () =>
       decode(
@@ -115,7 +116,7 @@ test('a frame longer than allowed is refused by its header alone', () => {
   assert.throws(() => decode([http], 64 * MIB), isProtocolError);
 });
 
-test('a claimed length allocates nothing: buffers grow with the bytes that came', () => {
+test('buffers grow with the bytes received, not with the length in the header', () => {
   const header = Buffer.alloc(FRAME_HEADER_BYTES);
   header.writeUInt32LE(60 * MIB);
   const before = process.memoryUsage().arrayBuffers;
@@ -127,16 +128,16 @@ test('a claimed length allocates nothing: buffers grow with the bytes that came'
   });
   const grown = process.memoryUsage().arrayBuffers - before;
   assert.ok(grown < MIB, `50 claims of 60 MiB took ${grown} bytes`);
-  const piece = Buffer.alloc(64 * 1024);
+  const chunk = Buffer.alloc(64 * 1024);
   for (let i = 0; i < 16; i++) {
-    decoders[0]!.push(piece);
+    decoders[0]!.push(chunk);
     assert.equal(decoders[0]!.next(), null);
   }
   const more = process.memoryUsage().arrayBuffers - before - grown;
   assert.ok(more < 8 * MIB, `1 MiB of a frame took ${more} bytes`);
 });
 
-test('bytes pushed before the last ones are used up are a bug', () => {
+test('pushing a chunk before the previous one is consumed fails an assertion', () => {
   const decoder = new FrameDecoder(MIB);
   decoder.push(stream);
   assert.throws(() => decoder.push(stream), AssertionError);

@@ -4,13 +4,13 @@ import { checksumOf, joinedChecksum } from './checksum.ts';
 import { pack } from './msgpack.ts';
 import { protocolError } from './protocol-error.ts';
 
-/** Length of the payload and CRC-32 of the payload, four bytes each, little-endian. */
+/** A frame header holds the payload's length and CRC-32, as two little-endian 32-bit integers. */
 export const FRAME_HEADER_BYTES = 8;
 
-/** The frame without a payload: asks for, and is, a sign of life. */
+/** A frame without a payload, used as a heartbeat and as its reply. */
 export const EMPTY_FRAME: Buffer = Buffer.alloc(FRAME_HEADER_BYTES);
 
-/** What the first piece of an incomplete frame is given room for, at least. */
+/** The minimum buffer size for an incomplete frame. */
 const PARTIAL_BYTES_MIN = 512;
 
 /** Encodes `value` into one frame. */
@@ -20,13 +20,13 @@ export function packFrame(value: unknown): Buffer {
   return frame;
 }
 
-/** What stands behind the head of frames, in parts. */
+/** The parts of a frame's payload that follow its head, with their total length and checksum. */
 export class FrameTail {
   readonly parts: Buffer[] = [];
   bytes = 0;
   checksum = 0;
 
-  /** The bytes are not changed any more. `checksum`: theirs, where it is known. */
+  /** Appends a part, which must not be modified afterwards. Pass its `checksum` if that is already known. */
   add(part: Buffer, checksum?: number): this {
     this.parts.push(part);
     this.bytes += part.length;
@@ -39,8 +39,8 @@ export class FrameTail {
 }
 
 /**
- * Fills in the header that `head` begins with. The payload is the rest of `head` and the tail, which is to be sent right behind it. Returns how
- * long it is.
+ * Fills in the frame header at the start of `head`, and returns the payload length. The payload is the rest
+ * of `head` followed by `tail`, which must be sent right after it.
  */
 export function sealFrame(head: Buffer, tail = NO_TAIL): number {
   const bytes = head.length - FRAME_HEADER_BYTES + tail.bytes;
@@ -52,28 +52,28 @@ export function sealFrame(head: Buffer, tail = NO_TAIL): number {
 
 const NO_TAIL = new FrameTail();
 
-/** What stands behind every frame of one direction of a connection, and proves where it comes from. */
+/** Computes the authentication tag that follows every frame in one direction of a connection. */
 export interface FrameSeal {
   readonly bytes: number;
-  /** Of the next frame that is sent, which is given in parts. */
+  /** Returns the seal for the next outgoing frame, given in parts. */
   next(frame: readonly Buffer[]): Buffer;
-  /** Whether this is that of the next frame that came. */
+  /** Whether `seal` is valid for the next incoming frame. */
   isNext(frame: Buffer, seal: Buffer): boolean;
 }
 
 /**
- * Cuts a stream of bytes into frames. A frame that came in one piece aliases that piece; any other is put together
- * in a buffer of its own, which grows with the bytes that arrived, whatever length the frame claims. Neither is
- * ever written to again, so what is decoded from a payload may be kept as it is.
+ * Splits a byte stream into frames. A frame that arrives in one chunk aliases that chunk. Any other frame is
+ * assembled in its own buffer, which grows with the bytes received, not with the claimed length. Neither
+ * buffer is reused, so callers may retain what they decode from a payload.
  */
 export class FrameDecoder {
-  /** Longest payload from now on, in bytes. */
+  /** The current payload size limit, in bytes. */
   frameBytesMax: number;
-  /** Set where all further frames are sealed. */
+  /** If set, all further frames must carry a valid seal. */
   seal: FrameSeal | null = null;
   #chunk: Buffer = EMPTY_FRAME.subarray(0, 0);
   #at = 0;
-  /** The beginning of an incomplete frame, header included; its first `#filled` bytes count. */
+  /** The start of an incomplete frame, including its header. The first `#filled` bytes are valid. */
   #partial: Buffer | null = null;
   #filled = 0;
 
@@ -81,20 +81,20 @@ export class FrameDecoder {
     this.frameBytesMax = frameBytesMax;
   }
 
-  /** What the frame takes that has begun and is not complete; 0 also as long as its header, which says it, is not. */
+  /** The full size of the incomplete frame, or 0 if there is none or its header has not fully arrived. */
   get announcedBytes(): number {
     if (this.#partial === null || this.#filled < FRAME_HEADER_BYTES) return 0;
     return FRAME_HEADER_BYTES + this.#partial.readUInt32LE(0);
   }
 
-  /** Takes the next bytes, which belong to the decoder from now on. Only when `next` has returned null. */
+  /** Takes ownership of the next chunk. Call this only after `next` has returned null. */
   push(chunk: Buffer): void {
-    assert(this.#at === this.#chunk.length, 'the chunk before is used up');
+    assert(this.#at === this.#chunk.length, 'the previous chunk is consumed');
     this.#chunk = chunk;
     this.#at = 0;
   }
 
-  /** The payload of the next frame, or null until more bytes come. Throws `PROTOCOL` when there is none to come. */
+  /** Returns the payload of the next frame, or null if more bytes are needed. Throws `PROTOCOL` on an invalid frame. */
   next(): Buffer | null {
     if (this.#partial === null) {
       const rest = this.#chunk.subarray(this.#at);
@@ -113,7 +113,7 @@ export class FrameDecoder {
     if (this.seal === null) return checked(bytes);
     const end = bytes.length - this.seal.bytes;
     const frame = bytes.subarray(0, end);
-    if (!this.seal.isNext(frame, bytes.subarray(end))) throw protocolError('a frame with a wrong seal');
+    if (!this.seal.isNext(frame, bytes.subarray(end))) throw protocolError('frame authentication failed');
     return frame.subarray(FRAME_HEADER_BYTES);
   }
 
@@ -136,22 +136,25 @@ export class FrameDecoder {
     return frame;
   }
 
-  /** The partial frame with room for `bytes`: four times as much as needed, never more than the frame. */
+  /** Grows the partial frame's buffer to hold `bytes`. Allocates four times that, but no more than the frame's size. */
   #reserve(bytes: number, frameBytes: number): Buffer {
     if (this.#partial !== null && this.#partial.length >= bytes) return this.#partial;
-    const room = Math.max(bytes, Math.min(frameBytes, Math.max(4 * bytes, PARTIAL_BYTES_MIN)));
-    const larger = Buffer.allocUnsafeSlow(room);
+    const capacity = Math.max(bytes, Math.min(frameBytes, Math.max(4 * bytes, PARTIAL_BYTES_MIN)));
+    const larger = Buffer.allocUnsafeSlow(capacity);
     this.#partial?.copy(larger, 0, 0, this.#filled);
     this.#partial = larger;
     return larger;
   }
 
-  /** Bytes of the frame that begins in `bytes`, with its seal, or of its header as long as that is not complete. */
+  /**
+   * The size of the frame that starts in `bytes`, including its seal, or the header size while the header is
+   * incomplete.
+   */
   #frameBytes(bytes: Buffer, length: number): number {
     if (length < FRAME_HEADER_BYTES) return FRAME_HEADER_BYTES;
     const payloadBytes = bytes.readUInt32LE(0);
     if (payloadBytes > this.frameBytesMax) {
-      throw protocolError(`a frame of ${payloadBytes} bytes, where ${this.frameBytesMax} are allowed`);
+      throw protocolError(`a frame of ${payloadBytes} bytes exceeds the limit of ${this.frameBytesMax}`);
     }
     return FRAME_HEADER_BYTES + payloadBytes + (this.seal?.bytes ?? 0);
   }

@@ -9,7 +9,7 @@ const first: LookupAddress[] = [
 ];
 const second: LookupAddress[] = [{ address: '192.0.2.2', family: 4 }];
 
-/** A name server that takes as long as a test says, and what those were told who asked. */
+/** Creates a `HostLookup` with a fake resolver and clock that the test controls. */
 function makeHosts() {
   let nowMs = 0;
   let asked = 0;
@@ -26,7 +26,7 @@ function makeHosts() {
       new Promise((resolve) =>
         hosts.lookup('host', { all }, (error, ...address) => resolve(error?.message ?? address)),
       ),
-    /** The lookup under way ends after so long. */
+    /** Completes the pending lookup after `afterMs`. */
     end: (afterMs: number, addresses: LookupAddress[]): void => {
       nowMs += afterMs;
       answer(null, addresses);
@@ -42,7 +42,7 @@ function makeHosts() {
   };
 }
 
-test('a slow lookup serves all who ask while it runs, and those who come soon after', async () => {
+test('a slow lookup is shared by concurrent callers, and cached for later ones', async () => {
   const hosts = makeHosts();
   const early = [hosts.ask(), hosts.ask(false)];
   hosts.end(5_000, first);
@@ -56,7 +56,7 @@ test('a slow lookup serves all who ask while it runs, and those who come soon af
   assert.deepEqual(await late, [second]);
 });
 
-test('a host that moves is found at once where lookups are fast', async () => {
+test('a changed address is found at once if lookups are fast', async () => {
   const hosts = makeHosts();
   const before = hosts.ask();
   hosts.end(1, first);
@@ -67,7 +67,7 @@ test('a host that moves is found at once where lookups are fast', async () => {
   assert.deepEqual(await after, [second]);
 });
 
-test('without a name server a host is where it was, unless there is none of that name', async () => {
+test('a DNS failure falls back to the last known address, unless the name does not exist', async () => {
   const hosts = makeHosts();
   const ask = async (code: string): Promise<unknown> => {
     const answer = hosts.ask();

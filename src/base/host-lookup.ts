@@ -3,26 +3,29 @@ import type { Clock } from './clock.ts';
 
 type Fault = NodeJS.ErrnoException | null;
 type Answer = (error: Fault, addresses: LookupAddress[]) => void;
-/** As `lookup` of `node:dns`. */
+/** The signature of `lookup` in `node:dns`. */
 type Resolve = (name: string, options: LookupAllOptions, answer: Answer) => void;
 
 interface Host {
-  /** As last known; none before the first answer. */
+  /** The last known addresses. Empty before the first answer. */
   addresses: LookupAddress[];
-  /** Until then, on the monotonic clock, nobody is asked. */
+  /** The monotonic time until which the cached addresses are used. */
   keptUntilMs: number;
-  /** Those who wait for the lookup that is under way. */
+  /** The callbacks waiting for the lookup in progress. */
   waiting: Answer[];
 }
 
-/** An answer is kept for so many times as long as it took: what is had at once is asked anew, as hosts may move. */
+/**
+ * An answer is cached for this multiple of the time that it took. Fast lookups are thus repeated, because
+ * hosts may move.
+ */
 const KEPT_TIMES = 10;
 const KEPT_MS_MAX = 60_000;
 
 /**
- * Finds the addresses of hosts where that may take longer than a host is given to answer, as it does while a name server
- * is dead. Who gives up cannot take the lookup back, and only a few run at a time: so the next one who asks shares it, or
- * finds what came of it.
+ * Resolves host names even when a lookup outlasts the connect timeout, as it does while a DNS server is down.
+ * A lookup cannot be cancelled and only a few run at once, so the next caller shares the pending lookup or
+ * uses its cached result.
  */
 export class HostLookup {
   readonly #resolve: Resolve;
@@ -34,7 +37,7 @@ export class HostLookup {
     this.#clock = clock;
   }
 
-  /** The option of this name of `connect` of `node:net`. */
+  /** For use as the `lookup` option of `connect` in `node:net`. */
   readonly lookup = (
     name: string,
     options: LookupOptions,
@@ -61,7 +64,7 @@ export class HostLookup {
       const { waiting } = host;
       host.waiting = [];
       if (error === null) host.addresses = addresses;
-      // A name server that fails says nothing of the host, which will be where it was.
+      // A DNS server failure says nothing about the host, so use its last known addresses.
       const isKnown = error?.code !== 'ENOTFOUND' && host.addresses.length > 0;
       if (isKnown) {
         const nowMs = this.#clock.monotonicMs();

@@ -4,9 +4,9 @@ import { nodeClock } from './node-clock.ts';
 
 const hosts = new HostLookup((name, options, answer) => dns.lookup(name, options, answer), nodeClock);
 
-/** How a host is called, by servers, clients and whoever tests them: options of `connect` of `node:net`. */
+/** The `node:net` `connect` options shared by servers, clients and testers. */
 export const hostOptions = {
   lookup: hosts.lookup,
-  /** How long one of several addresses is tried before the next. Node's own 250 ms are too short for distant hosts. */
+  /** How long to try one address of a host before the next. Node's default of 250 ms is too short for distant hosts. */
   autoSelectFamilyAttemptTimeout: 1_000,
 } as const;

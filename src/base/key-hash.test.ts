@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { halfSipHash, hashKey } from './key-hash.ts';
 
-/** Of the bytes 0, 1, 2 and so on, as many as the place says, under the key 00 01 … 07: the Linux kernel's own test. */
+/** The Linux kernel's test vectors: entry n is the hash of the n bytes 0, 1, 2, … under the key 00 01 … 07. */
 const VECTORS = [0x5814c896, 0xe7e864ca, 0xbc4b0e30, 0x01539939, 0x7e059ea6, 0x88e3d89b, 0xa0080b65];
 
 test('the hash is HalfSipHash-1-3', () => {
@@ -13,11 +13,11 @@ test('the hash is HalfSipHash-1-3', () => {
   assert.deepEqual(hashes, VECTORS);
 });
 
-test('keys that differ in one character spread over all places of a table', () => {
-  const places = new Set<number>();
+test('keys that differ in one character are spread evenly over the buckets', () => {
+  const buckets = new Set<number>();
   for (let i = 0; i < 65_536; i++) {
-    places.add(hashKey(`k${'x'.repeat(i % 7)}${String.fromCharCode(i >> 8, i & 0xff)}`) & 0xffff);
+    buckets.add(hashKey(`k${'x'.repeat(i % 7)}${String.fromCharCode(i >> 8, i & 0xff)}`) & 0xffff);
   }
-  // Of n balls in n bins, 63 % of the bins get one.
-  assert.ok(places.size > 0.6 * 65_536, String(places.size));
+  // Throwing n balls into n bins fills 63% of the bins.
+  assert.ok(buckets.size > 0.6 * 65_536, String(buckets.size));
 });

@@ -1,19 +1,19 @@
 import { randomFillSync } from 'node:crypto';
 
-/** Clients choose keys: with a secret of this process nobody can choose ones that all meet in one place of a table. */
+/** A per-process hash key, so that clients cannot choose keys that all collide in a hash table. */
 const SECRET = randomFillSync(new Int32Array(2));
 const K0 = SECRET[0] ?? 0;
 const K1 = SECRET[1] ?? 0;
 
-/** For who keeps hashes longer than this process lives. */
+/** Exported for code that stores hashes beyond the lifetime of this process. */
 export const hashSecret = [K0, K1] as const;
 
 let lastKey = '';
 let lastHash = halfSipHash('', K0, K1);
 
-/** A hash of the key by a secret of this process, as a signed number of 32 bits. */
+/** Hashes a key with the per-process secret. Returns a signed 32-bit integer. */
 export function hashKey(key: string): number {
-  // A key is read, then written, and noted in the history.
+  // Cache the last hash, because a key is typically read, written and added to the history in a row.
   if (key !== lastKey) {
     lastHash = halfSipHash(key, K0, K1);
     lastKey = key;
@@ -30,7 +30,7 @@ export function halfSipHash(key: string, k0: number, k1: number): number {
   let v3 = 0x74656462 ^ k1;
   let at = 0;
   for (let rounds = (length >> 2) + 4; rounds > 0; rounds--) {
-    // Words of four bytes, one of what is left and the length, then three rounds with none.
+    // One round per four-byte word, one for the remaining bytes and the length, then three finalization rounds.
     let word = 0;
     if (rounds > 4) {
       const low = key.charCodeAt(at) | (key.charCodeAt(at + 1) << 8);

@@ -4,56 +4,61 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 /**
- * The limit of everything that grows, as shipped. What a user may change stands in the configuration under
- * the same name. Units stand last in a name.
+ * The default limits for everything that can grow. Configurable limits have the same name in the
+ * configuration. A name includes its unit.
  */
 export const limits = {
-  /** Longest key, in bytes. */
+  /** The maximum key size. */
   keyBytesMax: 250,
-  /** A configured `keyBytesMax` may not be larger: the store's pages hold keys of up to 1,978 bytes with prefix. */
+  /**
+   * The highest configurable `keyBytesMax`. The store's pages hold keys of up to 1,978 bytes, including their prefix.
+   */
   keyBytesCeiling: 1_024,
-  /** Longest value, in bytes. */
+  /** The default maximum value size, and the highest configurable one. */
   valueBytesMax: 1 * MIB,
   valueBytesCeiling: 16 * MIB,
-  /** Servers of one cluster. */
+  /** Servers per cluster. */
   serversMax: 9,
-  /** Client connections of one server, over all its listeners. */
+  /** Client connections per server, across all listeners. */
   connectionsMax: 20_000,
-  /** Requests that were read from one connection and are not answered yet; past it, its socket is not read. */
+  /** The size of one connection's unanswered requests. Beyond it, the server stops reading from the socket. */
   connectionInFlightBytesMax: 4 * MIB,
-  /** The same over all connections of one server. */
+  /** The size of unanswered requests across all connections of a server. */
   serverInFlightBytesMax: 256 * MIB,
-  /** Bytes of proposals that a leader holds appended but uncommitted; past it, proposals are refused. */
+  /** The size of a leader's uncommitted entries. Beyond it, proposals are rejected. */
   uncommittedBytesMax: 64 * MIB,
-  /** Largest data of one log entry. */
+  /** The maximum data size of one log entry. */
   entryBytesMax: 32 * MIB,
-  /** Entries and bytes of one AppendEntries message. */
+  /** Entries and bytes per AppendEntries message. */
   appendEntriesMax: 4_096,
   appendBytesMax: 1 * MIB,
-  /** AppendEntries messages, and their bytes, that may be unanswered per follower. */
+  /** Unacknowledged AppendEntries messages and bytes per follower. */
   inflightMessagesMax: 256,
   inflightBytesMax: 16 * MIB,
   /**
-   * Log kept for followers that are behind; past it, the log is compacted and they get a snapshot. Under load it goes
-   * by this how often there is a checkpoint of the state, which takes more of the processor than anything else then.
+   * The log retained for lagging followers. Beyond it, the log is compacted and they get a snapshot. Under
+   * load, this also determines how often the state is checkpointed, which is then the largest CPU cost.
    */
   logBytesMax: 192 * MIB,
   /** Size of a segment file of the write-ahead log. */
   segmentBytes: 64 * MIB,
-  /** Sessions of one cluster, and what each may hold recorded. */
+  /** Sessions per cluster, and the replies that each session may retain. */
   sessionsMax: 10_000,
   sessionRepliesMax: 4_096,
   sessionReplyBytesMax: 8 * MIB,
-  /** Watches, and clients that wait for a lock or an election, of one server over all protocols. */
+  /** Watches plus clients waiting for a lock or an election, per server across all protocols. */
   watchesMax: 32_768,
-  /** Leases of one cluster, which are held in memory. */
+  /** Leases per cluster. They are held in memory. */
   leasesMax: 100_000,
-  /** History that watches can resume from; a few long values may take several times that. */
+  /** The history from which watches can resume. A few large values may take several times this size. */
   changeLogBytesMax: 16 * MIB,
-  /** What keys were before, and for how long: more is forgotten. */
+  /** The size and age of the retained key history. Older versions are compacted. */
   historyBytesMax: 1_024 * MIB,
   historyMsMax: 60 * 60 * 1_000,
-  /** Snapshots of the keys for long reads: how many are held, for how long, and bytes of changes made meanwhile. */
+  /**
+   * Pinned snapshots for long reads: their number, their lifetime, and the size of the changes made while
+   * they are held.
+   */
   pinsMax: 64,
   pinMsMax: 60_000,
   pinnedBytesMax: 64 * MIB,
@@ -71,9 +76,9 @@ export const limits = {
   protobufItemsMax: 65_536,
   /** Characters of a value that an error message quotes. */
   describedCharsMax: 80,
-  /** One frame between servers. */
+  /** The maximum frame size between servers. */
   frameBytesMax: 64 * MIB,
-  /** One piece of a snapshot. */
+  /** The size of one snapshot chunk. */
   snapshotChunkBytes: 256 * KIB,
 } as const;
 

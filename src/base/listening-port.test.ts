@@ -21,7 +21,7 @@ async function open(server: Server, host: string | null, port = 0): Promise<List
 const close = (listening: ListeningPort): Promise<void> =>
   new Promise<void>((resolve) => listening.close(resolve));
 
-test('at localhost a server takes connections to both loopback addresses, until it is closed', async () => {
+test('a server on localhost accepts connections on both loopback addresses until it is closed', async () => {
   const server = createServer((socket) => socket.end(`hello ${socket.localAddress}`));
   const listening = await open(server, 'localhost');
   const { port } = listening;
@@ -37,7 +37,7 @@ test('at localhost a server takes connections to both loopback addresses, until 
     await assert.rejects(once(connect({ port, host }), 'connect'), { code: 'ECONNREFUSED' });
 });
 
-test('it is closed when the connections to both addresses have ended', async () => {
+test('closing waits for the connections on both addresses', async () => {
   let connections = 0;
   const server = createServer((socket) => {
     socket.resume();
@@ -56,7 +56,7 @@ test('it is closed when the connections to both addresses have ended', async () 
   await closed;
 });
 
-test('a server of HTTP takes them, too', async () => {
+test('an HTTP server also accepts connections on both loopback addresses', async () => {
   const server = createHttpServer((request, response) => response.end(request.url));
   const listening = await open(server, 'localhost');
   for (const host of loopback) {
@@ -67,7 +67,7 @@ test('a server of HTTP takes them, too', async () => {
   await close(listening);
 });
 
-test('an address that is taken, by its name or not, is an error', async () => {
+test('an address in use is an error, whether it is given as an IP address or as localhost', async () => {
   for (const host of loopback) {
     const first = await open(createServer(), host);
     for (const other of [host, 'localhost'])

@@ -1,19 +1,22 @@
 import { createServer, type AddressInfo, type Server, type ServerOpts } from 'node:net';
 
 export interface PortOptions {
-  /** 0: any free one. */
+  /** 0 selects any free port. */
   readonly port: number;
-  /** The address or name of this machine to listen at; null: all of them. */
+  /** The local address or host name to listen on, or null for all interfaces. */
   readonly host: string | null;
   /** Connections that the kernel holds until they are accepted; Node's default when left out. */
   readonly backlog?: number;
-  /** Others may listen there, too, if they say the same: the system deals out the connections. Not every version of Node.js can do that. */
+  /**
+   * Sets `SO_REUSEPORT`, so that the kernel distributes connections among several listeners. Not all Node.js
+   * versions support it.
+   */
   readonly reusesPort?: boolean;
 }
 
 type Done = (error: NodeJS.ErrnoException | null) => void;
 
-/** What a machine without IPv6 says of its addresses. */
+/** The errors for listening on an IPv6 address on a machine without IPv6. */
 const absent: ReadonlySet<string | undefined> = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 
 function listen(server: Server, options: PortOptions, done: Done, copy?: Server): void {
@@ -24,38 +27,41 @@ function listen(server: Server, options: PortOptions, done: Done, copy?: Server)
   };
   server.once('error', done);
   if (copy !== undefined) return void server.listen(copy, backlog, listens);
-  const place = { port, ...(host !== null && { host }), ...(reusesPort === true && { reusePort: true }) };
-  server.listen({ ...place, ...(backlog !== undefined && { backlog }) }, listens);
+  const address = { port, ...(host !== null && { host }), ...(reusesPort === true && { reusePort: true }) };
+  server.listen({ ...address, ...(backlog !== undefined && { backlog }) }, listens);
 }
 
-/** Node has no documented name for it. On Linux it is needed only by versions without `reusePort`. */
+/**
+ * Returns the server's file descriptor, for which Node has no documented API. On Linux, only versions without
+ * `reusePort` need it.
+ */
 function descriptorOf(server: Server): number {
   const handle = Reflect.get(server, '_handle') as { readonly fd?: number } | null | undefined;
   return handle?.fd ?? -1;
 }
 
 /**
- * The port that a server listens at. At `localhost` it takes connections to both loopback addresses, as some programs try only the
- * one, and some only the other.
+ * A server's listening port. For `localhost`, it listens on both loopback addresses, because some programs
+ * try only IPv4 and others only IPv6.
  */
 export class ListeningPort {
   readonly #server: Server;
   readonly #socketOptions: ServerOpts;
-  /** Accepts for the server what comes to the other address. */
+  /** Listens on the second loopback address and passes its connections to the main server. */
   #second: Server | null = null;
 
-  /** `socketOptions` are those of the server. */
+  /** `socketOptions` must be the options that `server` was created with. */
   constructor(server: Server, socketOptions: ServerOpts) {
     this.#server = server;
     this.#socketOptions = socketOptions;
   }
 
-  /** 0 while it is not open. */
+  /** The port number, or 0 while closed. */
   get port(): number {
     return (this.#server.address() as AddressInfo | null)?.port ?? 0;
   }
 
-  /** Of its sockets, while it is open; -1 where that is not known. */
+  /** The file descriptors of the open listening sockets, with -1 for an unknown one. */
   get descriptors(): number[] {
     return this.#servers.map(descriptorOf);
   }
@@ -64,7 +70,7 @@ export class ListeningPort {
     return this.#second === null ? [this.#server] : [this.#server, this.#second];
   }
 
-  /** Takes over a socket that listens already: one call for each of the `descriptors` of another port, in their order. */
+  /** Adopts a socket that is already listening. Call this once for each of another port's `descriptors`, in order. */
   takeOver(copy: Server, options: PortOptions, done: Done): void {
     if (this.#server.listening) this.#openSecond(options, done, copy);
     else listen(this.#server, options, done, copy);
@@ -94,7 +100,7 @@ export class ListeningPort {
     listen(second, options, opened, copy);
   }
 
-  /** Takes no new connections, and calls back when the others have ended. */
+  /** Stops accepting connections, and calls back when the existing ones have closed. */
   close(done: () => void): void {
     const servers = this.#servers;
     let open = servers.length;
@@ -105,7 +111,7 @@ export class ListeningPort {
   }
 }
 
-/** Whether somebody listens there. */
+/** Whether the port is already in use. */
 export function isTakenPort(options: PortOptions): Promise<boolean> {
   const listening = new ListeningPort(createServer(), {});
   return new Promise((resolve) => {

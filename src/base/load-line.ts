@@ -24,7 +24,7 @@ export type LineOperation =
 type Fields = Readonly<Record<string, unknown>>;
 
 const OPS = ['put', 'append', 'delete'] as const;
-/** What only a new value can have. */
+/** Fields that are valid only for a `put`. */
 const PUT_FIELDS = ['ttl', 'flags'] as const;
 
 const KNOWN = new Set(['op', 'key', 'keyBase64', 'value', 'valueBase64', 'ttl', 'flags', 'version']);
@@ -45,19 +45,19 @@ export function parseLine(
 function parseOperation(line: string): LineOperation {
   const fields = parseObject(line);
   for (const name of Object.keys(fields)) {
-    if (!KNOWN.has(name)) throw new Error(`"${name}" is not a known name`);
+    if (!KNOWN.has(name)) throw new Error(`unknown field "${name}"`);
   }
   const { op = 'put', ttl, flags } = fields;
-  if (!isOp(op)) throw new Error(`"op" is ${describe(op)}, and none of ${OPS.join(', ')}`);
+  if (!isOp(op)) throw new Error(`"op" must be one of ${OPS.join(', ')}, got ${describe(op)}`);
   for (const name of PUT_FIELDS) {
     if (op !== 'put' && fields[name] !== undefined)
-      throw new Error(`"${name}" is for puts, and "op" is "${op}"`);
+      throw new Error(`"${name}" is valid only for a put, but "op" is "${op}"`);
   }
   const key = bytes(fields, 'key');
   if (ttl !== undefined && (!Number.isSafeInteger(ttl) || (ttl as number) < 1))
-    throw new Error(`"ttl" is ${describe(ttl)}, and not a whole number of milliseconds from 1 on`);
+    throw new Error(`"ttl" must be a positive integer number of milliseconds, got ${describe(ttl)}`);
   if (flags !== undefined && (typeof flags !== 'number' || flags >>> 0 !== flags))
-    throw new Error(`"flags" is ${describe(flags)}, and not a whole number of 32 bits`);
+    throw new Error(`"flags" must be an unsigned 32-bit integer, got ${describe(flags)}`);
   switch (op) {
     case 'put':
       return {
@@ -105,8 +105,8 @@ function bytes(fields: Fields, name: string): LineBytes {
   if (typeof base64 === 'string' && isBase64(base64)) return { base64 };
   throw new Error(
     text === undefined
-      ? `"${name}Base64" is ${describe(base64)}, and not base64`
-      : `"${name}" is ${describe(text)}, and not a text in quotes`,
+      ? `"${name}Base64" must be base64, got ${describe(base64)}`
+      : `"${name}" must be a string, got ${describe(text)}`,
   );
 }
 

@@ -8,5 +8,5 @@ export interface Logger {
 
 const nothing = (): void => undefined;
 
-/** Says nothing. */
+/** A logger that discards all messages. */
 export const silentLogger: Logger = { debug: nothing, info: nothing, warn: nothing, error: nothing };

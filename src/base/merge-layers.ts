@@ -1,9 +1,9 @@
-/** A sorted walk over one layer: keys and values, null for a key that is deleted, whatever lies below. */
+/** A sorted iterator over one layer. A null value is a tombstone, which hides the key in lower layers. */
 export type Layer<Value> = Iterator<[key: string, value: Value | null]>;
 
 /**
- * One sorted walk over layers that lie over each other, the topmost first: for a key that several speak of, the
- * topmost counts. One that it says is deleted comes, too, so that who walks over very many of those can leave off.
+ * Merges layers, given topmost first, into one sorted scan. If several layers have a key, the topmost wins.
+ * Tombstones are yielded too, so that a caller can stop in a long run of them.
  */
 export function* mergeLayers<Value>(
   layers: readonly Layer<Value>[],
@@ -29,7 +29,7 @@ export function* mergeLayers<Value>(
   }
 }
 
-/** Passes over keys that are deleted. */
+/** Filters out tombstones. */
 export function* withoutDeleted<Value>(
   entries: Iterable<[key: string, value: Value | null]>,
 ): Generator<[key: string, value: Value], undefined> {

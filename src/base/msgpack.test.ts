@@ -10,7 +10,7 @@ const isProtocolError = (error: unknown): boolean =>
 
 const nested = (depth: number): Buffer => Buffer.concat([Buffer.alloc(depth, 0x91), Buffer.of(0xc0)]);
 
-test('plain values come out as they went in', () => {
+test('plain values survive a round trip', () => {
   const plain = fc.letrec<{ value: unknown }>((tie) => ({
     value: fc.oneof(
       { depthSize: 'small' },
@@ -29,7 +29,7 @@ test('plain values come out as they went in', () => {
   );
 });
 
-test('long texts, bytes, arrays and maps pass, too', () => {
+test('large strings, buffers, arrays and maps survive a round trip', () => {
   const values = [
     'x'.repeat(70_000),
     Buffer.alloc(70_000, 1),
@@ -39,7 +39,7 @@ test('long texts, bytes, arrays and maps pass, too', () => {
   for (const value of values) assert.deepEqual(unpack(pack(value, 0)), value);
 });
 
-test('integers of eight bytes are read as numbers', () => {
+test('64-bit integers are decoded as numbers', () => {
   assert.equal(unpack(Buffer.from('cf0000000100000002', 'hex')), 2 ** 32 + 2);
   assert.equal(unpack(Buffer.from('d3ffffffffffffffff', 'hex')), -1);
 });
@@ -51,7 +51,7 @@ test('extension types are refused before the decoder sees them', () => {
   }
 });
 
-test('nesting is refused where it is too deep, however deep it is', () => {
+test('excessive nesting is rejected at any depth', () => {
   assert.deepEqual(unpack(nested(2)), [[null]]);
   assert.ok(Array.isArray(unpack(nested(32))));
   for (const depth of [33, 100, 100_000, 1_000_000]) {
@@ -59,7 +59,7 @@ test('nesting is refused where it is too deep, however deep it is', () => {
   }
 });
 
-test('a message of a great many small values is refused, however they are nested', () => {
+test('a message with too many small values is rejected, however they are nested', () => {
   const list = (items: number): unknown[] => Array.from({ length: items }, () => 0);
   assert.equal((unpack(pack(list(200_000), 0)) as unknown[]).length, 200_000);
   for (const value of [list(300_000), Array.from({ length: 300 }, () => list(1_000))]) {
@@ -67,7 +67,7 @@ test('a message of a great many small values is refused, however they are nested
   }
 });
 
-test('claims of more than there is are refused and allocate nothing', () => {
+test('a length beyond the end of the input is rejected without allocating', () => {
   const before = process.memoryUsage();
   for (const head of [
     'ddffffffff',
@@ -84,14 +84,14 @@ test('claims of more than there is are refused and allocate nothing', () => {
   assert.ok(after.heapUsed + after.arrayBuffers - before.heapUsed - before.arrayBuffers < 8 * 1024 * 1024);
 });
 
-test('an empty input, and a key that would reach into prototypes, do no harm', () => {
+test('empty input is rejected, and a __proto__ key cannot pollute the prototype', () => {
   assert.throws(() => unpack(Buffer.alloc(0)), isProtocolError);
   const value = unpack(Buffer.from('81a95f5f70726f746f5f5f81a17801', 'hex')) as object;
   assert.equal(Object.getPrototypeOf(value), Object.prototype);
   assert.equal('x' in value, false);
 });
 
-test('reserved bytes stand before the value', () => {
+test('reserved bytes precede the value', () => {
   const bytes = pack([1, 2], 8);
   assert.deepEqual(unpack(bytes.subarray(8)), [1, 2]);
 });

@@ -15,21 +15,21 @@ export function pack(value: unknown, reservedBytes: number): Buffer {
   return packr.pack(value, RESERVE_START_SPACE | reservedBytes);
 }
 
-/** Encodes an array that has one item more, which is to stand behind the result: up to 14 items. */
+/** Encodes an array of up to 14 items, with a header that counts one more. The caller appends the last item. */
 export function packOpen(items: readonly unknown[], reservedBytes: number): Buffer {
   const bytes = pack(items, reservedBytes);
-  // The low bits of a short array's head count its items.
+  // The low bits of a fixarray header hold the item count.
   bytes[reservedBytes] = 0x90 | (items.length + 1);
   return bytes;
 }
 
-/** The head of an array of so many items, which are to stand behind it. */
+/** Encodes an array header. The caller appends the items. */
 export function arrayHead(items: number): Buffer {
   if (items < 16) return Buffer.of(0x90 | items);
   return items < 2 ** 16 ? head(0xdc, items, 2) : head(0xdd, items, 4);
 }
 
-/** The head of so many bytes, which are to stand behind it: 256 at least. */
+/** Encodes the header of a byte string of at least 256 bytes. The caller appends the bytes. */
 export const bytesHead = (length: number): Buffer =>
   length < 2 ** 16 ? head(0xc5, length, 2) : head(0xc6, length, 4);
 
@@ -41,26 +41,26 @@ function head(token: number, length: number, size: 2 | 4): Buffer {
 }
 
 /**
- * Decodes exactly one value of nil, booleans, numbers, text, bytes, arrays and maps; throws `PROTOCOL` on anything
- * else. Bytes in the result alias `bytes`.
+ * Decodes exactly one value made of nil, booleans, numbers, strings, bytes, arrays and maps. Throws
+ * `PROTOCOL` on anything else. Byte strings in the result alias the input.
  */
 export function unpack(bytes: Buffer): unknown {
   checkPlain(bytes, limits.msgpackDepthMax);
   try {
     return packr.unpack(bytes) as unknown;
   } catch (cause) {
-    throw protocolError(`bytes that are not msgpack: ${messageOf(cause)}`, cause);
+    throw protocolError(`invalid msgpack: ${messageOf(cause)}`, cause);
   }
 }
 
 /**
- * Walks over the value without building it, so that the decoder sees whole and flat values only: no extension
- * types (which make dates, patterns, errors and code of their own), no deep nesting, no millions of values, nothing
- * cut or left over.
+ * Validates a value without building it, so that the decoder sees only complete, plain data. Rejects
+ * extension types (which create dates, regular expressions, errors and generated code), deep nesting, too
+ * many values, truncation and trailing bytes.
  */
 export function checkPlain(bytes: Buffer, depthMax: number): void {
   const { decodedValuesMax } = limits;
-  /** Values that are still to come, per level of nesting. */
+  /** The number of values still expected at each nesting level. */
   const pending = [1];
   let values = 1;
   let at = 0;
@@ -74,7 +74,7 @@ export function checkPlain(bytes: Buffer, depthMax: number): void {
     pending[level] = left - 1;
     const items = itemsOf(bytes, at);
     at += sizeOf(bytes, at);
-    if (at > bytes.length) throw protocolError('msgpack that ends too early');
+    if (at > bytes.length) throw protocolError('msgpack is truncated');
     if (items === 0) continue;
     values += items;
     if (values > decodedValuesMax)
@@ -83,21 +83,24 @@ export function checkPlain(bytes: Buffer, depthMax: number): void {
       throw protocolError(`msgpack is nested too deeply: the limit is ${depthMax} levels`);
     pending.push(items);
   }
-  if (at !== bytes.length) throw protocolError('msgpack with bytes left over');
+  if (at !== bytes.length) throw protocolError('msgpack has trailing bytes');
 }
 
-/** Bytes of the value at `at`, without its items. Past the end, bytes count as zero: the sum shows it. */
+/**
+ * The size of the value at `at`, excluding nested items. Bytes past the end read as zero; the caller detects
+ * the overrun.
+ */
 function sizeOf(bytes: Buffer, at: number): number {
   const token = bytes[at] ?? 0;
-  if (token <= 0x9f || token >= 0xe0) return 1; // small integers, and the heads of small maps and arrays
-  if (token <= 0xbf) return 1 + (token & 0x1f); // short text
+  if (token <= 0x9f || token >= 0xe0) return 1; // fixint, fixmap and fixarray
+  if (token <= 0xbf) return 1 + (token & 0x1f); // fixstr
   switch (token) {
     case 0xc0: // nil
     case 0xc2: // false
     case 0xc3: // true
       return 1;
     case 0xc4: // bytes
-    case 0xd9: // text
+    case 0xd9: // string
       return 2 + uint(bytes, at + 1, 1);
     case 0xc5:
     case 0xda:
@@ -126,11 +129,11 @@ function sizeOf(bytes: Buffer, at: number): number {
     case 0xdf:
       return 5;
     default:
-      throw protocolError(`msgpack of a kind that is not spoken here (${token})`);
+      throw protocolError(`unsupported msgpack type (${token})`);
   }
 }
 
-/** Items of the array or map (two per pair) at `at`; 0 for other values. */
+/** The number of items in the array or map (two per pair) at `at`, or 0 for other values. */
 function itemsOf(bytes: Buffer, at: number): number {
   const token = bytes[at] ?? 0;
   if (token < 0x80) return 0;

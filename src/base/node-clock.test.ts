@@ -5,7 +5,7 @@ import { acceptedConnection, nodeClock } from './node-clock.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('what is deferred runs after the call, and in the same turn as what deferred it', async () => {
+test('deferred callbacks run asynchronously, and nested ones run in the same event-loop iteration', async () => {
   const order: string[] = [];
   nodeClock.defer(() => {
     order.push('first');
@@ -20,7 +20,7 @@ test('what is deferred runs after the call, and in the same turn as what deferre
   assert.deepEqual(order, ['first', 'second', 'third', 'fourth']);
 });
 
-test('who defers without end leaves the event loop its turns', async () => {
+test('deferring endlessly does not starve the event loop', async () => {
   let runs = 0;
   let isOver = false;
   const again = (): void => {
@@ -38,12 +38,12 @@ test('who defers without end leaves the event loop its turns', async () => {
   assert.ok(runs <= before + 1);
 });
 
-test('a timer may be set for longer than Node can count', async (t) => {
+test('a timer can exceed the maximum delay of setTimeout', async (t) => {
   const timers: { readonly run: () => void; readonly delayMs: number }[] = [];
   t.mock.method(globalThis, 'setTimeout', (run: () => void, delayMs: number) =>
     timers.push({ run, delayMs }),
   );
-  // Another copy of the module, which takes these timers.
+  // Import a fresh copy of the module, so that it captures the mocked timers.
   const copy = new URL('node-clock.js?copy', import.meta.url).href;
   const clock = ((await import(copy)) as { nodeClock: Clock }).nodeClock;
   const monthMs = 30 * 24 * 60 * 60 * 1_000;
@@ -59,7 +59,7 @@ test('a timer may be set for longer than Node can count', async (t) => {
   assert.equal(waitedMs, monthMs);
 });
 
-test('a callback that throws takes no other with it', async () => {
+test('a callback that throws does not prevent the others from running', async () => {
   const ran: string[] = [];
   const caught = new Promise<unknown>((resolve) => {
     const listeners = process.listeners('uncaughtException');
@@ -81,7 +81,7 @@ test('a callback that throws takes no other with it', async () => {
   assert.deepEqual(ran, ['before', 'after', 'deferred by it']);
 });
 
-test('what is deferred lets connections come first, for as long as it took before', async () => {
+test('deferred callbacks yield to new connections for as long as their last run took', async () => {
   const takes = (ms: number): void => {
     for (const startMs = nodeClock.monotonicMs(); nodeClock.monotonicMs() < startMs + ms;);
   };
@@ -98,5 +98,5 @@ test('what is deferred lets connections come first, for as long as it took befor
 
   nodeClock.defer(() => (hasRun = false));
   await turn();
-  assert.equal(hasRun, false, 'it does not wait when none come');
+  assert.equal(hasRun, false, 'there is no delay without new connections');
 });

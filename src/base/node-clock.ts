@@ -1,16 +1,15 @@
 import type { Clock, Timer } from './clock.ts';
 
 /*
- * As they were when this module was loaded: a program whose tests put fake timers in their place still reaches its
- * servers.
+ * Capture the real timers at load time, so that clients keep working when an application's tests install fake timers.
  */
 const { setTimeout, clearTimeout, setImmediate } = globalThis;
 const monotonicMs = performance.now.bind(performance);
 
-/** What is to come later than that, 25 days, Node runs at once. */
+/** Node fires a timer with a longer delay (about 25 days) immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** The machine's own time and the event loop's own timers. */
+/** The real clock, backed by Node.js timers. */
 export const nodeClock: Clock = {
   monotonicMs,
   wallMs: () => Date.now(),
@@ -33,25 +32,26 @@ export const nodeClock: Clock = {
   },
 };
 
-/** After so many passes the event loop looks for input again before what is still deferred runs. */
+/** After this many passes, the event loop polls for input before any more deferred callbacks run. */
 const PASSES_MAX = 8;
 
-/** For so long what is deferred waits for connections at most. */
+/** The maximum time for which deferred callbacks yield to new connections. */
 const HELD_MS_MAX = 50;
 
 let deferred: (() => void)[] = [];
 let isRunning = false;
-/** What the last run took. */
+/** The duration of the last run of deferred callbacks. */
 let lastRunMs = 0;
-/** Since that was asked last. */
+/** Whether a connection was accepted since the last check. */
 let hasAccepted = false;
-/** Until when the next run may still wait; null if it does not. */
+/** The time until which the next run may be delayed, or null if it is not being delayed. */
 let heldUntilMs: number | null = null;
 
 /**
- * A client has connected, and others may wait for it. Node accepts one connection in each round of its event loop: under load,
- * when rounds are long, clients would wait for seconds. So what is deferred is held back as long as more come, but
- * for no longer than it takes itself: half of the time is left for it.
+ * Reports that a client has connected, so more may be waiting. Node accepts one connection per event-loop
+ * iteration, so under load, when iterations are long, clients would wait for seconds. Deferred callbacks are
+ * therefore delayed while connections keep arriving, but for no longer than their last run took, which leaves
+ * them half of the time.
  */
 export function acceptedConnection(): void {
   hasAccepted = true;
@@ -69,8 +69,8 @@ function isHeld(): boolean {
 }
 
 /**
- * Runs what was deferred, and what that defers in its turn: a request is on its way to the log and to the other servers after
- * several such steps, and each of them would cost a round of the event loop.
+ * Runs the deferred callbacks, and those that they defer in turn. A request takes several such steps to reach
+ * the log and the other servers, and each would otherwise cost an event-loop iteration.
  */
 function runDeferred(): void {
   if (isHeld()) {
@@ -90,7 +90,7 @@ function runDeferred(): void {
   } finally {
     isRunning = false;
     lastRunMs = monotonicMs() - startMs;
-    // One has thrown, and the program may live on.
+    // A callback threw. Requeue the rest in case the process survives.
     if (at < callbacks.length) deferred = [...callbacks.slice(at), ...deferred];
     if (deferred.length > 0) setImmediate(runDeferred);
   }

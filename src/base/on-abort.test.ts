@@ -3,26 +3,26 @@ import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 import { onAbort } from './on-abort.ts';
 
-test('all who wait for a signal are told of its end, and it has one listener', () => {
+test('all registered callbacks run on abort, through a single listener', () => {
   const { signal, abort } = controller();
-  const told: number[] = [];
-  const forget = Array.from({ length: 100 }, (_, i) => onAbort(signal, () => told.push(i)));
+  const reported: number[] = [];
+  const forget = Array.from({ length: 100 }, (_, i) => onAbort(signal, () => reported.push(i)));
   assert.equal(getEventListeners(signal, 'abort').length, 1);
   for (const each of forget.slice(2)) each();
   abort();
-  assert.deepEqual(told, [0, 1]);
+  assert.deepEqual(reported, [0, 1]);
 });
 
-test('a signal that nobody waits for any more has no listener, and can be waited for again', () => {
+test('removing the last callback removes the listener, and the signal can be used again', () => {
   const { signal, abort } = controller();
-  const first = onAbort(signal, () => assert.fail('it was forgotten'));
+  const first = onAbort(signal, () => assert.fail('a removed callback was called'));
   first();
   assert.equal(getEventListeners(signal, 'abort').length, 0);
-  let told = 0;
-  onAbort(signal, () => told++);
+  let reported = 0;
+  onAbort(signal, () => reported++);
   first();
   abort();
-  assert.equal(told, 1);
+  assert.equal(reported, 1);
 });
 
 function controller(): { readonly signal: AbortSignal; readonly abort: () => void } {

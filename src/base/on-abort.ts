@@ -1,22 +1,22 @@
 interface Waiting {
   readonly callbacks: Set<() => void>;
-  /** What the signal calls. */
+  /** The single listener that is registered on the signal. */
   readonly listener: () => void;
 }
 
 const waiting = new WeakMap<AbortSignal, Waiting>();
 
 /**
- * Calls back once when the signal aborts, unless the function that it returns was called before. However many wait for
- * a signal, it has one listener: Node takes more than ten for a leak, and warns, but a program has one signal for the end
- * of all that it does.
+ * Calls `callback` once when the signal aborts, and returns a function that unregisters it. All callbacks
+ * share one listener, because Node warns about a leak above ten, and a program often uses one signal for all
+ * its operations.
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => undefined;
   const { callbacks, listener } = waiting.get(signal) ?? listen(signal);
   callbacks.add(callback);
   return () => {
-    // A signal that somebody listens to is kept in memory.
+    // Remove the listener with the last callback, because a listener keeps the signal in memory.
     if (!callbacks.delete(callback) || callbacks.size > 0) return;
     waiting.delete(signal);
     signal.removeEventListener('abort', listener);

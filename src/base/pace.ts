@@ -1,27 +1,30 @@
 /**
- * Groups what arrives one by one into rounds. A round costs much the same however much it carries (a sync, a
- * message to each server, threads that wake up), so while one is under way what arrives waits for its end, but for
- * no longer than `ROUND_MS`: where servers are far apart, rounds overlap.
+ * Paces batches. A batch costs about the same regardless of its size (a sync, a message to each server,
+ * thread wakeups), so new work waits while one is in flight, but for no longer than `ROUND_MS`. If servers
+ * are far apart, batches overlap.
  */
 
-/** Milliseconds after which a round that is still under way holds up the next one no more. */
+/** After this many milliseconds, a batch in flight no longer delays the next one. */
 const ROUND_MS = 1;
-/** The shortest wait worth a timer: clocks that are scaled are not exact to the last bit, and one might come too early for ever. */
+/**
+ * The shortest wait that is worth a timer. Scaled clocks have rounding errors, so a shorter timer might fire
+ * early forever.
+ */
 export const WAIT_MS_MIN = 0.01;
 
 export class Pace {
   #beganMs = -Infinity;
 
   /**
-   * Milliseconds until the next round may begin; 0: now. `underWay` says whether the last one is, which holds it up for
-   * `roundMs` at most.
+   * Returns the milliseconds until the next batch may start, or 0 to start it now. If the last batch is still
+   * in flight, it delays the next by at most `roundMs`.
    */
-  waitMs(underWay: boolean, nowMs: number, roundMs = ROUND_MS): number {
+  waitMs(inFlight: boolean, nowMs: number, roundMs = ROUND_MS): number {
     const waitMs = this.#beganMs + roundMs - nowMs;
-    return underWay && waitMs >= WAIT_MS_MIN ? waitMs : 0;
+    return inFlight && waitMs >= WAIT_MS_MIN ? waitMs : 0;
   }
 
-  /** A round begins. */
+  /** Records the start of a batch. */
   began(nowMs: number): void {
     this.#beganMs = nowMs;
   }

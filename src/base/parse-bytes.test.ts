@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bytesText, parseBytes } from './parse-bytes.ts';
 
-test('numbers of bytes are read as people write them', () => {
+test('byte sizes are parsed with decimal and binary units', () => {
   const read = {
     '0': 0,
     '500': 500,
@@ -17,7 +17,7 @@ test('numbers of bytes are read as people write them', () => {
     assert.equal(parseBytes(text), null, text);
 });
 
-test('and written in the unit that fits', () => {
+test('byte sizes are formatted in the largest fitting unit', () => {
   const written = [0, 1_023, 1_024, 1_610_612_736, 2 ** 41].map(bytesText);
   assert.deepEqual(written, ['0 B', '1023 B', '1 KiB', '1.5 GiB', '2 TiB']);
 });

@@ -1,10 +1,10 @@
-/** Powers of 1000, and with an `i` of 1024, as IEC 80000-13 names them. */
+/** Unit prefixes: powers of 1000, or of 1024 if followed by `i` (IEC 80000-13). */
 const UNITS = ['', 'k', 'm', 'g', 't', 'p'];
 const FORM = /^(\d+(?:\.\d+)?) *([kmgtp]?)(i?)b?$/i;
 
 export const BYTES_RULE = 'a number of bytes is written as 500, 64KiB, 1.5GiB or 20GB';
 
-/** Null if the text is no number of bytes. */
+/** Parses a byte size. Returns null if the text is invalid. */
 export function parseBytes(text: string): number | null {
   const [, number = '', unit = '', binary = ''] = FORM.exec(text.trim()) ?? [];
   if (number === '' || (unit === '' && binary !== '')) return null;
@@ -12,7 +12,7 @@ export function parseBytes(text: string): number | null {
   return Number.isSafeInteger(Math.round(bytes)) ? Math.round(bytes) : null;
 }
 
-/** In the largest unit of which there is one. */
+/** Formats a byte size in the largest binary unit that fits. */
 export function bytesText(bytes: number): string {
   let left = bytes;
   let unit = 0;

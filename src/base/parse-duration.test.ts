@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseDuration } from './parse-duration.ts';
 
-test('a duration is read as people write it: in seconds, or with units, one or several', () => {
+test('a duration is parsed as seconds, or with one or more units', () => {
   const cases: [string, number][] = [
     ['30', 30_000],
     ['0.5', 500],
@@ -19,11 +19,11 @@ test('a duration is read as people write it: in seconds, or with units, one or s
     ['1w', 604_800_000],
   ];
   for (const [text, milliseconds] of cases) assert.equal(parseDuration(text), milliseconds, text);
-  assert.equal(parseDuration('30', 1), 30, 'where a name says the unit');
+  assert.equal(parseDuration('30', 1), 30, 'the caller can set the default unit');
   assert.equal(parseDuration('30s', 1), 30_000);
 });
 
-test('what is no duration, or none above 0, is refused', () => {
+test('invalid and non-positive durations are rejected', () => {
   const refused = [
     '',
     ' ',

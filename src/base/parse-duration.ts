@@ -3,7 +3,7 @@ const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
-/** How each unit may be written, and its milliseconds. */
+/** The accepted spellings of each unit, and its length in milliseconds. */
 const units: readonly (readonly [RegExp, number])[] = [
   [/^(ms|msecs?|milliseconds?)$/, 1],
   [/^(s|secs?|seconds?)$/, SECOND],
@@ -15,13 +15,14 @@ const units: readonly (readonly [RegExp, number])[] = [
 
 const PART = /(\d+(?:\.\d+)?)\s*([a-z]*)\s*/gy;
 
-/** What `parseDuration` takes, for whoever wrote something else. */
+/** Describes the accepted format, for error messages. */
 export const DURATION_RULE =
   'a duration is a number above 0, in seconds or with its unit (ms, s, m, h, d, w), as in 30, 500ms, 2 min or 1h30m';
 
 /**
- * Reads a duration that a person wrote, wherever one is taken as text: `90`, `1.5h`, `2 min`, `1h30m`. A number without a
- * unit stands alone, and counts in seconds, or in `unitMs`. Gives back whole milliseconds, at least 1, or null.
+ * Parses a duration such as `90`, `1.5h`, `2 min` or `1h30m`. A number without a unit must be the whole text,
+ * and counts in `unitMs` (seconds by default). Returns whole milliseconds, at least 1, or null if the text is
+ * invalid.
  */
 export function parseDuration(text: string, unitMs = SECOND): number | null {
   const words = text.trim().toLowerCase();

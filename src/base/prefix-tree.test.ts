@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { PrefixTree } from './prefix-tree.ts';
 import { createPrng } from './prng.ts';
 
-test('a text finds the members that it begins with, and nothing stays of those that were deleted', () => {
+test('a lookup finds all members that are prefixes of the string, and deletions free their nodes', () => {
   const prng = createPrng(1);
   const text = (): string => Array.from({ length: prng.below(7) }, () => 'ab\0'[prng.below(3)]).join('');
   const tree = new PrefixTree();

@@ -1,14 +1,17 @@
-/** A member of the set, or a beginning behind which members part. */
+/** A member of the set, or a common prefix at which members branch. */
 interface TreeNode {
   readonly text: string;
   isMember: boolean;
-  /** By the character that follows the text. */
+  /** Keyed by the character that follows `text`. */
   readonly children: Map<number, TreeNode>;
 }
 
 const nodeOf = (text: string): TreeNode => ({ text, isMember: false, children: new Map() });
 
-/** A set of texts that tells which of them another text begins with: a radix tree, with less than two nodes for each. */
+/**
+ * A set of strings that finds which of them are prefixes of a given string. It is a radix tree with fewer
+ * than two nodes per member.
+ */
 export class PrefixTree {
   readonly #root = nodeOf('');
 
@@ -45,7 +48,7 @@ export class PrefixTree {
     }
   }
 
-  /** The members that the text begins with, the shortest first. */
+  /** Returns the members that are prefixes of `text`, shortest first. */
   prefixesOf(text: string): readonly string[] {
     let found: string[] | null = null;
     for (let node: TreeNode | null = this.#root; node !== null; node = childOn(node, text)) {
@@ -54,7 +57,7 @@ export class PrefixTree {
     return found ?? none;
   }
 
-  /** How many nodes it has below the root. */
+  /** The number of nodes, excluding the root. */
   get nodeCount(): number {
     const nodes = [this.#root];
     for (const node of nodes) nodes.push(...node.children.values());
@@ -62,13 +65,13 @@ export class PrefixTree {
   }
 }
 
-/** The next node that the text begins with, as it does with this one. */
+/** Returns the child that is a prefix of `text`, or null. The given node must itself be a prefix of `text`. */
 function childOn({ text: { length }, children }: TreeNode, text: string): TreeNode | null {
   const child = length < text.length ? children.get(text.charCodeAt(length)) : undefined;
   return child !== undefined && sharedLength(child.text, text, length) === child.text.length ? child : null;
 }
 
-/** Of the beginning of both, which is known to be so long at least. */
+/** The length of the common prefix of two strings, which is known to be at least `known`. */
 function sharedLength(one: string, other: string, known: number): number {
   const end = Math.min(one.length, other.length);
   let length = known;

@@ -1,3 +1,3 @@
-/** Modes of what holds keys and values: other users of the machine have no business there. */
+/** Permissions for files and directories that hold keys and values, which other local users must not read. */
 export const PRIVATE_FILE = 0o600;
 export const PRIVATE_FOLDER = 0o700;

@@ -1,10 +1,10 @@
 import { KvraftError } from './errors.ts';
 
-/** The one error of everything here that reads bytes from a socket: the connection they came from is to be closed. */
+/** Creates the error for invalid bytes from a socket. The caller must close that connection. */
 export const protocolError = (message: string, cause?: unknown): KvraftError =>
   new KvraftError('PROTOCOL', message, { cause });
 
-/** Runs a decoder; the error of bytes that are none comes back as a value. Bugs are thrown on. */
+/** Runs a decoder, and returns a `PROTOCOL` error instead of throwing it. Other errors are rethrown. */
 export function decoded<T>(decode: () => T): T | KvraftError {
   try {
     return decode();

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { ManualClock } from '../net/transport.test-support.ts';
 import { ReasonLog } from './reason-log.ts';
 
-test('a reason is news once, and again after another one', () => {
+test('a reason is reported once, and again only after a different reason', () => {
   const clock = new ManualClock();
   const log = new ReasonLog(clock);
   assert.equal(log.isNews('a', 'x'), true);
@@ -14,13 +14,13 @@ test('a reason is news once, and again after another one', () => {
   assert.equal(log.isNews('a', 'x'), true);
 });
 
-test('subjects do not know of one another', () => {
+test('subjects are tracked independently', () => {
   const log = new ReasonLog(new ManualClock());
   assert.equal(log.isNews('a', 'x'), true);
   assert.equal(log.isNews('b', 'x'), true);
 });
 
-test('the same reason is news after a time in which all was well', () => {
+test('the same reason is reported again after a recovery', () => {
   const clock = new ManualClock();
   const log = new ReasonLog(clock);
   log.isNews('a', 'x');
@@ -30,13 +30,13 @@ test('the same reason is news after a time in which all was well', () => {
   assert.equal(log.isNews('a', 'x'), true);
 });
 
-test('reasons that change at every attempt are told once a second', () => {
+test('reasons that change on every attempt are reported once a second', () => {
   const clock = new ManualClock();
   const log = new ReasonLog(clock);
-  let told = 0;
+  let reported = 0;
   for (let i = 0; i < 1_000; i++) {
-    if (log.isNews('a', `x${i}`)) told++;
+    if (log.isNews('a', `x${i}`)) reported++;
     clock.advance(10);
   }
-  assert.equal(told, 10);
+  assert.equal(reported, 10);
 });

@@ -1,2 +1,2 @@
-/** How a server is told to start over and get everything from the others: on the command line, and by programs that run one. */
+/** How messages refer to the rebuild option, on the command line and in the API. */
 export const REBUILD_OPTION = '--rebuild (in a program: rebuild: true)';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { createPrng } from './prng.ts';
 import { RingQueue } from './ring-queue.ts';
 
-test('a queue is what an array would be, while it grows and goes round', () => {
+test('a queue behaves like an array while it grows and wraps around', () => {
   const prng = createPrng(1);
   const queue = new RingQueue<number>();
   let items: number[] = [];

@@ -26,7 +26,7 @@ export class RingQueue<T> {
     return this.#length === 0 ? undefined : this.#items[this.#head];
   }
 
-  /** The item that `index` shifts would leave first. */
+  /** Returns the item at `index`, counted from the front. */
   at(index: number): T | undefined {
     return index >= 0 && index < this.#length
       ? this.#items[(this.#head + index) & (this.#items.length - 1)]

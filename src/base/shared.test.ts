@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Shared } from './shared.ts';
 
-test('a thing is made once for all who want it within some time', () => {
+test('a value is created once and reused until it expires', () => {
   let nowMs = 0;
   const made: string[] = [];
   const shared = new Shared<number>({ monotonicMs: () => nowMs }, 10);

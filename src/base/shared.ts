@@ -1,18 +1,18 @@
 import type { Clock } from './clock.ts';
 
-/** Makes things once for all who want the same within so many milliseconds. */
+/** Caches values by name for a fixed number of milliseconds. */
 export class Shared<T> {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #forMs: number;
-  /** By name; what was made first comes first. */
-  readonly #made = new Map<string, { readonly thing: T; readonly atMs: number }>();
+  /** Keyed by name, oldest first. */
+  readonly #made = new Map<string, { readonly value: T; readonly atMs: number }>();
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, forMs: number) {
     this.#clock = clock;
     this.#forMs = forMs;
   }
 
-  /** What was made under this name of late, or what `make` gives. */
+  /** Returns the cached value for `name`, or calls `make` and caches the result. */
   get(name: string, make: () => T): T {
     const nowMs = this.#clock.monotonicMs();
     for (const [old, { atMs }] of this.#made) {
@@ -20,9 +20,9 @@ export class Shared<T> {
       this.#made.delete(old);
     }
     const known = this.#made.get(name);
-    if (known !== undefined) return known.thing;
-    const thing = make();
-    this.#made.set(name, { thing, atMs: nowMs });
-    return thing;
+    if (known !== undefined) return known.value;
+    const value = make();
+    this.#made.set(name, { value, atMs: nowMs });
+    return value;
   }
 }

@@ -4,13 +4,13 @@ import { Slabs } from './slabs.ts';
 
 const MIB = 1024 * 1024;
 
-test('pieces that come together share memory, in slabs that grow, and none is given out twice', () => {
+test('consecutive allocations share growing slabs and never overlap', () => {
   const slabs = new Slabs();
-  const pieces = Array.from({ length: 3_000 }, (_, i) => slabs.copy(new Uint8Array(1_000).fill(i)));
-  for (const [i, piece] of pieces.entries()) {
-    assert.ok(piece.length === 1_000 && piece.every((byte) => byte === i % 256), `piece ${i}`);
+  const allocations = Array.from({ length: 3_000 }, (_, i) => slabs.copy(new Uint8Array(1_000).fill(i)));
+  for (const [i, allocation] of allocations.entries()) {
+    assert.ok(allocation.length === 1_000 && allocation.every((byte) => byte === i % 256), `allocation ${i}`);
   }
-  const sizes = [...new Set(pieces.map(({ buffer }) => buffer))].map(({ byteLength }) => byteLength);
+  const sizes = [...new Set(allocations.map(({ buffer }) => buffer))].map(({ byteLength }) => byteLength);
   assert.equal(sizes[0], 4 * 1024);
   const bytes = sizes.reduce((sum, size) => sum + size, 0);
   assert.ok(bytes < 1.35 * 3_000_000, `${bytes} bytes`);
@@ -23,7 +23,7 @@ test('slabs grow up to 16 mebibytes', () => {
   assert.equal(Math.max(...sizes), 16 * MIB);
 });
 
-test('where little comes, slabs get small again, but not so small that their memory stays with the process', () => {
+test('slabs shrink at a low allocation rate, but stay large enough to be returned to the operating system', () => {
   let nowMs = 0;
   const slabs = new Slabs({ monotonicMs: () => nowMs });
   for (let i = 0; i < 200; i++) slabs.allocate(MIB / 2);
@@ -36,7 +36,7 @@ test('where little comes, slabs get small again, but not so small that their mem
   assert.deepEqual([...sizes], [MIB / 2]);
 });
 
-test('a large piece has memory of its own, and any other fits into a slab', () => {
+test('a large allocation gets its own memory, and any other fits into a slab', () => {
   const slabs = new Slabs();
   assert.equal(slabs.allocate(2 * MIB).buffer.byteLength, 2 * MIB);
   assert.equal(slabs.allocate(200_000).length, 200_000);

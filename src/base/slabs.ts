@@ -1,37 +1,44 @@
 import type { Clock } from './clock.ts';
 import { nodeClock } from './node-clock.ts';
 
-/** Large enough for huge pages, which cost a fraction of small ones where a machine is virtual. */
+/** Large enough for huge pages, which are much cheaper than small pages on a virtual machine. */
 const SLAB_BYTES = 16 * 1024 * 1024;
 const SLAB_BYTES_MIN = 4 * 1024;
-/** What is larger has memory of its own. */
+/** Larger allocations get their own memory. */
 const SHARED_BYTES_MAX = SLAB_BYTES / 16;
-/** The next slab is so much larger, and so a fifth of all at most: little is held for nothing. */
+/** Each slab is this much larger than the last, and so at most a fifth of the total. This limits unused memory. */
 const GROWTH = 1.25;
-/** What took longer to fill was too large: one that a cluster with few users takes hours for would be held as long, by the last piece of it. */
+/**
+ * A slab that took longer to fill was too large. On a quiet cluster, its last allocation could otherwise pin
+ * it for hours.
+ */
 const FILLED_MS_MAX = 30_000;
-/** But that is no reason to make them smaller than this: the C library gives back to the system what takes so much, and keeps the holes of others. */
+/**
+ * Slabs do not shrink below this size, because the C library returns only large blocks to the operating
+ * system and keeps the holes left by small ones.
+ */
 const SLOW_BYTES_MAX = 512 * 1024;
 
 /**
- * Memory for what is dropped in the order in which it came, as log entries and chunks of the state are: what came together shares a slab, which is
- * large enough for the C library to give it back to the system once nothing of it is held. Pieces of their own would
- * leave holes between what lives longer, and those stay with the process.
+ * An allocator for data that is freed in allocation order, such as log entries and state chunks. Consecutive
+ * allocations share a slab, which is large enough for the C library to return it to the operating system once
+ * it is unreferenced. Separate allocations would leave holes between longer-lived data, and the process would
+ * keep that memory.
  */
 export class Slabs {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #slab = Buffer.alloc(0);
-  /** How large it was to be, and since when it is being filled. */
+  /** The planned size of the current slab, and the time at which it was allocated. */
   #bytes = SLAB_BYTES_MIN / GROWTH;
   #sinceMs = 0;
   #used = 0;
 
-  /** By the clock, nothing but the length of slabs is decided. */
+  /** The clock affects only the size of slabs. */
   constructor(clock: Pick<Clock, 'monotonicMs'> = nodeClock) {
     this.#clock = clock;
   }
 
-  /** So many bytes, of any content. As long as all lengths are multiples of 8, so are the places where pieces begin. */
+  /** Allocates uninitialized bytes. If all lengths are multiples of 8, all allocations are 8-byte aligned. */
   allocate(length: number): Buffer {
     if (length > SHARED_BYTES_MAX) return Buffer.allocUnsafeSlow(length);
     if (this.#used + length > this.#slab.length) this.#begin(length);

@@ -6,7 +6,7 @@ import { SortedKeys } from './sorted-keys.ts';
 
 const keyArbitrary = fc.nat(3_000).map((n) => `k${n.toString(7)}`);
 
-test('keys are walked in order, both ways, from any start to any end, whatever came and went', () => {
+test('any range is scanned in order, in both directions, after any insertions and removals', () => {
   const operations = fc.array(fc.tuple(fc.integer({ min: 0, max: 3 }), keyArbitrary), {
     minLength: 500,
     maxLength: 4_000,
@@ -57,7 +57,7 @@ test('adding many keys in any order stays cheap', () => {
   }
 });
 
-test('of layers over each other the topmost counts, and what it deletes is hidden', () => {
+test('in a merge, the topmost layer wins and its tombstones hide lower values', () => {
   const value = (n: number): Uint8Array => Uint8Array.of(n);
   const layers = (reverse: boolean) =>
     [
@@ -89,7 +89,7 @@ test('of layers over each other the topmost counts, and what it deletes is hidde
   assert.deepEqual([...withoutDeleted(mergeLayers(layers(true), true))], expected.reverse());
 });
 
-test('a merged walk that is left half-way lets go of its layers', () => {
+test('a merged scan that ends early closes its layers', () => {
   let released = 0;
   const endless = (): Generator<[string, Uint8Array]> =>
     (function* () {

@@ -1,14 +1,14 @@
 const BLOCK_KEYS_MAX = 512;
 
 /**
- * A sorted set of keys that is kept in order while it grows: blocks of a few hundred keys, so that an insertion
- * moves little and no call ever sorts the whole. Not to be changed while a walk is under way.
+ * A sorted set of keys, stored in blocks of a few hundred so that an insertion moves little data and never
+ * sorts the whole set. It must not be modified during a scan.
  */
 export class SortedKeys {
-  /** None is empty, but for the only one of an empty set. */
+  /** No block is empty, except the single block of an empty set. */
   readonly #blocks: string[][] = [[]];
 
-  /** The set of these keys, of which each is given once. */
+  /** Creates a set from keys, which must be distinct. */
   static of(keys: readonly string[]): SortedKeys {
     const sorted = keys.toSorted();
     const set = new SortedKeys();
@@ -19,7 +19,7 @@ export class SortedKeys {
     return set;
   }
 
-  /** Inserts a key that is not in the set; one that is stays there once. */
+  /** Inserts a key. Does nothing if the key is already present. */
   add(key: string): void {
     const at = this.#blockFor(key);
     const block = this.#block(at);
@@ -41,7 +41,7 @@ export class SortedKeys {
     if (block.length === 0 && this.#blocks.length > 1) this.#blocks.splice(at, 1);
   }
 
-  /** The keys from `start`, inclusive, to `end`, exclusive, upwards or downwards. */
+  /** Yields the keys from `start` (inclusive) to `end` (exclusive), in ascending or descending order. */
   *walk(start: string, end: string, reverse: boolean): Generator<string, undefined> {
     let at = this.#blockFor(reverse ? end : start);
     let index = lowerBound(this.#block(at), reverse ? end : start);
@@ -61,7 +61,7 @@ export class SortedKeys {
     }
   }
 
-  /** The first block that ends at or above the key, else the last. */
+  /** Returns the index of the first block whose last key is at or above `key`, or else of the last block. */
   #blockFor(key: string): number {
     const blocks = this.#blocks;
     let low = 0;
@@ -80,12 +80,12 @@ export class SortedKeys {
   }
 }
 
-/** Index of the first of these sorted keys that is not below the given one. */
+/** Returns the index of the first of the sorted `keys` that is not less than `key`. */
 export function lowerBound(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;
   const last = keys.at(-1);
-  // Keys that carry a time or a counter arrive in order.
+  // Fast path: keys that contain a timestamp or counter arrive in order.
   if (last === undefined || last < key) return high;
   while (low < high) {
     const middle = (low + high) >> 1;

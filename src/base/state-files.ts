@@ -1,23 +1,23 @@
 /**
- * Bytes that belong to a replicated state and only grow at their end. What a checkpoint speaks of is durable with it, and yet they do not
- * wait for it in memory, however many they are.
+ * An append-only file that is part of the replicated state. The bytes that a checkpoint refers to are durable
+ * with it, but appended bytes need not stay in memory until then.
  */
 export interface StateFile {
   readonly bytes: number;
-  /** Puts the bytes behind the others. They are not to change until `written` is called. */
+  /** Appends bytes. The caller must not modify them until `written` is called. */
   append(bytes: Uint8Array, written?: () => void): void;
-  /** So many bytes from a place on, fewer only at the end. Not to be written to. */
-  read(place: number, length: number): Uint8Array;
+  /** Reads `length` bytes at `offset`, or fewer at the end of the file. The caller must not modify the result. */
+  read(offset: number, length: number): Uint8Array;
 }
 
 export interface StateFiles {
   names(): string[];
-  /** The file, cut to so many bytes; for none it is made anew. Null: it is not there, or shorter. */
+  /** Opens a file truncated to `bytes`; 0 creates an empty file. Returns null if the file is missing or shorter. */
   open(name: string, bytes: number): StateFile | null;
   remove(name: string): void;
 }
 
-/** What `EntryFiles` needs of a storage. */
+/** The storage methods that `EntryFiles` uses. */
 interface Entries {
   get(key: string): Uint8Array | undefined;
   put(key: string, value: Uint8Array): void;
@@ -30,21 +30,21 @@ interface Entries {
   }): Iterable<[string, Uint8Array]>;
 }
 
-/** Files are stored, and sent to other servers, in pieces of this size, each an entry; the last one is shorter. */
+/** Files are stored and sent to other servers in chunks of this size, one per entry. The last chunk may be shorter. */
 export const PIECE_BYTES = 64 * 1024;
 
-/** All pieces stand under keys that begin with this letter. */
+/** The key prefix of all file chunks. */
 export const FILES = 'h';
 
 const DIGITS = 8;
 
-/** The key of a piece. Names have letters, digits and hyphens. */
+/** The key of a file chunk. File names consist of letters, digits and hyphens. */
 export const pieceKey = (name: string, index: number): string =>
   `${FILES}${name}/${index.toString(16).padStart(DIGITS, '0')}`;
 
 export const nameOfPiece = (key: string): string => key.slice(1, -1 - DIGITS);
 
-/** Files as entries of a storage that has no better place for them. */
+/** Stores files as ordinary entries, for a storage without native file support. */
 export class EntryFiles implements StateFiles {
   readonly #entries: Entries;
 
@@ -56,9 +56,9 @@ export class EntryFiles implements StateFiles {
     const names: string[] = [];
     const end = `${FILES}\xff`;
     for (let start = FILES; ;) {
-      const [piece] = this.#entries.range({ start, end, limit: 1 });
-      if (piece === undefined) return names;
-      const name = nameOfPiece(piece[0]);
+      const [chunk] = this.#entries.range({ start, end, limit: 1 });
+      if (chunk === undefined) return names;
+      const name = nameOfPiece(chunk[0]);
       names.push(name);
       start = `${FILES}${name}/\xff`;
     }
@@ -78,8 +78,8 @@ export class EntryFiles implements StateFiles {
   }
 
   #removeFrom(name: string, index: number): void {
-    const pieces = [...this.#entries.range({ start: pieceKey(name, index), end: `${FILES}${name}/\xff` })];
-    for (const [key] of pieces) this.#entries.delete(key);
+    const chunks = [...this.#entries.range({ start: pieceKey(name, index), end: `${FILES}${name}/\xff` })];
+    for (const [key] of chunks) this.#entries.delete(key);
   }
 }
 
@@ -107,13 +107,13 @@ class EntryFile implements StateFile {
     written?.();
   }
 
-  read(place: number, length: number): Uint8Array {
-    const end = Math.min(place + length, this.bytes);
+  read(offset: number, length: number): Uint8Array {
+    const end = Math.min(offset + length, this.bytes);
     const parts: Uint8Array[] = [];
-    for (let at = place; at < end;) {
+    for (let at = offset; at < end;) {
       const start = at % PIECE_BYTES;
-      const piece = this.#entries.get(pieceKey(this.#name, Math.floor(at / PIECE_BYTES))) ?? NOTHING;
-      const part = piece.subarray(start, start + end - at);
+      const chunk = this.#entries.get(pieceKey(this.#name, Math.floor(at / PIECE_BYTES))) ?? NOTHING;
+      const part = chunk.subarray(start, start + end - at);
       parts.push(part);
       at += part.length;
       if (part.length === 0) break;

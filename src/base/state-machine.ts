@@ -1,43 +1,44 @@
-/** What a command does, for people. */
+/** A human-readable summary of a command. */
 export interface CommandDescription {
-  /** The first one, where several go together. */
+  /** The operation, or the first one if the command has several. */
   readonly operation: string;
-  /** Bytes, one per character. */
+  /** The key, as one character per byte. */
   readonly key?: string;
-  /** How many go together, if not one. */
+  /** The number of operations, if there is more than one. */
   readonly operations?: number;
 }
 
 /**
- * What the log drives: deterministic, without clock, chance or I/O of its own. All its state lives in the
- * storage it was made with, or is put there by `save`.
+ * A state machine driven by the log. It must be deterministic, with no clock, randomness or I/O of its own.
+ * All its state is in its storage, or is written there by `save`.
  */
 export interface StateMachine<Result = unknown> {
   /**
-   * Executes one command at log time `stampMs` and returns its reply. Never throws: bad bytes have a reply, too. `beginsEntry`: it is
-   * the first one of its log entry. Checkpoints come between entries, never within one.
+   * Executes one command at log time `stampMs` and returns its reply. Never throws: invalid bytes also get a
+   * reply. `beginsEntry` is true for the first command of a log entry. Checkpoints occur only between
+   * entries.
    */
   apply(command: Uint8Array, stampMs: number, beginsEntry: boolean): Result;
   /**
-   * Puts state that is kept in memory into the storage, about so many bytes of it a call. False: there is more, and the
-   * storage is whole only after a call that returns true, with nothing applied since.
+   * Writes in-memory state to the storage, about `bytesMax` bytes per call. Returns false if more remains.
+   * The storage is complete only after a call that returns true, with nothing applied since.
    */
   save(bytesMax: number): boolean;
   /**
-   * The cluster has risen to this release at log time `stampMs`: from here on the machine may use what is new in it. The storage
-   * keeps what it makes of that.
+   * Called when the cluster version rises to `release` at log time `stampMs`. From then on, the machine may
+   * use that release's features. It records the change in its storage.
    */
   upgrade?(release: number, stampMs: number): void;
-  /** Absent, or null: nothing can be said of the command. */
+  /** Summarizes a command, or returns null if that is not possible. */
   describe?(command: Uint8Array): CommandDescription | null;
-  /** Whether somebody waits for changes here, who is to hear of them as soon as they are certain. Absent: nobody does. */
+  /** Whether any local client is waiting for changes and needs to learn of commits promptly. Default: false. */
   readonly isWatched?: boolean;
-  /** Reads that state from the storage, after opening it and after a snapshot was installed. */
+  /** Loads the in-memory state from the storage, after opening it and after installing a snapshot. */
   load(): void;
   /** Digest of the whole state, as 16 hexadecimal digits; equal on all replicas at the same index. */
   stateHash(): string;
   /** The log time at which something is due (an expiry), or null. */
   nextDeadlineMs(): number | null;
-  /** The command that does what is due at log time `nowMs`; the leader appends it. */
+  /** Returns the command, for the leader to append, that processes whatever is due at log time `nowMs`. */
   deadlineCommand(nowMs: number): Uint8Array;
 }

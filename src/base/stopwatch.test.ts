@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Clock } from './clock.ts';
 import { Stopwatch } from './stopwatch.ts';
 
-test('the time in which the machine slept counts, and a wall clock that is set back takes nothing away', () => {
+test('time spent in system sleep counts, and setting the wall clock back does not reduce the elapsed time', () => {
   const time = { monotonicMs: 500, wallMs: 1e12 };
   const clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = {
     monotonicMs: () => time.monotonicMs,

@@ -1,8 +1,8 @@
 import type { Clock } from './clock.ts';
 
 /**
- * How much time has passed since it was made, for whoever must not take it for less: the monotonic clock stands still
- * while the machine sleeps, the wall clock may be set back.
+ * Measures elapsed time for callers that must not underestimate it. Uses both clocks, because the monotonic
+ * clock pauses while the machine sleeps and the wall clock may be set back.
  */
 export class Stopwatch {
   readonly #clock: Clock;

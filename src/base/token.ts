@@ -1,6 +1,6 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 
-/** A token as its owner keeps it: `kvraft_`, its id, `_` and its secret. Only a hash of the secret is stored. */
+/** The token format: `kvraft_<id>_<secret>`. Only a hash of the secret is stored. */
 const FORM = /^kvraft_([0-9a-z]{1,32})_([\w-]{43})$/;
 const SECRET_BYTES = 32;
 const ID_BYTES = 5;
@@ -8,7 +8,7 @@ const ID_BYTES = 5;
 export interface NewToken {
   readonly text: string;
   readonly id: string;
-  /** SHA-256 of the secret, as base64: a secret of 256 random bits cannot be guessed, however quick the hash. */
+  /** The SHA-256 of the secret, in base64. A fast hash is safe, because a random 256-bit secret cannot be guessed. */
   readonly hash: string;
 }
 
@@ -19,7 +19,7 @@ export function makeToken(prefix = '', suffix = ''): NewToken {
   return { text: `kvraft_${id}_${secret}`, id, hash: digest(secret).toString('base64') };
 }
 
-/** Null if this is no token. */
+/** Returns null if the text is not a token. */
 export function parseToken(text: string): { readonly id: string; readonly secret: string } | null {
   const [, id, secret] = FORM.exec(text) ?? [];
   return id === undefined || secret === undefined ? null : { id, secret };

@@ -88,7 +88,9 @@ describe('an embedded server', () => {
   test('keeps its term while the program blocks its event loop for longer than the election timeout', async () => {
     const config = { ...(await makeConfig(3)), electionTimeoutMs: ELECTION_TIMEOUT_MS };
     const directory = join(dataDir, 'blocked');
-    const servers = await Promise.all([0, 1, 2].map((id) => createServer({ id, config, dataDir: directory })));
+    const servers = await Promise.all(
+      [0, 1, 2].map((id) => createServer({ id, config, dataDir: directory })),
+    );
     try {
       const before = await settled(servers);
       for (let i = 0; i < (full ? 10 : 2); i++) {
@@ -144,7 +146,9 @@ describe('an embedded server', () => {
   test('serves an in-process client, also after the program has blocked its event loop', async () => {
     const config = await makeConfig(3);
     const directory = join(dataDir, 'clients');
-    const servers = await Promise.all([0, 1, 2].map((id) => createServer({ id, config, dataDir: directory })));
+    const servers = await Promise.all(
+      [0, 1, 2].map((id) => createServer({ id, config, dataDir: directory })),
+    );
     let clients: Client[] = [];
     try {
       clients = await Promise.all(

@@ -49,7 +49,8 @@ export function decodeCommand(encoded: Uint8Array): Command | 'expire' {
   const bytes = bufferOf(encoded);
   if (bytes[0] === KIND.expire) return 'expire';
   if (bytes[0] !== KIND.command || bytes.length < HEADER_BYTES) {
-    const message = 'the log contains an entry that is not a kvraft/raft command; was it written by a newer version?';
+    const message =
+      'the log contains an entry that is not a kvraft/raft command; was it written by a newer version?';
     throw new KvraftError('INTERNAL', message);
   }
   return {

@@ -207,7 +207,8 @@ export class LedgerSimulation implements FaultTarget<LedgerMachine>, MachineEven
         if (typeof answer === 'number' && position !== answer)
           this.fail(`${text} is at position ${position}, expected ${answer}`);
         if ((answer === 'threw' || answer === 'executed') && position === -1) this.fail(`${text} is lost`);
-        if (answer === 'not-applied' && position !== -1) this.fail(`${text} was executed although it was reported as not applied`);
+        if (answer === 'not-applied' && position !== -1)
+          this.fail(`${text} was executed although it was reported as not applied`);
         if (position !== -1 && position < last)
           this.fail(`${text} was executed before an earlier command of the same client`);
         last = Math.max(last, position);

@@ -131,8 +131,7 @@ export function parseOptions(options: object): ReplicaConfig {
   tlsFields?.done();
   const secret = parseSecret(top, '');
   top.done();
-  if (!servers.some((server) => server.id === id))
-    throw top.fault('servers', `no server has id ${id}`);
+  if (!servers.some((server) => server.id === id)) throw top.fault('servers', `no server has id ${id}`);
   const names = servers.flatMap((server) => [
     `id ${server.id}`,
     `${server.host.toLowerCase()}:${server.port}`,

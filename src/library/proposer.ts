@@ -120,7 +120,8 @@ function answerOf<Result>(outcome: ProposeOutcome<Execution<Result>>): Answer<Re
     case 'threw':
       return { ok: false, error: execution.error };
     case 'repeated': {
-      const message = 'the command was executed, but its result is unavailable because this replica had fallen too far behind';
+      const message =
+        'the command was executed, but its result is unavailable because this replica had fallen too far behind';
       return { ok: false, error: new KvraftError('COMPACTED', message, { outcome: 'unknown' }) };
     }
     case 'outlived': {

@@ -38,7 +38,8 @@ const failsWith = (
   });
 
 /** Waits until the raw peer has received `count` frames. */
-const frames = (incoming: IncomingConnection, count: number): Promise<void> => until(() => incoming.payloads.length === count);
+const frames = (incoming: IncomingConnection, count: number): Promise<void> =>
+  until(() => incoming.payloads.length === count);
 
 test('a handler can respond immediately or later, with any plain value', options, async (t) => {
   const clock = new ManualClock();

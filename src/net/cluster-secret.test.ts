@@ -96,10 +96,7 @@ const reasonFor = ({ payloads }: RawPeer): string => {
 for (const [what, secrets] of Object.entries({
   'the same secret': [required(OLD), required(OLD)],
   'a secret that one of them is rotating': [required(OLD), required(NEW, OLD)],
-  'a secret that both are rotating, at different steps': [
-    required(NEW, OLD),
-    required(OLD, NEW),
-  ],
+  'a secret that both are rotating, at different steps': [required(NEW, OLD), required(OLD, NEW)],
   'an optional secret on one side and none on the other': [accepted(OLD), null],
   'a secret that only one of them requires': [required(OLD), accepted(OLD)],
   'two different optional secrets': [accepted(OLD), accepted(NEW)],
@@ -190,10 +187,7 @@ test(
       const peer = await RawPeer.dial(t, server.address);
       peer.socket.write(Buffer.concat([hello, spoken, packFrame({ ask: 'remove', server: 0 })]));
       await until(() => peer.closed);
-      assert.match(
-        reasonFor(peer),
-        /cluster secret is required|cluster secrets differ|challenge/,
-      );
+      assert.match(reasonFor(peer), /cluster secret is required|cluster secrets differ|challenge/);
     }
     assert.deepEqual([server.received, asked], [[], []]);
   },
@@ -218,21 +212,25 @@ async function greet(
 
 const sealed = (seal: FrameSeal, frame: Buffer): Buffer => Buffer.concat([frame, seal.next([frame])]);
 
-test('the identity claimed by an unauthenticated peer is ignored and displaces no connection', options, async (t) => {
-  const { server } = await startLone(t);
-  const judged: unknown[] = [];
-  server.refuses = (peer) => {
-    judged.push(peer);
-    return null;
-  };
-  const member = await greet(t, server);
-  member.peer.socket.write(sealed(member.seals.caller, EMPTY_FRAME));
-  await until(() => member.peer.payloads.length === 2);
-  const stranger = await greet(t, server);
-  stranger.peer.socket.write(Buffer.concat([EMPTY_FRAME, Buffer.alloc(16)]));
-  await until(() => stranger.peer.closed);
-  assert.deepEqual([judged.length, member.peer.closed], [1, false]);
-});
+test(
+  'the identity claimed by an unauthenticated peer is ignored and displaces no connection',
+  options,
+  async (t) => {
+    const { server } = await startLone(t);
+    const judged: unknown[] = [];
+    server.refuses = (peer) => {
+      judged.push(peer);
+      return null;
+    };
+    const member = await greet(t, server);
+    member.peer.socket.write(sealed(member.seals.caller, EMPTY_FRAME));
+    await until(() => member.peer.payloads.length === 2);
+    const stranger = await greet(t, server);
+    stranger.peer.socket.write(Buffer.concat([EMPTY_FRAME, Buffer.alloc(16)]));
+    await until(() => stranger.peer.closed);
+    assert.deepEqual([judged.length, member.peer.closed], [1, false]);
+  },
+);
 
 test('a replayed handshake is rejected', options, async (t) => {
   const { server } = await startLone(t);
@@ -357,7 +355,9 @@ test(
       incoming.socket.once('data', (chunk: Buffer) => {
         const isKnown = chunk.equals(encodeHello({ kind: 'admin' }));
         if (!isKnown)
-          return void incoming.socket.end(packFrame([MAGIC, FIRST_VERSION, 'refused', 'it speaks version 3']));
+          return void incoming.socket.end(
+            packFrame([MAGIC, FIRST_VERSION, 'refused', 'it speaks version 3']),
+          );
         incoming.socket.write(encodeWelcome(identityOf(0), FIRST_VERSION));
         void until(() => incoming.payloads.length === 2).then(() => incoming.socket.end(packFrame('well')));
       });

@@ -44,7 +44,10 @@ const hello: PeerHello = {
   offer: NO_OFFER,
 };
 
-const judge = (admit: Admission['admit'] = () => null): Admission => ({ identity: () => identityOf(1), admit });
+const judge = (admit: Admission['admit'] = () => null): Admission => ({
+  identity: () => identityOf(1),
+  admit,
+});
 const knowsAll = (): boolean => true;
 
 const payloadOf = (frame: Buffer): Buffer => frame.subarray(FRAME_HEADER_BYTES);
@@ -234,10 +237,7 @@ test('the handler decides whether to admit a caller, even one that claims the lo
 
 test('the caller verifies the server that responded', () => {
   assert.equal(refusalOfWelcome(identityOf(2), 2, judge()), null);
-  assert.match(
-    refusalOfWelcome(identityOf(3), 2, judge()) ?? '',
-    /dialed server 2, but server 3 responded/,
-  );
+  assert.match(refusalOfWelcome(identityOf(3), 2, judge()) ?? '', /dialed server 2, but server 3 responded/);
   assert.equal(
     refusalOfWelcome(
       identityOf(2),

@@ -226,7 +226,11 @@ export function refusalOfHello(
  * Returns the reason to reject the server that responded, or null to admit it. `calledServer` is the id that
  * was dialed.
  */
-export function refusalOfWelcome(answer: PeerIdentity, calledServer: number, judge: Admission): string | null {
+export function refusalOfWelcome(
+  answer: PeerIdentity,
+  calledServer: number,
+  judge: Admission,
+): string | null {
   const answering = serverOf(answer.member);
   if (answering !== calledServer) {
     return (

@@ -67,7 +67,8 @@ export class Introduction {
 
   #prove(name: string, challenge: Buffer): void {
     const key = this.#keys.find((each) => each.name === name);
-    if (key === undefined || this.#socket.isSealed) throw protocolError('unexpected authentication challenge');
+    if (key === undefined || this.#socket.isSealed)
+      throw protocolError('unexpected authentication challenge');
     const { caller, called } = sealsOf(key, this.#hello, challenge);
     this.#socket.seal(caller, called);
     this.#socket.send(EMPTY_FRAME);

@@ -6,22 +6,26 @@ import { SendQueue } from './tcp-frame-sender.ts';
 test('the queue preserves its bytes for any push and take sizes', () => {
   const pushes = fc.array(fc.oneof(fc.nat(50), fc.nat(20_000)), { maxLength: 30 });
   fc.assert(
-    fc.property(pushes, fc.array(fc.integer({ min: 1, max: 30_000 }), { minLength: 1 }), (sizes, takeSizes) => {
-      const queue = new SendQueue();
-      const buffers = sizes.map((size, i) => Buffer.alloc(size, i));
-      for (const buffer of buffers) queue.push(buffer);
-      const taken: Buffer[] = [];
-      for (let i = 0; queue.bytes > 0; i++) {
-        const capacity = takeSizes[i % takeSizes.length]!;
-        const before = queue.bytes;
-        const chunks = queue.take(capacity);
-        const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-        assert.equal(bytes, Math.min(capacity, before));
-        assert.equal(queue.bytes, before - bytes);
-        taken.push(...chunks);
-      }
-      assert.deepEqual(Buffer.concat(taken), Buffer.concat(buffers));
-    }),
+    fc.property(
+      pushes,
+      fc.array(fc.integer({ min: 1, max: 30_000 }), { minLength: 1 }),
+      (sizes, takeSizes) => {
+        const queue = new SendQueue();
+        const buffers = sizes.map((size, i) => Buffer.alloc(size, i));
+        for (const buffer of buffers) queue.push(buffer);
+        const taken: Buffer[] = [];
+        for (let i = 0; queue.bytes > 0; i++) {
+          const capacity = takeSizes[i % takeSizes.length]!;
+          const before = queue.bytes;
+          const chunks = queue.take(capacity);
+          const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+          assert.equal(bytes, Math.min(capacity, before));
+          assert.equal(queue.bytes, before - bytes);
+          taken.push(...chunks);
+        }
+        assert.deepEqual(Buffer.concat(taken), Buffer.concat(buffers));
+      },
+    ),
     { seed: 11, numRuns: 200 },
   );
 });

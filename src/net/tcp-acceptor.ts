@@ -48,11 +48,9 @@ interface IncomingConnection {
 }
 
 /** Without this check, any valid client certificate would grant the access of a server. */
-const notMember =
-  "the certificate's subjectAltName matches no configured server or monitor host";
+const notMember = "the certificate's subjectAltName matches no configured server or monitor host";
 
-const noSecret =
-  'the cluster secret is required: use the same clusterSecretFile as the other servers';
+const noSecret = 'the cluster secret is required: use the same clusterSecretFile as the other servers';
 const otherSecret = 'the cluster secrets differ: compare the clusterSecretFile on both sides';
 
 const adminClient = 'an admin client';
@@ -91,7 +89,9 @@ export class Acceptor {
     const incoming: IncomingConnection = {
       socket: new FramedSocket(socket, netLimits.helloBytesMax, {
         onFrame: (payload) =>
-          incoming.member === NO_MEMBER ? incoming.guard.run(incoming.onFrame, payload) : incoming.onFrame(payload),
+          incoming.member === NO_MEMBER
+            ? incoming.guard.run(incoming.onFrame, payload)
+            : incoming.onFrame(payload),
         onClose: (error) => this.#onClose(incoming, error),
       }),
       remote: socket.remoteAddress ?? 'nowhere',
@@ -213,7 +213,13 @@ export class Acceptor {
     if (this.#admins.size >= netLimits.adminConnectionsMax) {
       return this.#refuse(incoming, adminClient, 'admin', 'too many concurrent requests: try again');
     }
-    const conversation = new AdminConversation(context, incoming.socket, onAdmin, incoming.remote, incoming.guard);
+    const conversation = new AdminConversation(
+      context,
+      incoming.socket,
+      onAdmin,
+      incoming.remote,
+      incoming.guard,
+    );
     this.#pending.delete(incoming);
     this.#admins.set(incoming, conversation);
     incoming.name = adminClient;

@@ -136,7 +136,10 @@ test('an unsupported protocol version is refused with an explanation', options, 
   const peer = await RawPeer.dial(t, a.address);
   peer.socket.write(packFrame([MAGIC, 7, 'control', 'whatever comes then']));
   await until(() => peer.closed);
-  assert.match(answerTo(peer), /uses protocol version 7, but only versions 2 to 3 are supported: run the same version/);
+  assert.match(
+    answerTo(peer),
+    /uses protocol version 7, but only versions 2 to 3 are supported: run the same version/,
+  );
 
   const newer = await listenRaw(t, (incoming) => incoming.socket.write(packFrame([MAGIC, 7, 'hi'])));
   const b = await startServer(t, { serverId: 1, clock }, [[0, newer.address]]);
@@ -144,17 +147,21 @@ test('an unsupported protocol version is refused with an explanation', options, 
   assert.match(b.warnings[0] ?? '', /uses protocol version 7/);
 });
 
-test('a message whose sender or recipient does not match its connection closes the connection', options, async (t) => {
-  const clock = new ManualClock();
-  const [a, b] = (await startServers(t, clock, 2)) as [TestServer, TestServer];
-  for (const forged of [heartbeat(7, a.member), heartbeat(b.member, 7), append(7, a.member, 1)]) {
-    const peer = await RawPeer.greet(t, a, b.identity(), 'bulk');
-    peer.socket.write(Buffer.concat([frameOf(forged), frameOf(heartbeat(b.member, a.member))]));
-    await until(() => peer.closed);
-  }
-  assert.deepEqual(a.received, []);
-  assert.equal(a.transport.counters.protocolErrors, 3);
-});
+test(
+  'a message whose sender or recipient does not match its connection closes the connection',
+  options,
+  async (t) => {
+    const clock = new ManualClock();
+    const [a, b] = (await startServers(t, clock, 2)) as [TestServer, TestServer];
+    for (const forged of [heartbeat(7, a.member), heartbeat(b.member, 7), append(7, a.member, 1)]) {
+      const peer = await RawPeer.greet(t, a, b.identity(), 'bulk');
+      peer.socket.write(Buffer.concat([frameOf(forged), frameOf(heartbeat(b.member, a.member))]));
+      await until(() => peer.closed);
+    }
+    assert.deepEqual(a.received, []);
+    assert.equal(a.transport.counters.protocolErrors, 3);
+  },
+);
 
 test('a newer connection of the same server and channel replaces the older one', options, async (t) => {
   const clock = new ManualClock();

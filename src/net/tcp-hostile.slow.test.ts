@@ -162,49 +162,45 @@ test('a peer that sends heartbeats without reading the replies is disconnected',
   assert.match(server.warnings[0] ?? '', /server 1 does not read its heartbeat replies/);
 });
 
-test(
-  'a peer that never reads does not affect other peers, and its queue is bounded',
-  options,
-  async (t) => {
-    const clock = new ManualClock();
-    const [a, b] = (await startServers(t, clock, 2)) as [TestServer, TestServer];
-    const stalled = await listenRaw(t, welcomeAndStall(identityOf(2)));
-    a.transport.setPeers(
-      new Map([
-        [1, [b.address]],
-        [2, [stalled.address]],
-      ]),
-    );
-    await until(() => a.transport.connected(2) && stalled.connections.length === 2);
-    await until(
-      () => a.log.filter(({ text }) => text.includes('connected to a server: server 2')).length === 2,
-    );
+test('a peer that never reads does not affect other peers, and its queue is bounded', options, async (t) => {
+  const clock = new ManualClock();
+  const [a, b] = (await startServers(t, clock, 2)) as [TestServer, TestServer];
+  const stalled = await listenRaw(t, welcomeAndStall(identityOf(2)));
+  a.transport.setPeers(
+    new Map([
+      [1, [b.address]],
+      [2, [stalled.address]],
+    ]),
+  );
+  await until(() => a.transport.connected(2) && stalled.connections.length === 2);
+  await until(
+    () => a.log.filter(({ text }) => text.includes('connected to a server: server 2')).length === 2,
+  );
 
-    const { member } = identityOf(2);
-    const { counters } = a.transport;
-    const data = Buffer.alloc(MIB);
-    const before = process.memoryUsage().arrayBuffers;
-    for (let index = 1; index <= 150; index++) a.send(member, append(a.member, member, index, data));
-    for (let round = 1; round <= 300_000; round++) a.send(member, heartbeat(a.member, member, round));
-    assert.ok(counters.messagesDroppedFull > 80, `${counters.messagesDroppedFull} were dropped`);
-    const grown = process.memoryUsage().arrayBuffers - before;
-    assert.ok(grown < 110 * MIB, `grew by ${grown} bytes`);
+  const { member } = identityOf(2);
+  const { counters } = a.transport;
+  const data = Buffer.alloc(MIB);
+  const before = process.memoryUsage().arrayBuffers;
+  for (let index = 1; index <= 150; index++) a.send(member, append(a.member, member, index, data));
+  for (let round = 1; round <= 300_000; round++) a.send(member, heartbeat(a.member, member, round));
+  assert.ok(counters.messagesDroppedFull > 80, `${counters.messagesDroppedFull} were dropped`);
+  const grown = process.memoryUsage().arrayBuffers - before;
+  assert.ok(grown < 110 * MIB, `grew by ${grown} bytes`);
 
-    const dropped = counters.messagesDroppedFull;
-    a.send(b.member, append(a.member, b.member, 1), heartbeat(a.member, b.member));
-    await until(() => b.received.length === 2);
-    assert.equal(counters.messagesDroppedFull, dropped);
+  const dropped = counters.messagesDroppedFull;
+  a.send(b.member, append(a.member, b.member, 1), heartbeat(a.member, b.member));
+  await until(() => b.received.length === 2);
+  assert.equal(counters.messagesDroppedFull, dropped);
 
-    // Server 2 is disconnected after ten silent seconds. Server 1 keeps replying and stays connected.
-    for (let tick = 0; tick < netLimits.silentTicksMax + 5 && a.disconnections.length === 0; tick++) {
-      const received = b.transport.counters.bytesReceived;
-      a.send(b.member, heartbeat(a.member, b.member));
-      clock.advance(netLimits.tickMs);
-      await until(() => b.transport.counters.bytesReceived > received);
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-    await until(() => a.disconnections.length > 0);
-    assert.deepEqual(a.disconnections, [[2, false]]);
-    assert.equal(a.transport.connected(1), true);
-  },
-);
+  // Server 2 is disconnected after ten silent seconds. Server 1 keeps replying and stays connected.
+  for (let tick = 0; tick < netLimits.silentTicksMax + 5 && a.disconnections.length === 0; tick++) {
+    const received = b.transport.counters.bytesReceived;
+    a.send(b.member, heartbeat(a.member, b.member));
+    clock.advance(netLimits.tickMs);
+    await until(() => b.transport.counters.bytesReceived > received);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  await until(() => a.disconnections.length > 0);
+  assert.deepEqual(a.disconnections, [[2, false]]);
+  assert.equal(a.transport.connected(1), true);
+});

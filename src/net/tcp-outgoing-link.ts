@@ -137,7 +137,8 @@ export class OutgoingLink {
     const answer = decoded(() => state.introduction?.onFrame(payload) ?? null);
     if (answer === null) return;
     if (answer instanceof KvraftError) return socket.destroy(answer);
-    if (answer.kind === 'refused') return this.#refuse(socket, `the peer rejected this server: ${answer.reason}`);
+    if (answer.kind === 'refused')
+      return this.#refuse(socket, `the peer rejected this server: ${answer.reason}`);
     if (answer.kind === 'call-again') return this.#callAgain(socket);
     if (answer.kind === 'unfit') return this.#refuse(socket, answer.reason);
     const refusal = refusalOfWelcome(answer.identity, this.#target.serverId, this.#context.handler);

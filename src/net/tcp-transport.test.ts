@@ -188,22 +188,29 @@ test('peers may be removed, added and given another address while running', opti
   await until(() => orderOf(moved, 0, 'Heartbeat').includes(9));
 });
 
-test('while a server is being moved, each of its two incarnations receives its own messages', options, async (t) => {
-  const clock = new ManualClock();
-  const a = await startServer(t, { serverId: 0, clock });
-  const old = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
-  const next = await startServer(t, { serverId: 1, clock, identity: identityOf(1, 1) }, [[0, a.address]]);
-  a.transport.setPeers(new Map([[1, [old.address, next.address]]]));
-  await until(() => a.connections.length === 2 && establishedCount(old) === 2 && establishedCount(next) === 2);
-  for (const [at, { member }] of [old, next].entries()) a.send(member, heartbeat(a.member, member, at + 1));
-  for (const incarnation of [old, next]) incarnation.send(a.member, heartbeat(incarnation.member, a.member));
-  await until(() => a.received.length === 2);
-  await until(() => old.received.length === 1 && next.received.length === 1);
-  assert.deepEqual([orderOf(old, 0, 'Heartbeat'), orderOf(next, 0, 'Heartbeat')], [[1], [2]]);
-  await old.close();
-  await until(() => a.disconnections.length === 1);
-  assert.equal(a.transport.connected(1), true);
-});
+test(
+  'while a server is being moved, each of its two incarnations receives its own messages',
+  options,
+  async (t) => {
+    const clock = new ManualClock();
+    const a = await startServer(t, { serverId: 0, clock });
+    const old = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
+    const next = await startServer(t, { serverId: 1, clock, identity: identityOf(1, 1) }, [[0, a.address]]);
+    a.transport.setPeers(new Map([[1, [old.address, next.address]]]));
+    await until(
+      () => a.connections.length === 2 && establishedCount(old) === 2 && establishedCount(next) === 2,
+    );
+    for (const [at, { member }] of [old, next].entries()) a.send(member, heartbeat(a.member, member, at + 1));
+    for (const incarnation of [old, next])
+      incarnation.send(a.member, heartbeat(incarnation.member, a.member));
+    await until(() => a.received.length === 2);
+    await until(() => old.received.length === 1 && next.received.length === 1);
+    assert.deepEqual([orderOf(old, 0, 'Heartbeat'), orderOf(next, 0, 'Heartbeat')], [[1], [2]]);
+    await old.close();
+    await until(() => a.disconnections.length === 1);
+    assert.equal(a.transport.connected(1), true);
+  },
+);
 
 test('two addresses of the same process settle on one connection', options, async (t) => {
   const clock = new ManualClock();

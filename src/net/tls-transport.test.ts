@@ -25,24 +25,20 @@ const authority = await Authority.create(directory);
 const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
 const tls = await openTls(files);
 
-test(
-  'servers connect over TLS, and notice at once when a peer stops',
-  options,
-  async (t) => {
-    const clock = new ManualClock();
-    const [a, b] = (await startServers(t, clock, 2, tls)) as [TestServer, TestServer];
-    a.send(b.member, heartbeat(a.member, b.member));
-    await until(() => b.received.length === 1);
-    await b.close();
-    await until(() => a.disconnections.length === 1);
-    clock.advance(50);
-    await until(() => a.disconnections.length === 2);
-    assert.deepEqual(a.disconnections, [
-      [1, false],
-      [1, true],
-    ]);
-  },
-);
+test('servers connect over TLS, and notice at once when a peer stops', options, async (t) => {
+  const clock = new ManualClock();
+  const [a, b] = (await startServers(t, clock, 2, tls)) as [TestServer, TestServer];
+  a.send(b.member, heartbeat(a.member, b.member));
+  await until(() => b.received.length === 1);
+  await b.close();
+  await until(() => a.disconnections.length === 1);
+  clock.advance(50);
+  await until(() => a.disconnections.length === 2);
+  assert.deepEqual(a.disconnections, [
+    [1, false],
+    [1, true],
+  ]);
+});
 
 test('a peer without a server certificate is rejected and cannot affect the cluster', options, async (t) => {
   const clock = new ManualClock();
@@ -79,7 +75,10 @@ test('both sides log the mismatch when only one of them uses TLS', options, asyn
   a.transport.setPeers(new Map([[1, [{ ...b.address, tls }]]]));
   const says = (server: TestServer, reason: RegExp): Promise<void> =>
     until(() => server.log.some(({ level, text }) => level !== 'debug' && reason.test(text)));
-  await says(a, /refused a TLS connection from .*127\.0\.0\.1: the peer does not use TLS: configure "tls" on both ends/);
+  await says(
+    a,
+    /refused a TLS connection from .*127\.0\.0\.1: the peer does not use TLS: configure "tls" on both ends/,
+  );
   await says(a, /cannot connect to a server: server 1 .* it is at its connection limit or does not use TLS/);
   await says(b, /cannot connect to a server: server 0 .* only one end uses TLS/);
 });

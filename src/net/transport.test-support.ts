@@ -266,7 +266,10 @@ export interface RawServer {
 }
 
 /** Starts a raw TCP server that passes each connection to a callback. */
-export async function listenRaw(t: TestContext, onConnection: (incoming: RawPeer) => void): Promise<RawServer> {
+export async function listenRaw(
+  t: TestContext,
+  onConnection: (incoming: RawPeer) => void,
+): Promise<RawServer> {
   const connections: RawPeer[] = [];
   const server: Server = createServer((socket) => {
     const incoming = new RawPeer(t, socket);

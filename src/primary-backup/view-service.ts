@@ -83,7 +83,8 @@ export class ViewService {
       if (backup !== undefined) backup.shunnedUntil = this.#interval + SHUN_INTERVALS;
     }
     if (!isAcknowledged(state)) return { command: 'acknowledge', number: view.number, primary: incarnation };
-    if (ping.inSync && !state.inSync) return { command: 'in-sync', number: view.number, primary: incarnation };
+    if (ping.inSync && !state.inSync)
+      return { command: 'in-sync', number: view.number, primary: incarnation };
     return null;
   }
 
@@ -190,7 +191,12 @@ export class ViewService {
   #restarted(incarnation: Incarnation | null, { acknowledged }: ViewState): Incarnation | null {
     if (incarnation === null) return null;
     const heard = this.#heard.get(incarnation.server);
-    if (heard === undefined || !isSuccessor(heard.incarnation, incarnation) || !this.#isLive(heard.incarnation)) return null;
+    if (
+      heard === undefined ||
+      !isSuccessor(heard.incarnation, incarnation) ||
+      !this.#isLive(heard.incarnation)
+    )
+      return null;
     return heard.ping.durableView >= acknowledged ? heard.incarnation : null;
   }
 
@@ -200,7 +206,8 @@ export class ViewService {
    */
   #spare(primary: Incarnation, former: Incarnation | null): Incarnation | null {
     const candidates = this.#live().filter(
-      ({ incarnation, ping }) => incarnation.server !== primary.server && !ping.leaving && !this.#isShunned(incarnation),
+      ({ incarnation, ping }) =>
+        incarnation.server !== primary.server && !ping.leaving && !this.#isShunned(incarnation),
     );
     const rank = ({ incarnation, ping }: Heard): [number, number, number] => [
       sameIncarnation(incarnation, former) ? 0 : 1,

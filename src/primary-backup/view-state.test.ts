@@ -55,7 +55,11 @@ test('no view follows one that its primary has not acknowledged', () => {
 
 test('only the primary can acknowledge a view, and only with its view number', () => {
   const state = run(change(0, incarnation(1), incarnation(2)));
-  for (const wrong of [acknowledge(1, incarnation(2)), acknowledge(1, incarnation(1, 2)), acknowledge(2, incarnation(1))])
+  for (const wrong of [
+    acknowledge(1, incarnation(2)),
+    acknowledge(1, incarnation(1, 2)),
+    acknowledge(2, incarnation(1)),
+  ])
     assert.equal(applyViewCommand(state, wrong), state);
 });
 

@@ -51,5 +51,5 @@ test('§7 a snapshot replaces the whole configuration history', () => {
   confs.reset(40, second);
   assert.equal(confs.active, second);
   assert.equal(confs.activeIndex, 40);
-  assert.throws(() => confs.append(40, first), /order of the log/);
+  assert.throws(() => confs.append(40, first), /appended in log order/);
 });

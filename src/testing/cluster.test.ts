@@ -121,7 +121,10 @@ test('invalid arguments are rejected', async () => {
   }
   const cluster = await startTestCluster({ servers: 1 });
   assert.throws(() => cluster.partition(0 as unknown as number[]), { code: 'INVALID_ARGUMENT' });
-  assert.throws(() => cluster.crash(1), { code: 'INVALID_ARGUMENT', message: /unknown server 1: ids range from 0 to 0/ });
+  assert.throws(() => cluster.crash(1), {
+    code: 'INVALID_ARGUMENT',
+    message: /unknown server 1: ids range from 0 to 0/,
+  });
   assert.throws(() => cluster.partition([0], [7]), { code: 'INVALID_ARGUMENT' });
   assert.throws(() => cluster.pause(0, -1), { code: 'INVALID_ARGUMENT' });
   await assert.rejects(cluster.client({ servers: [3] }), { code: 'INVALID_ARGUMENT' });

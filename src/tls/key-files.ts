@@ -119,8 +119,7 @@ function readAll(files: TlsFiles): Pems {
 function check(files: TlsFiles, { ca, cert, key }: Pems): X509Certificate | null {
   if (ca !== undefined) certificateIn(ca, `tls.ca: ${files.ca}`);
   if (cert === undefined && key === undefined) return null;
-  if (cert === undefined || key === undefined)
-    throw invalid('tls.cert and tls.key must be set together');
+  if (cert === undefined || key === undefined) throw invalid('tls.cert and tls.key must be set together');
   const certificate = certificateIn(cert, `tls.cert: ${files.cert}`);
   if (certificate.checkPrivateKey(keyIn(key, `tls.key: ${files.key}`))) return certificate;
   throw invalid(`tls.key: ${files.key} does not match the certificate in ${files.cert}`);

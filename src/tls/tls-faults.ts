@@ -3,7 +3,8 @@
  * peer" is the other end of the connection, whether it is the client or the server.
  */
 
-const notTrusted = "the peer's certificate is not from a trusted CA: check the local tls.ca and the peer's tls.cert";
+const notTrusted =
+  "the peer's certificate is not from a trusted CA: check the local tls.ca and the peer's tls.cert";
 const notTls = 'the peer does not use TLS: configure "tls" on both ends or on neither';
 const otherUse =
   "the peer's certificate has the wrong purpose: its extendedKeyUsage must allow serverAuth, and clientAuth for outgoing connections";
@@ -25,7 +26,8 @@ const faults: Readonly<Record<string, string>> = {
   ERR_SSL_HTTP_REQUEST: notTls,
   ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE:
     'the peer presented no certificate: set tls.cert and tls.key on the peer',
-  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'the peer requires a client certificate: set tls.cert and tls.key',
+  ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED:
+    'the peer requires a client certificate: set tls.cert and tls.key',
   ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: notTaken,
   ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: notTaken,
   ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: notTaken,
@@ -74,7 +76,8 @@ export const certificateFault = (code: string): string =>
 
 /** Messages for a server that closed the connection without sending any data. */
 export const silenceFaults = {
-  handshake: 'the peer closed the connection during the TLS handshake: it is at its connection limit or does not use TLS',
+  handshake:
+    'the peer closed the connection during the TLS handshake: it is at its connection limit or does not use TLS',
   secured:
     'the peer closed the connection after the TLS handshake: the client certificate may be missing or untrusted',
 } as const;

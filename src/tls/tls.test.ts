@@ -107,11 +107,17 @@ test('a client is told why the TLS handshake failed', async (t) => {
   const stranger = await openTls({ ...(await other.issue('stranger')), ca: files.ca });
   assert.match(await call(strict, stranger), /the client certificate may be missing or untrusted/);
 
-  assert.match(await call(await listen(t, createServer()), client), /does not use TLS: configure "tls" on both ends/);
+  assert.match(
+    await call(await listen(t, createServer()), client),
+    /does not use TLS: configure "tls" on both ends/,
+  );
   const mute = createServer((socket) => socket.destroy()).listen(0, host);
   t.after(() => mute.close());
   await once(mute, 'listening');
-  assert.match(await call((mute.address() as AddressInfo).port, client), /it is at its connection limit or does not use TLS/);
+  assert.match(
+    await call((mute.address() as AddressInfo).port, client),
+    /it is at its connection limit or does not use TLS/,
+  );
 });
 
 test('a common name that matches the host does not count as a host certificate', async (t) => {
@@ -152,7 +158,7 @@ test('a refused connection is logged once for each remote address', async () => 
     const error = Object.assign(new Error(), { code: 'CERT_HAS_EXPIRED' });
     server.emit('tlsClientError', error, { remoteAddress } as TLSSocket);
   }
-  const reason = 'the peer\'s certificate has expired: renew it';
+  const reason = "the peer's certificate has expired: renew it";
   assert.deepEqual(logger.lines, [
     `refused a TLS connection from 10.0.0.1: ${reason}`,
     `refused a TLS connection from 10.0.0.2: ${reason}`,
@@ -204,8 +210,14 @@ test('new connections use renewed files, but not invalid ones', async (t) => {
   assert.notEqual(await serial(), first);
 
   const [half, mismatch, taken, ...rest] = log.lines;
-  assert.match(half ?? '', /are invalid, keeping the previous ones: tls\.cert: .* contains no PEM certificate/);
-  assert.match(mismatch ?? '', /are invalid, keeping the previous ones: tls\.key: .* does not match the certificate/);
+  assert.match(
+    half ?? '',
+    /are invalid, keeping the previous ones: tls\.cert: .* contains no PEM certificate/,
+  );
+  assert.match(
+    mismatch ?? '',
+    /are invalid, keeping the previous ones: tls\.key: .* does not match the certificate/,
+  );
   assert.match(taken ?? '', /new connections use them/);
   assert.deepEqual(rest, []);
 });

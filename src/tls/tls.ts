@@ -116,7 +116,8 @@ function explainFaults(socket: TLSSocket): void {
   socket.once('connect', () => (silence = silenceFaults.handshake));
   socket.once('secureConnect', () => (silence = silenceFaults.secured));
   socket.once('end', () => {
-    if (socket.bytesRead === 0 && !socket.writableEnded && !hasFailed) socket.destroy(new Error('end of stream'));
+    if (socket.bytesRead === 0 && !socket.writableEnded && !hasFailed)
+      socket.destroy(new Error('end of stream'));
   });
   socket.once('error', (error) => {
     hasFailed = true;

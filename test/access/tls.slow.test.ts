@@ -90,7 +90,10 @@ test('an embedded server has clients show certificates, and says to others what 
   await using db = await connect({ servers, tls: client });
   assert.equal((await db.get('key'))?.string(), 'value');
   const refused = { code: 'UNREACHABLE', retryable: false };
-  await assert.rejects(connect({ servers, tls: { ca } }), { ...refused, message: /the peer requires a client certificate/ });
+  await assert.rejects(connect({ servers, tls: { ca } }), {
+    ...refused,
+    message: /the peer requires a client certificate/,
+  });
   await assert.rejects(connect({ servers, tls: {} }), {
     ...refused,
     message: /not from a trusted CA/,

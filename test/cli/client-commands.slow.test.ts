@@ -283,7 +283,7 @@ describe('the commands of a client', () => {
     writeFileSync(file, `${'{"key": "faulty", "value": "1"}\n'.repeat(600)}{"key": 1}\n`);
     const { code, stderr } = await run('load', file);
     assert.equal(code, 2);
-    assert.match(stderr, /faulty\.jsonl:601: "key" is 1, and not a text in quotes; nothing of it was loaded/);
+    assert.match(stderr, /faulty\.jsonl:601: "key" must be a string, got 1; nothing of it was loaded/);
     assert.equal((await run('get', 'faulty')).code, 1);
   });
 

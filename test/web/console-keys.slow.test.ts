@@ -143,7 +143,7 @@ test('keys are made, exported, imported and deleted', options, async () => {
   await button('Import');
   await dialog.getByLabel('File').setInputFiles(file);
   await dialog.getByRole('button', { name: 'Import' }).click();
-  await dialog.getByText('exported.jsonl:2: "kee" is not a known name').waitFor();
+  await dialog.getByText('exported.jsonl:2: unknown field "kee"').waitFor();
 });
 
 const many = full ? 1_000_000 : 5_000;

@@ -51,7 +51,9 @@ const broken: Record<string, readonly Entry[]> = {
   'have decreasing terms': [entry(3, 3), entry(4, 2)],
   'start below prevLogTerm': [entry(3, 2)],
   'have a future term': [entry(3, 4)],
-  'contain an undecodable membership change': [{ ...entry(3, 3), type: 'conf-change', data: bytes('{"steps":7}') }],
+  'contain an undecodable membership change': [
+    { ...entry(3, 3), type: 'conf-change', data: bytes('{"steps":7}') },
+  ],
 };
 for (const [what, entries] of Object.entries(broken)) {
   test(`an append whose entries ${what} is dropped`, () => {

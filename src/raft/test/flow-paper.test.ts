@@ -46,7 +46,11 @@ test('an unanswered probe is checked once per heartbeat interval, and only lost 
     propose(solo, 'x');
     assert.equal(appendsTo(solo, 3).length, 0);
     solo.node.call((raw) => raw.step(heartbeatResponse(3, 1, 1)));
-    assert.equal(appendsTo(solo, 3).length, 0, 'extra responses, as from read rounds, trigger no further probe');
+    assert.equal(
+      appendsTo(solo, 3).length,
+      0,
+      'extra responses, as from read rounds, trigger no further probe',
+    );
   }
   solo.node.call((raw) => raw.step(appended(3, 1, 1, 0)));
   assert.deepEqual(

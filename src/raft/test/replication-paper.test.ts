@@ -222,9 +222,13 @@ const figure7: Record<string, readonly number[]> = {
   'a: a follower that lacks one entry converges': [1, 1, 1, 4, 4, 5, 5, 6, 6],
   'b: a follower that lacks many entries converges': [1, 1, 1, 4],
   'c: a follower with an extra uncommitted entry converges': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6],
-  'd: a follower with two uncommitted entries of a later term converges': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7],
+  'd: a follower with two uncommitted entries of a later term converges': [
+    1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7,
+  ],
   'e: a follower with missing and uncommitted entries converges': [1, 1, 1, 4, 4, 4, 4],
-  'f: a follower with missing entries and uncommitted ones of several terms converges': [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
+  'f: a follower with missing entries and uncommitted ones of several terms converges': [
+    1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3,
+  ],
 };
 for (const [name, terms] of Object.entries(figure7)) {
   test(`§5.3 figure 7 ${name}`, () => {

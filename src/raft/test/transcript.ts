@@ -100,7 +100,8 @@ class Transcript {
       const conf = describeConfState(raw.confState());
       if (conf !== known.conf) this.record(`${name} is in ${conf}`);
       for (const read of ready.readStates) this.record(`${name} may read ${describeReadState(read)}`);
-      for (const to of ready.snapshotsWanted) this.record(`${name} wants a snapshot for ${describeMember(to)}`);
+      for (const to of ready.snapshotsWanted)
+        this.record(`${name} wants a snapshot for ${describeMember(to)}`);
       known = { commit: raw.commitIndex, conf, softState };
     };
   }
@@ -216,6 +217,7 @@ const commands: Readonly<Record<string, Command>> = {
   },
   log: (transcript, [id]) => {
     const raw = transcript.cluster.raw(member(id));
-    for (const entry of raw.entries(raw.firstIndex, raw.lastIndex + 1)) transcript.record(describeEntry(entry));
+    for (const entry of raw.entries(raw.firstIndex, raw.lastIndex + 1))
+      transcript.record(describeEntry(entry));
   },
 };

@@ -29,7 +29,11 @@ test('a configuration change keeps the progress of the remaining members', () =>
   assert.deepEqual(membersOf(tracker), [2, 5]);
   assert.equal(tracker.get(2)?.matchIndex, 7);
   assert.equal(tracker.get(5)?.nextIndex, 13);
-  assert.equal(tracker.takeQuorumActive(conf([1, 2, 5])), true, 'a new member counts as active for one check');
+  assert.equal(
+    tracker.takeQuorumActive(conf([1, 2, 5])),
+    true,
+    'a new member counts as active for one check',
+  );
   assert.equal(tracker.takeQuorumActive(conf([1, 2, 5])), false, 'but not for a second check');
 });
 

@@ -78,7 +78,10 @@ function transferIncomplete(stage: PrimaryBackupStage): void {
   primary.crash();
   stage.run(1_000);
   stage.expect(stage.views.view.primary?.server === primary.id, 'nobody takes its place');
-  stage.expect(/only server \d+ has the acknowledged writes/.test(stage.waiting), 'the service says what it waits for');
+  stage.expect(
+    /only server \d+ has the acknowledged writes/.test(stage.waiting),
+    'the service says what it waits for',
+  );
   release('deliver');
   primary.start();
   const value = clients.mustCall('c', stage.leader(), get).value;
