@@ -15,7 +15,7 @@ export class ReasonLog {
   }
 
   /** Whether to log this reason. The number of distinct subjects must be bounded. */
-  isNews(subject: string, reason: string): boolean {
+  shouldLog(subject: string, reason: string): boolean {
     const nowMs = this.#clock.monotonicMs();
     const last = this.#reported.get(subject);
     if (last !== undefined && (last.reason === reason || nowMs - last.atMs < REPEAT_MS_MIN)) return false;

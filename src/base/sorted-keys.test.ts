@@ -28,11 +28,11 @@ test('any range is scanned in order, in both directions, after any insertions an
       const sorted = [...model].sort();
       for (const [start, end] of [['', 'z'], ...ranges] as [string, string][]) {
         const expected = sorted.filter((key) => key >= start && key < end);
-        assert.deepEqual([...keys.walk(start, end, false)], expected);
-        assert.deepEqual([...keys.walk(start, end, true)], expected.reverse());
+        assert.deepEqual([...keys.scan(start, end, false)], expected);
+        assert.deepEqual([...keys.scan(start, end, true)], expected.reverse());
       }
       for (const key of model) keys.remove(key);
-      assert.deepEqual([...keys.walk('', 'z', false)], []);
+      assert.deepEqual([...keys.scan('', 'z', false)], []);
     }),
     { seed: 3, numRuns: 40 },
   );
@@ -48,7 +48,7 @@ test('adding many keys in any order stays cheap', () => {
     for (let i = 0; i < 100_000; i++) keys.add(`k${String(order(i)).padStart(7, '0')}`);
     let count = 0;
     let last = '';
-    for (const key of keys.walk('', 'z', false)) {
+    for (const key of keys.scan('', 'z', false)) {
       assert.ok(key > last);
       last = key;
       count++;

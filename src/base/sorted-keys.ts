@@ -42,7 +42,7 @@ export class SortedKeys {
   }
 
   /** Yields the keys from `start` (inclusive) to `end` (exclusive), in ascending or descending order. */
-  *walk(start: string, end: string, reverse: boolean): Generator<string, undefined> {
+  *scan(start: string, end: string, reverse: boolean): Generator<string, undefined> {
     let at = this.#blockFor(reverse ? end : start);
     let index = lowerBound(this.#block(at), reverse ? end : start);
     if (reverse) index--;

@@ -31,7 +31,7 @@ interface Entries {
 }
 
 /** Files are stored and sent to other servers in chunks of this size, one per entry. The last chunk may be shorter. */
-export const PIECE_BYTES = 64 * 1024;
+export const FILE_CHUNK_BYTES = 64 * 1024;
 
 /** The key prefix of all file chunks. */
 export const FILES = 'h';
@@ -39,10 +39,10 @@ export const FILES = 'h';
 const DIGITS = 8;
 
 /** The key of a file chunk. File names consist of letters, digits and hyphens. */
-export const pieceKey = (name: string, index: number): string =>
+export const chunkKey = (name: string, index: number): string =>
   `${FILES}${name}/${index.toString(16).padStart(DIGITS, '0')}`;
 
-export const nameOfPiece = (key: string): string => key.slice(1, -1 - DIGITS);
+export const nameOfChunk = (key: string): string => key.slice(1, -1 - DIGITS);
 
 /** Stores files as ordinary entries, for a storage without native file support. */
 export class EntryFiles implements StateFiles {
@@ -58,18 +58,18 @@ export class EntryFiles implements StateFiles {
     for (let start = FILES; ;) {
       const [chunk] = this.#entries.range({ start, end, limit: 1 });
       if (chunk === undefined) return names;
-      const name = nameOfPiece(chunk[0]);
+      const name = nameOfChunk(chunk[0]);
       names.push(name);
       start = `${FILES}${name}/\xff`;
     }
   }
 
   open(name: string, bytes: number): StateFile | null {
-    const whole = Math.floor(bytes / PIECE_BYTES);
-    const last = this.#entries.get(pieceKey(name, whole))?.length ?? 0;
-    if (last < bytes % PIECE_BYTES) return null;
-    if (whole > 0 && this.#entries.get(pieceKey(name, whole - 1))?.length !== PIECE_BYTES) return null;
-    this.#removeFrom(name, Math.ceil(bytes / PIECE_BYTES));
+    const whole = Math.floor(bytes / FILE_CHUNK_BYTES);
+    const last = this.#entries.get(chunkKey(name, whole))?.length ?? 0;
+    if (last < bytes % FILE_CHUNK_BYTES) return null;
+    if (whole > 0 && this.#entries.get(chunkKey(name, whole - 1))?.length !== FILE_CHUNK_BYTES) return null;
+    this.#removeFrom(name, Math.ceil(bytes / FILE_CHUNK_BYTES));
     return new EntryFile(this.#entries, name, bytes);
   }
 
@@ -78,7 +78,7 @@ export class EntryFiles implements StateFiles {
   }
 
   #removeFrom(name: string, index: number): void {
-    const chunks = [...this.#entries.range({ start: pieceKey(name, index), end: `${FILES}${name}/\xff` })];
+    const chunks = [...this.#entries.range({ start: chunkKey(name, index), end: `${FILES}${name}/\xff` })];
     for (const [key] of chunks) this.#entries.delete(key);
   }
 }
@@ -96,10 +96,10 @@ class EntryFile implements StateFile {
 
   append(bytes: Uint8Array, written?: () => void): void {
     for (let done = 0; done < bytes.length;) {
-      const used = this.bytes % PIECE_BYTES;
-      const key = pieceKey(this.#name, Math.floor(this.bytes / PIECE_BYTES));
+      const used = this.bytes % FILE_CHUNK_BYTES;
+      const key = chunkKey(this.#name, Math.floor(this.bytes / FILE_CHUNK_BYTES));
       const before = used === 0 ? NOTHING : (this.#entries.get(key) ?? NOTHING).subarray(0, used);
-      const more = bytes.subarray(done, done + PIECE_BYTES - used);
+      const more = bytes.subarray(done, done + FILE_CHUNK_BYTES - used);
       this.#entries.put(key, Buffer.concat([before, more]));
       this.bytes += more.length;
       done += more.length;
@@ -111,8 +111,8 @@ class EntryFile implements StateFile {
     const end = Math.min(offset + length, this.bytes);
     const parts: Uint8Array[] = [];
     for (let at = offset; at < end;) {
-      const start = at % PIECE_BYTES;
-      const chunk = this.#entries.get(pieceKey(this.#name, Math.floor(at / PIECE_BYTES))) ?? NOTHING;
+      const start = at % FILE_CHUNK_BYTES;
+      const chunk = this.#entries.get(chunkKey(this.#name, Math.floor(at / FILE_CHUNK_BYTES))) ?? NOTHING;
       const part = chunk.subarray(start, start + end - at);
       parts.push(part);
       at += part.length;

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../base/errors.ts';
-import { PRIVATE_FILE, PRIVATE_FOLDER } from '../base/private-files.ts';
+import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { parseAddress, type ServerAddress } from '../client/address.ts';
 import { askAdmin, Unwelcome } from '../net/admin-client.ts';
 import { addressText, type Address, type ClusterKeys } from '../net/tcp-sockets.ts';
@@ -74,7 +74,7 @@ export async function joinCluster(
   };
   try {
     const answer = await askToJoin(address, await openClusterKeys(own), serverId);
-    mkdirSync(folder, { recursive: true, mode: PRIVATE_FOLDER });
+    mkdirSync(folder, { recursive: true, mode: PRIVATE_DIRECTORY });
     writeFileSync(file, `${JSON.stringify(answer.config, null, 2)}\n`, { mode: PRIVATE_FILE });
     return { config: withOwnPlace(answer.config), joins: answer, silence: '' };
   } catch (error) {

@@ -34,7 +34,7 @@ export class MemoryStorage implements StateStorage {
     limit = Infinity,
   }: RangeOptions): IterableIterator<[StateKey, Uint8Array]> {
     let left = limit;
-    for (const key of this.#keys.walk(start, end, reverse)) {
+    for (const key of this.#keys.scan(start, end, reverse)) {
       if (left-- <= 0) return;
       const value = this.#values.get(key);
       assert(value !== undefined, 'a key that is kept in order has a value');

@@ -183,7 +183,7 @@ export class Acceptor {
   #refuse(incoming: IncomingConnection, name: string, subject: string, reason: string): void {
     const { logger, reasons } = this.#options.context;
     incoming.name = name;
-    const level = reasons.isNews(subject, reason) ? 'warn' : 'debug';
+    const level = reasons.shouldLog(subject, reason) ? 'warn' : 'debug';
     logger[level]({ remote: incoming.remote }, `refused ${name} from ${incoming.remote}: ${reason}`);
     incoming.socket.end(encodeRefusal(reason, incoming.version));
   }
@@ -238,7 +238,7 @@ export class Acceptor {
     if (incoming.name === null) counters.strangers++;
     const isFault = error instanceof KvraftError && error.code === 'PROTOCOL' && incoming.name !== null;
     if (isFault) counters.protocolErrors++;
-    const level = isFault && reasons.isNews(`frames of ${name}`, reason) ? 'warn' : 'debug';
+    const level = isFault && reasons.shouldLog(`frames of ${name}`, reason) ? 'warn' : 'debug';
     logger[level](
       { remote: incoming.remote },
       `closed the connection of ${name} from ${incoming.remote}: ${reason}`,

@@ -216,8 +216,8 @@ export class OutgoingLink {
   }
 
   #logOnce(level: 'info' | 'warn', message: string, reason: string): void {
-    const isNews = this.#context.reasons.isNews(this.#subject, reason);
-    this.#log(isNews ? level : 'debug', message, reason);
+    const shouldLog = this.#context.reasons.shouldLog(this.#subject, reason);
+    this.#log(shouldLog ? level : 'debug', message, reason);
   }
 
   #log(level: 'debug' | 'info' | 'warn', message: string, reason: string | null): void {

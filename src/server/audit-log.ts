@@ -103,7 +103,7 @@ export class AuditLog implements Audit {
         this.#reasons.settle('file');
       } catch (error) {
         const reason = messageOf(error);
-        if (this.#reasons.isNews('file', reason))
+        if (this.#reasons.shouldLog('file', reason))
           this.#logger.error({}, `the audit log cannot be written, its entries wait: ${reason}`);
         if (isLastAttempt) break;
         if (!this.#isClosing) await this.#waitForRetry();

@@ -73,7 +73,7 @@ class SecretFile implements ClusterSecret {
       this.#reasons.settle('file');
     } catch (error) {
       const reason = messageOf(error);
-      if (!this.#reasons.isNews('file', reason)) return;
+      if (!this.#reasons.shouldLog('file', reason)) return;
       this.#logger.warn({}, `the cluster secret stays as it was, as its file is not in order: ${reason}`);
     }
   }

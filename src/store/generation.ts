@@ -104,7 +104,7 @@ export class Generation {
     if (start >= end) return undefined;
     const ordered = this.#inOrder(start.charCodeAt(0) || 0, lastNamespace(end));
     for (const keys of reverse ? ordered.reverse() : ordered) {
-      for (const key of keys.walk(start, end, reverse)) {
+      for (const key of keys.scan(start, end, reverse)) {
         const value = this.get(key);
         if (value !== undefined) yield [key, value];
       }

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { KvraftError } from '../base/errors.ts';
-import { PRIVATE_FILE, PRIVATE_FOLDER } from '../base/private-files.ts';
+import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { checkDataFile, DATA_FILE } from './lmdb-file.ts';
 import { parsePointer, POINTER, pointerText } from './pointer.ts';
@@ -36,7 +36,7 @@ export class LmdbFolder {
   /** Creates the folder. A crash before its pointer was written may have left the first environment in it. */
   createFirst(): string {
     const path = this.path(FIRST_STATE);
-    fs.mkdirSync(path, { recursive: true, mode: PRIVATE_FOLDER });
+    fs.mkdirSync(path, { recursive: true, mode: PRIVATE_DIRECTORY });
     try {
       checkDataFile(path);
     } catch {

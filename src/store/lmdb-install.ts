@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { assert } from '../base/assert.ts';
-import { PRIVATE_FOLDER } from '../base/private-files.ts';
-import { FILES, nameOfPiece, type StateFile } from '../base/state-files.ts';
+import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
+import { FILES, nameOfChunk, type StateFile } from '../base/state-files.ts';
 import { diskError, type BackendInstall, type Done } from './backend.ts';
 import { mayHoldPieces, readRecords, recordBytes, writeRecord } from './batch-format.ts';
 import { errorOf, failureOf } from './lmdb-failures.ts';
@@ -38,7 +38,7 @@ export class LmdbInstall implements BackendInstall {
     this.#name = folder.nextName();
     this.#files = filesIn(this.#path);
     try {
-      fs.mkdirSync(this.#path, PRIVATE_FOLDER);
+      fs.mkdirSync(this.#path, PRIVATE_DIRECTORY);
     } catch (error) {
       throw diskError(error, 'cannot stage a state');
     }
@@ -80,7 +80,7 @@ export class LmdbInstall implements BackendInstall {
     readRecords(records, (key, value) => {
       if (value === null) return;
       if (!key.startsWith(FILES)) return void others.push([key, value]);
-      const name = nameOfPiece(key);
+      const name = nameOfChunk(key);
       if (this.#file?.name !== name) {
         const file = this.#files.open(name, 0);
         assert(file !== null, 'a new file is made');

@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { InFlight } from '../base/in-flight.ts';
-import { FILES, PIECE_BYTES, pieceKey, type StateFile, type StateFiles } from '../base/state-files.ts';
+import { FILES, FILE_CHUNK_BYTES, chunkKey, type StateFile, type StateFiles } from '../base/state-files.ts';
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
 import type { Vfs, VfsFile, VfsFolder } from '../wal/vfs.ts';
 import type { Done } from './backend.ts';
@@ -134,11 +134,11 @@ export class VfsFiles implements StateFiles {
     return {
       *entries() {
         for (const [name, file, bytes] of files) {
-          for (let place = 0; place < bytes; place += PIECE_BYTES) {
+          for (let place = 0; place < bytes; place += FILE_CHUNK_BYTES) {
             assert(isHeld, 'what is read is held');
             yield [
-              pieceKey(name, place / PIECE_BYTES),
-              file.read(place, Math.min(PIECE_BYTES, bytes - place)),
+              chunkKey(name, place / FILE_CHUNK_BYTES),
+              file.read(place, Math.min(FILE_CHUNK_BYTES, bytes - place)),
             ];
           }
         }

@@ -64,7 +64,7 @@ export function guardHandshakes(server: Server, { clock, logger, begin }: Handsh
     const reason = refusalOf(error, socket);
     explainFault(error);
     const message = `refused a TLS connection from ${remote}: ${reason ?? error.message}`;
-    const level = reason !== null && reasons.isNews('handshakes', message) ? 'warn' : 'debug';
+    const level = reason !== null && reasons.shouldLog('handshakes', message) ? 'warn' : 'debug';
     logger[level]({ remote }, message);
   });
 }

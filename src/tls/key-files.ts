@@ -76,7 +76,7 @@ export class KeyFiles {
       this.#reasons.settle('files');
     } catch (error) {
       const reason = messageOf(error);
-      if (!this.#reasons.isNews('files', reason)) return;
+      if (!this.#reasons.shouldLog('files', reason)) return;
       this.#logger.warn({}, `the changed TLS files are invalid, keeping the previous ones: ${reason}`);
     }
   }
@@ -96,7 +96,7 @@ export class KeyFiles {
     const fault = leftMs < 0 ? 'has expired and will be rejected' : 'expires soon';
     const message = `tls.cert: ${this.#files.cert}, valid until ${validTo}, ${fault}: renew it`;
     const daysLeft = Math.floor(leftMs / DAY_MS);
-    if (this.#reasons.isNews('expiry', `${message} ${daysLeft}`)) this.#logger.warn({}, message);
+    if (this.#reasons.shouldLog('expiry', `${message} ${daysLeft}`)) this.#logger.warn({}, message);
   }
 }
 

@@ -3,7 +3,7 @@ import * as fs from 'node:fs';
 import * as net from 'node:net';
 import { relative } from 'node:path';
 import { KvraftError, messageOf, refusedBySystem } from '../base/errors.ts';
-import { PRIVATE_FOLDER } from '../base/private-files.ts';
+import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { nodeVfs } from './node-vfs.ts';
 import { lockByPipe } from './pipe-lock.ts';
 
@@ -96,7 +96,7 @@ function closeToOthers(folder: string): void {
   for (const path of [folder, ...names.map((name) => `${folder}/${name}`)]) {
     try {
       const { mode } = fs.statSync(path);
-      if ((mode & OTHERS) !== 0) fs.chmodSync(path, mode & PRIVATE_FOLDER);
+      if ((mode & OTHERS) !== 0) fs.chmodSync(path, mode & PRIVATE_DIRECTORY);
     } catch {
       // It belongs to somebody else, or its file system knows no rights.
     }

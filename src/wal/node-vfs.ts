@@ -1,7 +1,7 @@
 import * as fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { nodeClock } from '../base/node-clock.ts';
-import { PRIVATE_FILE, PRIVATE_FOLDER } from '../base/private-files.ts';
+import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { freeBytes } from './free-space.ts';
 import type { Done, FileReader, Vfs, VfsFile, VfsFolder } from './vfs.ts';
 
@@ -95,7 +95,7 @@ export const openBulkFile = (path: string, create: boolean): VfsFile =>
 
 /** Syncs the folder above it even if it was there: whoever made it may have been killed before he did. */
 function makeFolder(path: string): void {
-  const first = fs.mkdirSync(path, { recursive: true, mode: PRIVATE_FOLDER }) ?? path;
+  const first = fs.mkdirSync(path, { recursive: true, mode: PRIVATE_DIRECTORY }) ?? path;
   for (let made = resolve(path); made.length >= resolve(first).length; made = dirname(made)) {
     try {
       syncFolder(dirname(made));

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { KvraftError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import { PRIVATE_FOLDER } from '../../base/private-files.ts';
+import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import type { Address } from '../../net/tcp-sockets.ts';
 import { generationOf, serverOf } from '../../raft/types.ts';
 import { Identity, type IdentitySetup } from '../../replica/members/identity.ts';
@@ -69,7 +69,7 @@ export function moveAside(folder: string, logger: Logger): void {
   // Behind all that are there: earlier ones may have been removed.
   const numbers = readdirSync(folder).map((name) => Number(/^replaced-([0-9]+)$/.exec(name)?.[1] ?? 0));
   const aside = join(folder, `replaced-${Math.max(...numbers) + 1}`);
-  mkdirSync(aside, PRIVATE_FOLDER);
+  mkdirSync(aside, PRIVATE_DIRECTORY);
   // The identity goes last: until then the folder is still the one that it was.
   for (const name of present.toReversed()) renameSync(join(folder, name), join(aside, name));
   nodeVfs.syncFolder(aside);
