@@ -14,8 +14,6 @@ export interface Cursor {
   readonly ranges: readonly KeyRange[];
   readonly scope: ReadScope;
   readonly withPrevious: boolean;
-  /** The version that the client asked to start from. */
-  readonly start: number;
   readonly next: number;
   covers(key: string): boolean;
 }
@@ -86,7 +84,7 @@ export function readTransactions(
       const { type, key, version, transaction = version } = change;
       next = version + 1;
       isComplete = transaction === version;
-      if (transaction >= cursor.start && isWanted(type) && (type === 'flush' || cursor.covers(key))) {
+      if (isWanted(type) && (type === 'flush' || cursor.covers(key))) {
         const added = type === 'flush' ? deletesOf(cursor, version, bytesMax) : [change];
         if (added === 'compacted') return added;
         for (const each of added) bytes += bytesOf(each);

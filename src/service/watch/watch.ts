@@ -57,6 +57,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   readonly prefixes: readonly string[];
   readonly scope: ReadScope;
   readonly withPrevious: boolean;
+  /** The version that the client asked to start from. */
   readonly start: number;
   next: number;
   resumeFrom: number;
@@ -136,6 +137,9 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   #run(): void {
     if (!this.#sink.hasCapacity()) return this.#sink.blocked();
     if (this.#refusal() !== null) return this.#recheck();
+    const refusal =
+      this.#request.byTransaction === true && this.next < this.start ? this.#seekTransaction() : null;
+    if (refusal !== null) return this.#fail(refusal);
     const page = this.#sink.read(this);
     if (page === 'compacted') return this.#fail(compacted(this.next));
     const { next, isEmpty } = page;
@@ -150,7 +154,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     return this.start > this.hub.machine.version + 1;
   }
 
-  /** The transaction of a future version is not known yet, so the watch follows all changes, and its reader skips earlier ones. */
+  /** Moves to the first change of the transaction at `start`. Until that is applied, the watch waits at the end and seeks again. */
   #seekTransaction(): KvraftError | null {
     const { machine } = this.hub;
     const isPast = this.start <= machine.version;
@@ -184,7 +188,9 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
 
   /** Why the watch cannot continue, according to the local state. */
   #refusal(): KvraftError | null {
-    return this.scope.refusal() ?? (this.withPrevious && !this.hub.machine.hasHistory ? noHistory() : null);
+    // For a watch by transaction, changes from before release 2 count as compacted.
+    const needsHistory = this.withPrevious && this.#request.byTransaction !== true;
+    return this.scope.refusal() ?? (needsHistory && !this.hub.machine.hasHistory ? noHistory() : null);
   }
 
   /** Continues or ends the watch by the current permissions, which a lagging server may not have applied yet. */

@@ -171,6 +171,19 @@ test('a watch is not left waiting when versions are skipped', () => {
   assert.deepEqual([follower.errors, bench.service.watch.count], [['COMPACTED'], 0]);
 });
 
+test('a watch from a future version survives the compaction of earlier changes', () => {
+  const bench = new Bench();
+  const follower = bench.follow('a', 6, LIKE_ETCD);
+  bench.write(['a1', 'a2', 'a3']);
+  run(bench.machine, { command: 'compact', version: 3 }, 1);
+  bench.settle();
+  bench.write(['a4']);
+  bench.write(['a5', 'a6'], true);
+  run(bench.machine, { command: 'compact', version: 6 }, 1);
+  bench.settle();
+  assert.deepEqual([versionsOf(follower), follower.errors], [[5, 6], []]);
+});
+
 test('watches of any start and distance get each change once, whole transactions if they ask, and no progress below their start', () => {
   for (let seed = 1; seed <= 4; seed++) {
     const prng = createPrng(seed);
