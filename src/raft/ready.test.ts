@@ -185,7 +185,7 @@ test('the in-memory log can be compacted only up to the applied index', () => {
   node.persisted(take(node).seq);
   take(node);
   node.applied(4);
-  assert.throws(() => node.compact(5), /not applied/);
+  assert.throws(() => node.compact(5), /only applied entries are compacted/);
   node.compact(3);
   assert.deepEqual([node.firstIndex, node.lastIndex, node.termAt(3)], [4, 6, 1]);
   assert.equal(node.logBytes, 3 * (ENTRY_BYTES + 4));

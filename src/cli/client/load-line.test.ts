@@ -80,7 +80,7 @@ test('base64 is accepted only if decoding loses nothing', () => {
       const parse = () => parseOperation(JSON.stringify({ key: 'k', valueBase64 }));
       if ([canonical, canonical.replaceAll('=', '')].includes(valueBase64))
         assert.deepEqual(parse(), { op: 'put', key: 'k', value });
-      else assert.throws(parse, /not base64/, valueBase64);
+      else assert.throws(parse, /must be base64/, valueBase64);
     }
   }
 });
