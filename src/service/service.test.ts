@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { rangeOf } from '../kv/access/permissions.ts';
 import { set } from '../kv/kv.test-support.ts';
@@ -147,6 +148,12 @@ for (const path of ['write', 'batch'] as const) {
     };
     assert.equal(bench[path](bench.as('app'), set('secret/1', 'new')), 'ok');
     assert.deepEqual(bench.store.witnessed, ['app did set secret/1']);
+  });
+
+  test(`${path} refuses a key that the store cannot hold`, () => {
+    const bench = new Bench();
+    const write = (bytes: number): string => bench[path](bench.as('ada'), set('k'.repeat(bytes), 'v'));
+    assert.deepEqual([write(limits.keyBytesCeiling), write(limits.keyBytesCeiling + 1)], ['ok', 'TOO_LARGE']);
   });
 
   test(`${path} does not return the value of a write-only key`, () => {

@@ -45,9 +45,6 @@ export type CommandOutcome = ProposeOutcome<Reply> & {
 
 const NOT_APPLIED: WriteResult = { status: 'not-applied', version: 0 };
 
-/** The actions in the audit log that are not named after their command. */
-const actions: { readonly [Name in Command['command']]?: string } = { 'note-backup': 'backup-taken' };
-
 /**
  * The one way from all protocols to the store. Every request passes the policy (authentication, permissions, rate quotas, audit log),
  * is refused while a restore is incomplete, and reaches the replica through `#propose` or `readBarrier`, where it is measured and traced.
@@ -263,7 +260,10 @@ export class Service {
       const { ops, principal, terms } = call;
       const denial = this.#policy.denial(principal, call);
       const isDivisible = ops.length > 1 && terms === undefined;
-      if (isDivisible && (denial === null || denial.code === 'PERMISSION_DENIED'))
+      if (
+        isDivisible &&
+        (denial === null || denial.code === 'PERMISSION_DENIED' || denial.code === 'TOO_LARGE')
+      )
         return this.#admitEach(call);
       const confirmed = this.check(principal, call);
       if (confirmed === null) this.enqueue({ ...call, checkedAt: this.#machine.access.version });
@@ -298,7 +298,8 @@ export class Service {
 
   /** Calls back once a refusal can be made final: a lagging server may not know a new user, permission or release yet. */
   #confirm(refusal: KvraftError, deadlineMs: number, done: (error: KvraftError | null) => void): void {
-    if (refusal.code === 'QUOTA_EXCEEDED') this.#clock.defer(() => done(null));
+    if (refusal.code === 'QUOTA_EXCEEDED' || refusal.code === 'TOO_LARGE')
+      this.#clock.defer(() => done(null));
     else this.#replica.readBarrier(deadlineMs, (outcome) => done(outcome.ok ? null : outcome.error));
   }
 
@@ -377,7 +378,7 @@ function requestOf(command: ClientCommand): AccessRequest {
       const name = command.command;
       const target = name === 'compact' ? String(command.version) : '';
       const isStep = name === 'restore-block' || name === 'note-backup';
-      return { type: 'admin', action: actions[name] ?? name, target, isStep };
+      return { type: 'admin', action: name === 'note-backup' ? 'backup-taken' : name, target, isStep };
     }
   }
 }

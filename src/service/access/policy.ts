@@ -1,4 +1,5 @@
-import type { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
 import { isQuotaChange, type KeyRange } from '../../kv/access/access-change.ts';
 import type { Permissions } from '../../kv/access/permissions.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
@@ -22,7 +23,7 @@ export interface PolicySetup {
 }
 
 /**
- * Admits or refuses every request of every protocol, by the state that this server has applied: first authentication and permissions,
+ * Admits or refuses every request of every protocol, by the state that this server has applied: first limits, authentication and permissions,
  * then rate quotas, then the audit log. Denied requests consume no rate quota. The state machine enforces storage quotas, because
  * they depend on the order of the log.
  */
@@ -61,8 +62,8 @@ export class Policy {
   denial(principal: Principal, request: AccessRequest): KvraftError | null {
     const { machine, self } = this.#setup;
     if (request.type === 'write') {
-      const unsupported = tooNew(request.ops, machine.release);
-      if (unsupported !== null || request.terms?.isGranted === true) return unsupported;
+      const invalid = tooNew(request.ops, machine.release) ?? keyTooLong(request.ops);
+      if (invalid !== null || request.terms?.isGranted === true) return invalid;
     }
     if (principal === self) return null;
     if (!machine.access.isOn) {
@@ -126,7 +127,7 @@ export class Policy {
 /** What the request does that the permissions do not allow; null if they allow it. */
 function missingFor(request: Exclude<AccessRequest, WriteRequest>, rights: Permissions): string | null {
   if (request.type === 'admin')
-    return rights.mayAll('manage') ? null : `${request.action}: only administrators can`;
+    return rights.mayAll('manage') ? null : `run ${request.action}, which requires an administrator`;
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true))
     return request.right === undefined || rights.mayAny(request.right) ? null : request.right;
   const { right = 'read' } = request;
@@ -136,6 +137,18 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, rights: Permi
   }
   const { start, end } = request.range;
   return rights.mayRange(right, start, end) ? null : `${right} all keys from ${JSON.stringify(start)} on`;
+}
+
+/** The limit of the store itself, which would make the whole batch malformed. Protocols apply the lower, configured limits as they parse. */
+function keyTooLong(ops: readonly Op[]): KvraftError | null {
+  for (const op of ops) {
+    if (!('key' in op) || op.key.length <= limits.keyBytesCeiling) continue;
+    return new KvraftError(
+      'TOO_LARGE',
+      `a key has at most ${limits.keyBytesCeiling} bytes, not ${op.key.length}`,
+    );
+  }
+  return null;
 }
 
 /** Only a user who could disable authentication again is allowed to enable it. */
