@@ -50,6 +50,31 @@ export const limits = {
   watchesMax: 32_768,
   /** Leases per cluster. They are held in memory. */
   leasesMax: 100_000,
+  /** Users, roles and quotas. The state machine enforces these, so changing one needs a new release. */
+  usersMax: 10_000,
+  rolesMax: 1_000,
+  quotasMax: 1_000,
+  userRolesMax: 100,
+  userTokensMax: 100,
+  /** For each of read, write and manage. */
+  rolePrefixesMax: 100,
+  roleRangesMax: 1_000,
+  nameCharsMax: 128,
+  /** One encoded change of a user, role or quota. */
+  accessChangeBytesMax: 512 * KIB,
+  /** RPC: operations of a batch, those among them that return a value, and keys of a read. */
+  rpcBatchOpsMax: 4_096,
+  rpcBatchValueOpsMax: 16,
+  rpcReadKeysMax: 4_096,
+  /** RPC: watches and lock waiters of one connection. */
+  rpcWatchesMax: 1_024,
+  /** HTTP: operations of a batch, prefixes of a change stream, and a JSON body other than a batch. */
+  httpBatchOpsMax: 1_000,
+  httpWatchPrefixesMax: 100,
+  httpJsonBytesMax: 64 * KIB,
+  /** etcd's defaults: an encoded request, and the conditions or operations of a transaction, which inner ones share. */
+  etcdRequestBytesMax: 1.5 * MIB,
+  transactionOpsMax: 128,
   /** The history from which watches can resume. A few large values may take several times this size. */
   changeLogBytesMax: 16 * MIB,
   /** The size and age of the retained key history. Older versions are compacted. */

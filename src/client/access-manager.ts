@@ -1,4 +1,5 @@
 import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
 import { hashPassword } from '../base/password-hash.ts';
 import { makeToken } from '../base/token.ts';
 import type { AccessPage } from '../protocols/rpc/wire/rpc-replies.ts';
@@ -135,7 +136,7 @@ const lockedOut = (): KvraftError =>
 function checkedName(name: unknown, what: string): string {
   if (isAccessName(name)) return name;
   throw invalid(
-    `${quoted(name)} is no name for a ${what}: it has up to 128 characters, without colons, control characters, and spaces around it`,
+    `${quoted(name)} is no name for a ${what}: it has up to ${limits.nameCharsMax} characters, without colons, control characters, and spaces around it`,
   );
 }
 

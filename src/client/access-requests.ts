@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
 import { parseReply, type AccessPage, type OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
-import { tooNew, type AccessChange } from '../protocols/rpc/wire/rpc-requests.ts';
+import { capacityError, excessOf, tooNew, type AccessChange } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { CallOptions } from './options.ts';
 import type { Sender } from './sender.ts';
 
@@ -14,6 +14,8 @@ export async function changeAccess(
   { signal, timeout }: CallOptions,
   reasons: Reasons,
 ): Promise<void> {
+  const excess = excessOf(change);
+  if (excess !== null) throw excess;
   // The operation is encoded later: copy the caller's arrays now.
   const op = { op: 'access', change: structuredClone(change) } as const;
   const { status } = await sender.perform(op, {
@@ -21,7 +23,7 @@ export async function changeAccess(
     ...(timeout !== undefined && { timeout }),
   });
   if (status === 'ok') return;
-  if (status === 'too-large') throw new KvraftError('TOO_LARGE', 'the cluster takes no more of them');
+  if (status === 'too-large') throw capacityError(change);
   throw reasons[status] ?? new KvraftError('INTERNAL', `the servers refused with ${status}`);
 }
 

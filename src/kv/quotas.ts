@@ -4,9 +4,9 @@
  */
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
 import type { SavedState, StateKey, StateStorage } from '../store/store.ts';
 import {
-  accessLimits,
   decodeAccessChange,
   encodeAccessChange,
   type QuotaChange,
@@ -121,12 +121,11 @@ export class Quotas {
       this.#quotas.delete(prefix);
       this.#storage.delete(keyOf(prefix));
     } else {
-      if (old === undefined && this.#quotas.size >= accessLimits.quotasMax) return 'too-large';
+      if (old === undefined && this.#quotas.size >= limits.quotasMax) return 'too-large';
       const { keys, bytes, requests } = change;
-      const limits = { keys, bytes, requests };
       const quota = {
         ...(old ?? { prefix, keys: 0, bytes: 0, cursor: prefix, dueMs: Math.max(stampMs, 1) }),
-        limits,
+        limits: { keys, bytes, requests },
       };
       this.#quotas.set(prefix, quota);
       this.#unsaved.add(quota);

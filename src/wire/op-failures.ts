@@ -1,4 +1,5 @@
 import { KvraftError } from '../base/errors.ts';
+import { limits } from '../base/limits.ts';
 import { tooNew } from '../kv/operations.ts';
 import type { Op } from '../kv/ops.ts';
 import type { OpResult } from '../kv/replies.ts';
@@ -58,7 +59,9 @@ function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftE
     case 'lease-not-found':
       return new KvraftError('LEASE_LOST', `${key}: the lease has ended`, details);
     case 'too-many-leases':
-      return new KvraftError('OVERLOADED', 'the cluster has no room for another lease', { retryable: true });
+      return new KvraftError('OVERLOADED', `too many leases: the limit is ${limits.leasesMax}`, {
+        retryable: true,
+      });
     case 'fenced':
       return new KvraftError('FENCED', `the lock is not held any more: ${key} was left as it is`);
     default:

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { accessLimits, decodeAccessChange, encodeAccessChange, type AccessChange } from './access-change.ts';
+import { limits } from '../../base/limits.ts';
+import { decodeAccessChange, encodeAccessChange, type AccessChange } from './access-change.ts';
 
 const text = (value: string): Uint8Array => Buffer.from(value, 'latin1');
 
@@ -44,7 +45,7 @@ test('what is no change is none', () => {
     '{"action":"remove-user","user":" a"}',
     '{"action":"remove-user","user":"a\\nb"}',
     '{"action":"remove-user","user":"\\ud800"}',
-    `{"action":"remove-user","user":"${'a'.repeat(accessLimits.nameCharsMax + 1)}"}`,
+    `{"action":"remove-user","user":"${'a'.repeat(limits.nameCharsMax + 1)}"}`,
     '{"action":"set-role","role":"r","grants":{"read":["\\u0100"],"write":[],"manage":[]}}',
     '{"action":"set-role","role":"r","grants":{"read":[],"write":[]}}',
     '{"action":"add-token","user":"a","token":"__proto__","hash":"aa","ttlMs":0}',

@@ -2,6 +2,9 @@
  * Changes of users, roles and tokens, as one operation of the log carries them: JSON in plain ASCII, so that no two decoders
  * can disagree over it. Keys are bytes, one per character.
  */
+import { assert } from '../../base/assert.ts';
+import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
 import type { PasswordHash } from '../../base/password-hash.ts';
 
 /** On which keys a role grants what: those that begin so. An empty prefix stands for everything. */
@@ -81,22 +84,44 @@ export type AccessChange = UserChange | QuotaChange;
 
 export const isQuotaChange = (change: AccessChange): change is QuotaChange => 'prefix' in change;
 
-/** What one of them may be. */
-export const accessLimits = {
-  usersMax: 10_000,
-  rolesMax: 1_000,
-  /** Of one user. */
-  userRolesMax: 100,
-  tokensMax: 100,
-  /** Of one role, of each kind. */
-  prefixesMax: 100,
-  /** Of one role. */
-  rangesMax: 1_000,
-  nameCharsMax: 128,
-  quotasMax: 1_000,
-  /** Of a whole change. */
-  changeBytesMax: 512 * 1024,
-} as const;
+/** The error for a change that exceeds a limit by itself, and that the state machine would reject as malformed; otherwise null. */
+export function excessOf(change: AccessChange): KvraftError | null {
+  for (const [what, size, max] of sizesOf(change))
+    if (size > max) return new KvraftError('INVALID_ARGUMENT', `too many ${what}: the limit is ${max}`);
+  return null;
+}
+
+function* sizesOf(change: AccessChange): Generator<readonly [what: string, size: number, max: number]> {
+  const bounds = isQuotaChange(change) ? [change.prefix] : [];
+  if (change.action === 'set-user')
+    yield ['roles for one user', change.roles?.length ?? 0, limits.userRolesMax];
+  if (change.action === 'set-role') {
+    const { grants } = change;
+    for (const right of ['read', 'write', 'manage'] as const) {
+      yield [`${right} prefixes in one role`, grants[right].length, limits.rolePrefixesMax];
+      bounds.push(...grants[right]);
+    }
+    const { ranges = [] } = grants;
+    yield ['ranges in one role', ranges.length, limits.roleRangesMax];
+    bounds.push(...ranges.flatMap(({ start, end }) => [start, end ?? '']));
+  }
+  for (const bound of bounds) yield ['bytes in a prefix', bound.length, limits.keyBytesCeiling];
+  yield ['bytes in one role', encodeAccessChange(change).length, limits.accessChangeBytesMax];
+}
+
+const capacities: { readonly [Action in AccessChange['action']]?: readonly [what: string, max: number] } = {
+  'set-user': ['users', limits.usersMax],
+  'set-role': ['roles', limits.rolesMax],
+  'add-token': ['tokens for one user', limits.userTokensMax],
+  'set-quota': ['quotas', limits.quotasMax],
+};
+
+/** The error for a change that the state machine answered with `too-large`. */
+export function capacityError({ action }: AccessChange): KvraftError {
+  const capacity = capacities[action];
+  assert(capacity !== undefined, 'only a change that adds something can exceed a capacity');
+  return new KvraftError('TOO_LARGE', `too many ${capacity[0]}: the limit is ${capacity[1]}`);
+}
 
 /** The bytes that say this change. */
 export function encodeAccessChange(change: AccessChange): Uint8Array {
@@ -109,7 +134,7 @@ export function encodeAccessChange(change: AccessChange): Uint8Array {
 
 /** Null if the bytes say none. */
 export function decodeAccessChange(bytes: Uint8Array): AccessChange | null {
-  if (bytes.length > accessLimits.changeBytesMax || bytes.some((byte) => byte > 0x7e)) return null;
+  if (bytes.length > limits.accessChangeBytesMax || bytes.some((byte) => byte > 0x7e)) return null;
   let value: unknown;
   try {
     value = JSON.parse(Buffer.from(bytes).toString('latin1'));
@@ -131,7 +156,7 @@ const NAME = /^(?! )[^\p{Cc}\p{Cs}\u2028\u2029:]+(?<! )$/u;
 
 /** Whether a user or a role may be called so. */
 export const isAccessName = (value: unknown): value is string =>
-  typeof value === 'string' && value.length <= accessLimits.nameCharsMax && NAME.test(value);
+  typeof value === 'string' && value.length <= limits.nameCharsMax && NAME.test(value);
 
 export const isBase64: Check = (value) =>
   typeof value === 'string' && value.length > 0 && value.length <= 256 && /^[\w+/=-]+$/.test(value);
@@ -149,7 +174,7 @@ export const isList =
     Array.isArray(value) && value.length <= lengthMax && value.every(each);
 
 const isPrefix: Check = (value) =>
-  typeof value === 'string' && value.length <= 1_024 && /^[\0-\xff]*$/.test(value);
+  typeof value === 'string' && value.length <= limits.keyBytesCeiling && /^[\0-\xff]*$/.test(value);
 
 export const isOptional =
   (check: Check): Check =>
@@ -171,7 +196,7 @@ export const hasFields =
 
 const isLimit = isOptional(isUintBelow(Number.MAX_SAFE_INTEGER));
 
-const isPrefixes = isList(isPrefix, accessLimits.prefixesMax);
+const isPrefixes = isList(isPrefix, limits.rolePrefixesMax);
 
 const isRange = hasFields({
   start: isPrefix,
@@ -183,7 +208,7 @@ export const isGrants: Check = hasFields({
   read: isPrefixes,
   write: isPrefixes,
   manage: isPrefixes,
-  ranges: isOptional(isList(isRange, accessLimits.rangesMax)),
+  ranges: isOptional(isList(isRange, limits.roleRangesMax)),
 });
 
 export const isPasswordHash = hasFields({
@@ -198,7 +223,7 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
   'set-user': {
     user: isAccessName,
     when: isOptional((value) => value === 'absent' || value === 'present'),
-    roles: isOptional(isList(isAccessName, accessLimits.userRolesMax)),
+    roles: isOptional(isList(isAccessName, limits.userRolesMax)),
     password: isOptional(isNullOr(isPasswordHash)),
     version,
   },

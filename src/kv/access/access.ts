@@ -1,10 +1,11 @@
 import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
 import type { PasswordHash } from '../../base/password-hash.ts';
 import type { SavedState, StateKey, StateStorage } from '../../store/store.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { OpStatus } from '../replies.ts';
 import type { StateHash } from '../state-hash.ts';
-import { accessLimits, type UserChange, type Grants } from './access-change.ts';
+import { type UserChange, type Grants } from './access-change.ts';
 import { NO_PERMISSIONS, Permissions } from './permissions.ts';
 
 export interface Token {
@@ -182,7 +183,7 @@ export class Access {
         return 'ok';
       case 'set-role':
         if (change.role === ADMIN) return 'not-applied';
-        if (!this.#roles.has(change.role) && this.#roles.size >= accessLimits.rolesMax) return 'too-large';
+        if (!this.#roles.has(change.role) && this.#roles.size >= limits.rolesMax) return 'too-large';
         if (this.#locksOut({ role: change.role, grants: change.grants })) return 'not-applied';
         this.#putRole(change.role, change.grants);
         return 'ok';
@@ -208,7 +209,7 @@ export class Access {
     if (when === 'absent' && old !== undefined) return 'exists';
     if (when === 'present' && old === undefined) return 'not-found';
     if (roles?.some((role) => this.#grantsOf(role) === undefined) === true) return 'not-found';
-    if (old === undefined && this.#users.size >= accessLimits.usersMax) return 'too-large';
+    if (old === undefined && this.#users.size >= limits.usersMax) return 'too-large';
     const user = {
       id: old?.id ?? this.#lastUser + 1,
       roles: roles ?? old?.roles ?? [],
@@ -228,7 +229,7 @@ export class Access {
     const user = this.#users.get(name);
     if (user === undefined) return 'not-found';
     if (this.#tokens.has(token)) return 'exists';
-    if (Object.keys(user.tokens).length >= accessLimits.tokensMax) return 'too-large';
+    if (Object.keys(user.tokens).length >= limits.userTokensMax) return 'too-large';
     const endsAtMs = ttlMs === 0 ? 0 : Math.min(stampMs + ttlMs, Number.MAX_SAFE_INTEGER);
     const added = { hash, endsAtMs, ...(isLogin === true && { isLogin }) };
     this.#putUser(name, { ...user, tokens: { ...user.tokens, [token]: added } });

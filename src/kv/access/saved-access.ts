@@ -1,8 +1,8 @@
+import { limits } from '../../base/limits.ts';
 import type { StateKey } from '../../store/store.ts';
 import { isUint } from '../fields.ts';
 import { namespaces } from '../namespaces.ts';
 import {
-  accessLimits,
   hasFields,
   isAccessName,
   isBase64,
@@ -28,7 +28,7 @@ const isSettings = hasFields({
 
 const isUser = hasFields({
   id: isUint,
-  roles: isList(isAccessName, accessLimits.userRolesMax),
+  roles: isList(isAccessName, limits.userRolesMax),
   password: (value) => value === null || isPasswordHash(value),
   tokens: (value) =>
     typeof value === 'object' &&

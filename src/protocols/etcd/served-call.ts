@@ -7,8 +7,6 @@ import type { GrpcMethod } from './grpc/grpc-method.ts';
 import type { StreamReceiver } from './http2/http2-stream.ts';
 import type { Draft } from './wire/message.ts';
 
-/** The longest request that is taken, as etcd has it. */
-export const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024;
 /** What a request takes of the heap, about, besides its message. */
 const OVERHEAD_BYTES = 512;
 /** Flow control normally pauses a client far below this. It cannot while the server waits for a window update from that client. */

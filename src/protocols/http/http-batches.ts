@@ -1,4 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
 import type { Fence, KeyOp } from '../../kv/ops.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../wire/op-failures.ts';
@@ -20,7 +21,6 @@ import {
 import { givenValue, valueFields } from './http-values.ts';
 import { write, type HttpStore } from './http-store.ts';
 
-const OPERATIONS_MAX = 1_000;
 const KIB = 1_024;
 
 const step = operation({
@@ -39,7 +39,7 @@ const step = operation({
 });
 
 const batch = record({
-  operations: list(step, OPERATIONS_MAX),
+  operations: list(step, limits.httpBatchOpsMax),
   fence: optional(record({ lock: keyBytes, token: version })),
 });
 

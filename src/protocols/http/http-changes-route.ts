@@ -1,9 +1,8 @@
+import { limits } from '../../base/limits.ts';
 import { isAsked, valuesField } from './http-fields.ts';
 import { EVERY_MS, HttpChanges, NEWEST, type HttpChangesOptions } from './http-changes.ts';
 import { invalid } from './http-key-requests.ts';
 import { route, type HttpRoute } from './http-route.ts';
-
-const PREFIXES_MAX = 100;
 
 /** A whole number from `min` to `max`; `what` says what it counts. */
 function numberWithin(
@@ -33,8 +32,8 @@ export function changesRoute(options: HttpChangesOptions): HttpRoute {
         schema: { type: 'string' },
         isRepeated: true,
         read(_text, _name, all): readonly string[] {
-          if (all.length > PREFIXES_MAX)
-            throw invalid(`a stream has at most ${PREFIXES_MAX} prefixes, not ${all.length}`);
+          if (all.length > limits.httpWatchPrefixesMax)
+            throw invalid(`a stream has at most ${limits.httpWatchPrefixesMax} prefixes, not ${all.length}`);
           return all.length === 0 ? [''] : [...new Set(all)];
         },
       },

@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import type { KvraftError } from '../../base/errors.ts';
 import { parseToken } from '../../base/token.ts';
-import type { AccessChange } from '../../kv/access/access-change.ts';
+import { capacityError, type AccessChange } from '../../kv/access/access-change.ts';
 import type { Right, Permissions } from '../../kv/access/permissions.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import { makeLoginToken } from '../../service/access/login-tokens.ts';
@@ -134,8 +134,7 @@ export class HttpLogins {
         const op = ops.at(-1);
         const result = outcome.results.at(-1);
         assert(op !== undefined && result !== undefined, 'each operation has a result');
-        if (result.status === 'too-large')
-          return done(new KvraftError('TOO_LARGE', 'this user has as many tokens as he may'));
+        if (result.status === 'too-large') return done(capacityError(op.change));
         // A token that is gone already needs no removal.
         done(
           op.change.action === 'remove-token' && result.status === 'not-found' ? null : failureOf(op, result),

@@ -1,11 +1,10 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { queryTexts } from './http-key-requests.ts';
 import type { HttpRoute, QueryFields } from './http-route.ts';
-
-const JSON_BYTES_MAX = 64 * 1_024;
 
 /** A row, and the names that may stand behind the question mark; null: any. */
 interface Prepared {
@@ -71,7 +70,7 @@ export class HttpRouter {
     const { body } = route;
     if (body === undefined || !('shape' in body))
       return route.answer(exchange, { parameter, query, body: undefined });
-    exchange.receiveJson(body.bytesMax ?? JSON_BYTES_MAX, (value) =>
+    exchange.receiveJson(body.bytesMax ?? limits.httpJsonBytesMax, (value) =>
       route.answer(exchange, { parameter, query, body: body.shape.read(value, 'the body') }),
     );
   }

@@ -253,8 +253,7 @@ export class RpcExecution {
       case 'ended':
         return call.answer(encodeReply.done(id));
       case 'too-many-sessions': {
-        const message =
-          'all sessions of the cluster were used just now: try again a little later, and close clients that are not needed';
+        const message = `all ${limits.sessionsMax} sessions of the cluster are in use: retry later, and close clients that are not needed`;
         return call.fail(new KvraftError('OVERLOADED', message, { retryable: true }));
       }
       default:

@@ -1,6 +1,6 @@
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
-import { isQuotaChange, type KeyRange } from '../../kv/access/access-change.ts';
+import { excessOf, isQuotaChange, type KeyRange } from '../../kv/access/access-change.ts';
 import type { Permissions } from '../../kv/access/permissions.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../kv/operations.ts';
@@ -68,11 +68,14 @@ export class Policy {
     if (principal === self) return null;
     if (!machine.access.isOn) {
       principal.count();
-      return request.type === 'write' ? switchDenial(principal, request.ops) : null;
+      return request.type === 'write'
+        ? (switchDenial(principal, request.ops) ?? excessIn(request.ops))
+        : null;
     }
     const rights = principal.permissions;
     if (rights === null) return authenticationRequired();
-    if (request.type === 'write') return this.#writeDenial(principal, rights, request);
+    if (request.type === 'write')
+      return this.#writeDenial(principal, rights, request) ?? excessIn(request.ops);
     const missing = missingFor(request, rights);
     return missing === null ? null : denied(principal.user, missing);
   }
@@ -157,6 +160,15 @@ function switchDenial(principal: Principal, ops: readonly Op[]): KvraftError | n
   const rights = principal.permissions;
   if (rights === null) return unauthenticated(ADMINISTRATOR_REQUIRED);
   return rights.mayAll('manage') ? null : denied(principal.user, 'manage users');
+}
+
+/** Checked after permissions, because a change can be derived from a user or role that the principal is not allowed to see. */
+function excessIn(ops: readonly Op[]): KvraftError | null {
+  for (const op of ops) {
+    const excess = op.op === 'access' && op.change !== null ? excessOf(op.change) : null;
+    if (excess !== null) return excess;
+  }
+  return null;
 }
 
 const enablesAuthentication = (op: Op): boolean =>

@@ -1,6 +1,12 @@
 import { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
 import type { PasswordHash } from '../../../base/password-hash.ts';
-import { isAccessName, type Grants, type UserChange } from '../../../kv/access/access-change.ts';
+import {
+  capacityError,
+  isAccessName,
+  type Grants,
+  type UserChange,
+} from '../../../kv/access/access-change.ts';
 import { ADMIN, ADMIN_GRANTS, type User } from '../../../kv/access/access.ts';
 import type { OpStatus } from '../../../kv/replies.ts';
 import type { Answers, Call } from '../calls.ts';
@@ -61,6 +67,9 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       write(backend, { op: 'access', change: wanted }, call, ({ status }) => {
         if (status === 'version-mismatch') return attempt(true);
         if (status === 'ok') return call.answer({ header: header() });
+        // etcd's "request is too large" would name neither the limit nor its value.
+        if (status === 'too-large')
+          return call.fail(new EtcdError('invalidArgument', `kvraft: ${capacityError(wanted).message}`));
         call.fail(refusal(refusals[status] ?? 'invalidAuthManagement'));
       });
     };
@@ -295,5 +304,5 @@ const LOCKED_OUT = new EtcdError(
 const badName = (name: string): EtcdError =>
   new EtcdError(
     'invalidArgument',
-    `kvraft: ${JSON.stringify(name)} cannot be a name: it has up to 128 characters, without colons, control characters, and spaces around it`,
+    `kvraft: ${JSON.stringify(name)} cannot be a name: it has up to ${limits.nameCharsMax} characters, without colons, control characters, and spaces around it`,
   );

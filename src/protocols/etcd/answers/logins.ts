@@ -1,12 +1,14 @@
-import { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../base/errors.ts';
+import { capacityError } from '../../../kv/access/access-change.ts';
 import { makeLoginToken } from '../../../service/access/login-tokens.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
+import { EtcdError } from '../etcd-error.ts';
 import type { Principal } from '../../../service/access/principal.ts';
 
 /** A client logs in again when its token has expired. */
 const TOKEN_MS = 60 * 60_000;
 
-type Done = (token: string | KvraftError) => void;
+type Done = (token: string | KvraftError | EtcdError) => void;
 
 interface Issued {
   readonly id: string;
@@ -52,7 +54,7 @@ export class Logins {
       (outcome) => {
         if (!outcome.ok) return finish(outcome.error);
         if (outcome.results[0]?.status === 'ok') return finish(text);
-        finish(new KvraftError('OVERLOADED', `user ${JSON.stringify(user)} has too many tokens`));
+        finish(new EtcdError('resourceExhausted', `kvraft: ${capacityError(change).message}`));
       },
       principal,
       { isGranted: true },

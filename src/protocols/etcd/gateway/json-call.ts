@@ -1,9 +1,10 @@
 import type { KvraftError } from '../../../base/errors.ts';
+import { limits } from '../../../base/limits.ts';
 import { parseJson } from '../../../base/json.ts';
 import { BodyBuffer } from '../../../wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
-import { REQUEST_BYTES_MAX, ServedCall, type CallHost } from '../served-call.ts';
+import { ServedCall, type CallHost } from '../served-call.ts';
 import { fromJson, JsonFault, toJson } from '../wire/json.ts';
 import type { Draft } from '../wire/message.ts';
 import { encodeMessage } from '../wire/protobuf.ts';
@@ -104,8 +105,8 @@ export class JsonCall extends ServedCall {
     try {
       const request = fromJson(message, parseJson(text));
       // What is longer as a message is so in JSON, too.
-      const isLong = text.length > REQUEST_BYTES_MAX;
-      if (isLong && encodeMessage(message, request as object).length > REQUEST_BYTES_MAX)
+      const isLong = text.length > limits.etcdRequestBytesMax;
+      if (isLong && encodeMessage(message, request as object).length > limits.etcdRequestBytesMax)
         return refusal('requestTooLarge');
       return request;
     } catch (error) {

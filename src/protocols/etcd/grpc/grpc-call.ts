@@ -2,7 +2,7 @@ import type { KvraftError } from '../../../base/errors.ts';
 import { limits } from '../../../base/limits.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { Http2Stream } from '../http2/http2-stream.ts';
-import { REQUEST_BYTES_MAX, ServedCall, type CallHost } from '../served-call.ts';
+import { ServedCall, type CallHost } from '../served-call.ts';
 import { encodeStatusText, GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../wire/grpc-messages.ts';
 import { encodeFields } from '../wire/hpack.ts';
 import type { Draft } from '../wire/message.ts';
@@ -10,7 +10,7 @@ import { encodeMessage, MessageReader } from '../wire/protobuf.ts';
 import type { GrpcMethod } from './grpc-method.ts';
 
 /** What is read of a request that is too long, to say so. */
-const READ_BYTES_MAX = REQUEST_BYTES_MAX + 512 * 1024;
+const READ_BYTES_MAX = limits.etcdRequestBytesMax + 512 * 1024;
 
 /** Approximate heap size of a decoded message or list item. */
 const ITEM_BYTES = 128;
@@ -35,7 +35,7 @@ export class GrpcCall extends ServedCall {
     const messages = this.#reader.read(bytes);
     this.await(this.#reader.announcedBytes);
     for (const message of messages) {
-      if (message.length > REQUEST_BYTES_MAX) return this.breakOff(refusal('requestTooLarge'));
+      if (message.length > limits.etcdRequestBytesMax) return this.breakOff(refusal('requestTooLarge'));
       const reader = new MessageReader(message, limits.protobufItemsMax);
       const request = reader.read(this.method.request);
       if (reader.excess !== null) return this.breakOff(new EtcdError('invalidArgument', reader.excess));

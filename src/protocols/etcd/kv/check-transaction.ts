@@ -3,11 +3,12 @@ import type { KeyRange, Transaction } from '../../../kv/transactions/transaction
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { TxnRequest } from '../wire/messages/kv.ts';
 
-/** Conditions and requests of one transaction, as etcd has it; inner ones share what is left. */
-const OPS_MAX = 128;
-
 /** Throws if a transaction has too many operations or levels. */
-export function checkSize({ compare, success, failure }: TxnRequest, opsMax = OPS_MAX, depth = 1): void {
+export function checkSize(
+  { compare, success, failure }: TxnRequest,
+  opsMax: number = limits.transactionOpsMax,
+  depth = 1,
+): void {
   const { transactionDepthMax } = limits;
   if (depth > transactionDepthMax)
     throw new EtcdError(

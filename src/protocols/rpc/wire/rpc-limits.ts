@@ -11,11 +11,11 @@ export const rpcLimits = {
   /** Payload of the first frame that a client sends. */
   helloBytesMax: 4 * KIB,
   /** Operations of one batch. */
-  opsMax: 4_096,
+  opsMax: limits.rpcBatchOpsMax,
   /** Operations of one batch whose results carry values. */
-  valueOpsMax: 16,
+  valueOpsMax: limits.rpcBatchValueOpsMax,
   /** Keys of one read. */
-  keysMax: 4_096,
+  keysMax: limits.rpcReadKeysMax,
   /** Changes of one key that are told at once. */
   historyChangesMax: 100,
   /** What the records of one read may take together, so that its reply fits into a frame. */
@@ -24,7 +24,7 @@ export const rpcLimits = {
   pageBytesMax: 1 * MIB,
   pageEntriesMax: 4_096,
   /** Watches that wait for changes, and ranges that are held, on one connection. */
-  watchesMax: 1_024,
+  watchesMax: limits.rpcWatchesMax,
   rangesMax: 64,
   /** Characters of an error's message. */
   messageCharsMax: 1_000,

@@ -14,7 +14,13 @@ import { allFeatures, feature } from './rpc-handshake.ts';
 
 export type { Fence } from '../../../kv/ops.ts';
 export type { Credentials } from '../../../wire/credentials.ts';
-export { isAccessName, type AccessChange, type UserChange } from '../../../kv/access/access-change.ts';
+export {
+  capacityError,
+  excessOf,
+  isAccessName,
+  type AccessChange,
+  type UserChange,
+} from '../../../kv/access/access-change.ts';
 export { countOp } from '../../../kv/counting.ts';
 export { isUrgent, readsBack, tooNew } from '../../../kv/operations.ts';
 export type { Op } from '../../../kv/ops.ts';
