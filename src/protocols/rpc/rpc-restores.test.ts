@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { limits } from '../../base/limits.ts';
 import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
 import { RpcBench } from './connection.test-support.ts';
 
@@ -36,4 +37,23 @@ test('who loses the right to restore while his request is on its way to the log 
   for (let turn = 0; turn < 3; turn++) bench.answer();
   assert.equal(client.takeCode(), 'PERMISSION_DENIED');
   assert.equal(machine.isHalfRestored, false);
+});
+
+test('a restore cannot raise the version so far that later changes would share one', () => {
+  const bench = new RpcBench();
+  bench.replicator.rise();
+  const client = bench.client();
+  client.greet();
+  client.stream.payloads.splice(0);
+  const version = limits.restoredVersionMax + 1;
+  for (const [request, code] of [
+    [{ type: 'raise-versions', above: version }, 'INVALID_ARGUMENT'],
+    [{ type: 'restore-begin', backup: 'ab'.repeat(16), attempt: 1, version, logTimeMs: 0 }, 'INVALID_ARGUMENT'],
+    [{ type: 'raise-versions', above: version - 1 }, 'ok'],
+  ] as const) {
+    client.ask(request);
+    for (let turn = 0; turn < 3; turn++) bench.answer();
+    assert.equal(client.takeCode(), code);
+  }
+  assert.equal(bench.replicator.machine.version, limits.restoredVersionMax);
 });

@@ -1,4 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
+import { limits } from '../../base/limits.ts';
 import type { ManagingCommand } from '../../kv/commands.ts';
 import type { Reply } from '../../kv/replies.ts';
 import { encodeReply } from './wire/rpc-replies.ts';
@@ -11,6 +12,11 @@ type Request = RestoreRequest | Extract<RpcRequest, { readonly type: 'backup-tak
 
 /** Executes a step of a restore, or notes a backup, through the log. To repeat a step does no harm. */
 export function restore(service: KvService, principal: Principal, call: RpcCall, request: Request): void {
+  const version = request.type === 'raise-versions' ? request.above : request.type === 'restore-begin' ? request.version : 0;
+  if (version > limits.restoredVersionMax) {
+    const message = `version ${version} is too high: the limit is ${limits.restoredVersionMax}`;
+    return call.fail(new KvraftError('INVALID_ARGUMENT', message));
+  }
   service.submit(principal, commandOf(request), call.deadlineMs, (outcome) => {
     if (!outcome.ok) return call.fail(outcome.error);
     const reply = outcome.result;
