@@ -6,7 +6,7 @@ export interface FuzzProtocol {
   /** What is checked, for people. */
   readonly about: string;
   /** Makes one input by chance, plays it, and throws if a rule was broken. Everything comes from the generator. */
-  run(prng: Prng): void | Promise<void>;
+  run(prng: Prng, seed: number): void | Promise<void>;
   /** Lets go of what `run` keeps between inputs. */
   close?(): Promise<void>;
 }
@@ -34,7 +34,7 @@ export async function fuzz(
     for (let at = seed; at < seed + inputs; at++) {
       onInput(at);
       try {
-        const played = protocol.run(createPrng(at));
+        const played = protocol.run(createPrng(at), at);
         // Not for every input: waiting for nothing costs more than most inputs.
         if (played !== undefined) await played;
       } catch (error) {

@@ -4,7 +4,10 @@ import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { fuzz, type FuzzProtocol } from './fuzz.ts';
-import { protocols } from './protocols.ts';
+import { protocols as inProcess } from './protocols.ts';
+import { ServerFuzzer } from './server/server-fuzzer.ts';
+
+const protocols: readonly FuzzProtocol[] = [...inProcess, new ServerFuzzer()];
 
 const hangMsMax = 20_000;
 const heapGrowthBytesMax = 64 * 1_024 * 1_024;
@@ -57,7 +60,9 @@ async function run(protocol: FuzzProtocol, inputs: number, seed: number): Promis
   if (failure !== null) {
     console.error(failure.error);
     console.log(`${protocol.name} failed: ${messageOf(failure.error).split('\n')[0]}`);
-    console.log(`again: npm run fuzz -- --protocol ${protocol.name} --seed ${failure.seed} --inputs 1`);
+    // A server keeps its data between inputs.
+    const again = protocol instanceof ServerFuzzer ? `--seed ${seed} --inputs ${failure.seed - seed + 1}` : `--seed ${failure.seed} --inputs 1`;
+    console.log(`again: npm run fuzz -- --protocol ${protocol.name} ${again}`);
     return false;
   }
   const grown = Number.isFinite(grownBytes)

@@ -7,7 +7,7 @@ import { textProtocol } from './text.ts';
 import { textSocketsProtocol } from './text-sockets.ts';
 import { usersProtocol } from './users.ts';
 
-/** All that can be fuzzed. */
+/** The fuzzers that run within this process. */
 export const protocols: readonly FuzzProtocol[] = [
   etcdProtocol,
   httpProtocol,

@@ -164,7 +164,7 @@ const placeCharsMax = 1_025;
 
 const bytesOf = (fields: Fields): string => Buffer.from(fields.bytes()).toString('latin1');
 
-const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcRequest, { type: Type }>> } = {
+export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcRequest, { type: Type }>> } = {
   register: { code: 1, encode: () => [], decode: () => ({ type: 'register' }) },
   'keep-alive': {
     code: 2,

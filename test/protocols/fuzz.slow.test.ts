@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { fuzz } from '#dist/verification/fuzz/fuzz.js';
+import { ServerFuzzer } from '#dist/verification/fuzz/server/server-fuzzer.js';
+import { full } from '../support/full.ts';
+import { freePorts } from '../support/ports.ts';
+
+test('a server survives malformed requests to every route, method and command', async () => {
+  const fuzzer = new ServerFuzzer(freePorts);
+  const targets = await fuzzer.targets();
+  const failure = await fuzz(fuzzer, { inputs: targets.length * (full ? 10 : 1), seed: 1 });
+  assert.equal(failure?.error, undefined, `seed ${failure?.seed}: ${String(failure?.error)}`);
+  const protocols = new Set(targets.map(({ name }) => name.split(' ')[0]));
+  assert.deepEqual([...protocols], ['http', 'grpc', 'json', 'text', 'memcached', 'rpc', 'logport']);
+});
