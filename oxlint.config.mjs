@@ -44,7 +44,17 @@ const uses = {
   'verification/linearizability': ['base'],
   'verification/tester': ['base', 'tls', 'wire', 'protocols/text/wire', 'verification/linearizability'],
   'verification/generators': ['base', 'kv'],
-  'verification/fuzz': ['base', 'kv', 'net', 'wire', 'service', 'listeners', 'protocols', 'server', 'verification/generators'],
+  'verification/fuzz': [
+    'base',
+    'kv',
+    'net',
+    'wire',
+    'service',
+    'listeners',
+    'protocols',
+    'server',
+    'verification/generators',
+  ],
   'verification/sim': [
     ...[
       'base',

@@ -12,19 +12,15 @@ export type OnException = (error: unknown) => void;
 
 /** The exception boundary of one connection. */
 export class Guard {
+  /** After an exception some requests of the connection never complete. This releases what they hold. */
+  onFailure = (): void => undefined;
   readonly #report: OnException;
   readonly #close: () => void;
-  #hasFailed = false;
 
   /** `close` drops the connection, and must not call back before it returns. */
   constructor(report: OnException, close: () => void) {
     this.#report = report;
     this.#close = close;
-  }
-
-  /** A handler has thrown: the state of the connection is unreliable, and some of its requests may never complete. */
-  get hasFailed(): boolean {
-    return this.#hasFailed;
   }
 
   /** Calls the handler, even after a failure, because it may have resources to release. Allocates nothing. */
@@ -43,7 +39,7 @@ export class Guard {
     if (error instanceof KvraftError && (error.code === 'STORE_DAMAGED' || error.code === 'LOG_DAMAGED'))
       throw error;
     this.#report(error);
-    this.#hasFailed = true;
+    this.onFailure();
     this.#close();
   }
 }

@@ -1,4 +1,5 @@
 import { isSystemError, messageOf, refusedBySystem } from '../base/errors.ts';
+import { ExceptionLog } from '../base/guard.ts';
 import { silentLogger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { TcpTransport } from '../net/tcp-transport.ts';
@@ -52,7 +53,11 @@ export async function openReplica<Result>(options: OpenReplicaOptions<Result>): 
     clock: nodeClock,
     prng: randomPrng(),
     logger,
-    onAdmin: (request, respond) => (replica === null ? respond(null) : replica.answer(request, respond)),
+    onException: new ExceptionLog(nodeClock, logger).report,
+    onAdmin: (request, respond, _from, guard) => {
+      if (replica === null) respond(null);
+      else replica.answer(request).then(respond, (error: unknown) => guard.fail(error));
+    },
   });
   const opened: OpenPart[] = [];
   try {

@@ -38,7 +38,6 @@ export interface ReplicaParts<Result> {
 export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implements Replica<Result> {
   readonly closed: Promise<void>;
   readonly #config: ReplicaConfig;
-  readonly #logger: Logger;
   readonly #guard = new Guard(nodeClock, (error) => this.#fail(error));
   readonly #open: OpenReplica<ReplicatedMachine<Result>>;
   readonly #proposer: Proposer<Result>;
@@ -55,7 +54,6 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     super();
     const { config, lock, transport } = parts;
     this.#config = config;
-    this.#logger = parts.logger;
     this.closed = new Promise((resolve, reject) => {
       this.#onClosed = (error) => (error === null ? resolve() : reject(error));
     });
@@ -126,17 +124,16 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
   }
 
   /** Handles an admin request from another replica. The default response is this replica's status. */
-  answer(request: unknown, respond: (value: unknown) => void): void {
+  answer(request: unknown): Promise<unknown> {
     const member: Member = {
       replica: this.#open.replica,
       clock: nodeClock,
-      logger: this.#logger,
       status: () => this.#ownStatus(),
       addressOf: (id) => this.#config.servers.find((server) => server.id === id),
     };
     // The application decides where replicas are, so they cannot be added or moved from outside.
     const { serving, remove } = adminRequests;
-    void answerPeer({ serving, remove }, member, request).then(respond);
+    return answerPeer({ serving, remove }, member, request);
   }
 
   async close(): Promise<void> {

@@ -69,6 +69,8 @@ export class FlowControl extends HeldBytes {
   #isReading = true;
   #hasEnded = false;
   #isGone = false;
+  /** A handler has thrown. Nothing counts against the server's limit any more, because it might never be released. */
+  #hasFailed = false;
   /** Of unanswered requests, as last counted. */
   #requestBytes = 0;
   #takesInput = true;
@@ -83,6 +85,11 @@ export class FlowControl extends HeldBytes {
     this.#stream = stream;
     this.#clock = clock;
     this.#limits = limits;
+    if (stream.guard === undefined) return;
+    stream.guard.onFailure = () => {
+      this.#hasFailed = true;
+      this.hold(0, 0);
+    };
   }
 
   /** The connection is no more: nothing is written, and nothing is kept for it. */
@@ -92,7 +99,6 @@ export class FlowControl extends HeldBytes {
 
   gone(): void {
     this.#isGone = true;
-    if (this.#isAbandoned) this.hold(0, 0);
   }
 
   /** The client has sent or taken what was waited for. */
@@ -117,7 +123,7 @@ export class FlowControl extends HeldBytes {
 
   /** Bytes of what the client has started and not finished, of unanswered requests, and of replies held back. */
   count(startedBytes: number, requestBytes: number, heldBytes: number): void {
-    if (this.#isAbandoned) return this.hold(0, 0);
+    if (this.#hasFailed) return;
     const unsentBytes = this.#isGone ? 0 : this.#stream.unsentBytes + heldBytes;
     if (startedBytes + unsentBytes === 0) this.waitsForClientSinceMs = null;
     else this.waitsForClientSinceMs ??= this.#clock.monotonicMs();
@@ -153,11 +159,6 @@ export class FlowControl extends HeldBytes {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     if (!this.#isGone) this.#stream.end();
-  }
-
-  /** After an exception some requests never complete. Their bytes must not count against the server's limit forever. */
-  get #isAbandoned(): boolean {
-    return this.#isGone && this.#stream.guard?.hasFailed === true;
   }
 
   #wantsInput(): boolean {

@@ -151,7 +151,7 @@ export class GroupExecution<Request> implements Planner<Request> {
     this.#waitsForRoute = true;
     redirects.whenRouted(deadlineMs, () => {
       this.#waitsForRoute = false;
-      this.#host.progressed();
+      this.#principal.guard.run(() => this.#host.progressed());
     });
     return false;
   }
@@ -197,7 +197,7 @@ export class GroupExecution<Request> implements Planner<Request> {
     if (!longAnswers.isBusy || !outcome.ok || this.#nextBytes() < longAnswerBytes) this.#onTurn(outcome);
     else
       longAnswers.add(() => {
-        this.#onTurn(outcome);
+        this.#principal.guard.run(() => this.#onTurn(outcome));
         return false;
       });
   };

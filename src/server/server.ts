@@ -163,10 +163,10 @@ function transportOptions(
     clock: nodeClock,
     prng: randomPrng(),
     logger,
-    onAdmin: (request, respond, from) => {
+    onAdmin: (request, respond, from, guard) => {
       const server = running();
       if (server === null) respond(null);
-      else void server.admin.answer(request, from).then(respond);
+      else void server.admin.answer(request, from).then(respond, (error: unknown) => guard.fail(error));
     },
   };
 }
@@ -281,7 +281,6 @@ class Server implements OpenServer {
       folder: ground.folder,
       directory,
       config,
-      logger,
       places,
       transport,
       audit: this.#audit,

@@ -59,12 +59,15 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
     prng: randomPrng(),
     logger,
     onException: new ExceptionLog(nodeClock, logger).report,
-    onAdmin: (request, respond) => {
+    onAdmin: (request, respond, _from, guard) => {
       if (open === null || viewServer === null) return respond(null);
       const { serving, 'finish-upgrade': finish } = adminRequests;
       const { status } = viewServer;
-      const member = { replica: open.replica, clock: nodeClock, logger, status, addressOf: () => undefined };
-      void answerPeer({ serving, 'finish-upgrade': finish }, member, request).then(respond);
+      const member = { replica: open.replica, clock: nodeClock, status, addressOf: () => undefined };
+      void answerPeer({ serving, 'finish-upgrade': finish }, member, request).then(
+        respond,
+        (error: unknown) => guard.fail(error),
+      );
     },
   });
   try {

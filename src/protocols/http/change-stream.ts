@@ -1,4 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
+import type { Guard } from '../../base/guard.ts';
 import type { KeyRange } from '../../kv/access/access-change.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService } from '../../service/kv-service.ts';
@@ -71,6 +72,10 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
   attach(stream: HttpStream, sendsId: boolean): void {
     this.#stream = stream;
     if (sendsId) this.#write(`${idLine(this.#watch.start - 1)}\n`);
+  }
+
+  get guard(): Guard {
+    return this.#query.principal.guard;
   }
 
   /** Keeps proxies from closing an idle connection. Ends the stream of a client that does not read, and cuts it at the next heartbeat. */
@@ -151,12 +156,12 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
   }
 
   #reopenLater(start: Start): void {
-    this.#host.after(RETRY_MS, () => this.#reopen(start));
+    this.#host.after(RETRY_MS, () => this.guard.run(() => this.#reopen(start)));
   }
 
   #resumeAfter(delayMs: number): void {
     const watch = this.#watch;
-    this.#host.after(delayMs, () => watch.resume());
+    this.#host.after(delayMs, () => this.guard.run(() => watch.resume()));
   }
 
   #write(text: string): void {

@@ -113,7 +113,7 @@ export class HttpChanges implements StreamsHost {
         if (nowMs - lastMs < HEARTBEAT_MS) break;
         this.#streams.delete(stream);
         this.#streams.set(stream, nowMs);
-        stream.heartbeat();
+        stream.guard.run(() => stream.heartbeat());
       }
       if (this.#streams.size > 0) this.#sendHeartbeats();
     });

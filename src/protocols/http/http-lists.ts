@@ -141,8 +141,9 @@ export class HttpLists {
   #inPieces(exchange: HttpExchange, piece: () => boolean, end: () => void = () => undefined): void {
     this.#work.add(() => {
       let isMore = false;
-      if (!exchange.isOver) exchange.orFail(() => (isMore = piece()));
-      if (!isMore) end();
+      const { guard } = exchange.principal;
+      if (!exchange.isOver) guard.run(() => exchange.orFail(() => (isMore = piece())));
+      if (!isMore) guard.run(end);
       return isMore;
     });
   }

@@ -177,7 +177,7 @@ class Acquiring {
     if (this.#exchange.isOver) return;
     if (leftMs <= 0) return this.#fail(held());
     this.#exchange.takesLong();
-    this.#patience = clock.setTimer(leftMs, () => this.#fail(held()));
+    this.#patience = clock.setTimer(leftMs, () => principal.guard.run(() => this.#fail(held())));
     const request = {
       principal,
       key: this.#query.key,

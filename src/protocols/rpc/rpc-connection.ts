@@ -226,7 +226,11 @@ export class RpcConnection implements ClientConnection {
   /** What was answered in one turn leaves together. */
   readonly #sendWaiting = (): void => {
     this.#sendIsDue = false;
-    this.#settle();
+    try {
+      this.#settle();
+    } catch (error) {
+      this.#execution.principal.guard.fail(error);
+    }
   };
 
   #settle(): void {

@@ -121,7 +121,7 @@ export class RpcReads {
     const waits = this.#longAnswers.isBusy && this.#bytesOf(read.request) >= longAnswerBytes;
     if (!waits) return this.#answer(read, view);
     this.#longAnswers.add(() => {
-      this.#answer(read, view);
+      this.#principal.guard.run(() => this.#answer(read, view));
       return false;
     });
   }

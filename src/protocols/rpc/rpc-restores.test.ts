@@ -48,7 +48,10 @@ test('a restore cannot raise the version so far that later changes would share o
   const version = limits.restoredVersionMax + 1;
   for (const [request, code] of [
     [{ type: 'raise-versions', above: version }, 'INVALID_ARGUMENT'],
-    [{ type: 'restore-begin', backup: 'ab'.repeat(16), attempt: 1, version, logTimeMs: 0 }, 'INVALID_ARGUMENT'],
+    [
+      { type: 'restore-begin', backup: 'ab'.repeat(16), attempt: 1, version, logTimeMs: 0 },
+      'INVALID_ARGUMENT',
+    ],
     [{ type: 'raise-versions', above: version - 1 }, 'ok'],
   ] as const) {
     client.ask(request);

@@ -12,7 +12,12 @@ type Request = RestoreRequest | Extract<RpcRequest, { readonly type: 'backup-tak
 
 /** Executes a step of a restore, or notes a backup, through the log. To repeat a step does no harm. */
 export function restore(service: KvService, principal: Principal, call: RpcCall, request: Request): void {
-  const version = request.type === 'raise-versions' ? request.above : request.type === 'restore-begin' ? request.version : 0;
+  const version =
+    request.type === 'raise-versions'
+      ? request.above
+      : request.type === 'restore-begin'
+        ? request.version
+        : 0;
   if (version > limits.restoredVersionMax) {
     const message = `version ${version} is too high: the limit is ${limits.restoredVersionMax}`;
     return call.fail(new KvraftError('INVALID_ARGUMENT', message));

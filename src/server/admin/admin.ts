@@ -46,7 +46,7 @@ export class Admin {
     this.#onOpen();
   }
 
-  /** A message at the LogPort from the address `from`. Never rejects. */
+  /** A message at the LogPort from the address `from`. Only a bug rejects. */
   async answer(message: unknown, from: string): Promise<unknown> {
     await this.#opened;
     return answerPeer(adminRequests, this.#host, message, (entry) =>

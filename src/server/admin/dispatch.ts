@@ -4,7 +4,6 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError, messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/logger.ts';
 import { askAdmin } from '../../net/admin-client.ts';
 import type { Address } from '../../net/tcp-sockets.ts';
 import type { Shape } from '../../protocols/http/http-shapes.ts';
@@ -24,7 +23,6 @@ export interface Member {
     'engine' | 'isLeader' | 'leaderServer' | 'readBarrier' | 'status' | 'finishUpgrade' | 'slowRequests'
   >;
   readonly clock: Clock;
-  readonly logger: Logger;
   readonly status: () => object;
   /** The LogPort of another member. */
   readonly addressOf: (server: number) => Address | undefined;
@@ -66,7 +64,7 @@ type Rows<Host> = Readonly<
 >;
 
 /**
- * Answers a message at the LogPort, and never rejects. An unknown or malformed request gets the status, as in all releases: that is how
+ * Answers a message at the LogPort. Only a bug rejects. An unknown or malformed request gets the status, as in all releases: that is how
  * a newer sender recognizes an older server.
  */
 export async function answerPeer<Host extends Member>(
@@ -78,21 +76,16 @@ export async function answerPeer<Host extends Member>(
   const { ask, passedOn } = Object(message) as Readonly<Record<string, unknown>>;
   const found = typeof ask === 'string' && Object.hasOwn(rows, ask) ? rows[ask] : undefined;
   const row = found?.needs === 'secret' ? (found as PeerRow<Host, object, unknown>) : null;
-  try {
-    const request = row && parse(row.shape, message);
-    if (row === null || request === null) return host.status();
-    let response: unknown;
-    if (row.leader !== true || host.replica.isLeader || !(host.replica.engine instanceof RaftEngine))
-      response = await row.handle(host, request);
-    else response = passedOn === true ? NO_LEADER : await forward(host, { ask, ...request, passedOn: true });
-    // The server that was asked first records it.
-    const entry = passedOn === true ? null : row.audit?.(request, response);
-    if (entry != null) record?.(entry);
-    return response;
-  } catch (error) {
-    host.logger.error({ error: messageOf(error) }, 'an administrative request failed');
-    return null;
-  }
+  const request = row && parse(row.shape, message);
+  if (row === null || request === null) return host.status();
+  let response: unknown;
+  if (row.leader !== true || host.replica.isLeader || !(host.replica.engine instanceof RaftEngine))
+    response = await row.handle(host, request);
+  else response = passedOn === true ? NO_LEADER : await forward(host, { ask, ...request, passedOn: true });
+  // The server that was asked first records it.
+  const entry = passedOn === true ? null : row.audit?.(request, response);
+  if (entry != null) record?.(entry);
+  return response;
 }
 
 function parse<Request>(shape: Shape<Request>, message: unknown): Request | null {
@@ -139,6 +132,8 @@ export async function answerClient<Host extends Member & { readonly service: KvS
     if (refusal !== null) throw refusal;
     return await row.handle(host, row.shape.read(request, 'the request'), principal);
   } catch (error) {
-    throw error instanceof KvraftError ? error : new KvraftError('INTERNAL', messageOf(error));
+    if (error instanceof KvraftError) throw error;
+    principal.guard.fail(error);
+    throw new KvraftError('INTERNAL', messageOf(error), { outcome: 'unknown' });
   }
 }

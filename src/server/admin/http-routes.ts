@@ -85,10 +85,12 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
     return Buffer.from(`${JSON.stringify(response)}\n`);
   };
   const send = (exchange: HttpExchange, json: Promise<Buffer>): void =>
-    void json.then(
-      (json) => exchange.answer(200, { 'Content-Type': 'application/json' }, json),
-      (error: KvraftError) => exchange.fail(error),
-    );
+    void json
+      .then(
+        (json) => exchange.answer(200, { 'Content-Type': 'application/json' }, json),
+        (error: KvraftError) => exchange.fail(error),
+      )
+      .catch((error: unknown) => exchange.principal.guard.fail(error));
   const respond = (exchange: HttpExchange, run: Run): void => send(exchange, encode(exchange, run));
   const respondCached = (exchange: HttpExchange, run: Run): void => {
     const { path, query, principal } = exchange;

@@ -61,7 +61,10 @@ async function run(protocol: FuzzProtocol, inputs: number, seed: number): Promis
     console.error(failure.error);
     console.log(`${protocol.name} failed: ${messageOf(failure.error).split('\n')[0]}`);
     // A server keeps its data between inputs.
-    const again = protocol instanceof ServerFuzzer ? `--seed ${seed} --inputs ${failure.seed - seed + 1}` : `--seed ${failure.seed} --inputs 1`;
+    const again =
+      protocol instanceof ServerFuzzer
+        ? `--seed ${seed} --inputs ${failure.seed - seed + 1}`
+        : `--seed ${failure.seed} --inputs 1`;
     console.log(`again: npm run fuzz -- --protocol ${protocol.name} ${again}`);
     return false;
   }

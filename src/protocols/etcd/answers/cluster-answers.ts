@@ -13,10 +13,15 @@ type Endpoints = NonNullable<ServerEntry['at']>;
 export const asyncMethod =
   <Request, Response>(run: (request: Request, call: Call<Response>) => Promise<Draft<Response>>) =>
   (request: Request, call: Call<Response>): void =>
-    void run(request, call).then(
-      (response) => call.answer(response),
-      (error: EtcdError | KvraftError) => call.fail(error),
-    );
+    void run(request, call)
+      .then(
+        (response) => call.answer(response),
+        (error: unknown) => {
+          if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
+          call.fail(error);
+        },
+      )
+      .catch((error: unknown) => call.principal.guard.fail(error));
 
 /** etcd has no error texts for the reasons of kvraft's leader. */
 export async function changeMembers(

@@ -43,7 +43,7 @@ export class HashRun {
       }
       if (next !== null) {
         this.#start = next;
-        return clock.nextTurn(() => this.next());
+        return clock.nextTurn(() => this.#call.principal.guard.run(() => this.next()));
       }
       this.#call.answer({
         header: this.#header,

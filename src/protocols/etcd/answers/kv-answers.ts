@@ -67,10 +67,13 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     done: (found: Found) => void,
   ): void => {
     const scan = view.scan(selection.range, call.isStep === true ? { isStep: true } : undefined);
-    new RangeReader(scan, clock, selection, versionAt(revision, view)).read(done, (error) =>
-      attempt(call, () => {
-        throw error;
-      }),
+    new RangeReader(scan, clock, selection, versionAt(revision, view)).read(
+      call.principal.guard,
+      done,
+      (error) =>
+        attempt(call, () => {
+          throw error;
+        }),
     );
   };
 

@@ -30,7 +30,9 @@ export class Logins {
   }
 
   /** For a client that has just provided the password with this hash. */
-  tokenFor(principal: Principal, passwordHash: string, done: Done): void {
+  tokenFor(principal: Principal, passwordHash: string, callback: Done): void {
+    // Clients on other connections may wait for the same write.
+    const done: Done = (token) => principal.guard.run(callback, token);
     const { user } = principal;
     const { clock, service, requestTimeoutMs } = this.#backend;
     const nowMs = clock.monotonicMs();

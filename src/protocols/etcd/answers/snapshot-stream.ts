@@ -35,7 +35,13 @@ export class SnapshotStream implements Receiver<unknown> {
     const { clock, service } = this.#backend;
     // What is in memory has to be written to the disk before.
     const deadlineMs = clock.monotonicMs() + limits.pinMsMax;
-    service.backup(this.#stream.principal, false, deadlineMs, (backup) => void this.#send(backup));
+    const { principal } = this.#stream;
+    service.backup(
+      principal,
+      false,
+      deadlineMs,
+      (backup) => void this.#send(backup).catch((error: unknown) => principal.guard.fail(error)),
+    );
   }
 
   ended(): void {

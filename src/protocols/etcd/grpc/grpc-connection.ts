@@ -1,5 +1,6 @@
 import type { KvraftError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
+import { unguarded } from '../../../base/guard.ts';
 import { limits } from '../../../base/limits.ts';
 import type { Gate } from '../../../service/access/gate.ts';
 import type { Principal } from '../../../service/access/principal.ts';
@@ -205,7 +206,11 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   /** What was answered in one turn leaves together. */
   readonly #sendWaiting = (): void => {
     this.#sendIsDue = false;
-    this.#settle();
+    try {
+      this.#settle();
+    } catch (error) {
+      (this.#stream.guard ?? unguarded).fail(error);
+    }
   };
 
   #settle(): void {

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
+import type { Guard } from '../../../base/guard.ts';
 import {
   onlyKeyOf,
   type FoundKey,
@@ -48,7 +49,7 @@ export class RangeReader {
   }
 
   /** Calls back at once where a turn is enough: values are valid within the call. `failed` is told what the store throws. */
-  read(done: (found: Found) => void, failed: (error: unknown) => void): void {
+  read(guard: Guard, done: (found: Found) => void, failed: (error: unknown) => void): void {
     let found: Found | null;
     const key = onlyKeyOf(this.#selection.range);
     try {
@@ -57,7 +58,7 @@ export class RangeReader {
       return failed(error);
     }
     if (found !== null) done(found);
-    else this.#clock.nextTurn(() => this.read(done, failed));
+    else this.#clock.nextTurn(() => guard.run(() => this.read(guard, done, failed)));
   }
 
   /** Most reads are of one key, and take no walk. */

@@ -186,7 +186,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     this.#isProgressScheduled = true;
     this.#backend.clock.defer(() => {
       this.#isProgressScheduled = false;
-      this.#answerProgress();
+      this.#stream.principal.guard.run(() => this.#answerProgress());
     });
   }
 
@@ -198,7 +198,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
         this.#hasSent.set(id, false);
         const version =
           hasSent || !this.#stream.hasCapacity ? null : (this.#watches.get(id)?.progress ?? null);
-        if (version !== null) this.#send(id, [], version);
+        if (version !== null) this.#stream.principal.guard.run(() => this.#send(id, [], version));
       }
       this.#notifyProgressLater();
     });

@@ -16,14 +16,21 @@ const keywords = ['noreply', 'metadump', 'mgdump', 'cachedump', 'all', 'items', 
 function commandOf(prng: Prng, name: string, numbers: number): string {
   const tokens = [prng.chance(0.7) ? word(prng) : pick(prng, keywords), ...repeat(numbers, () => '1')];
   const hostile = prng.chance(0.7) ? String(extremeNumber(prng)) : oddText(prng).slice(0, 60_000);
-  const flag = (): string => pick(prng, 'bcfhklqstuvCDEFIJMNORTx'.split('')) + pick(prng, ['', '', '1', hostile]);
+  const flag = (): string =>
+    pick(prng, 'bcfhklqstuvCDEFIJMNORTx'.split('')) + pick(prng, ['', '', '1', hostile]);
   if (prng.chance(0.6)) tokens[prng.below(tokens.length)] = hostile;
   else if (prng.chance(0.5)) tokens.push(...repeat(1 + prng.below(3), flag));
   else if (prng.chance(0.3)) tokens.push(prng.chance(0.5) ? pick(prng, keywords) : 'a '.repeat(20_000));
   return `${name} ${tokens.join(' ')}\r\n1\r\n`;
 }
 
-async function send(prng: Prng, server: FuzzedServer, port: PortName, login: Buffer, body: Buffer): Promise<Result> {
+async function send(
+  prng: Prng,
+  server: FuzzedServer,
+  port: PortName,
+  login: Buffer,
+  body: Buffer,
+): Promise<Result> {
   const pipelined = prng.chance(0.05) ? timesOver(body, Math.ceil(20_000 / body.length)) : body;
   const request = perhapsTruncated(prng, Buffer.concat([login, pipelined]));
   const response = (await server.exchange(port, request)).toString('latin1');
@@ -65,7 +72,12 @@ const binaryTarget = (opcode: number, form: BinaryForm): Target => ({
     const text = (): string => (prng.chance(0.8) ? word(prng) : oddText(prng));
     const extremeByte = (): number => pick(prng, [0, 0, 0x7f, 0x80, 0xff]);
     const extras = Buffer.alloc(pick(prng, form.extras), extremeByte());
-    const packet = packetOf(opcode, extras, form.key === 'none' ? '' : text().slice(0, 65_535), form.hasValue ? text() : '');
+    const packet = packetOf(
+      opcode,
+      extras,
+      form.key === 'none' ? '' : text().slice(0, 65_535),
+      form.hasValue ? text() : '',
+    );
     // The header holds the lengths and the version.
     if (prng.chance(0.4)) packet[2 + prng.below(HEADER_BYTES - 2)] = extremeByte();
     const login = packetOf(SASL_AUTH, Buffer.alloc(0), 'PLAIN', `\0root\0${tokenFor(prng, server)}`);

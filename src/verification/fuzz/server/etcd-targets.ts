@@ -45,7 +45,9 @@ function treeOf(prng: Prng, { fields }: Message, server: FuzzedServer, depth = 0
   const isPresent = (field: MessageField): boolean =>
     isAddressField(field.name) || prng.chance(depth > 4 ? 0 : field.number === 1 ? 0.85 : 0.35);
   return Object.fromEntries(
-    fields.filter(isPresent).map((field) => [field.name, field.isRepeated ? [valueOf(field)] : valueOf(field)]),
+    fields
+      .filter(isPresent)
+      .map((field) => [field.name, field.isRepeated ? [valueOf(field)] : valueOf(field)]),
   );
 }
 
@@ -57,7 +59,8 @@ function perhapsRecursive(prng: Prng, message: Message, tree: unknown): unknown 
     const depth = pick(prng, [3, 48, 49, 50, 64, 90, 400]);
     const width = depth === 3 ? pick(prng, [20, 40]) : 1;
     let wrapped = tree;
-    for (let level = 0; level < depth; level++) wrapped = { [outer.name]: new Repeated(width, { [inner.name]: wrapped }) };
+    for (let level = 0; level < depth; level++)
+      wrapped = { [outer.name]: new Repeated(width, { [inner.name]: wrapped }) };
     return wrapped;
   }
   return tree;
@@ -112,12 +115,20 @@ function grpcRequest(prng: Prng, path: string, token: string, body: Buffer, ends
   const writer = new FrameWriter();
   writer.frame(frameType.settings, 0, 0, Buffer.of(0, setting.initialWindow), uint32(WINDOW_BYTES));
   writer.frame(frameType.windowUpdate, 0, 0, uint32(WINDOW_BYTES));
-  const fields = { ':method': 'POST', ':scheme': 'http', ':path': path, 'content-type': 'application/grpc', token };
+  const fields = {
+    ':method': 'POST',
+    ':scheme': 'http',
+    ':path': path,
+    'content-type': 'application/grpc',
+    token,
+  };
   writer.frame(frameType.headers, frameFlag.endHeaders, 1, encodeFields(fields));
   if (prng.chance(0.05)) {
     const [type, flags, stream] = [prng.below(11), pick(prng, [0, 1, 4, 5, 8, 0xff]), pick(prng, [0, 1, 3])];
     const payload = Buffer.alloc(pick(prng, [0, 4, 5, 6, 8, 16_380]), pick(prng, [0, 4, 0x7f, 0xff]));
-    repeat(payload.length > 8 ? 10 : pick(prng, [1, 12_000]), () => writer.frame(type, flags, stream, payload));
+    repeat(payload.length > 8 ? 10 : pick(prng, [1, 12_000]), () =>
+      writer.frame(type, flags, stream, payload),
+    );
   }
   for (let at = 0; at < body.length; at += FRAME_BYTES_MAX)
     writer.frame(frameType.data, 0, 1, body.subarray(at, at + FRAME_BYTES_MAX));
@@ -147,8 +158,17 @@ const grpcTarget = (path: string, method: Method): Target => ({
     const message = hasAddress(tree) ? whole : perhapsTruncated(prng, whole);
     const framed = Buffer.concat([Buffer.of(0), uint32(message.length), message]);
     const body = perhapsTruncated(prng, timesOver(framed, copiesOf(prng, method, framed.length)));
-    const request = grpcRequest(prng, path, tokenFor(prng, server), body, !method.streams || prng.chance(0.5));
-    const options = { isComplete: untilStatus(), ...((method.streams || method.waits) && { waitMs: WAIT_MS }) };
+    const request = grpcRequest(
+      prng,
+      path,
+      tokenFor(prng, server),
+      body,
+      !method.streams || prng.chance(0.5),
+    );
+    const options = {
+      isComplete: untilStatus(),
+      ...((method.streams || method.waits) && { waitMs: WAIT_MS }),
+    };
     const response = (await server.exchange('etcdPort', request, options)).toString('latin1');
     // The server sends literal header fields. As in grpc-go, an undecodable request has the status 13 and the prefix "grpc: ".
     return { request, response, isInternalError: /grpc-status.13(?!.*grpc-message.grpc: )/s.test(response) };

@@ -57,8 +57,14 @@ export class FuzzedServer {
     const program = join(import.meta.dirname, '..', '..', '..', '..', 'bin', 'kvraft.js');
     const args = [`--max-old-space-size=${HEAP_MIB_MAX}`, program, 'server', '0', '--config', 'config.json'];
     // The IPC channel stops the server if this process is killed.
-    this.#process = spawn(process.execPath, args, { cwd: directory, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
-    this.#process.stderr?.on('data', (chunk: Buffer) => (this.log = (this.log + String(chunk)).slice(-4_000)));
+    this.#process = spawn(process.execPath, args, {
+      cwd: directory,
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    });
+    this.#process.stderr?.on(
+      'data',
+      (chunk: Buffer) => (this.log = (this.log + String(chunk)).slice(-4_000)),
+    );
   }
 
   static async start(findPorts: FindPorts): Promise<FuzzedServer> {

@@ -73,16 +73,34 @@ const hostileText = (prng: Prng): string =>
   prng.chance(0.5) ? String(extremeNumber(prng)) : oddText(prng).slice(0, 15_000);
 
 /** Escapes only what would end the request line or the header field. */
-const escaped = (text: string): string => text.replace(/[^!-~]/g, (char) => `%${Buffer.from(char, 'latin1').toString('hex')}`);
+const escaped = (text: string): string =>
+  text.replace(/[^!-~]/g, (char) => `%${Buffer.from(char, 'latin1').toString('hex')}`);
 
-export function httpRequest(method: string, target: string, headers: readonly string[], body: Buffer): Buffer {
+export function httpRequest(
+  method: string,
+  target: string,
+  headers: readonly string[],
+  body: Buffer,
+): Buffer {
   const lines = [`${method} ${target} HTTP/1.1`, `Host: ${HOST}`, 'Connection: close', ...headers];
-  return Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\nContent-Length: ${body.length}\r\n\r\n`), body]);
+  return Buffer.concat([
+    Buffer.from(`${lines.join('\r\n')}\r\nContent-Length: ${body.length}\r\n\r\n`),
+    body,
+  ]);
 }
 
-function requestOf(prng: Prng, server: FuzzedServer, method: string, path: string, operation: Operation): Buffer {
+function requestOf(
+  prng: Prng,
+  server: FuzzedServer,
+  method: string,
+  path: string,
+  operation: Operation,
+): Buffer {
   const { parameters = [], requestBody } = operation;
-  const victim = parameters.length > 0 && prng.chance(requestBody === undefined ? 0.8 : 0.4) ? pick(prng, parameters) : undefined;
+  const victim =
+    parameters.length > 0 && prng.chance(requestBody === undefined ? 0.8 : 0.4)
+      ? pick(prng, parameters)
+      : undefined;
   const headers = [`Authorization: Bearer ${tokenFor(prng, server)}`];
   if (prng.chance(0.1)) headers.unshift(`${pick(prng, commonHeaders)}: ${escaped(hostileText(prng))}`);
   const query: string[] = [];
@@ -94,7 +112,10 @@ function requestOf(prng: Prng, server: FuzzedServer, method: string, path: strin
     const text = escaped(parameter === victim ? hostileText(prng) : String(plausible));
     if (parameter.in === 'path') target = path.replace(/\{.*/, () => text);
     else if (parameter.in === 'header') headers.push(`${name}: ${text}`);
-    else query.push(...repeat(prng.chance(0.04) ? Math.ceil(2_000 / (text.length + 1)) : 1, () => `${name}=${text}`));
+    else
+      query.push(
+        ...repeat(prng.chance(0.04) ? Math.ceil(2_000 / (text.length + 1)) : 1, () => `${name}=${text}`),
+      );
   }
   const schema = requestBody?.content['application/json']?.schema;
   let body: Buffer = Buffer.alloc(0);
@@ -105,7 +126,10 @@ function requestOf(prng: Prng, server: FuzzedServer, method: string, path: strin
     body = Buffer.from(prng.chance(0.7) ? word(prng) : oddText(prng));
   }
   const verb = method === 'GET' && prng.chance(0.1) ? 'HEAD' : method;
-  return perhapsTruncated(prng, httpRequest(verb, query.length === 0 ? target : `${target}?${query.join('&')}`, headers, body));
+  return perhapsTruncated(
+    prng,
+    httpRequest(verb, query.length === 0 ? target : `${target}?${query.join('&')}`, headers, body),
+  );
 }
 
 export async function httpTargets(described: FuzzedServer): Promise<Target[]> {

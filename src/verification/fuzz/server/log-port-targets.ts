@@ -22,11 +22,14 @@ const changeOf = (prng: Prng, server: FuzzedServer): object => ({
 });
 
 async function send(server: FuzzedServer, request: Buffer): Promise<Result> {
-  const response = (await server.exchange('logPort', request, { isComplete: () => false, waitMs: 3 * WAIT_MS })).toString('latin1');
+  const response = (
+    await server.exchange('logPort', request, { isComplete: () => false, waitMs: 3 * WAIT_MS })
+  ).toString('latin1');
   return { request, response, isInternalError: response.includes('INTERNAL') };
 }
 
-const frameFor = (prng: Prng, tree: unknown): Buffer => frameOf(perhapsTruncated(prng, toMsgpack(variantOf(prng, tree))));
+const frameFor = (prng: Prng, tree: unknown): Buffer =>
+  frameOf(perhapsTruncated(prng, toMsgpack(variantOf(prng, tree))));
 
 export const logPortTargets: readonly Target[] = [
   {

@@ -97,8 +97,13 @@ function transactionOf(prng: Prng): unknown[] {
       [2, bytes(prng), bytes(prng), 0, prng.chance(0.5)],
       [3, ...range(), prng.chance(0.5)],
     ]);
-  let transaction = [repeat(prng.below(2), () => [...range(), prng.below(3), prng.below(4), 1]), repeat(2, step), [step()]] as unknown[];
-  for (let level = pick(prng, [0, 0, 0, 1, 49, 50, 300]); level > 0; level--) transaction = [[], [[4, ...transaction]], []];
+  let transaction = [
+    repeat(prng.below(2), () => [...range(), prng.below(3), prng.below(4), 1]),
+    repeat(2, step),
+    [step()],
+  ] as unknown[];
+  for (let level = pick(prng, [0, 0, 0, 1, 49, 50, 300]); level > 0; level--)
+    transaction = [[], [[4, ...transaction]], []];
   return transaction;
 }
 
@@ -110,7 +115,12 @@ function accessChangeOf(prng: Prng): object {
     { action: 'set-role', role: name, grants: { read: [name], write: [], manage: [], ranges } },
     { action: 'add-token', user: name, token: '0123456789', hash: Buffer.alloc(32), ttlMs: 1_000 },
     { action: 'set-quota', prefix: name, keys: 1_000, bytes: 1e9, requests: 1e6 },
-    { action: pick(prng, ['remove-user', 'remove-role', 'remove-quota']), user: name, role: name, prefix: name },
+    {
+      action: pick(prng, ['remove-user', 'remove-role', 'remove-quota']),
+      user: name,
+      role: name,
+      prefix: name,
+    },
   ]);
 }
 
@@ -119,7 +129,10 @@ function operationOf(prng: Prng, { code, hasKey, fields }: AnyRow): unknown[] {
     if (field.kind === 'transaction') return new Embedded('msgpack', transactionOf(prng));
     if (field.kind === 'change') return new Embedded('json', accessChangeOf(prng));
     const candidates = [bytes(prng), smallNumber(prng), 0, 1, 1n, prng.chance(0.5), null];
-    return pick(prng, candidates.filter((candidate) => field.decode(candidate) !== undefined));
+    return pick(
+      prng,
+      candidates.filter((candidate) => field.decode(candidate) !== undefined),
+    );
   };
   return [code, hasKey ? bytes(prng) : null, ...fields.map(valueOf)];
 }
@@ -138,7 +151,12 @@ function replyReader(id: number): (chunk: Buffer) => unknown[] | undefined {
 }
 
 /** Logs in first, unless the token is null. */
-async function send(server: FuzzedServer, token: string | null, parts: readonly Buffer[], options: ExchangeOptions = {}): Promise<Result> {
+async function send(
+  server: FuzzedServer,
+  token: string | null,
+  parts: readonly Buffer[],
+  options: ExchangeOptions = {},
+): Promise<Result> {
   const request = Buffer.concat(parts);
   const hello = encodeHello({ version: RPC_VERSION, features: allClientFeatures, clusterId: '' });
   const readLogin = replyReader(LOGIN_ID);
@@ -146,14 +164,18 @@ async function send(server: FuzzedServer, token: string | null, parts: readonly 
     bytes: Buffer.concat([RPC_PREAMBLE, hello, encodeRequest(LOGIN_ID, { type: 'login', token })]),
     isAnswered: (chunk: Buffer) => readLogin(chunk) !== undefined,
   };
-  const response = (await server.exchange('clientPort', request, { ...options, ...(handshake && { handshake }) })).toString('latin1');
+  const response = (
+    await server.exchange('clientPort', request, { ...options, ...(handshake && { handshake }) })
+  ).toString('latin1');
   return { request, response, isInternalError: response.includes('INTERNAL') };
 }
 
 const requestTarget = (type: RpcRequestType): Target => ({
   name: `rpc ${type}`,
   send(prng, server) {
-    const fields = fieldsOf(prng, type).map((field, _, { length }) => (prng.chance(0.7 / length) ? mutated(prng, field) : field));
+    const fields = fieldsOf(prng, type).map((field, _, { length }) =>
+      prng.chance(0.7 / length) ? mutated(prng, field) : field,
+    );
     const request = [codecs[type].code, ID, ...fields];
     const payload = toMsgpack(prng.chance(0.2) ? mutated(prng, request) : request);
     const frame = perhapsTruncated(prng, frameOf(perhapsTruncated(prng, payload)));
@@ -166,7 +188,12 @@ const requestTarget = (type: RpcRequestType): Target => ({
     const frames = repeat(prng.chance(0.1) ? 5 : 1, () => frame);
     // The server ends what waits when the client half-closes.
     const waits = /watch|turn|backup|range/.test(type);
-    return send(server, tokenFor(prng, server), [...opening, ...frames], waits && prng.chance(0.7) ? leftOpen : {});
+    return send(
+      server,
+      tokenFor(prng, server),
+      [...opening, ...frames],
+      waits && prng.chance(0.7) ? leftOpen : {},
+    );
   },
 });
 
@@ -174,19 +201,24 @@ const operationTarget = (row: AnyRow): Target => ({
   name: `rpc batch ${row.name}`,
   async send(prng, server) {
     const batches = repeat(3, () => {
-      const operations = prng.chance(0.9) ? [variantOf(prng, operationOf(prng, row))] : variantOf(prng, [operationOf(prng, row)]);
+      const operations = prng.chance(0.9)
+        ? [variantOf(prng, operationOf(prng, row))]
+        : variantOf(prng, [operationOf(prng, row)]);
       return [row.hasKey && prng.chance(0.5), operations, null];
     });
     const registered = await send(server, server.token, [encodeRequest(ID, { type: 'register' })]);
     const [session] = replyReader(ID)(Buffer.from(registered.response, 'latin1')) ?? [];
-    const frames = batches.map((fields, i) => frameOf(toMsgpack([codecs.batch.code, 10 + i, session, i + 1, 1, ...fields])));
+    const frames = batches.map((fields, i) =>
+      frameOf(toMsgpack([codecs.batch.code, 10 + i, session, i + 1, 1, ...fields])),
+    );
     return send(server, server.token, frames);
   },
 });
 
 const helloTarget: Target = {
   name: 'rpc hello',
-  send: (prng, server) => send(server, null, [RPC_PREAMBLE, frameOf(toMsgpack(variantOf(prng, [1, RPC_VERSION, 0, ''])))]),
+  send: (prng, server) =>
+    send(server, null, [RPC_PREAMBLE, frameOf(toMsgpack(variantOf(prng, [1, RPC_VERSION, 0, ''])))]),
 };
 
 export const rpcTargets: readonly Target[] = [

@@ -33,7 +33,8 @@ const excerpt = (text: string): string => JSON.stringify(text.slice(0, 500));
  */
 export class ServerFuzzer implements FuzzProtocol {
   readonly name = 'server';
-  readonly about = 'every route, method and command of a server process: it survives, stays fast, and has no internal error';
+  readonly about =
+    'every route, method and command of a server process: it survives, stays fast, and has no internal error';
   readonly #findPorts: FindPorts;
   #server: FuzzedServer | null = null;
   #targets: readonly Target[] | null = null;
@@ -69,7 +70,10 @@ export class ServerFuzzer implements FuzzProtocol {
     } catch (cause) {
       await sleep(200);
       const state = server.isRunning ? 'is running' : 'has exited';
-      throw new Error(`${target.name}: ${String(cause)}\nThe server ${state}. Its log ends with:\n${server.log}`, { cause });
+      throw new Error(
+        `${target.name}: ${String(cause)}\nThe server ${state}. Its log ends with:\n${server.log}`,
+        { cause },
+      );
     }
   }
 
@@ -96,7 +100,9 @@ export class ServerFuzzer implements FuzzProtocol {
       const response = await server.request('/v1/keys/~bystander', { method: 'PUT', body: 'x', signal });
       const text = await response.text();
       if (!response.ok && !/"(UNAUTHENTICATED|QUOTA_EXCEEDED|RESTORING)"/.test(text))
-        throw new Error(`the write of a bystander failed after ${Math.round(nodeClock.monotonicMs() - startMs)} ms: ${text}`);
+        throw new Error(
+          `the write of a bystander failed after ${Math.round(nodeClock.monotonicMs() - startMs)} ms: ${text}`,
+        );
       if (isLast) return response.ok;
       await Promise.race([sent, sleep(20)]);
     }
@@ -114,11 +120,13 @@ export class ServerFuzzer implements FuzzProtocol {
     };
     if (metric('kvraft_handler_exceptions_total') > 0) throw new Error('a handler threw an exception');
     const residentBytes = metric('process_resident_memory_bytes');
-    if (residentBytes > RESIDENT_BYTES_MAX) throw new Error(`the server uses ${residentBytes} bytes of memory`);
+    if (residentBytes > RESIDENT_BYTES_MAX)
+      throw new Error(`the server uses ${residentBytes} bytes of memory`);
     const before = this.#cpuSeconds;
     this.#cpuSeconds = metric('process_cpu_seconds_total');
     const seconds = this.#cpuSeconds - before;
-    if (seconds > CPU_SECONDS_MAX) throw new Error(`${REQUESTS} requests took ${seconds.toFixed(1)} s of processor time`);
+    if (seconds > CPU_SECONDS_MAX)
+      throw new Error(`${REQUESTS} requests took ${seconds.toFixed(1)} s of processor time`);
     return true;
   }
 }
@@ -126,5 +134,7 @@ export class ServerFuzzer implements FuzzProtocol {
 function checkResponses(results: readonly Result[]): void {
   const failed = results.find(({ isInternalError }) => isInternalError);
   if (failed === undefined) return;
-  throw new Error(`internal error ${excerpt(failed.response)} for ${excerpt(failed.request.toString('latin1'))}`);
+  throw new Error(
+    `internal error ${excerpt(failed.response)} for ${excerpt(failed.request.toString('latin1'))}`,
+  );
 }

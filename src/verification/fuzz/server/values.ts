@@ -58,13 +58,14 @@ const oddTexts: readonly string[] = [
 ];
 
 /** The largest valid number gets past the parsers, so it is the most frequent one. */
-export const extremeNumber = (prng: Prng): number | bigint => prng.chance(0.25) ? Number.MAX_SAFE_INTEGER : pick(prng, extremeNumbers);
+export const extremeNumber = (prng: Prng): number | bigint =>
+  prng.chance(0.25) ? Number.MAX_SAFE_INTEGER : pick(prng, extremeNumbers);
 
 export function oddText(prng: Prng): string {
   if (prng.chance(0.6)) return pick(prng, oddTexts);
   const length = pick(prng, [251, 1_024, 1_025, 2_000, 15_000, 60_000, 1_000_000]);
   // A long run with a different end is what makes a regular expression backtrack.
-  return `${pick(prng, ['a', '=', ' ', '9', '%', '/', ','])}`.repeat(length - 1) + pick(prng, ['a', '!']);
+  return pick(prng, ['a', '=', ' ', '9', '%', '/', ',']).repeat(length - 1) + pick(prng, ['a', '!']);
 }
 
 /** A replacement for a value: mostly an extreme one of its type, otherwise one of any type. */
@@ -109,7 +110,8 @@ export function mutated(prng: Prng, value: unknown): unknown {
   }
   if (isTree(value) && Object.keys(value).length > 0 && prng.chance(0.9)) {
     const name = pick(prng, Object.keys(value));
-    if (isAddressField(name)) return { ...value, [name]: pick<unknown>(prng, [[[]], new Nested(5_000, false)]) };
+    if (isAddressField(name))
+      return { ...value, [name]: pick<unknown>(prng, [[[]], new Nested(5_000, false)]) };
     return { ...value, [name]: prng.chance(0.1) ? undefined : mutated(prng, value[name]) };
   }
   return hostile(prng, value);
@@ -140,7 +142,10 @@ export function toJson(value: unknown): string {
   }
   if (value instanceof Uint8Array) return `"${Buffer.from(value).toString('base64')}"`;
   if (Array.isArray(value)) return `[${value.map(toJson).join()}]`;
-  if (isTree(value)) return `{${definedEntries(value).map(([name, field]) => `"${name}":${toJson(field)}`).join()}}`;
+  if (isTree(value))
+    return `{${definedEntries(value)
+      .map(([name, field]) => `"${name}":${toJson(field)}`)
+      .join()}}`;
   if (typeof value === 'bigint') return `"${value}"`;
   return value === Infinity ? '1e999' : (JSON.stringify(value) ?? 'null');
 }
