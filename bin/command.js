@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// What npm links as `kvraft`. On Windows it starts what the first line names, and there is no shell for `kvraft.js`.
+// The entry point that npm links as `kvraft`. On Windows npm runs the interpreter named in the shebang line,
+// and `kvraft.js` names `sh`, which Windows lacks.
 import { main } from '../dist/bundle/main.js';
 
 await main(process.argv);

@@ -15,12 +15,12 @@ import type { RunningServer } from '../server/server.ts';
 
 const USER = 'recovery';
 const TTL_MS = 3_600_000;
-/** The cluster may need that long to be there. */
+/** How long to wait for the cluster to become available. */
 const PATIENCE_MS = 24 * TTL_MS;
 
 /**
- * The way back in for whoever has lost all administrators: as the owner of this server, makes a user who may do everything, and writes a
- * token for it into a file.
+ * Recovers access after all administrator credentials are lost. Connects as the owner of this server, creates
+ * a user with the admin role, and writes a token for that user to a file.
  */
 export async function writeAdminToken(server: RunningServer, file: string, logger: Logger): Promise<void> {
   const dial: Dial = (_address, handler) => {
@@ -39,13 +39,13 @@ export async function writeAdminToken(server: RunningServer, file: string, logge
     const client = await openClient(options, { clock: nodeClock, prng, dial });
     await client.access.setUser(USER, { roles: ['admin'] });
     const { token } = await client.access.createToken(USER, { ttl: TTL_MS });
-    // Else the file would keep the mode that it had.
+    // Remove an existing file first, because overwriting would keep its mode.
     rmSync(file, { force: true });
     writeFileSync(file, `${token}\n`, { mode: PRIVATE_FILE, flag: 'wx' });
     await client.close();
-    const message = `whoever has the token in this file may do everything for an hour, as user ${USER}`;
+    const message = `wrote an admin token for user ${USER} to this file; it is valid for one hour`;
     logger.warn({ file: resolve(file) }, message);
   } catch (error) {
-    logger.error({ file }, `there is no token for an administrator: ${messageOf(error)}`);
+    logger.error({ file }, `cannot create an admin token: ${messageOf(error)}`);
   }
 }

@@ -11,13 +11,13 @@ import { parseReply } from '../protocols/rpc/wire/rpc-replies.ts';
 
 const TIMEOUT_MS = 2_000;
 
-/** What a server says at a port for clients. */
+/** A server's description of itself and its cluster, as returned on a client port. */
 export interface Described extends ServerDescription {
-  /** Where it and the others take clients. */
+  /** The client addresses of all servers, including this one. */
   readonly clientAddresses: readonly RpcServerAddress[];
 }
 
-/** Asks a server at a port for clients how it is, and who belongs to its cluster. Rejects with why it does not say. */
+/** Requests a server's status and member list through a client port. Rejects with the cause of the failure. */
 export function askDescription(
   address: ServerAddress,
   tls: Tls | null,
@@ -41,7 +41,7 @@ export function askDescription(
                   ? reply.error
                   : tooOld(address),
               );
-            link.close(new KvraftError('CLOSED', 'nothing more is asked'));
+            link.close(new KvraftError('CLOSED', 'the request is complete'));
           });
         },
         closed(_, error) {
@@ -53,15 +53,15 @@ export function askDescription(
       },
     });
     const timer = nodeClock.setTimer(TIMEOUT_MS, () => {
-      const message = `server ${addressText(address)} gives no answer in time`;
+      const message = `server ${addressText(address)} did not respond in time`;
       link.close(new KvraftError('TIMEOUT', message, { retryable: true }));
     });
   });
 }
 
-/** Version 0.1.0 does not know the question. */
+/** Version 0.1.0 does not support the describe request. */
 const tooOld = (address: ServerAddress): KvraftError =>
   new KvraftError(
     'UNSUPPORTED_VERSION',
-    `server ${addressText(address)} runs a version of kvraft that says this at its LogPort alone: name the configuration with --config`,
+    `server ${addressText(address)} runs a version of kvraft that reports its status only on its LogPort: pass the configuration file with --config`,
   );

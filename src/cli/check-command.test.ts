@@ -27,7 +27,7 @@ const illegal = [
   .map((line) => JSON.stringify(line))
   .join('\n');
 
-/** Makes a folder with one file, `history.jsonl`. */
+/** Creates a directory that contains one file, `history.jsonl`. */
 function folderWith(t: TestContext, history: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-check-'));
   t.after(() => rmSync(folder, { recursive: true }));
@@ -35,7 +35,7 @@ function folderWith(t: TestContext, history: string): string {
   return folder;
 }
 
-/** Runs the command; returns what it printed, its exit code and what it threw, if it did. */
+/** Runs the command and returns its output, its exit code and any error that it threw. */
 function run(t: TestContext, ...argv: string[]): { printed: string; exitCode: unknown; error: unknown } {
   const lines: string[] = [];
   const log = t.mock.method(console, 'log', (line: string) => lines.push(line));
@@ -53,21 +53,21 @@ function run(t: TestContext, ...argv: string[]): { printed: string; exitCode: un
   return { printed: lines.join('\n'), exitCode, error };
 }
 
-test('a linearizable history: exit code 0', (t) => {
+test('a linearizable history exits with code 0', (t) => {
   const { printed, exitCode } = run(t, join(folderWith(t, legal), 'history.jsonl'));
   assert.equal(printed, 'history.jsonl: linearizable (50 operations on 2 keys, model append)');
   assert.equal(exitCode, 0);
 });
 
-test('one that is not: exit code 1, the operation without a place and the reason', (t) => {
+test('a non-linearizable history exits with code 1 and reports the offending operation', (t) => {
   const { printed, exitCode } = run(t, join(folderWith(t, illegal), 'history.jsonl'));
   assert.equal(exitCode, 1);
   assert.match(printed, /history.jsonl: NOT linearizable \(2 operations on 1 key, model register\)/);
-  assert.match(printed, /key "x": no place for the get by client 7 \(2 to 3 ms\)/);
+  assert.match(printed, /key "x": cannot linearize the get by client 7 \(2 to 3 ms\)/);
   assert.match(printed, /it read absent, but the value is "1"/);
 });
 
-test('--json prints the result for programs', (t) => {
+test('--json prints the result as JSON', (t) => {
   const { printed, exitCode } = run(t, join(folderWith(t, illegal), 'history.jsonl'), '--json');
   assert.equal(exitCode, 1);
   const result = JSON.parse(printed) as {
@@ -92,7 +92,7 @@ test('--html writes the report', (t) => {
   );
 });
 
-test('--model decides what is checked', (t) => {
+test('--model selects the model to check against', (t) => {
   const file = join(folderWith(t, illegal), 'history.jsonl');
   assert.match(run(t, file, '--model', 'append', '--json').printed, /"model":"append"/);
   const { error } = run(t, file, '--model', 'versioned');
@@ -100,7 +100,7 @@ test('--model decides what is checked', (t) => {
   assert.equal((error as KvraftError).code, 'INVALID_ARGUMENT');
 });
 
-test('a history that is too hard for the time: exit code 3', (t) => {
+test('a check that times out exits with code 3', (t) => {
   const hard = generateHistory({
     seed: 4,
     model: 'append',
@@ -116,7 +116,7 @@ test('a history that is too hard for the time: exit code 3', (t) => {
   assert.equal(exitCode, 3);
 });
 
-test('a wrong file or argument is refused, and says what is wrong', (t) => {
+test('an invalid file or argument is rejected with the reason', (t) => {
   const folder = folderWith(t, `${illegal}\n{"client":1}`);
   const file = join(folder, 'history.jsonl');
   const refusals: [argv: string[], code: string, message: RegExp][] = [

@@ -27,29 +27,29 @@ interface CheckCommandOptions {
   readonly json?: true;
 }
 
-/** Illegal keys that are told in full; the report shows all. */
+/** The maximum number of non-linearizable keys to print in detail. The HTML report shows all of them. */
 const SHOWN_KEYS_MAX = 10;
 
-/** By verdict; what is wrong with the file or the arguments ends with 2. */
+/** Exit codes by verdict. An invalid file or argument exits with 2. */
 const exitCodeOf = { ok: 0, illegal: 1, unknown: 3 } as const;
 
-/** `kvraft check`: whether a history of operations is linearizable (docs/internals/history-format.md). */
+/** `kvraft check` tests a history of operations for linearizability (docs/internals/history-format.md). */
 export function registerCheck(program: Command): void {
   program
     .command('check')
     .description('check whether a recorded history of operations is linearizable')
     .argument(
       '<file>',
-      'the history, one operation a line, as docs/internals/history-format.md says; - for standard input',
+      'history file with one operation per line (see docs/internals/history-format.md), or - for standard input',
     )
     .addOption(
-      new Option('--model <model>', 'what to check against; default: what the history says').choices(
+      new Option('--model <model>', 'model to check against; by default, inferred from the history').choices(
         modelNames,
       ),
     )
-    .option('--html <file>', 'write a page that shows the history and where it went wrong')
+    .option('--html <file>', 'write an HTML report that shows the history and any violations')
     .addOption(durationOption('--timeout <duration>', 'give up after this time', '60s'))
-    .option('--json', 'print the result for programs')
+    .option('--json', 'print the result as JSON')
     .addHelpText(
       'after',
       '\nExit codes: 0 linearizable · 1 not linearizable · 2 wrong usage or file · 3 not decided in time',
@@ -96,7 +96,7 @@ function writeReport(file: string, html: string): void {
   }
 }
 
-/** The result as `--json` prints it; operations are named by their place in the history, from 0 on. */
+/** The result as `--json` prints it. Operations are identified by their zero-based index in the history. */
 function summaryOf(
   history: History,
   { verdict, model, checked, steps, limit, keys, versionFaults }: CheckResult,
@@ -135,7 +135,7 @@ function describe(title: string, history: History, result: CheckResult): string 
   const lines = [`${title}: ${words[verdict]} (${size})`];
   for (const { message } of versionFaults.slice(0, SHOWN_KEYS_MAX)) lines.push(`  ${message}`);
   if (versionFaults.length > SHOWN_KEYS_MAX)
-    lines.push(`  and ${versionFaults.length - SHOWN_KEYS_MAX} more of the kind`);
+    lines.push(`  and ${versionFaults.length - SHOWN_KEYS_MAX} more version errors`);
   const illegal = keys.filter((key) => key.verdict === 'illegal');
   for (const key of illegal.slice(0, SHOWN_KEYS_MAX)) lines.push(...describeIllegal(key, history));
   if (illegal.length > SHOWN_KEYS_MAX) lines.push(`  and ${illegal.length - SHOWN_KEYS_MAX} more keys`);
@@ -153,8 +153,8 @@ function describeIllegal({ key, operations, order, blocked }: KeyResult, history
   if (blocked === undefined) return [];
   const { client, kind, callMs, returnMs } = history.operations[blocked.operation] as Operation;
   return [
-    `  key ${showText(key)}: no place for the ${kind} by ${clientName(client)} (${callMs} to ${returnMs} ms)`,
+    `  key ${showText(key)}: cannot linearize the ${kind} by ${clientName(client)} (${callMs} to ${returnMs} ms)`,
     `    ${blocked.reason}`,
-    `    that is after a legal order of ${order.length} of the ${count(operations.length, 'operation')}; no other order has a place for it`,
+    `    this follows a legal order of ${order.length} of the ${count(operations.length, 'operation')}; no other order admits the operation either`,
   ];
 }

@@ -18,8 +18,8 @@ interface CheckOptions {
 }
 
 /**
- * In a process of its own: LMDB does not survive every damage of its file. Nor does a server survive that somebody else has
- * its state open, so the folder is locked meanwhile.
+ * Runs the check in a child process, because a corrupt file can crash LMDB. The data directory is locked
+ * during the check, because a server would crash if another process had its state open.
  */
 async function checkGuarded(folder: string, { json }: CheckOptions): Promise<void> {
   const lock = isWritable(folder) ? await lockFolder(folder) : null;
@@ -29,13 +29,13 @@ async function checkGuarded(folder: string, { json }: CheckOptions): Promise<voi
   if (signal === 'SIGSEGV' || signal === 'SIGBUS' || signal === 'SIGABRT') {
     throw new KvraftError(
       'STORE_DAMAGED',
-      `the state cannot be read (${signal}): it is damaged, rebuild this server from the others`,
+      `cannot read the state (${signal}): it is damaged; rebuild this server with kvraft server --rebuild`,
     );
   }
   process.exitCode = status ?? exitCodes.failed;
 }
 
-/** No server runs where it cannot write, as on a backup that is mounted to be read. */
+/** A read-only directory, such as a mounted backup, needs no lock because no server can run in it. */
 function isWritable(folder: string): boolean {
   try {
     accessSync(folder, constants.W_OK);
@@ -48,16 +48,16 @@ function isWritable(folder: string): boolean {
 export function registerCheckStore(program: Command): void {
   program
     .command('check-store')
-    .description("read a stopped server's whole state and compare its digest with the one kept with it")
-    .argument('<folder>', "the server's data folder")
-    .option('--json', 'print the result for programs')
+    .description("read a stopped server's entire state and verify it against the stored digest")
+    .argument('<folder>', "the server's data directory")
+    .option('--json', 'print the result as JSON')
     .addOption(new Option('--unguarded').hideHelp())
     .action(async (folder: string, options: CheckOptions) => {
       const path = `${folder}/state`;
       if (!nodeVfs.exists(path)) {
         throw new KvraftError(
           'INVALID_ARGUMENT',
-          `${folder} is not the data folder of a server: it has no state/`,
+          `${folder} is not a server's data directory: it has no state/`,
         );
       }
       if (options.unguarded !== true) return checkGuarded(folder, options);
@@ -73,7 +73,7 @@ export function registerCheckStore(program: Command): void {
         if (check.stateHash !== check.savedStateHash) {
           throw new KvraftError(
             'STORE_DAMAGED',
-            `the digest kept with the state is ${check.savedStateHash}: the state is damaged, rebuild this server from the others`,
+            `the stored digest is ${check.savedStateHash}: the state is damaged; rebuild this server with kvraft server --rebuild`,
           );
         }
       } finally {

@@ -16,9 +16,9 @@ import { askStatus, leaderOf, type StatusRow } from './status-rows.ts';
 import { unnamedVoters } from './unnamed-voters.ts';
 
 const POLL_MS = 100;
-/** After this long without a leader the user is told what is known, and the wait goes on. */
+/** If there is no leader after this time, print diagnostics and keep waiting. */
 const PATIENCE_MS = 10_000;
-/** Between the end of a server and its next start. */
+/** The delay before restarting a server that has exited. */
 const RESTART_MS = 1_000;
 const IS_WINDOWS = process.platform === 'win32';
 const KVRAFT = join(import.meta.dirname, '..', '..', 'bin', 'kvraft.js');
@@ -26,10 +26,10 @@ const KVRAFT = join(import.meta.dirname, '..', '..', 'bin', 'kvraft.js');
 export function registerCluster(program: Command): void {
   program
     .command('cluster')
-    .description('run every server of the configuration on this machine, each as a process of its own')
+    .description('run every server in the configuration on this machine, each in its own process')
     .addOption(configOption())
     .addOption(dialectOption())
-    .option('--restart', 'start servers again that end by themselves or are killed', false)
+    .option('--restart', 'restart servers that exit or are killed', false)
     .addOption(logLevelOption('warn'))
     .action(async (options: ClusterOptions) => {
       const config = readConfig(options.config, { dialect: options.dialect, environment: process.env });
@@ -45,18 +45,18 @@ interface ClusterOptions {
   readonly restart: boolean;
 }
 
-/** How a process has ended, for people, and its exit code. */
+/** How a process exited: a human-readable reason and the exit code. */
 interface End {
   readonly how: string;
   readonly code: number;
 }
 
-/** The processes of a cluster, from their start until the last one is gone. */
+/** Supervises the processes of a local cluster until the last one has exited. */
 class Cluster {
   readonly #config: ClusterConfig;
   readonly #keys: ClusterKeys;
   readonly #options: ClusterOptions;
-  /** What runs here or is to be started again: `server 0`, `monitor 1`. */
+  /** The names of the processes that are running or awaiting a restart, such as `server 0` or `monitor 1`. */
   readonly #kept = new Set<string>();
   readonly #children = new Map<string, ChildProcess>();
   readonly #stopped = new AbortController();
@@ -69,7 +69,7 @@ class Cluster {
     this.#options = options;
   }
 
-  /** Resolves with the exit code when all servers are gone. */
+  /** Resolves with the exit code once all servers have exited. */
   async run(): Promise<number> {
     const { monitors, servers } = this.#config;
     onSignals(STOP_SIGNALS, () => this.#stop());
@@ -82,30 +82,30 @@ class Cluster {
     return this.#exitCode;
   }
 
-  /** Runs a server or a monitor until it has ended for good. */
+  /** Runs a server or monitor until it exits and is not restarted. */
   async #keep(name: string): Promise<void> {
     this.#kept.add(name);
     for (;;) {
       const { how, code } = await this.#runOnce(name);
       if (this.#isStopping) return;
-      const end = `${name} ended (${how})`;
-      // What is wrong with the configuration or the data does not mend itself.
+      const end = `${name} exited (${how})`;
+      // A restart cannot fix an invalid configuration or damaged data.
       const mayMend = this.#started && code !== exitCodes.usage && code !== exitCodes.damaged;
       if (!mayMend || !this.#options.restart) {
         this.#kept.delete(name);
         const goesOn = this.#started && this.#hasServers;
-        console.error(goesOn && mayMend ? `${end}. To have it back: ${this.#commandFor(name)}` : end);
+        console.error(goesOn && mayMend ? `${end}. To restart it: ${this.#commandFor(name)}` : end);
         if (goesOn) return;
         this.#exitCode = code;
         return this.#stop();
       }
-      console.error(`${end}, and is started again`);
+      console.error(`${end}; restarting it`);
       await sleep(RESTART_MS, undefined, { signal: this.#stopped.signal }).catch(() => undefined);
       if (this.#isStopping) return;
     }
   }
 
-  /** What a person types to run it by itself. */
+  /** The command that starts this server or monitor manually. */
   #commandFor(name: string): string {
     const { dialect } = this.#options;
     const words = dialect !== undefined && name.startsWith('server') ? ` --dialect ${dialect}` : '';
@@ -116,9 +116,9 @@ class Cluster {
     const { config: file, dialect, logLevel } = this.#options;
     const args = [...NODE_FLAGS, KVRAFT, ...name.split(' '), '--config', file, '--log-level', logLevel];
     if (dialect !== undefined && name.startsWith('server')) args.push('--dialect', dialect);
-    // Servers get a process group of their own: Ctrl-C reaches only this process, which then stops them in order.
-    // The channel tells them when this process is gone without a word: then they stop, too. On Windows a process by itself
-    // would open a window.
+    // Each server gets its own process group, so Ctrl-C reaches only this process, which then shuts the
+    // servers down cleanly. If this process dies, the IPC channel closes and the servers stop too. On Windows
+    // a detached process would open a window.
     const child = spawn(process.execPath, args, {
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
       detached: !IS_WINDOWS,
@@ -139,18 +139,20 @@ class Cluster {
     return this.#stopped.signal.aborted;
   }
 
-  /** What further commands need to find this cluster. */
+  /** The `--config` option that other commands need to find this cluster. */
   get #configOption(): string {
     const { config } = this.#options;
     return config === DEFAULT_CONFIG ? '' : ` --config ${config}`;
   }
 
-  /** Monitors alone serve nobody. */
+  /** Monitors cannot serve clients, so only servers count. */
   get #hasServers(): boolean {
     return [...this.#kept].some((name) => name.startsWith('server'));
   }
 
-  /** How the servers are that run here; another cluster may have their ports. */
+  /**
+   * Returns the status of our child servers. A different process that responds on one of their ports counts as down.
+   */
   async #askOwn(): Promise<StatusRow[]> {
     const rows = await askStatus(this.#config.servers, this.#keys);
     const pids = new Set([...this.#children.values()].map(({ pid }) => pid));
@@ -170,7 +172,7 @@ class Cluster {
       if (patient && performance.now() - began > PATIENCE_MS) {
         patient = false;
         if (leader === undefined) {
-          console.error('still waiting for a leader: do the servers reach one another?');
+          console.error('still waiting for a leader: check that the servers can reach each other');
           for (const line of unnamedVoters(rows)) console.error(line);
         }
       }
@@ -188,38 +190,40 @@ class Cluster {
     const [first] = serving;
     const config = this.#configOption;
     return [
-      `kvraft runs ${counted(servers.length, 'server')}, data in ${path}; server ${leaderId} leads.`,
+      `kvraft is running ${counted(servers.length, 'server')}, data in ${path}; server ${leaderId} is the leader.`,
       ...lines,
       ...unnamedVoters(rows),
       '',
-      serving.length === servers.length ? 'Any of them answers. Try:' : 'The others answer. Try:',
+      serving.length === servers.length
+        ? 'You can connect to any server. Try:'
+        : 'You can connect to the other servers. Try:',
       this.#config.tls === null
         ? `  printf 'set greeting 0 5\\r\\nhello\\r\\nget greeting\\r\\n' | nc -q 1 ${first?.hostname} ${first?.clientPort}`
         : `  npx kvraft put greeting hello${config}`,
       `  npx kvraft status${config}`,
       ...consoleLine(serving, this.#config),
-      'Ctrl-C stops them all.',
+      'Ctrl-C stops all servers.',
     ].join('\n');
   }
 
-  /** The first call asks the servers to stop, the second does not ask. */
+  /** The first call shuts the servers down gracefully. A second call kills them. */
   #stop(): void {
     const signal = this.#isStopping ? 'SIGKILL' : 'SIGTERM';
     this.#stopped.abort();
     for (const child of this.#children.values()) {
-      // Windows ends a process at every signal. The end of the channel asks it to stop.
+      // On Windows every signal kills the process, so request a graceful shutdown by closing the IPC channel.
       if (IS_WINDOWS && signal === 'SIGTERM') child.disconnect();
       else child.kill(signal);
     }
   }
 }
 
-/** Whether clients have an answer there: any server gives one that knows who leads. */
+/** A server can serve clients once it knows the leader. */
 const serves = (row: StatusRow | undefined): boolean => row?.up === true && row.leaderId !== null;
 
 function noteOn(row: StatusRow | undefined, leaderId: number): string {
-  if (row?.up !== true) return '  (does not answer)';
-  if (!serves(row)) return `  (waits ${row.waiting || 'for the leader'})`;
+  if (row?.up !== true) return '  (not responding)';
+  if (!serves(row)) return `  (waiting ${row.waiting || 'for the leader'})`;
   return row.id === leaderId ? `  (${row.role})` : '';
 }
 
@@ -231,7 +235,7 @@ const furtherListeners = ({ listeners }: ServerConfig): string =>
     .map((listener) => `  ${listenerName(listener)}:${listener.port}`)
     .join('');
 
-/** Where a browser shows the cluster; no line if no server has a port for that. */
+/** The line with the console's URL, or no line if no server has an HTTP port. */
 function consoleLine(serving: readonly ServerConfig[], { tls }: ClusterConfig): string[] {
   const [first] = serving.flatMap(({ hostname, listeners }) =>
     listeners.filter(({ protocol }) => protocol === 'http').map(({ port }) => `${hostname}:${port}`),

@@ -2,7 +2,7 @@ import { accessCommands, clientCommands, ofClient } from './client/client-comman
 import { dataCommands } from './client/data-commands.ts';
 import { commandsOf, type LoadCommands } from './load-commands.ts';
 
-/** The whole command line. */
+/** All commands of the full package. */
 export const loadCommands: LoadCommands = commandsOf({
   'Data:': clientCommands,
   'Servers:': {

@@ -8,23 +8,23 @@ import { candidatesFor, type FindKeys } from './completion.ts';
 import { completionScripts } from './completion-scripts.ts';
 import { exitCodes } from './exit-codes.ts';
 
-/** Who waits for a key to be completed waits no longer. */
+/** The timeout for looking up keys. It is short because the user is waiting at the prompt. */
 const KEYS_MS_MAX = 500;
 const KEYS_MAX = 200;
 
-/** `load` gives a program with the command of this name, or with all if there is none. */
+/** `load` returns a program with the named command, or with all commands if the name is unknown. */
 export function registerCompletion(program: Command, load: (name: string) => Promise<Command>): void {
   program
     .command('completion')
-    .description('print what has your shell complete commands, options and keys')
+    .description('print a shell completion script for commands, options and keys')
     .addArgument(new Argument('<shell>').choices(Object.keys(completionScripts)))
-    .addOption(new Option('--line <line>', 'how this line goes on').hideHelp())
+    .addOption(new Option('--line <line>', 'print the completions for this line').hideHelp())
     .addHelpText(
       'after',
       `
-Put this into the file that your shell reads when it starts:
+Add the line for your shell to its startup file:
   ~/.bashrc                     source <(kvraft completion bash)
-  ~/.zshrc, behind compinit     source <(kvraft completion zsh)
+  ~/.zshrc, after compinit      source <(kvraft completion zsh)
   ~/.config/fish/config.fish    kvraft completion fish | source`,
     )
     .action(async (shell: keyof typeof completionScripts, { line }: { readonly line?: string }) => {
@@ -35,7 +35,7 @@ Put this into the file that your shell reads when it starts:
         description === undefined ? `${word}\n` : `${word}\t${description}\n`,
       );
       await oneShotSession.write(lines.join(''));
-      // A cluster that has not answered yet is not waited for.
+      // Exit now instead of waiting for a cluster that has not responded.
       process.exit(exitCodes.done);
     });
 }
@@ -49,12 +49,12 @@ const findKeys: FindKeys = async (begin, options) => {
     const client = await connect({ ...place, ...credentials, signal });
     for await (const { name } of itemsOf(client, begin, { signal })) {
       const text = name.toString();
-      // oxlint-disable-next-line no-control-regex -- lines and tabs part the words of the answer
+      // oxlint-disable-next-line no-control-regex -- newlines and tabs delimit the output
       if (!/[\x00-\x1f\x7f]/.test(text)) names.push(text);
       if (names.length === KEYS_MAX) break;
     }
   } catch {
-    // There is no cluster, or it is slow: what was found is all.
+    // The cluster is unreachable or slow. Return the keys found so far.
   }
   return names;
 };

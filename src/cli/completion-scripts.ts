@@ -1,9 +1,10 @@
 /**
- * What has each shell ask `kvraft completion <shell> --line <line>` how a line goes on. The answer has a line for each word that can
- * stand next: the word, and behind a tab what it does. Where there is none, the shells offer files.
+ * The completion script for each shell. A script calls `kvraft completion <shell> --line <line>`, which
+ * prints one candidate per line: the word, a tab and a description. If there are no candidates, the shell
+ * completes file names.
  */
 export const completionScripts = {
-  // Bash takes a colon and an equals sign for the end of a word, and puts in what stands behind the last of them.
+  // Bash splits words at colons and equals signs, and replaces only the text after the last one.
   bash: `_kvraft() {
   local word line="\${COMP_LINE:0:COMP_POINT}"
   local typed="\${line##* }"

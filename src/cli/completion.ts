@@ -1,32 +1,32 @@
 import type { Command, Option } from 'commander';
 import { shellWords } from './client/shell-words.ts';
 
-/** A word that can stand next, and what it does, where that is known. */
+/** A possible completion, with an optional description. */
 export interface Candidate {
   readonly word: string;
   readonly description?: string;
 }
 
-/** Names of arguments that are keys, or the beginnings of keys. */
+/** The names of arguments that take a key or a key prefix. */
 const keyArguments = new Set(['key', 'prefix', 'folder']);
 
-/** What stands on a line before the word that is typed. */
+/** The parsed part of the line that precedes the word being completed. */
 interface Begun {
   readonly command: Command;
-  /** How many arguments the command has. */
+  /** The number of positional arguments typed so far. */
   readonly count: number;
-  /** The option whose value comes next. */
+  /** The option that is still waiting for its value. */
   readonly open: Option | null;
-  /** The values of the options, as by `--servers`. */
+  /** The option values typed so far, such as that of `--servers`. */
   readonly values: Readonly<Record<string, string>>;
 }
 
-/** Finds keys, or folders of keys, that begin so, in the cluster that the options of a command name. */
+/** Finds the keys and folders with a prefix, in the cluster that the command's options specify. */
 export type FindKeys = (begin: string, options: Begun['values']) => Promise<readonly string[]>;
 
 /**
- * How the last word of a line may go on, which begins with the name of the program. Nothing is found where a file may be named:
- * shells find these by themselves.
+ * Returns the completions for the last word of a line that starts with the program name. Returns nothing for
+ * file arguments, which shells complete themselves.
  */
 export async function candidatesFor(
   program: Command,

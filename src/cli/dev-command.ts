@@ -13,7 +13,7 @@ export function registerDev(program: Command): void {
   program
     .command('dev')
     .description(
-      'run a server to try things out: alone, for programs of this machine, with its data in ./data',
+      'run a single development server that accepts local connections and stores its data in ./data',
     )
     .addOption(logLevelOption('warn'))
     .action(({ logLevel }: { logLevel: string }) =>
@@ -29,13 +29,13 @@ export function registerDev(program: Command): void {
     );
 }
 
-/** Says how to talk with the server, once it answers. */
+/** Prints connection instructions once the server is ready. */
 async function greet(config: ClusterConfig, server: RunningServer): Promise<void> {
   while (server.status().leaderId !== ALONE) await sleep(POLL_MS);
   const portOf = (protocol: string): number =>
     config.servers[0]?.listeners.find((listener) => listener.protocol === protocol)?.port ?? 0;
   const ca = config.tls?.ca;
-  console.log(`kvraft runs at localhost:${portOf('text')}, data in ${config.path}. Try, from another shell:
+  console.log(`kvraft is running at localhost:${portOf('text')}, data in ${config.path}. In another shell, try:
   export KVRAFT_SERVERS=localhost:${portOf('text')}${ca === undefined ? '' : ` KVRAFT_CA=${ca}`}
   npx kvraft put greeting hello
   curl ${ca === undefined ? 'http' : `--cacert ${ca} https`}://localhost:${portOf('http')}/v1/keys/greeting

@@ -4,8 +4,8 @@ import { coloured } from './colours.ts';
 import { exitCodeOf, exitCodes } from './exit-codes.ts';
 
 /**
- * Whether the words call a command that prints JSON, and ask for it. What is wrong with the words is then left to
- * `reportError`: commander would say it in text.
+ * True if the arguments pass `--json` to a command that supports it. In that case Commander's plain-text
+ * usage errors are suppressed, and `reportError` prints them as JSON.
  */
 export function asksForJson(program: Command, words: readonly string[]): boolean {
   let command: Command | undefined;
@@ -23,21 +23,21 @@ export function asksForJson(program: Command, words: readonly string[]): boolean
   return true;
 }
 
-/** Tells on standard error why a command failed, in a line for people or in one of JSON, and gives its exit code. */
+/** Prints an error to standard error, as one line of text or JSON, and returns the exit code. */
 export function reportError(error: unknown, asJson: boolean): number {
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return exitCodes.done;
-    // For people, commander has said it.
+    // Commander has already printed the plain-text message.
     if (asJson) writeJson({ code: 'INVALID_ARGUMENT', message: error.message.replace(/^error: /, '') });
     return exitCodes.usage;
   }
   if (asJson) writeJson(errorJson(error));
-  // Anything else is a fault of kvraft's.
+  // Any other error is a bug in kvraft, so print its stack trace.
   else if (!(error instanceof KvraftError || isSystemError(error))) console.error(error);
   else console.error(coloured(process.stderr, 'red', `kvraft: ${messageOf(error)}`));
   if (!asJson && error instanceof KvraftError && error.code === 'UNAUTHENTICATED')
     console.error(
-      '(KVRAFT_USER and KVRAFT_PASSWORD say who you are, or KVRAFT_TOKEN, or the file ~/.kvraft_credentials)',
+      '(set KVRAFT_USER and KVRAFT_PASSWORD, or KVRAFT_TOKEN, or add credentials to ~/.kvraft_credentials)',
     );
   return exitCodeOf(error);
 }
@@ -54,7 +54,7 @@ function errorJson(error: unknown): object {
   return { code: 'INTERNAL', message, ...(error instanceof Error && { stack: error.stack }) };
 }
 
-/** Tells on standard error what is no error, as what the command waits for, in the same two ways. */
+/** Prints a notice, such as what the command is waiting for, to standard error as text or JSON. */
 export function reportNotice(command: Command, notice: string): void {
   const { json } = command.opts<{ readonly json?: true }>();
   console.error(json ? JSON.stringify({ notice }) : `kvraft: ${notice}`);

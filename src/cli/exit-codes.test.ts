@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { KvraftError } from '../base/errors.ts';
 import { exitCodeOf } from './exit-codes.ts';
 
-test('a full quota is no outage, and neither a no: only too many requests are worth another try', () => {
+test('an exceeded storage quota exits with 2, and an exceeded rate limit with 4', () => {
   const codeFor = (retryable: boolean): number =>
-    exitCodeOf(new KvraftError('QUOTA_EXCEEDED', 'no room', { retryable }));
+    exitCodeOf(new KvraftError('QUOTA_EXCEEDED', 'quota exceeded', { retryable }));
   assert.deepEqual([codeFor(false), codeFor(true)], [2, 4]);
 });

@@ -1,21 +1,21 @@
 import { isSystemError, KvraftError, type ErrorCode } from '../base/errors.ts';
 
-/** What the exit codes of every command mean. */
+/** The exit codes that all commands share. */
 export const exitCodes = {
   done: 0,
-  /** The answer is no: there is no such key, or a condition does not hold. Or the command failed by itself. */
+  /** The key does not exist, a condition was not met, or the command failed locally. */
   failed: 1,
-  /** Wrong arguments or an unusable configuration, or what somebody may not do. */
+  /** Invalid arguments, an invalid configuration, or missing credentials or permissions. */
   usage: 2,
-  /** A log or a state on disk is damaged. */
+  /** The log or the state on disk is damaged. */
   damaged: 3,
-  /** The cluster gives no answer, or not now: nobody answers, or no majority of the servers. */
+  /** The cluster is unavailable: no server responds, or there is no quorum. */
   unreachable: 4,
-  /** A write was sent, and may have happened or may still happen. */
+  /** A write was sent, but its outcome is unknown. It may still be applied. */
   unknown: 5,
 } as const;
 
-/** Errors that say nothing of keys and conditions: a script must not take them for a no. */
+/** Errors that say nothing about a key or condition. A script must not mistake them for a negative result. */
 const noAnswer: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'CLOSED',
   'INTERNAL',
@@ -31,12 +31,12 @@ const noAnswer: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNSUPPORTED_VERSION',
 ]);
 
-/** The exit code of a command that ended with an error. */
+/** Returns the exit code for a command that failed with this error. */
 export function exitCodeOf(error: unknown): number {
   if (!(error instanceof KvraftError)) return exitCodes.failed;
   switch (error.code) {
     case 'INVALID_CONFIG':
-      // A service that ends because its port is in use, say, is to be started again.
+      // A supervisor should restart a server after a transient failure, such as a port in use.
       return error.retryable ? exitCodes.failed : exitCodes.usage;
     case 'INVALID_ARGUMENT':
     case 'UNAUTHENTICATED':
@@ -48,16 +48,16 @@ export function exitCodeOf(error: unknown): number {
     case 'STORE_DAMAGED':
       return exitCodes.damaged;
     case 'LOCK_LOST':
-      // No write of this command's: what it ran is over.
+      // No write of this command is in doubt, and the child process has exited.
       return exitCodes.failed;
     case 'QUOTA_EXCEEDED':
-      // Of requests there may be more in a moment; for a key there is no room before somebody makes some.
+      // A rate limit clears by itself. A storage quota stays exceeded until keys are deleted.
       return error.retryable ? exitCodes.unreachable : exitCodes.usage;
     case 'UNREACHABLE':
       return exitCodes.unreachable;
     default:
       if (error.outcome === 'unknown') return exitCodes.unknown;
-      // A server whose own disk is full has failed: no cluster was asked.
+      // A system error, such as a server's own disk being full, is a local failure and not an outage.
       return noAnswer.has(error.code) && !isSystemError(error.cause)
         ? exitCodes.unreachable
         : exitCodes.failed;

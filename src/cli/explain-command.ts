@@ -20,32 +20,33 @@ interface ExplainOptions extends ServerOptions {
 
 export function registerExplain(program: Command): void {
   addClusterOptions(program.command('explain'))
-    .description('show the slowest requests of the last ten minutes, and where their time went')
-    .option('-n, --limit <count>', 'how many', parseCount, SHOWN)
-    .option('--json', 'print {"requests": […]} for programs')
+    .description('show the slowest requests of the last ten minutes, with a breakdown of their latency')
+    .option('-n, --limit <count>', 'number of requests to show', parseCount, SHOWN)
+    .option('--json', 'print {"requests": […]} as JSON')
     .action(explain);
 }
 
 async function explain({ limit, json, ...options }: ExplainOptions): Promise<void> {
   const requests = joinRequests(await ask(options)).slice(0, limit);
   if (json) return console.log(JSON.stringify({ requests: requests.map(jsonOf) }));
-  if (requests.length === 0) return console.log('there were no requests in the last ten minutes');
+  if (requests.length === 0) return console.log('no requests in the last ten minutes');
   console.log(requests.map(textOf).join('\n\n'));
 }
 
-/** Every server has its own. Those that do not answer are named, and the others are enough. */
+/** Collects the slow requests from every server. Unreachable servers are reported and skipped. */
 async function ask(options: ServerOptions): Promise<readonly ServerResponse<SlowAnswer>[]> {
   const members = await findMembers(options);
   const { rows } = await members.ask();
   const places = new Map(members.locate(rows).map(({ id, ...address }) => [id, address]));
   const askOne = (server: number): Promise<unknown> => askAt(places.get(server) as Address)({ ask: 'slow' });
   const { responses, silent } = await askAll<SlowAnswer>([...places.keys()], askOne, 'requests');
-  if (responses.length === 0) throw new KvraftError('UNREACHABLE', 'none of the servers answers');
-  for (const { server, why } of silent) console.error(`server ${server} ${why}: what it knows is missing`);
+  if (responses.length === 0) throw new KvraftError('UNREACHABLE', 'no server responded');
+  for (const { server, why } of silent)
+    console.error(`server ${server} ${why}: its requests are not included`);
   return responses;
 }
 
-/** Bytes, one per character. */
+/** Decodes a latin1 string, which holds one byte per character. */
 const bytesOf = (key: string): Buffer => Buffer.from(key, 'latin1');
 
 const jsonOf = ({ key, ...request }: ExplainedRequest): object => ({

@@ -5,7 +5,7 @@ import { collectWhenIdle } from './idle-collector.ts';
 
 const MIB = 1024 * 1024;
 
-/** A process whose collector frees in the background: what it found shows only later. */
+/** A simulated process whose garbage collector frees memory in the background, after a delay. */
 class FakeProcess {
   busyShare = 0;
   otherBytes = 50 * MIB;
@@ -38,7 +38,7 @@ class FakeProcess {
   }
 }
 
-test('garbage is collected once a load is over, and not again before there is more of it', () => {
+test('garbage is collected once after a load, and again only when more has accumulated', () => {
   const server = new FakeProcess();
   server.busyShare = 0.9;
   server.garbageBytes = 400 * MIB;
@@ -55,7 +55,7 @@ test('garbage is collected once a load is over, and not again before there is mo
   assert.deepEqual([server.collections, server.garbageBytes], [2, 0]);
 });
 
-test('a server that always has a little to do is given time for more garbage at once', () => {
+test('a lightly loaded server accumulates more garbage before it collects', () => {
   const server = new FakeProcess();
   server.busyShare = 0.1;
   server.garbageBytes = 12 * MIB;
@@ -66,7 +66,7 @@ test('a server that always has a little to do is given time for more garbage at 
   assert.deepEqual([server.collections, server.garbageBytes], [1, 0]);
 });
 
-test('what is let go after the load is collected, too, whenever that is', () => {
+test('memory that is released at any time after the load is also collected', () => {
   for (const laterMs of [50, 500, 5_000]) {
     const server = new FakeProcess();
     server.heldBytes = 100 * MIB;
@@ -80,7 +80,7 @@ test('what is let go after the load is collected, too, whenever that is', () => 
   }
 });
 
-test('a load right after a collection leaves garbage like any other', () => {
+test('garbage from a load that directly follows a collection is collected', () => {
   const server = new FakeProcess();
   server.garbageBytes = 100 * MIB;
   while (server.collections === 0) server.runFor(10);
@@ -92,7 +92,7 @@ test('a load right after a collection leaves garbage like any other', () => {
   assert.deepEqual([server.collections, server.garbageBytes], [2, 0]);
 });
 
-test('where less is in use than there was, garbage shows as soon', () => {
+test('the collection threshold falls when live memory shrinks', () => {
   const server = new FakeProcess();
   server.otherBytes = 150 * MIB;
   server.runFor(5_000);
@@ -104,7 +104,7 @@ test('where less is in use than there was, garbage shows as soon', () => {
   assert.equal(server.collections, collections + 1);
 });
 
-test('short rests within a load bring no collections', () => {
+test('short pauses in a load trigger no collection', () => {
   const server = new FakeProcess();
   server.otherBytes += 100 * MIB;
   for (let second = 0; second < 20; second++) {
@@ -114,7 +114,7 @@ test('short rests within a load bring no collections', () => {
   assert.equal(server.collections, 0);
 });
 
-test('a collection that keeps a slow machine busy for a moment is no load, and not the reason for the next one', () => {
+test('the CPU time of a collection neither counts as load nor triggers another collection', () => {
   const server = new FakeProcess();
   server.garbageBytes = 10 * MIB;
   while (server.collections === 0) server.runFor(10);

@@ -1,53 +1,61 @@
 import type { Clock } from '../base/clock.ts';
 
 const INTERVAL_MS = 1_000;
-/** Where there was nothing to do, the next look comes after twice the time, up to this one. */
+/** The interval doubles after each check that finds nothing to collect, up to this limit. */
 const REST_INTERVAL_MS_MAX = 4_000;
 /**
- * Less of a core than this: nobody waits for the collection, which takes some tens of milliseconds. Where there is more garbage, it may be more in
- * proportion, as it pays for longer.
+ * Below this event-loop utilization the process is idle, and a collection (tens of milliseconds) delays no
+ * client. Above it, proportionally more garbage is required to justify a collection.
  */
 const IDLE_SHARE_MAX = 0.05;
-/** More is a load, under which nothing is collected. The collection itself takes less, in the second after it began. */
+/**
+ * Above this event-loop utilization nothing is collected. A collection by itself stays below this limit in
+ * the second after it starts.
+ */
 const LIGHT_SHARE_MAX = 0.3;
 /**
- * A cluster with few users leaves so much in a quarter of an hour: V8 takes for alive what old garbage refers to, and each table that a `Map` or
- * a `Set` has outgrown or emptied refers to the next one.
+ * The minimum amount of garbage worth collecting. A lightly used cluster accumulates this much in about 15
+ * minutes, because V8 treats objects referenced by old-generation garbage as live, and every table that a
+ * `Map` or `Set` has outgrown or cleared references its successor.
  */
 const GARBAGE_BYTES_MIN = 8 * 1024 * 1024;
 
 export interface IdleCollectorOptions {
   readonly clock: Clock;
-  /** The share of the time since it was asked last in which the event loop had something to do, 0 to 1. */
+  /** The event-loop utilization since the previous call, from 0 to 1. */
   readonly busyShare: () => number;
-  /** All bytes that the collector has to do with, garbage or not, but for new objects. */
+  /** All bytes that the garbage collector manages, live or dead, excluding the young generation. */
   readonly bytes: () => number;
-  /** Those of them that are known to be in use. */
+  /** The part of `bytes` that is known to be in use. */
   readonly heldBytes: () => number;
   readonly collect: () => void;
 }
 
 /**
- * From now on, collects garbage where a load has left much of it and is over: by itself Node collects only when there is more.
- * Much of it comes later than the load, when the checkpoint ends that belongs to it: then bytes that were held are not any more.
+ * Starts collecting garbage whenever the process is idle after a load. Node.js by itself collects only when
+ * allocation continues. Much of the garbage appears some time after the load, when the checkpoint completes
+ * and releases its buffers.
  */
 export function collectWhenIdle(options: IdleCollectorOptions): void {
   const { clock, busyShare, bytes, heldBytes, collect } = options;
-  /** What else was in use at the last collection. */
+  /** The live bytes other than `heldBytes`, as measured at the last collection. */
   let otherBytes = 0;
-  /** What was held when a collection began whose outcome is not known yet: buffers are freed in the background. */
+  /**
+   * `heldBytes` at the start of a collection whose result is not yet known, because buffers are freed in the
+   * background.
+   */
   let heldThen: number | null = null;
-  /** As it was at the last look. */
+  /** The event-loop utilization at the previous check. */
   let share = 0;
   let intervalMs = INTERVAL_MS;
-  /** Returns whether there was nothing to do. */
+  /** Returns true if there was too little garbage to collect. */
   const look = (): boolean => {
     const then = heldThen;
     heldThen = null;
     const shareBefore = share;
     share = busyShare();
-    // After another load, much of what is there is new garbage: that says nothing of the last collection. And in a short rest nothing is
-    // collected, as the next one would come before it is known what that gave.
+    // Skip both during and just after a load. New garbage would distort the result of the last collection,
+    // and after a short pause the load would resume before a new collection could be measured.
     const mostShare = Math.max(share, shareBefore);
     if (mostShare > LIGHT_SHARE_MAX) return false;
     const all = bytes();
@@ -57,7 +65,7 @@ export function collectWhenIdle(options: IdleCollectorOptions): void {
     if (all - held - otherBytes < garbageMin) return true;
     collect();
     heldThen = held;
-    // The collection is no load.
+    // Reset the measurement so that the collection does not count as load.
     busyShare();
     return false;
   };

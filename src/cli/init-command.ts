@@ -9,7 +9,7 @@ import { plainServers } from '../server/plain-config.ts';
 import { counted } from './counted.ts';
 import { configOption, DEFAULT_CONFIG } from './options.ts';
 
-/** Beside the configuration. */
+/** The secret file is created in the same directory as the configuration. */
 const SECRET_FILE = 'cluster-secret';
 const SECRET_BYTES = 32;
 
@@ -22,17 +22,19 @@ interface InitOptions {
 export function registerInit(program: Command): void {
   program
     .command('init')
-    .description('write a config.json for one server or several, and a secret by which they know one another')
-    .argument('[hosts...]', 'their machines, as kv-0.example or 10.0.0.10; without them, all run on this one')
+    .description(
+      'write a config.json for one or more servers, and a secret with which the servers authenticate each other',
+    )
+    .argument('[hosts...]', 'host of each server, such as kv-0.example or 10.0.0.10 (default: this machine)')
     .addOption(
-      new Option('--servers <count>', 'how many there are to be on this machine').argParser(parseSize),
+      new Option('--servers <count>', 'number of servers to run on this machine').argParser(parseSize),
     )
     .addOption(configOption())
-    .option('--force', 'overwrite the file if there is one')
+    .option('--force', 'overwrite an existing configuration file')
     .action((hosts: readonly string[], options: InitOptions) => {
       const { config: file, servers = hosts.length || 1, force = false } = options;
       if (hosts.length > 0 && servers !== hosts.length) {
-        const message = `--servers ${servers}, and ${counted(hosts.length, 'host')}: name one for each server, or none`;
+        const message = `--servers ${servers} does not match ${counted(hosts.length, 'host')}: specify one host per server, or none`;
         throw new KvraftError('INVALID_ARGUMENT', message);
       }
       const text = configText(hosts.length > 0 ? hosts : Array.from({ length: servers }, () => 'localhost'));
@@ -44,11 +46,11 @@ export function registerInit(program: Command): void {
 }
 
 function parseSize(text: string): number {
-  if (!/^[1-9]$/.test(text)) throw new InvalidArgumentError('a cluster has from 1 to 9 servers');
+  if (!/^[1-9]$/.test(text)) throw new InvalidArgumentError('a cluster must have 1 to 9 servers');
   return Number(text);
 }
 
-/** A line for each server: so people read and change it. */
+/** Formats the configuration with one line per server, so that it is easy to read and edit. */
 function configText(hosts: readonly string[]): string {
   const lines = plainServers(hosts).map((server) => {
     const fields = Object.entries(server).map(
@@ -64,11 +66,13 @@ function write(file: string, text: string, force: boolean): void {
     writeFileSync(file, text, { flag: force ? 'w' : 'wx' });
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause;
-    throw new KvraftError('INVALID_ARGUMENT', `${file} is there already: --force overwrites it`, { cause });
+    throw new KvraftError('INVALID_ARGUMENT', `${file} already exists: use --force to overwrite it`, {
+      cause,
+    });
   }
 }
 
-/** One that is there may be that of servers that run. */
+/** Keeps an existing secret, because running servers may be using it. */
 function writeSecret(file: string): void {
   try {
     writeFileSync(file, `${randomBytes(SECRET_BYTES).toString('base64')}\n`, {
@@ -83,10 +87,10 @@ function writeSecret(file: string): void {
 function nextSteps(file: string, { servers }: ClusterConfig): string {
   const config = file === DEFAULT_CONFIG ? '' : ` --config ${file}`;
   const hosts = new Set(servers.map(({ hostname }) => hostname));
-  const named = `${file} names ${counted(servers.length, 'server')}`;
+  const named = `${file} defines ${counted(servers.length, 'server')}`;
   if (hosts.size === 1 && hosts.has('localhost'))
     return `${named} on this machine. Run:\n  npx kvraft cluster${config}`;
   const starts = servers.map(({ id, hostname }) => `  kvraft server ${id}${config}   # on ${hostname}`);
   const secret = join(dirname(file), SECRET_FILE);
-  return [`${named}. Give each machine this file and ${secret}, and run:`, ...starts].join('\n');
+  return [`${named}. Copy this file and ${secret} to each machine, and run:`, ...starts].join('\n');
 }

@@ -19,22 +19,24 @@ import { nodeVfs } from '../wal/node-vfs.ts';
 import { askDescription } from './ask-description.ts';
 import { findCredentials } from './client/credentials.ts';
 
-/** What the cluster said, for a start at which nobody answers, or not without being told who asks. */
+/**
+ * Caches the cluster's configuration, for a later start at which the cluster is unreachable or requires credentials.
+ */
 const FILE = 'joined.json';
 const ASK_MS_MAX = 3_000;
-/** The cluster may be about to elect a leader. */
+/** How long to keep retrying, since the cluster may be electing a leader. */
 const PATIENCE_MS = 10_000;
 const ASK_EVERY_MS = 200;
 
 export interface JoinedCluster {
   readonly config: ClusterConfig;
-  /** Null where the cluster did not answer: then the server has joined before. */
+  /** Null if the cluster did not respond and the server starts from the cached configuration. */
   readonly joins: NewIncarnation | null;
-  /** Why it did not; empty where it did. */
+  /** Why the cluster did not respond. Empty if it responded. */
   readonly silence: string;
 }
 
-/** With nothing but what this machine says. */
+/** A placeholder configuration that contains only the settings from this machine's environment. */
 const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
   parseConfig(
     JSON.stringify({ servers: [{ id: serverId, clientPort: 1, logPort: 2 }] } satisfies ToldConfig),
@@ -42,7 +44,7 @@ const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
     { environment },
   );
 
-/** By which server one that has joined from this machine before finds its cluster again; null: it has not. */
+/** If this server has joined a cluster before, returns the address of another member. Otherwise returns null. */
 export function joinedBefore(serverId: number, environment: Environment): string | null {
   const file = join(dataFolder(ownConfig(serverId, environment), serverId), FILE);
   if (!existsSync(file)) return null;
@@ -52,8 +54,9 @@ export function joinedBefore(serverId: number, environment: Environment): string
 }
 
 /**
- * Gets from a cluster what a server needs that has no configuration: where all servers are, and what they agree on. `target` is
- * any server, by its ClientPort or its LogPort. Where the data is, and the files for TLS, is up to this machine: its environment says it.
+ * Fetches the server addresses and shared settings from a running cluster, for a server without a
+ * configuration file. `target` is the ClientPort or LogPort of any member. The data directory and the TLS
+ * files come from the local environment.
  */
 export async function joinCluster(
   serverId: number,
@@ -62,12 +65,13 @@ export async function joinCluster(
 ): Promise<JoinedCluster> {
   const address = parseAddress(target);
   const parse = (told: ToldConfig): ClusterConfig =>
-    parseConfig(JSON.stringify(told), `what ${target} says`, { environment });
+    parseConfig(JSON.stringify(told), `the configuration received from ${target}`, { environment });
   const own = ownConfig(serverId, environment);
   const folder = dataFolder(own, serverId);
   const file = join(folder, FILE);
   const withOwnPlace = ({ servers, ...shared }: ToldConfig): ClusterConfig => {
-    // A server that moves may be started once more at its old place: the cluster's word is for the next one.
+    // A server that is being moved may restart at its old address. The address that the cluster reports is
+    // for the new machine.
     const place = lastPlace(nodeVfs, folder);
     const others = servers.filter((server) => (server as ServerInput).id !== serverId);
     return parse({ ...shared, servers: place === null ? servers : [...others, entryAt(serverId, place)] });
@@ -88,24 +92,24 @@ export async function joinCluster(
   }
 }
 
-/** The LogPort asks for no user: servers know one another by the secret. */
+/** Suggests the LogPort, which needs no user because servers authenticate with the cluster secret. */
 const strangerAt = (target: string, { code, message }: KvraftError): KvraftError =>
   new KvraftError(
     code,
-    `${target}: ${message}. Or name the LogPort of a server with --join: there the secret of the cluster is enough`,
+    `${target}: ${message}. Alternatively, pass a server's LogPort to --join, which requires only the cluster secret`,
   );
 
-/** Most often that is why: a server that joins has no configuration that could name the file. */
+/** Adds a hint for the most common cause: a joining server has no configuration that could name the secret file. */
 const withoutSecret = ({ code, message, retryable }: Unwelcome): KvraftError =>
   new KvraftError(
     code,
-    `${message}. A server that joins is told the file with the secret by KVRAFT_CLUSTER_SECRET_FILE`,
+    `${message}. Set KVRAFT_CLUSTER_SECRET_FILE to the file that contains the cluster secret`,
     { retryable },
   );
 
 type Expected = Extract<JoinAnswer, { state: 'expected' }>;
 
-/** Asks until the cluster expects the server. */
+/** Retries the join request until the cluster expects this server. */
 async function askToJoin(target: ServerAddress, keys: ClusterKeys, server: number): Promise<Expected> {
   const endMs = performance.now() + PATIENCE_MS;
   for (;;) {
@@ -122,9 +126,9 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: object): P
     return await askServer({ ...target, ...keys }, request);
   } catch (error) {
     if (error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION') throw error;
-    // It is a LogPort: nobody there says more to clients.
+    // The target is a LogPort, so retrying it as a client port would not help.
     if (error instanceof Unwelcome) throw keys.secret === null ? withoutSecret(error) : error;
-    // Most people know a server by its ClientPort: there it says where its LogPort is.
+    // Users usually know a server by its ClientPort. Look up its LogPort there.
     const credentials = await findCredentials([target], process.env);
     const { status, members } = await askDescription(target, keys.tls, credentials);
     const server = members.servers.find(({ id }) => id === status.id);
@@ -136,10 +140,10 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: object): P
 async function askServer(address: Address, request: object): Promise<JoinAnswer> {
   const answer = (await askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, request)) as
     JoinAnswer | object | null;
-  if (answer === null) return { state: 'not-yet', reason: 'the server is just starting' };
+  if (answer === null) return { state: 'not-yet', reason: 'the server is still starting' };
   if ('state' in answer) return answer;
   const message =
-    'the server that was asked cannot have others join: its engine is primary-backup, or its version of kvraft is too old. ' +
-    'Give the new server a configuration';
+    'the contacted server does not support --join: it uses the primary-backup engine, or its version of kvraft is too old. ' +
+    'Start the new server with a configuration file';
   throw new KvraftError('UNSUPPORTED_VERSION', message);
 }

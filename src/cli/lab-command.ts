@@ -12,8 +12,10 @@ const PORT_MAX = 65_535;
 export function registerLab(program: Command): void {
   program
     .command('lab')
-    .description('show simulated servers in the browser: watch them agree, and do to them what you like')
-    .option('--port <port>', 'serve the page there; without it, on any free port', parsePort, 0)
+    .description(
+      'serve an interactive simulation in which you can watch a cluster and inject faults in the browser',
+    )
+    .option('--port <port>', 'port to listen on; 0 picks a free port', parsePort, 0)
     .action(async ({ port }: { readonly port: number }) => {
       const page = await readFile(labPage);
       const server = createServer(({ method = '', url = '' }, response) => {
@@ -32,7 +34,7 @@ export function registerLab(program: Command): void {
     });
 }
 
-/** The page itself says what it may load: nothing from elsewhere. */
+/** The page carries its own content security policy, which forbids external resources. */
 const HEADERS = {
   'content-type': 'text/html; charset=utf-8',
   'cache-control': 'no-cache',
@@ -43,6 +45,6 @@ const HEADERS = {
 function parsePort(text: string): number {
   const port = Number(text);
   if (!/^\d+$/.test(text) || port > PORT_MAX)
-    throw new InvalidArgumentError('a port is a number up to 65535');
+    throw new InvalidArgumentError('must be a port number up to 65535');
   return port;
 }

@@ -2,9 +2,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { formatPlay, playOf, type Script } from '../web/lab/play.ts';
 
-/** The page of the lab: one file, which opens without any server. */
+/** The lab is a single HTML file that also works without a server. */
 export const labPage = join(import.meta.dirname, '..', 'lab', 'index.html');
 
-/** Where a browser of this machine shows it. */
+/** A file URL that opens this script and seed in the lab. */
 export const labAddress = (script: Script, seed: number): string =>
   `${pathToFileURL(labPage).href}#${formatPlay(playOf(script, seed))}`;

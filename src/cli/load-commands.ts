@@ -4,22 +4,24 @@ import { Command } from 'commander';
 export type Load = (program: Command) => Promise<void>;
 
 /**
- * Commands by the headings of the help, in its order: what is used every day comes first. Each loads its code when it is
- * asked for, and nothing of the others: most of what a short command takes is the time for that.
+ * Commands grouped under their help headings, most frequently used first. Each command is imported on demand,
+ * because loading code takes most of a short command's run time.
  */
 export type CommandGroups = Readonly<Record<string, Readonly<Record<string, Load>>>>;
 
-/** Adds the command of this name, or all of them when there is none: for the help, and to say what was meant. */
+/**
+ * Adds the named command to the program. If the name is unknown, adds all commands, for the help and for suggestions.
+ */
 export type LoadCommands = (program: Command, name: string) => Promise<void>;
 
-/** Other names of commands: each has them from its own registration, too. */
+/** Maps each alias to its command. The command's own registration must declare the alias too. */
 const aliases = new Map([
   ['set', 'put'],
   ['del', 'delete'],
   ['increment', 'incr'],
 ]);
 
-/** Makes a command line of these groups, and of one that helps. */
+/** Builds a command loader from these groups and the completion command. */
 export function commandsOf(groups: CommandGroups): LoadCommands {
   const completion: Load = async (program) =>
     (await import('./completion-command.ts')).registerCompletion(program, programWith);
@@ -27,7 +29,7 @@ export function commandsOf(groups: CommandGroups): LoadCommands {
   const commands = new Map(Object.values(all).flatMap((group) => Object.entries(group)));
 
   const load: LoadCommands = async (program, name) => {
-    // What stands behind the name of a command is the command's: `put key --version` is no question for kvraft's version.
+    // Options after the command name belong to the command: `put key --version` must not print kvraft's version.
     program.enablePositionalOptions();
     const command = commands.get(aliases.get(name) ?? name);
     if (command !== undefined) return command(program);
@@ -35,10 +37,10 @@ export function commandsOf(groups: CommandGroups): LoadCommands {
       program.commandsGroup(heading);
       for (const each of Object.values(group)) await each(program);
     }
-    program.helpCommand('help [command]', 'explain a command');
+    program.helpCommand('help [command]', 'show the help for a command');
   };
 
-  /** A program that has the command of this name, or all. */
+  /** Returns a program with the named command, or with all commands if the name is unknown. */
   async function programWith(name: string): Promise<Command> {
     const program = new Command('kvraft');
     await load(program, name);

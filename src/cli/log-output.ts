@@ -2,20 +2,21 @@ import { constants, fstatSync, openSync } from 'node:fs';
 import { pino, type DestinationStream } from 'pino';
 
 const STDERR = 2;
-/** What waits to be written at most, in bytes; further lines are lost. */
+/** The maximum number of buffered bytes. Further lines are dropped. */
 const WAITING_BYTES_MAX = 1024 * 1024;
 const RETRY_MS = 20;
 
 /**
- * Standard error, for lines of a process that outlives a log which cannot be written: nobody reads the pipe, a terminal is held by
- * Ctrl-S, the disk is full. Lines then wait, and are tried again; `onLost` is told how many found no room, once there is some again.
+ * A non-blocking log destination on standard error. If the log cannot be written (an unread pipe, a terminal
+ * paused with Ctrl-S, a full disk), lines are buffered and retried. Once the buffer drains, `onLost` receives
+ * the number of dropped lines.
  */
 export function openLogOutput(onLost: (lines: number) => void): DestinationStream {
   const output = pino.destination({
     dest: openStderr(),
     sync: true,
     maxLength: WAITING_BYTES_MAX,
-    // The library would sleep until somebody reads.
+    // By default pino would block until the reader catches up.
     retryEAGAIN: () => false,
   });
   let lost = 0;
@@ -31,15 +32,16 @@ export function openLogOutput(onLost: (lines: number) => void): DestinationStrea
     if (lost === 0) return;
     const before = lost;
     onLost(before);
-    // There is still no room, if that was lost, too.
+    // If the report itself was dropped, the buffer is still full. Keep the count for the next attempt.
     lost = lost === before ? 0 : before;
   });
   return output;
 }
 
 /**
- * In a way that never waits. That is a matter of the opened file, which other processes share: this one gets its own, but for a
- * socket, which Node has made so, and a file on a disk, where two would write over one another.
+ * Opens standard error for non-blocking writes. O_NONBLOCK belongs to the open file description, which other
+ * processes share, so this process opens its own. There are two exceptions: Node.js has already made a socket
+ * non-blocking, and two descriptions of a regular file would overwrite each other's output.
  */
 function openStderr(): number {
   if (fstatSync(STDERR).isFile()) return STDERR;

@@ -3,16 +3,16 @@ import type { Logger } from '../base/logger.ts';
 import { openLogOutput } from './log-output.ts';
 
 export interface LoggerOptions {
-  /** What logs, named in every line: a server or a monitor. */
+  /** The ID of the server or monitor, which is included in every line. */
   readonly server?: number;
   readonly monitor?: number;
   readonly level: string;
 }
 
-/** Logs to standard error: JSON lines, or readable ones on a terminal. */
+/** Logs to standard error as JSON lines, or in a human-readable format on a terminal. */
 export async function createLogger({ level, ...base }: LoggerOptions): Promise<Logger> {
   const output = openLogOutput((lines) =>
-    logger.warn({ lines }, 'lines of this log were lost: it could not be written'),
+    logger.warn({ lines }, 'log lines were dropped because the log could not be written'),
   );
   const readable = process.stderr.isTTY ? await readableLine(base) : null;
   const write = (line: string): void => output.write(readable === null ? line : readable(line));

@@ -12,35 +12,35 @@ import { findMembers } from './members.ts';
 import { addClusterOptions, listenOption, parseServerId } from './options.ts';
 import { placesOf } from './status-rows.ts';
 
-const CHANGE_CONFIG = 'change the configuration, then restart the monitors and the servers one by one';
+const CHANGE_CONFIG = 'change the configuration, then restart the monitors and servers one at a time';
 
-/** What to do instead under the primary-backup engine. */
+/** The alternative to each membership change under the primary-backup engine. */
 const alternatives = {
   add: CHANGE_CONFIG,
   move: CHANGE_CONFIG,
   remove:
-    'stop the server, take it out of the configuration, and restart the others and the monitors one by one',
-  transfer: 'the view service says which server is the primary',
+    'stop the server, remove it from the configuration, then restart the other servers and the monitors one at a time',
+  transfer: 'the view service chooses the primary',
 };
 
 export function registerMember(program: Command): void {
   const member = program
     .command('member')
-    .description('add, move and remove servers while the cluster runs: no server is restarted');
+    .description('add, move, remove and list servers without restarting the cluster');
   addPlaceOptions(addClusterOptions(member.command('add')))
-    .description('have the cluster expect another server')
-    .argument('<id>', 'the Id that it is to have', parseServerId)
-    .argument('<host>', 'the name or the address of its machine, as all others reach it')
-    .option('--copy', 'it only copies: it serves reads near their users, and never votes')
+    .description('register a new server, which then joins with kvraft server --join')
+    .argument('<id>', 'ID of the new server', parseServerId)
+    .argument('<host>', 'host name or address at which the other servers can reach it')
+    .option('--copy', 'add a read replica, which serves nearby reads and never votes')
     .action((server: number, host: string, options: ServerOptions & NamedPorts & { readonly copy?: true }) =>
       change('add', options, (places) => {
         return { kind: 'add', server, place: newPlace(host, options, places), copy: options.copy === true };
       }),
     );
   addPlaceOptions(addClusterOptions(member.command('move')))
-    .description('have a server go on at another place; ports that are not named stay as they are')
-    .argument('<id>', 'the Id of the server', parseServerId)
-    .argument('<host>', 'the machine where it is to be')
+    .description('move a server to a new address; ports that you omit stay the same')
+    .argument('<id>', 'ID of the server', parseServerId)
+    .argument('<host>', 'new host name or address')
     .action((server: number, host: string, options: ServerOptions & NamedPorts) =>
       change('move', options, (places) => {
         return { kind: 'move', server, place: nextPlace(server, host, options, places) };
@@ -48,19 +48,19 @@ export function registerMember(program: Command): void {
     );
   addRemove(member, 'the same as kvraft remove');
   addClusterOptions(member.command('list'))
-    .description('show where all servers are')
-    .option('--json', 'for programs')
+    .description('list all servers and their addresses')
+    .option('--json', 'print the list as JSON')
     .action(list);
 }
 
 export function registerRemove(program: Command): void {
-  addRemove(program, 'take a server out of the cluster for good, running or not: it has no vote any more');
+  addRemove(program, 'permanently remove a server from the cluster, whether or not it is running');
 }
 
 export function registerTransfer(program: Command): void {
   addClusterOptions(program.command('transfer'))
-    .description('have a server lead: clients wait for some milliseconds at most')
-    .argument('<id>', 'the Id of a server that votes', parseServerId)
+    .description('transfer leadership to a server; clients wait a few milliseconds at most')
+    .argument('<id>', 'ID of a voter', parseServerId)
     .action((server: number, options: ServerOptions) =>
       change('transfer', options, () => ({ kind: 'transfer', server })),
     );
@@ -69,7 +69,7 @@ export function registerTransfer(program: Command): void {
 function addRemove(parent: Command, description: string): void {
   addClusterOptions(parent.command('remove'))
     .description(description)
-    .argument('<id>', 'its Id, whether or not the configuration still names it', parseServerId)
+    .argument('<id>', 'ID of the server, which need not be in the configuration', parseServerId)
     .action((server: number, options: ServerOptions) =>
       change('remove', options, () => ({ kind: 'remove', server })),
     );
@@ -77,24 +77,24 @@ function addRemove(parent: Command, description: string): void {
 
 function addPlaceOptions(command: Command): Command {
   const listen = listenOption();
-  listen.description = 'a further port for clients, as redirect:8100; may be repeated';
+  listen.description = 'additional client port, such as redirect:8100; can be repeated';
   return command
-    .option('--client-port <port>', 'where clients connect', parsePort)
-    .option('--log-port <port>', 'where the other servers connect', parsePort)
-    .option('--rpc-port <port>', 'for typed clients alone', parsePort)
-    .option('--memcached-port <port>', 'for clients of memcached', parsePort)
-    .option('--http-port <port>', 'for HTTP', parsePort)
-    .option('--etcd-port <port>', 'for clients of etcd', parsePort)
+    .option('--client-port <port>', 'port for clients', parsePort)
+    .option('--log-port <port>', 'port for the other servers', parsePort)
+    .option('--rpc-port <port>', 'dedicated port for typed clients', parsePort)
+    .option('--memcached-port <port>', 'port for memcached clients', parsePort)
+    .option('--http-port <port>', 'port for HTTP clients', parsePort)
+    .option('--etcd-port <port>', 'port for etcd clients', parsePort)
     .addOption(listen);
 }
 
 function parsePort(text: string): number {
   const port = Number(text);
   if (/^\d{1,5}$/.test(text) && port >= 1 && port <= PORT_MAX) return port;
-  throw new InvalidArgumentError(`a port is a number from 1 to ${PORT_MAX}`);
+  throw new InvalidArgumentError(`must be a port number from 1 to ${PORT_MAX}`);
 }
 
-/** Prints what a change costs, makes it, and prints what is left to do. */
+/** Prints the risks of a membership change, applies the change, and prints the next steps. */
 async function change(
   kind: keyof typeof alternatives,
   options: ServerOptions,
@@ -102,12 +102,12 @@ async function change(
 ): Promise<void> {
   const found = await findMembers(options);
   if (found.engine === 'primary-backup') {
-    const message = `under the engine primary-backup no server has a vote: ${alternatives[kind]}`;
+    const message = `the primary-backup engine has no voters: ${alternatives[kind]}`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   const { rows } = await found.ask();
   const up = rows.filter((row) => row.up).toSorted((a, b) => b.commitIndex - a.commitIndex);
-  if (up[0] === undefined) throw new KvraftError('UNREACHABLE', 'none of the servers answers');
+  if (up[0] === undefined) throw new KvraftError('UNREACHABLE', 'no server responded');
   const places = placesOf(rows);
   const addresses = found.locate(rows);
   const plan = planChange(changeOf(places), {
@@ -125,12 +125,12 @@ async function list(options: ServerOptions & { readonly json?: true }): Promise<
   const { rows } = await found.ask();
   const places = placesOf(rows);
   const voters = rows.find((row) => row.up && row.places === places);
-  if (places.length === 0) throw new KvraftError('UNREACHABLE', 'none of the servers says where they are');
+  if (places.length === 0) throw new KvraftError('UNREACHABLE', 'no server reported the member addresses');
   const votes = (id: number): boolean => voters?.up === true && voters.voters.includes(id);
   if (options.json)
     return console.log(JSON.stringify(places.map((place) => ({ ...place, votes: votes(place.id) }))));
   for (const { id, at, to, copy } of places) {
-    // Under the other engine it changes all the time who holds the data.
+    // The primary-backup engine has no fixed roles: the servers that hold the data change over time.
     const part =
       found.engine === 'primary-backup'
         ? 'is'

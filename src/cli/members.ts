@@ -11,15 +11,15 @@ import { findCredentials } from './client/credentials.ts';
 import { findCluster, findConfig, tlsOf, type ServerOptions } from './client/servers.ts';
 import { askMonitors, askStatus, replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
 
-/** A cluster as a command for operators found it. */
+/** The members of a cluster, as discovered by an administrative command. */
 export interface FoundMembers extends Members, ClusterKeys {
-  /** The LogPorts of all servers, wherever they are by what they have answered. */
+  /** Returns the LogPort addresses of all servers, preferring the addresses that the servers report. */
   locate(rows: readonly StatusRow[]): readonly (Address & { readonly id: number })[];
-  /** How all servers and monitors are. */
+  /** Requests the status of all servers and monitors. */
   ask(): Promise<{ readonly rows: readonly StatusRow[]; readonly monitors: readonly MonitorRow[] }>;
 }
 
-/** Finds the members of a cluster where other commands find its servers: in a configuration, or by asking those that are named. */
+/** Discovers the members of a cluster from a configuration file, or by querying the specified servers. */
 export async function findMembers(options: ServerOptions): Promise<FoundMembers> {
   const file = findConfig(options, process.env);
   if (file === null) return askNamed(options);
@@ -31,7 +31,10 @@ export async function findMembers(options: ServerOptions): Promise<FoundMembers>
   });
 }
 
-/** Servers may have come and moved since the configuration was written: those that it finds know where the others are. */
+/**
+ * Also queries servers that were added or moved since the configuration was written, at the addresses that
+ * the others report.
+ */
 async function askMoved(
   rows: readonly StatusRow[],
   configured: Members['servers'],
@@ -46,7 +49,7 @@ async function askMoved(
   return [...others, ...moved].toSorted((a, b) => a.id - b.id);
 }
 
-/** One of the servers that are named has to answer: it says who the others are. */
+/** Discovers the members through the specified servers, at least one of which must respond. */
 async function askNamed(options: ServerOptions): Promise<FoundMembers> {
   const place = findCluster(options, process.env);
   const given = place.servers.map(parseAddress);
@@ -89,7 +92,7 @@ const found = (
   },
 });
 
-/** What those said that were named, and how to ask the others. */
+/** The responses of the specified servers, and the means to query the others. */
 interface Asked {
   readonly first: Described;
   readonly told: readonly Described[];
@@ -97,7 +100,10 @@ interface Asked {
   readonly ask: (address: ServerAddress) => Promise<Described>;
 }
 
-/** At its port for clients, where it has not answered already; else at its LogPort, which tells what is wrong, and all of an old server. */
+/**
+ * Returns a server's status from its earlier response or from its client port. Falls back to the LogPort,
+ * which gives the reason for a failure and also works with old servers.
+ */
 async function askServer(
   server: Members['servers'][number],
   { first, told, keys, ask }: Asked,

@@ -15,10 +15,10 @@ interface MonitorOptions {
 export function registerMonitor(program: Command): void {
   program
     .command('monitor')
-    .description('run one monitor of the view service, for the engine primary-backup')
-    .argument('[id]', 'its Id in the configuration; not needed where that has only one', parseServerId)
+    .description('run one monitor (view server) for the primary-backup engine')
+    .argument('[id]', 'ID of the monitor; optional if the configuration has only one', parseServerId)
     .addOption(configOption())
-    .option('--rebuild', 'start over with empty data, and get the views from the other monitors', false)
+    .option('--rebuild', 'start with empty data and fetch the views from the other monitors', false)
     .addOption(logLevelOption('info'))
     .action(async (id: number | undefined, options: MonitorOptions) => {
       const config = readConfig(options.config, { environment: process.env });

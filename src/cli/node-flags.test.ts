@@ -8,7 +8,7 @@ afterEach(() => {
   else process.env['GLIBC_TUNABLES'] = before;
 });
 
-test('what the user says of the C library goes before what servers like, and programs of others hear nothing of that', () => {
+test("the user's GLIBC_TUNABLES overrides the default, and external programs do not inherit the default", () => {
   delete process.env['GLIBC_TUNABLES'];
   assert.equal(serverEnvironment()['GLIBC_TUNABLES'], GLIBC_TUNABLES);
   assert.equal(foreignEnvironment()['GLIBC_TUNABLES'], undefined);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { NODE_FLAGS } from './node-flags.ts';
 import { settleServer, type OwnProcess } from './node-settings.ts';
 
-/** With which arguments a process begins anew; null where it goes on as it is. */
+/** Returns the arguments with which the process re-executes itself, or null if it does not. */
 function argumentsOf(command: string, own: Partial<OwnProcess> = {}): readonly string[] | null {
   let given: readonly string[] | null = null;
   settleServer({
@@ -20,13 +20,13 @@ function argumentsOf(command: string, own: Partial<OwnProcess> = {}): readonly s
   return given;
 }
 
-test('a server that plain Node has started begins anew with its settings, once', () => {
+test('a server started by plain Node.js re-executes itself once with the server flags', () => {
   const settled = ['/bin/node', ...NODE_FLAGS, '/bin/kvraft', 'server', '0'];
   assert.deepEqual(argumentsOf('server 0'), settled);
   assert.equal(argumentsOf('server 0', { execArgv: NODE_FLAGS }), null);
 });
 
-test('short commands, children with a channel, and Windows go on as they are', () => {
+test('short commands, children with an IPC channel and Windows processes do not re-execute', () => {
   assert.equal(argumentsOf('get server'), null);
   assert.equal(argumentsOf('server 0', { send: () => true }), null);
   assert.equal(argumentsOf('server 0', { platform: 'win32' }), null);

@@ -5,47 +5,47 @@ import { textDialectNames } from '../protocols/text/wire/text-dialects.ts';
 
 export const DEFAULT_CONFIG = 'config.json';
 
-/** `--config`, the same for every command that reads one. */
+/** The `--config` option, shared by all commands that read a configuration. */
 export const configOption = (): Option =>
-  new Option('-c, --config <file>', 'the configuration of the cluster')
+  new Option('-c, --config <file>', 'cluster configuration file')
     .default(DEFAULT_CONFIG)
     .env('KVRAFT_CONFIG');
 
-/** The options by which a command finds the cluster. */
+/** Adds the options that tell a command how to reach the cluster. */
 export const addClusterOptions = (command: Command): Command =>
   command
     .addOption(
       new Option(
         '-s, --servers <host:port,…>',
-        'servers of the cluster; the others are learned from them',
+        'servers to connect to; the others are discovered automatically',
       ).conflicts('config'),
     )
     .option(
       '-c, --config <file>',
-      'the configuration of the cluster (default: KVRAFT_SERVERS, else KVRAFT_CONFIG, else config.json)',
+      'cluster configuration file (default: KVRAFT_SERVERS, then KVRAFT_CONFIG, then config.json)',
     )
-    .option('--ca <file>', 'for servers that speak TLS: the certificate of their CA (KVRAFT_CA)')
-    .option('--cert <file>', 'the certificate of this client, where they want one (KVRAFT_CERT)')
-    .option('--key <file>', 'its private key (KVRAFT_KEY)');
+    .option('--ca <file>', 'CA certificate for TLS (env: KVRAFT_CA)')
+    .option('--cert <file>', 'client certificate, if the servers require one (env: KVRAFT_CERT)')
+    .option('--key <file>', 'private key of the client certificate (env: KVRAFT_KEY)');
 
-/** `--dialect`, of servers for which the configuration names none. */
+/** The `--dialect` option, which applies to servers without a configured dialect. */
 export const dialectOption = (): Option =>
-  new Option('--dialect <name>', 'the dialect of ClientPorts that the configuration gives none').choices(
+  new Option('--dialect <name>', 'text protocol dialect for ClientPorts without a configured one').choices(
     textDialectNames,
   );
 
-/** `--log-level`, of what servers log to standard error. */
+/** The `--log-level` option of the commands that run servers. */
 export const logLevelOption = (fallback: string): Option =>
-  new Option('--log-level <level>', 'what the servers log to standard error')
+  new Option('--log-level <level>', 'minimum level to log to standard error')
     .choices(['debug', 'info', 'warn', 'error'])
     .default(fallback)
     .env('KVRAFT_LOG_LEVEL');
 
-/** `--listen`, which may be given any number of times. */
+/** The `--listen` option, which can be repeated. */
 export const listenOption = (): Option =>
   new Option(
     '--listen <name:port>',
-    'serve clients on a further port, as redirect:8100, that the other servers name in no redirect; may be repeated',
+    'serve clients on an additional port, such as redirect:8100, to which other servers never redirect; can be repeated',
   )
     .default([])
     .argParser((text: string, earlier: readonly ListenerConfig[]) => {
@@ -54,33 +54,30 @@ export const listenOption = (): Option =>
       return [...earlier, listener];
     });
 
-/** A server id from the command line. */
 export function parseServerId(text: string): number {
-  if (!/^\d{1,5}$/.test(text))
-    throw new InvalidArgumentError('a server id is a number, as in the configuration');
+  if (!/^\d{1,5}$/.test(text)) throw new InvalidArgumentError('a server ID must be a number');
   return Number(text);
 }
 
-/** A count or a seed from the command line. */
+/** Parses a count or a seed. */
 export function parseCount(text: string): number {
-  if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('a whole number of at most 15 digits');
+  if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('must be a whole number of at most 15 digits');
   return Number(text);
 }
 
-/** A number above 0 from the command line. */
 export function parsePositive(text: string): number {
   const value = Number(text);
-  if (!(value > 0 && value < Infinity)) throw new InvalidArgumentError('a number above 0');
+  if (!(value > 0 && value < Infinity)) throw new InvalidArgumentError('must be a number greater than 0');
   return value;
 }
 
-/** An option that takes a duration, and gives milliseconds. */
+/** An option that parses a duration into milliseconds. */
 export function durationOption(flags: string, description: string, fallback?: string): Option {
   const option = new Option(flags, description).argParser(parseDuration);
   return fallback === undefined ? option : option.default(parseDuration(fallback), fallback);
 }
 
-/** Milliseconds. */
+/** Parses a duration such as `1h30m` into milliseconds. */
 export function parseDuration(text: string): number {
   const milliseconds = readDuration(text);
   if (milliseconds === null) throw new InvalidArgumentError(DURATION_RULE);

@@ -2,16 +2,16 @@ import { hostname } from 'node:os';
 import { KvraftError } from '../base/errors.ts';
 import type { Environment } from '../server/config-variables.ts';
 
-/** A server or a monitor of the configuration. */
+/** A server or monitor in the configuration. */
 interface Member {
   readonly id: number;
   readonly hostname: string;
 }
 
 /**
- * The Id of the one of `members` that is to run on this machine where the command names none: KVRAFT_ID, else that of the entry whose
- * `Hostname` is this machine's, else the number at the end of the machine's name, as containers have it: `kvraft-2`. Throws where
- * nothing tells.
+ * Determines which member runs on this machine if the command gives no ID. Tries KVRAFT_ID, then the entry
+ * whose `Hostname` matches this machine, then the number at the end of the host name, as in the container
+ * name `kvraft-2`. Throws if the ID is ambiguous.
  */
 export function ownId(
   what: 'server' | 'monitor',
@@ -22,7 +22,9 @@ export function ownId(
   const { KVRAFT_ID: given } = environment;
   if (given !== undefined) {
     if (/^\d{1,5}$/.test(given)) return Number(given);
-    throw invalid(`KVRAFT_ID: ${JSON.stringify(given)} is not a number, as an Id in the configuration is`);
+    throw invalid(
+      `KVRAFT_ID: ${JSON.stringify(given)} is not a number; set it to an ID from the configuration`,
+    );
   }
   const name = firstLabel(machine);
   const [here, ...others] = members.filter((member) => firstLabel(member.hostname) === name);
@@ -31,17 +33,17 @@ export function ownId(
   const [, digits] = /-(\d{1,5})$/.exec(name) ?? [];
   if (digits !== undefined) {
     if (ids.includes(Number(digits))) return Number(digits);
-    // Also where it has only one: each of several containers would take itself for that.
+    // Fail even if there is only one member. Otherwise several containers would all run as that member.
     throw invalid(
-      `which ${what}? The name of this machine, ${machine}, stands for none of the configuration, which has ${ids.join(', ')}`,
+      `specify the ${what} ID: the host name ${machine} matches no ID in the configuration, which has ${ids.join(', ')}`,
     );
   }
   const [only] = ids;
   if (only !== undefined && ids.length === 1) return only;
-  throw invalid(`which ${what}? The configuration has ${ids.join(', ')}`);
+  throw invalid(`specify the ${what} ID: the configuration has ${ids.join(', ')}`);
 }
 
-/** Of a name with its domain, which one side may leave out. */
+/** Strips the domain from a host name, since either the machine or the configuration may omit it. */
 const firstLabel = (host: string): string => (host.split('.')[0] ?? '').toLowerCase();
 
 const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);

@@ -9,7 +9,7 @@ import { openTls } from '../tls/open-tls.ts';
 import { configOption, parseServerId } from './options.ts';
 import { ownId } from './own-id.ts';
 
-/** Longer than a server takes to find out whether it is ready. */
+/** The probe's timeout, which exceeds the time that a server needs for its readiness check. */
 const PATIENCE_MS = 3_000;
 
 interface ProbeOptions {
@@ -17,14 +17,16 @@ interface ProbeOptions {
   readonly live: boolean;
 }
 
-/** For those who look after processes: it finds the port, TLS and certificates where the server finds them. */
+/** A health check for process supervisors. It reads the port and the TLS settings from the server's configuration. */
 export function registerProbe(program: Command): void {
   program
     .command('probe')
-    .description('ask a server whether it can answer requests, by its HttpPort; exit code 4 when it cannot')
-    .argument('[id]', 'its Id in the configuration; without it, the server that runs here', parseServerId)
+    .description(
+      "check through a server's HttpPort whether it is ready to serve requests; exit code 4 if it is not",
+    )
+    .argument('[id]', 'ID of the server (default: the server that runs on this machine)', parseServerId)
     .addOption(configOption())
-    .option('--live', 'ask only whether its process answers, as it does without a majority, too', false)
+    .option('--live', 'check only that the process responds, even without a quorum', false)
     .action(probe);
 }
 

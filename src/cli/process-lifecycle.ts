@@ -4,20 +4,19 @@ import type { ClusterConfig } from '../server/config.ts';
 import { exitCodeOf, exitCodes } from './exit-codes.ts';
 import { onSignals, STOP_SIGNALS } from './signals.ts';
 
-/** A stop that takes longer has lost its patience: the log makes up for it at the next start. */
+/** The time limit for a graceful shutdown. After a forced exit, the next start recovers from the log. */
 const STOP_MS_MAX = 5_000;
 
-/** The end of a process that must not go on. A stack is of use only where the error is a fault of kvraft's own. */
+/** Logs a fatal error and exits. The stack trace is logged only for unexpected errors, which indicate a bug. */
 export function die(logger: Logger, error: unknown): never {
   const stack = error instanceof Error && !(error instanceof KvraftError) ? { stack: error.stack } : {};
   logger.error({ error: messageOf(error), ...stack }, `stopped: ${messageOf(error)}`);
   process.exit(exitCodeOf(error));
 }
 
-/** What the environment has changed is hard to find out otherwise. */
+/** Logs the environment variables that override the configuration, since overrides are otherwise hard to discover. */
 export function tellVariables({ variables }: ClusterConfig, logger: Logger): void {
-  if (variables.length > 0)
-    logger.info({ variables }, 'variables take the place of what the configuration says');
+  if (variables.length > 0) logger.info({ variables }, 'environment variables override the configuration');
 }
 
 interface Running {
@@ -25,8 +24,8 @@ interface Running {
 }
 
 /**
- * Stops what runs, and then the process, on the first signal that asks for it, or when the process that started this
- * one is gone. Called before anything is started, which may take long; the function that it gives back is told what runs.
+ * Shuts down gracefully on the first stop signal, or when the parent process exits. Call this before startup,
+ * which can be slow, and pass the started server to the returned function.
  */
 export function stopOnSignals(logger: Logger): (started: Running) => void {
   let running: Running | null = null;
@@ -36,14 +35,14 @@ export function stopOnSignals(logger: Logger): (started: Running) => void {
     stopping = true;
     logger.info({ signal }, 'stopping');
     setTimeout(() => process.exit(exitCodes.failed), STOP_MS_MAX).unref();
-    // A start that is cut short is made up for by the next one, as after a crash.
+    // An interrupted startup is safe: the next start recovers as it would after a crash.
     await running?.stop();
     process.exit(exitCodes.done);
   };
   onSignals(STOP_SIGNALS, (signal) => void stop(signal));
-  const orphaned = (): void => void stop('the process that started this one is gone');
+  const orphaned = (): void => void stop('the parent process exited');
   process.on('disconnect', orphaned);
-  // Whoever started this process may be gone by now: `send` tells that there was somebody, and stays.
+  // The parent may have exited already. `process.send` remains defined if there ever was an IPC channel.
   if (process.send !== undefined && !process.connected) orphaned();
   return (started) => void (running = started);
 }

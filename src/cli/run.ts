@@ -7,19 +7,22 @@ import { prepareSignals } from './signals.ts';
 
 const VERSION_FLAGS = ['-v', '-V', '--version'];
 
-/** Alone, or behind the name of a command: further on it may be somebody's value. */
+/**
+ * A version flag counts only on its own or directly after the command name. In later positions it could be
+ * meant as a value.
+ */
 const asksVersion = (words: readonly string[]): boolean =>
   words.length <= 2 && VERSION_FLAGS.includes(words.at(-1) ?? '');
 
-/** What one command line has of its own. */
+/** The parts that differ between the full command line and the client-only one. */
 export interface CommandLine {
   readonly description: string;
-  /** Lines of the help for those who have never used it. */
+  /** Example commands for new users, shown in the help. */
   readonly firstSteps: readonly string[];
   readonly loadCommands: LoadCommands;
 }
 
-/** Runs a command line. Errors end on standard error as one line, and as an exit code that scripts can use. */
+/** Runs a command line. An error is printed to standard error as one line and mapped to an exit code. */
 export async function run(
   argv: readonly string[],
   { description, firstSteps, loadCommands }: CommandLine,
@@ -31,7 +34,7 @@ export async function run(
   const program = new Command('kvraft')
     .description(description)
     .version(programVersion, '-v, --version')
-    .showHelpAfterError('(kvraft --help shows what there is)')
+    .showHelpAfterError('(run "kvraft --help" for a list of commands)')
     .exitOverride()
     .configureHelp(helpStyles)
     .configureOutput({
@@ -51,16 +54,16 @@ ${firstSteps.map((line) => `  ${line}`).join('\n')}`,
   try {
     await loadCommands(program, words[0] ?? '');
     for (const command of program.commands)
-      command.showHelpAfterError(`(kvraft ${command.name()} --help shows what it takes)`);
+      command.showHelpAfterError(`(run "kvraft ${command.name()} --help" for usage)`);
     asJson = asksForJson(program, words);
     await program.parseAsync([...argv]);
   } catch (error) {
-    // At once: half a server may have been started.
+    // Exit immediately, because a partly started server could keep the process alive.
     process.exit(reportError(error, asJson));
   }
 }
 
-/** An empty variable counts as none: Docker Compose, for one, passes on so what nobody has set. */
+/** Treats empty variables as unset. Docker Compose, for example, passes unset variables as empty strings. */
 function dropEmptyVariables(): void {
   for (const [name, text] of Object.entries(process.env))
     if (name.startsWith('KVRAFT_') && text === '') delete process.env[name];

@@ -4,15 +4,15 @@ import { text } from 'node:stream/consumers';
 import { KvraftError } from '../base/errors.ts';
 import { endBy } from './signals.ts';
 
-/** Asks at the terminal, which does not show what is typed. */
+/** Prompts for a secret on the terminal without echoing it. */
 export async function askSecret(question: string): Promise<string> {
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: process.stdin, output: nowhere, terminal: true, historySize: 0 });
-  // Only now: the terminal shows what is typed before there is somebody who reads it.
+  // Prompt only now, because the terminal echoes input until readline has taken it over.
   process.stderr.write(question);
   const ended = new AbortController();
   lines.on('close', () => ended.abort());
-  // The terminal leaves it to who reads to be interrupted.
+  // In raw mode the terminal does not send SIGINT, so handle Ctrl-C here.
   lines.on('SIGINT', () => {
     lines.close();
     process.stderr.write('\n');
@@ -21,30 +21,30 @@ export async function askSecret(question: string): Promise<string> {
   try {
     return await lines.question('', { signal: ended.signal });
   } catch {
-    throw new KvraftError('INVALID_ARGUMENT', 'no password was given');
+    throw new KvraftError('INVALID_ARGUMENT', 'no password was entered');
   } finally {
     lines.close();
     process.stderr.write('\n');
   }
 }
 
-/** A new password: at a terminal it is asked for twice, else it is the line on standard input. */
+/** Reads a new password. Prompts twice on a terminal, and otherwise reads one line from standard input. */
 export async function readNewPassword(user: string): Promise<string> {
   if (process.stdin.isTTY) {
-    const password = await askSecret(`New password of ${user}: `);
-    if (password !== (await askSecret('Again: ')))
-      throw new KvraftError('INVALID_ARGUMENT', 'these were two different passwords: nothing was changed');
+    const password = await askSecret(`New password for ${user}: `);
+    if (password !== (await askSecret('Repeat the password: ')))
+      throw new KvraftError('INVALID_ARGUMENT', 'the passwords do not match; nothing was changed');
     return checked(password);
   }
   const lines = (await text(process.stdin)).split(/\r?\n/);
   if (lines.at(-1) === '') lines.pop();
   const [password = '', ...rest] = lines;
   if (rest.length === 0) return checked(password);
-  throw new KvraftError('INVALID_ARGUMENT', 'a password is one line on standard input, and there are more');
+  throw new KvraftError('INVALID_ARGUMENT', 'the password on standard input must be a single line');
 }
 
 function checked(password: string): string {
   if (password !== '') return password;
-  const message = 'the password is expected on standard input, and there is none';
+  const message = 'expected a non-empty password on standard input';
   throw new KvraftError('INVALID_ARGUMENT', message);
 }

@@ -7,17 +7,17 @@ import { collectWhenIdle } from './idle-collector.ts';
 import { createLogger } from './logger.ts';
 import { die, stopOnSignals } from './process-lifecycle.ts';
 
-/** What a server is given by the process that it runs in. */
+/** The logger and fatal-error handler that the process provides to its server. */
 export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
 
-/** Has this process be a server until it is told to stop, or the server cannot go on. */
+/** Runs a server in this process until it receives a stop signal or fails. */
 export async function serve(
   id: number,
   logLevel: string,
   start: (life: ServerIncarnation) => Promise<RunningServer>,
 ): Promise<void> {
   const logger = await createLogger({ server: id, level: logLevel });
-  // What is wrong with the data may show only when it is read: that ends the server like a disk that failed.
+  // Corrupt data may be detected only when it is read. That stops the server, as a disk failure does.
   process.on('uncaughtException', (error) => die(logger, error));
   const runs = stopOnSignals(logger);
   const server = await start({ logger, onFatal: (error) => die(logger, error) });
@@ -25,7 +25,7 @@ export async function serve(
   collectGarbage(server);
 }
 
-/** New objects, whose garbage is collected all the time. */
+/** The size of the young generation, which V8 collects continuously. */
 const youngBytes = (): number =>
   getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_used_size ?? 0;
 

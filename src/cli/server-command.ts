@@ -34,18 +34,18 @@ export function registerServer(program: Command): void {
     .description('run one server of the cluster')
     .argument(
       '[id]',
-      'its Id in the configuration; without it, KVRAFT_ID or the name of this machine tells: kvraft-2 runs server 2',
+      'ID of the server (default: KVRAFT_ID, or derived from the host name, so that kvraft-2 runs server 2)',
       parseServerId,
     )
     .addOption(configOption())
     .option(
       '--join <host:port>',
-      'join the cluster of this server, which expects the new one: see kvraft member add; no configuration is read',
+      'join a cluster through this server instead of reading a configuration; run kvraft member add first',
     )
-    .option('--rebuild', 'start over with empty data, and get everything from the other servers', false)
+    .option('--rebuild', 'start with empty data and fetch everything from the other servers', false)
     .option(
       '--admin-token <file>',
-      'where all administrators are lost: write a token into this file with which everything may be done for an hour',
+      'recover lost admin access: write an admin token, valid for one hour, to this file',
     )
     .addOption(dialectOption())
     .addOption(listenOption())
@@ -64,7 +64,7 @@ async function runServer(given: number | undefined, options: ServerOptions): Pro
   });
 }
 
-/** A server that joined its cluster without a configuration starts again without one. */
+/** A server that joined without a configuration file also restarts without one. */
 async function joinedAs(given: number | undefined, { config }: ServerOptions): Promise<string | undefined> {
   if (given === undefined || config !== DEFAULT_CONFIG || existsSync(config)) return undefined;
   const { joinedBefore } = await import('./join.ts');
@@ -76,12 +76,12 @@ async function runJoining(given: number | undefined, target: string, options: Se
   const { KVRAFT_ID: named } = process.env;
   const serverId = given ?? (named === undefined ? undefined : parseServerId(named));
   if (serverId === undefined)
-    throw new KvraftError('INVALID_ARGUMENT', 'which server? Name the Id that the cluster expects');
+    throw new KvraftError('INVALID_ARGUMENT', 'specify the server ID that you passed to kvraft member add');
   const { joinCluster } = await import('./join.ts');
   const { config, joins, silence } = await joinCluster(serverId, target, process.env);
   await serve(serverId, logLevel, (life) => {
     if (silence !== '')
-      life.logger.warn({ target }, `starts with the settings that the cluster told it before: ${silence}`);
+      life.logger.warn({ target }, `starting with the cached cluster configuration: ${silence}`);
     return started(options, life, { config, serverId, rebuild, listen, ...(joins !== null && { joins }) });
   });
 }

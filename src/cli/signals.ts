@@ -1,7 +1,9 @@
 import { constants } from 'node:os';
 import { basename } from 'node:path';
 
-/** What ends a process that does not listen, as signal(7) has it, and can be listened to. Node keeps SIGUSR1 for its debugger. */
+/**
+ * The catchable signals that terminate a process by default (see signal(7)). Node.js reserves SIGUSR1 for its debugger.
+ */
 export const ENDING_SIGNALS = (
   [
     ...['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR2', 'SIGALRM'],
@@ -9,20 +11,20 @@ export const ENDING_SIGNALS = (
   ] as NodeJS.Signals[]
 ).filter((signal) => signal in constants.signals);
 
-/** Those by which a terminal, a shell or a supervisor asks a process to stop. */
+/** The signals with which a terminal, shell or supervisor asks a process to stop. */
 export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** What shells make of a command that a signal ended. */
+/** The exit code that shells report for a command killed by a signal. */
 export const signalExitCode = (signal: NodeJS.Signals): number => 128 + constants.signals[signal];
 
 /**
- * Signals that whoever started this process has it ignore, as `nohup` does. Node forgets them when it starts: `bin/kvraft.js`
- * reads them before, from proc(5). Where Node was started first, the name that shells leave of what they have called is all
- * that tells of `nohup`.
+ * The signals that the parent set to be ignored, as `nohup` does. Node.js resets them at startup, so
+ * `bin/kvraft.js` first reads them from proc(5). If Node.js was started directly, the only trace of `nohup`
+ * is the shell's `_` variable.
  */
 export const ignoredSignals: readonly NodeJS.Signals[] = (() => {
   const { KVRAFT_SIGNALS_IGNORED: ignored, _: called = '' } = process.env;
-  // Not for the processes that this one starts.
+  // Child processes must not inherit the variable.
   delete process.env['KVRAFT_SIGNALS_IGNORED'];
   if (ignored === undefined) return basename(called) === 'nohup' ? ['SIGHUP'] : [];
   const mask = BigInt(`0x${ignored}`);
@@ -31,16 +33,19 @@ export const ignoredSignals: readonly NodeJS.Signals[] = (() => {
 
 const ignore = (): void => undefined;
 
-/** Ends the first process of a container: the system sends it no signal that it does not listen to. */
+/**
+ * Exits on a signal. PID 1 in a container needs this handler, because the kernel does not deliver signals
+ * that it has no handler for.
+ */
 const end = (signal: NodeJS.Signals): never => process.exit(signalExitCode(signal));
 
-/** What holds for every command, as long as it listens to nothing itself. Called once, before anything else. */
+/** Installs the default signal handlers for all commands. Call it once, before anything else. */
 export function prepareSignals(): void {
   for (const signal of ignoredSignals) process.on(signal, ignore);
   if (process.pid === 1) for (const signal of heard(STOP_SIGNALS)) process.on(signal, end);
 }
 
-/** Calls back for every signal of these that is not to be ignored, until the function that it gives back is called. */
+/** Calls `callback` for each of these signals that is not ignored. Returns a function that removes the handlers. */
 export function onSignals(
   signals: readonly NodeJS.Signals[],
   callback: (signal: NodeJS.Signals) => void,
@@ -52,11 +57,11 @@ export function onSignals(
   };
 }
 
-/** Ends this process as the signal would have without a listener: a script then does not go on with what comes next. */
+/** Terminates this process with the signal's default action, so that a calling script also stops. */
 export function endBy(signal: NodeJS.Signals): never {
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
-  // The first process of a container is still there.
+  // PID 1 in a container survives the signal and must exit explicitly.
   return end(signal);
 }
 

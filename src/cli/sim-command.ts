@@ -29,20 +29,21 @@ export function registerSim(program: Command): void {
   program
     .command('sim')
     .description(
-      'run whole clusters on a simulated clock, network and disk, under faults, and check every promise',
+      'run clusters on a simulated clock, network and disk, inject faults, and check all invariants',
     )
-    .option('--seed <number>', 'the first world', parseCount, 1)
-    .option('--seeds <count>', 'how many worlds, one after the other', parseCount, 1)
+    .option('--seed <number>', 'seed of the first simulation', parseCount, 1)
+    .option('--seeds <count>', 'number of simulations, with consecutive seeds', parseCount, 1)
     .addOption(
-      new Option('--engine <name>', 'what replicates in them')
-        .choices(['raft', 'primary-backup'])
-        .default('raft'),
+      new Option('--engine <name>', 'replication engine').choices(['raft', 'primary-backup']).default('raft'),
     )
-    .option('--steps <count>', 'stop a world after so many events', parseCount)
-    .option('--scenario <name>', 'play a scenario instead of random worlds; "list" tells their names')
+    .option('--steps <count>', 'stop each simulation after this many events', parseCount)
+    .option(
+      '--scenario <name>',
+      'run a named scenario instead of random simulations; "list" prints the names',
+    )
     .option('--trace', 'print every event as it happens')
-    .option('--history <folder>', 'write what the clients saw into files for kvraft check')
-    .addHelpText('after', '\nThe same seed gives the same run, event for event.')
+    .option('--history <folder>', 'write the client histories to this directory, for kvraft check')
+    .addHelpText('after', '\nThe same seed always produces exactly the same run.')
     .action((options: SimOptions) => {
       if (options.scenario !== undefined) return playScenario(options.scenario, options);
       const startedMs = performance.now();
@@ -59,14 +60,14 @@ export function registerSim(program: Command): void {
       }
       const seconds = (performance.now() - startedMs) / 1_000;
       console.log(
-        `${counted(options.seeds, 'world')} in ${seconds.toFixed(1)} s, ${totals.failed} of them failed`,
+        `${counted(options.seeds, 'simulation')} in ${seconds.toFixed(1)} s, ${totals.failed} of them failed`,
       );
       for (const line of totals.describe()) console.log(line);
       if (totals.failed > 0) process.exitCode = exitCodes.failed;
     });
 }
 
-/** One file for each model: a history is of one. */
+/** Writes one file per model, because a history is checked against a single model. */
 function writeHistories(folder: string, seed: number, histories: ReadonlyMap<string, string>): void {
   try {
     mkdirSync(folder, { recursive: true });
@@ -76,7 +77,7 @@ function writeHistories(folder: string, seed: number, histories: ReadonlyMap<str
   }
 }
 
-/** Plays a named scenario with each seed, or lists all. */
+/** Runs the named scenario with each seed, or lists all scenarios. */
 function playScenario(name: string, { seed, seeds, trace }: SimOptions): void {
   if (name === 'list') {
     for (const scenario of [...scenarios, ...primaryBackupScenarios])
@@ -85,7 +86,7 @@ function playScenario(name: string, { seed, seeds, trace }: SimOptions): void {
   }
   const play = playerOf(name);
   if (play === null) {
-    const message = `no scenario is called ${name}: "--scenario list" tells their names`;
+    const message = `unknown scenario ${name}: use "--scenario list" to see the names`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   let failures = 0;
@@ -101,7 +102,7 @@ function playScenario(name: string, { seed, seeds, trace }: SimOptions): void {
 
 type Play = (seed: number, onLine: ((line: string) => void) | null) => ScenarioResult;
 
-/** How to play the scenario of that name, of whichever engine; null if there is none. */
+/** Returns a function that runs the named scenario of either engine, or null if the name is unknown. */
 function playerOf(name: string): Play | null {
   const scenario = scenarios.find((each) => each.name === name);
   if (scenario !== undefined) return (seed, onLine) => runScenario(scenario, seed, onLine);

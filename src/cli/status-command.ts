@@ -10,15 +10,15 @@ import { tableOf } from './table.ts';
 import { programOf, releaseLine } from './upgrade-check.ts';
 import { unnamedLeader, unnamedVoters } from './unnamed-voters.ts';
 
-/** Columns of text in the table; all others are numbers. */
+/** The indexes of the left-aligned text columns. All other columns are numeric. */
 const textColumns = new Set([1, 8, 9]);
 
 export function registerStatus(program: Command): void {
   addClusterOptions(program.command('status'))
     .description(
-      'show how every server and monitor of the cluster is doing; exit code 1 when no server leads, 4 when none answers',
+      'show the status of every server and monitor; exit code 1 if there is no leader, 4 if no server responds',
     )
-    .option('--json', 'print {"servers": […]} for programs, with "monitors" where there are any')
+    .option('--json', 'print {"servers": […]} as JSON, with "monitors" if there are any')
     .action(async (options: ServerOptions & { readonly json?: true }) => {
       const { rows, monitors } = await (await findMembers(options)).ask();
       if (options.json)
@@ -28,13 +28,13 @@ export function registerStatus(program: Command): void {
           [
             formatStatus(rows),
             ...formatReasons('server', rows),
-            ...formatField(rows, 'refusal', 'takes no changes'),
+            ...formatField(rows, 'refusal', 'rejects writes'),
             ...releaseLine(rows),
-            // Under the engine primary-backup the monitors say what is waited for.
+            // Under the primary-backup engine, the monitors report what the cluster is waiting for.
             ...(monitors.length > 0
               ? []
               : [
-                  ...formatField(rows, 'waiting', 'waits'),
+                  ...formatField(rows, 'waiting', 'is waiting'),
                   ...formatLeaderless(rows),
                   ...unnamedVoters(rows),
                 ]),
@@ -48,13 +48,15 @@ export function registerStatus(program: Command): void {
     });
 }
 
-/** Servers that wait for something say so by themselves. */
+/** Reports a missing leader, unless every running server already reports what it is waiting for. */
 const formatLeaderless = (rows: readonly StatusRow[]): string[] =>
   leaderOf(rows) !== undefined ||
   unnamedLeader(rows) !== null ||
   !rows.some((row) => row.up && row.waiting === '')
     ? []
-    : ['no server leads: nothing is read or written until a majority of them runs and has elected one'];
+    : [
+        'no leader: reads and writes are unavailable until a majority of the servers is running and has elected one',
+      ];
 
 const listens = ({ listeners }: ServerStatus): string =>
   listeners.map(({ name, port }) => `${name}:${port}`).join(' ');
@@ -83,17 +85,17 @@ function formatStatus(rows: readonly StatusRow[]): string {
   return formatTable(table);
 }
 
-/** Why those do not answer that are there. */
+/** Returns a line for each unresponsive member whose reason is known. */
 const formatReasons = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
   rows.flatMap((row) =>
-    !row.up && row.reason !== undefined ? [`${what} ${row.id} does not answer: ${row.reason}`] : [],
+    !row.up && row.reason !== undefined ? [`${what} ${row.id} is not responding: ${row.reason}`] : [],
   );
 
 /** A line for each server whose field is not empty. */
 const formatField = (rows: readonly StatusRow[], field: 'refusal' | 'waiting', verb: string): string[] =>
   rows.flatMap((row) => (row.up && row[field] !== '' ? [`server ${row.id} ${verb}: ${row[field]}`] : []));
 
-/** A warning when the servers do not all belong together. */
+/** Returns a warning if the servers belong to different clusters. */
 function formatClusters(rows: readonly StatusRow[]): string[] {
   const clusters = new Map<string, number[]>();
   for (const row of rows) {
@@ -101,10 +103,10 @@ function formatClusters(rows: readonly StatusRow[]): string[] {
       clusters.set(row.clusterId, [...(clusters.get(row.clusterId) ?? []), row.id]);
   }
   const parts = [...clusters].map(([clusterId, ids]) => `cluster ${clusterId}: ${ids.join(', ')}`);
-  return parts.length > 1 ? [`these are servers of two clusters! ${parts.join('; ')}`] : [];
+  return parts.length > 1 ? [`warning: these servers belong to different clusters! ${parts.join('; ')}`] : [];
 }
 
-/** Servers that have read an old configuration. */
+/** Lists the servers that are running with an outdated configuration. */
 function formatDifferences(rows: readonly StatusRow[]): string[] {
   const told = new Map<string, number[]>();
   for (const row of rows)
@@ -115,7 +117,7 @@ function formatDifferences(rows: readonly StatusRow[]): string[] {
   );
 }
 
-/** The monitors, and what the leading one waits for; nothing where there are none. */
+/** Formats the monitor table and what the leading monitor is waiting for. Returns nothing if there are no monitors. */
 function formatMonitors(rows: readonly MonitorRow[]): string[] {
   if (rows.length === 0) return [];
   const table = [
@@ -131,7 +133,7 @@ function formatMonitors(rows: readonly MonitorRow[]): string[] {
     '',
     formatTable(table),
     ...formatReasons('monitor', rows),
-    ...waiting.map((reason) => `the view service waits: ${reason}`),
+    ...waiting.map((reason) => `the view service is waiting: ${reason}`),
   ];
 }
 
@@ -144,7 +146,7 @@ function formatTable(rows: readonly (readonly unknown[])[]): string {
   return [head, ...lines.map(withRole)].join('\n');
 }
 
-/** The colours of a line's role: one that leads, or that is down, is to be seen at a glance. */
+/** Colours the role in a table row, so that the leader and any server that is down stand out. */
 const withRole = (line: string): string =>
   line.replace(/ (?:(leader)|down)\b/, (role, leads) =>
     coloured(process.stdout, leads ? 'green' : 'red', role),

@@ -15,13 +15,18 @@ export const askMonitors = (monitors: Members['monitors'], keys: ClusterKeys): P
     monitors.map((monitor) => statusRow<MonitorStatus>(monitor.id, askAt(monitorAddress(monitor, keys)))),
   );
 
-/** Where the servers are, as the one knows that has committed the most; nothing where none says it. */
+/**
+ * Returns the member addresses reported by the server with the highest commit index, or none if no server reports them.
+ */
 export function placesOf(rows: readonly StatusRow[]): readonly KnownAddress[] {
   const told = rows.flatMap((row) => (row.up && row.places !== undefined ? [row] : []));
   return told.toSorted((a, b) => b.commitIndex - a.commitIndex)[0]?.places ?? [];
 }
 
-/** The same as commands need it; nothing while each server goes by its configuration: then that of the command holds, too. */
+/**
+ * Returns the replicated member addresses. Empty while the servers still use their configuration files, in
+ * which case the command's own configuration applies.
+ */
 export const replicatedServers = (rows: readonly StatusRow[]): Members['servers'] =>
   rows.some((row) => row.up && row.arePlacesReplicated === true)
     ? placesOf(rows).flatMap(({ id, at }) =>
@@ -29,6 +34,6 @@ export const replicatedServers = (rows: readonly StatusRow[]): Members['servers'
       )
     : [];
 
-/** The server that leads, as itself says: others may not have noticed its end yet. */
+/** Returns the server that reports itself as the leader. Followers may still name a leader that has failed. */
 export const leaderOf = (rows: readonly StatusRow[]): StatusRow | undefined =>
   rows.find((row) => row.up && row.leaderId === row.id);

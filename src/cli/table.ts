@@ -1,6 +1,6 @@
 import { coloured } from './colours.ts';
 
-/** Columns of text, the first row in bold. `isNumeric` selects the columns that are aligned to the right. */
+/** Formats a table with a bold header row. `isNumeric` selects the right-aligned columns. */
 export function tableOf(
   rows: readonly (readonly string[])[],
   isNumeric = (_column: number): boolean => false,

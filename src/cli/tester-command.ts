@@ -53,37 +53,54 @@ const SCALE_MAX = 1_000;
 export function registerTester(program: Command): void {
   program
     .command('tester')
-    .description('test servers that speak the text protocol, over TCP alone, whoever made them')
-    .option('-c, --config <file>', 'the servers: Id, Hostname and ClientPort of each', 'config.json')
+    .description('run black-box tests over TCP against any implementation of the text protocol')
+    .option('-c, --config <file>', 'file with the Id, Hostname and ClientPort of each server', 'config.json')
     .addOption(
-      new Option('--dialect <name>', 'the dialect that they speak')
+      new Option('--dialect <name>', 'protocol dialect of the servers')
         .choices(textDialectNames)
         .default('kvraft'),
     )
     .option(
       '--start <command>',
-      'start and kill the servers by this shell command, in which {id} is the Id of one; without it, they run',
+      'shell command that starts the server {id}; lets the tester start and kill servers',
     )
-    .option('--host <host>', 'where running servers are, with --ports', 'localhost')
-    .option('--ports <list>', 'the ports of running servers, by comma, with Ids from 0 on', parsePorts)
-    .option('--only <words>', 'only checks whose name contains one of these, by comma', parseWords)
-    .option('--skip <words>', 'no checks whose name contains one of these, by comma', parseWords)
-    .option('--seed <number>', 'where chance starts from; printed by every run', parseCount)
-    .option('--scale <factor>', 'how much of what is random or parallel is done', parseScale, 1)
-    .addOption(durationOption('--patience <duration>', 'how long to wait for what must happen', '20s'))
-    .addOption(durationOption('--silence <duration>', 'how long to see that something does not happen', '2s'))
-    .option('--list', 'print the checks, and run none')
-    .option('--json', 'print the results for programs')
+    .option('--host <host>', 'host of the running servers, for --ports', 'localhost')
+    .option('--ports <list>', 'comma-separated ports of running servers, whose IDs count from 0', parsePorts)
+    .option(
+      '--only <words>',
+      'run only checks whose name contains one of these comma-separated words',
+      parseWords,
+    )
+    .option(
+      '--skip <words>',
+      'skip checks whose name contains one of these comma-separated words',
+      parseWords,
+    )
+    .option('--seed <number>', 'random seed; every run prints its seed', parseCount)
+    .option('--scale <factor>', 'multiplier for the random and concurrent workloads', parseScale, 1)
+    .addOption(durationOption('--patience <duration>', 'how long to wait for an expected event', '20s'))
+    .addOption(
+      durationOption(
+        '--silence <duration>',
+        'how long to wait to confirm that an event does not occur',
+        '2s',
+      ),
+    )
+    .option('--list', 'list the checks without running them')
+    .option('--json', 'print the results as JSON')
     .option('--junit <file>', 'write the results as JUnit XML')
     .addHelpText(
       'after',
       `
-Exit codes: 0 all passed · 1 something failed · 2 wrong usage or configuration
+Without --start, the servers must already be running, and checks that kill
+servers are skipped.
 
-Without --start or --ports, the servers of the configuration are taken to run already: what needs killing is left out.
+Examples:
   kvraft tester --start 'kvraft server {id}'
-  kvraft tester --dialect raft-golang --config config.json --start './bin/kvstore {id}'
-  kvraft tester --dialect redirect --host localhost --ports 9000,9001,9002`,
+  kvraft tester --dialect raft-golang --start './bin/kvstore {id}'
+  kvraft tester --dialect redirect --host localhost --ports 9000,9001,9002
+
+Exit codes: 0 all passed · 1 a check failed · 2 invalid usage or configuration`,
     )
     .action(async (options: TesterOptions) => {
       if (options.list) {
@@ -97,10 +114,13 @@ Without --start or --ports, the servers of the configuration are taken to run al
 async function test(options: TesterOptions): Promise<number> {
   const checks = chooseChecks(options.only ?? [], options.skip);
   if (checks.length === 0) {
-    throw new KvraftError('INVALID_ARGUMENT', 'no check has such a name: --list prints them');
+    throw new KvraftError('INVALID_ARGUMENT', 'no check matches: use --list to see the names');
   }
   if (options.start !== undefined && !options.start.includes('{id}')) {
-    throw new KvraftError('INVALID_ARGUMENT', '--start has no {id}, so all servers would be the same');
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      '--start must contain {id}, which is replaced by the ID of each server',
+    );
   }
   const seed = options.seed ?? randomInt(SEEDS);
   const servers = await serversOf(options);
@@ -126,21 +146,21 @@ async function test(options: TesterOptions): Promise<number> {
   return summarize(results).failed === 0 ? exitCodes.done : exitCodes.failed;
 }
 
-/** Else other servers than those that are started would be tested. */
+/** Fails if a port is already in use, because the tester would then test a server that it did not start. */
 async function refuseRunning(system: System): Promise<void> {
   for (const server of system.servers) {
     if (!(await system.listens(server))) continue;
     const where = `${server.host}:${server.port}`;
-    const message = `at ${where} somebody listens already: stop server ${server.id}, or leave out --start`;
+    const message = `${where} is already in use: stop server ${server.id}, or omit --start`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
 }
 
-/** The servers that were started do not outlive the tester, however it ends. */
+/** Kills the started servers when the run finishes, fails or is interrupted. */
 async function withSignals<T>(control: ProcessControl | null, run: () => Promise<T>): Promise<T> {
   const stop = (): void => {
     console.error('kvraft: interrupted');
-    // The signals are sent when this returns: nothing is waited for, as nothing more is to be said.
+    // `killAll` sends the signals synchronously, so there is no need to await it before exiting.
     void control?.killAll();
     process.exit(exitCodes.failed);
   };
@@ -179,7 +199,9 @@ function report(
   }
 }
 
-/** Where the servers speak the dialect: a listener of its own if the configuration has one, else the ClientPort. */
+/**
+ * Returns each server's address for the dialect: a dedicated listener if one is configured, otherwise the ClientPort.
+ */
 async function serversOf({ config: file, dialect, host, ports }: TesterOptions): Promise<Server[]> {
   if (ports !== undefined) return ports.map((port, id) => ({ id, host, port }));
   const config = readConfig(file, { dialect });
@@ -194,11 +216,11 @@ function parsePorts(text: string): number[] {
   const ports = text.split(',').map((part) => {
     const port = Number(part);
     if (!/^\d{1,5}$/.test(part) || port < 1 || port > 65_535) {
-      throw new InvalidArgumentError('ports are numbers from 1 to 65535, by comma');
+      throw new InvalidArgumentError('must be comma-separated port numbers from 1 to 65535');
     }
     return port;
   });
-  if (new Set(ports).size < ports.length) throw new InvalidArgumentError('a port stands in it twice');
+  if (new Set(ports).size < ports.length) throw new InvalidArgumentError('a port is listed twice');
   return ports;
 }
 
@@ -207,12 +229,13 @@ function parseWords(text: string): string[] {
 }
 
 function parseCount(text: string): number {
-  if (!/^\d{1,10}$/.test(text)) throw new InvalidArgumentError('a whole number of at most 10 digits');
+  if (!/^\d{1,10}$/.test(text)) throw new InvalidArgumentError('must be a whole number of at most 10 digits');
   return Number(text);
 }
 
 function parseScale(text: string): number {
   const scale = parseCount(text);
-  if (scale < 1 || scale > SCALE_MAX) throw new InvalidArgumentError(`a whole number from 1 to ${SCALE_MAX}`);
+  if (scale < 1 || scale > SCALE_MAX)
+    throw new InvalidArgumentError(`must be a whole number from 1 to ${SCALE_MAX}`);
   return scale;
 }

@@ -8,25 +8,25 @@ const row = (
   { leaderId = 0, commitIndex = 9 }: { leaderId?: number | null; commitIndex?: number } = {},
 ) => ({ id, up: true, leaderId, commitIndex, voters }) as const;
 
-test('every server that votes is named', () => {
+test('there is no warning if every voter is in the configuration', () => {
   assert.deepEqual(unnamedVoters([row(0, [0, 1]), { id: 1, up: false }]), []);
   assert.deepEqual(unnamedVoters([{ id: 0, up: false }]), []);
 });
 
-test('a voter that the configuration does not name is told, with what to do', () => {
+test('a voter that is missing from the configuration is reported with a remedy', () => {
   const lines = unnamedVoters([row(0, [0, 1, 3]), row(1, [0, 1, 3])]);
   assert.equal(lines.length, 1);
-  assert.match(lines[0] ?? '', /^server 3 votes, .*"kvraft remove 3"/);
+  assert.match(lines[0] ?? '', /^server 3 is a voter .*"kvraft remove 3"/);
 });
 
-test('the leader knows best, without one whoever has committed the most', () => {
+test('the voter list comes from the leader, or else from the server with the highest commit index', () => {
   const removed = row(0, [0, 1, 2, 3], { leaderId: null, commitIndex: 20 });
   assert.deepEqual(unnamedVoters([removed, row(1, [1, 2], { leaderId: 1 }), { id: 2, up: false }]), []);
   const behind = row(0, [0, 1], { leaderId: null, commitIndex: 5 });
   assert.equal(unnamedVoters([behind, row(1, [0, 1, 3], { leaderId: null })]).length, 1);
 });
 
-test('nobody is told to remove the server that leads', () => {
+test('the warning never suggests removing the leader', () => {
   const lines = unnamedVoters([row(1, [0, 1, 2]), row(2, [0, 1, 2])]);
-  assert.deepEqual(lines, ['server 0 leads, but the configuration does not name it: name it there again']);
+  assert.deepEqual(lines, ['server 0 is the leader but is missing from the configuration: add it back']);
 });

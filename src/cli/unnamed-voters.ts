@@ -1,17 +1,18 @@
 import type { ServerStatus } from '../server/status.ts';
 
-/** What is asked of a server that answers; of one that does not, only its id is known. */
+/** The status fields that are needed here. For a server that is down, only the ID is known. */
 type Row =
   | { readonly id: number; readonly up: false }
   | ({ readonly up: true } & Pick<ServerStatus, 'id' | 'leaderId' | 'commitIndex' | 'voters'>);
 
 /**
- * A line for each server that votes though the configuration, which names those of the rows, does not know it. It is
- * not started any more, yet a majority counts with it: the cluster bears the loss of fewer servers than it seems.
+ * Returns a warning for each voter that is missing from the configuration, whose servers are `rows`. Such a
+ * voter is no longer started but still counts towards the quorum, so the cluster tolerates fewer failures
+ * than it appears to.
  */
 export function unnamedVoters(rows: readonly Row[]): string[] {
   const up = rows.filter((row) => row.up);
-  // Without a leader nobody knows for sure; who has committed the most knows best.
+  // Prefer the leader's voter list. Without a leader, the server with the highest commit index has the most recent one.
   up.sort(
     (a, b) => Number(b.leaderId === b.id) - Number(a.leaderId === a.id) || b.commitIndex - a.commitIndex,
   );
@@ -19,13 +20,13 @@ export function unnamedVoters(rows: readonly Row[]): string[] {
   const leader = unnamedLeader(rows);
   return [...unnamed].map((id) =>
     id === leader
-      ? `server ${id} leads, but the configuration does not name it: name it there again`
-      : `server ${id} votes, but the configuration does not name it: ` +
-        `take its vote with "kvraft remove ${id}", or name and start it again`,
+      ? `server ${id} is the leader but is missing from the configuration: add it back`
+      : `server ${id} is a voter but is missing from the configuration: ` +
+        `remove it with "kvraft remove ${id}", or add it back and start it`,
   );
 }
 
-/** The leader of the cluster, as those that answer know it, where the configuration has no such server; null: it has, or none leads. */
+/** Returns the leader that the servers report if it is missing from the configuration, and null otherwise. */
 export function unnamedLeader(rows: readonly Row[]): number | null {
   const leaders = rows.flatMap((row) =>
     row.up && row.leaderId !== null && row.leaderId >= 0 ? [row.leaderId] : [],

@@ -3,29 +3,29 @@ import { programVersion } from '../server/program-version.ts';
 import { unnamedLeader } from './unnamed-voters.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 
-/** Entries that a server may be behind the leader while it serves. */
+/** The maximum number of entries by which a server may lag behind the leader before an upgrade. */
 const LAG_MAX = 10_000;
 
 /**
- * What is in the way of an upgrade to this program, server by server: a line each, for people. While one is replaced, the
- * others must have a majority and all of the data.
+ * Returns one message for each problem that blocks a rolling upgrade to this version. While one server is
+ * being replaced, the others must form a quorum and have all the data.
  */
 export function upgradeFaults(servers: readonly StatusRow[], monitors: readonly MonitorRow[]): string[] {
   const leader = leaderOf(servers);
   const faults = [...downFaults('server', servers), ...downFaults('monitor', monitors)];
   const unnamed = unnamedLeader(servers);
-  if (unnamed !== null) faults.push(`server ${unnamed} leads, but the configuration does not name it`);
-  else if (leader === undefined) faults.push('no server leads');
+  if (unnamed !== null) faults.push(`server ${unnamed} is the leader but is missing from the configuration`);
+  else if (leader === undefined) faults.push('there is no leader');
   for (const row of servers) {
     if (!row.up) continue;
     const name = `server ${row.id}`;
     if ((row.release ?? 1) > RELEASE) {
       faults.push(
-        `${name} stands at release ${row.release}, and this kvraft knows release ${RELEASE}: take a newer one`,
+        `${name} is at cluster version ${row.release}, but this kvraft supports only up to ${RELEASE}: use a newer kvraft`,
       );
     }
-    if (row.waiting !== '') faults.push(`${name} waits: ${row.waiting}`);
-    if (row.refusal !== '') faults.push(`${name} takes no changes: ${row.refusal}`);
+    if (row.waiting !== '') faults.push(`${name} is waiting: ${row.waiting}`);
+    if (row.refusal !== '') faults.push(`${name} rejects writes: ${row.refusal}`);
     const lag = leader?.up === true ? leader.commitIndex - row.lastApplied : 0;
     if (lag > LAG_MAX) faults.push(`${name} is ${lag} entries behind: wait until it has caught up`);
   }
@@ -34,10 +34,10 @@ export function upgradeFaults(servers: readonly StatusRow[], monitors: readonly 
 
 const downFaults = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
   rows.flatMap((row) =>
-    row.up ? [] : [`${what} ${row.id} does not answer${row.reason === undefined ? '' : `: ${row.reason}`}`],
+    row.up ? [] : [`${what} ${row.id} is not responding${row.reason === undefined ? '' : `: ${row.reason}`}`],
   );
 
-/** The version that a server runs: those of release 1 do not say it. */
+/** Returns the kvraft version that a server runs. Servers of release 1 do not report it. */
 export const programOf = ({ program }: { readonly program?: string }): string => program ?? versionFor(1);
 
 /**
@@ -49,12 +49,12 @@ export function outdatedLeader(release: number, rows: readonly (StatusRow | Moni
   return isUnfinished ? `its leader to run kvraft ${versionFor(RELEASE)} or newer` : '';
 }
 
-/** One line on where the cluster stands, as its leader has it; nothing where none leads. */
+/** Returns a line with the cluster version that the leader reports, or no line if there is no leader. */
 export function releaseLine(servers: readonly StatusRow[]): string[] {
   const leader = leaderOf(servers);
   if (leader?.up !== true) return [];
   const { release = 1, upgrade = '', migrating = false } = leader;
-  const waits = upgrade === '' ? '' : `; to rise to the next it waits for ${upgrade}`;
-  const rest = migrating ? ', and still rewrites its records in the form of that' : waits;
-  return [`the cluster stands at release ${release}${rest}`];
+  const waits = upgrade === '' ? '' : `; the next upgrade is waiting for ${upgrade}`;
+  const rest = migrating ? '; records are still being migrated to its format' : waits;
+  return [`the cluster version is ${release}${rest}`];
 }

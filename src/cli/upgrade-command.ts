@@ -22,24 +22,21 @@ const FINISH_MS_MAX = 15_000;
 export function registerUpgrade(program: Command): void {
   addClusterOptions(program.command('upgrade'))
     .description(
-      'say whether the servers can be replaced by this version one by one; with --finish, complete an upgrade',
+      'check whether the cluster is ready for a rolling upgrade to this version, or complete an upgrade with --finish',
     )
-    .option(
-      '--check',
-      'only look, which is also what happens without an option; exit code 1 when something is in the way',
-    )
-    .option('--finish', 'use what is new from now on: no server can go back to an older version then')
+    .option('--check', 'only check (the default); exit code 1 if the upgrade is blocked')
+    .option('--finish', 'enable the new features; afterwards, servers cannot be downgraded')
     .action(async (options: UpgradeOptions) => {
       if (options.check && options.finish)
-        throw new KvraftError('INVALID_ARGUMENT', '--check only looks, and --finish acts: take one of them');
+        throw new KvraftError('INVALID_ARGUMENT', '--check and --finish cannot be used together');
       const members = await findMembers(options);
       if (options.finish) {
         const { monitors } = members;
         const status = await members.ask();
-        // The monitors of the engine primary-backup are a cluster of their own.
+        // The monitors of the primary-backup engine form a separate cluster.
         if (monitors.length > 0)
           await finish(
-            'the monitors',
+            'the monitor cluster',
             monitors.map((monitor) => monitorAddress(monitor, members)),
             status.monitors,
           );
@@ -52,10 +49,10 @@ export function registerUpgrade(program: Command): void {
       if (faults.length === 0) {
         const next = rows.every((row) => row.up && row.program === programVersion)
           ? `all servers run kvraft ${programVersion}`
-          : `ready: replace kvraft by ${programVersion} on one server after the other`;
+          : `ready: upgrade the servers to kvraft ${programVersion} one at a time`;
         return console.log(next);
       }
-      for (const fault of faults) console.log(`in the way: ${fault}`);
+      for (const fault of faults) console.log(`blocked: ${fault}`);
       process.exitCode = rows.some(({ up }) => up) ? exitCodes.failed : exitCodes.unreachable;
     });
 }
@@ -67,13 +64,13 @@ async function finish(
 ): Promise<void> {
   const response = await askToFinish(members, FINISH_MS_MAX);
   if (response === null) {
-    const message = `no leader of ${what} answers that can do it: all servers must run, with kvraft ${versionFor(RELEASE)} or newer`;
+    const message = `no leader of ${what} can finish the upgrade: all servers must be running kvraft ${versionFor(RELEASE)} or newer`;
     throw new KvraftError('UNREACHABLE', message, { retryable: true });
   }
   const waiting = response.waiting || outdatedLeader(response.release, rows);
   if (waiting !== '') {
-    const message = `${what} still stands at release ${response.release}: it waits for ${waiting}`;
+    const message = `${what} version is still ${response.release}: waiting for ${waiting}`;
     throw new KvraftError('TIMEOUT', message, { retryable: true });
   }
-  console.log(`${what} stands at release ${response.release}: the upgrade is finished`);
+  console.log(`${what} version is ${response.release}: the upgrade is finished`);
 }

@@ -9,17 +9,17 @@ import { exitCodes } from './exit-codes.ts';
 export function registerWal(program: Command): void {
   program
     .command('wal')
-    .description('look into a write-ahead log')
+    .description('inspect a write-ahead log')
     .command('dump')
-    .description('print a log for people; reads only, so a running server does not mind')
-    .argument('<folder>', "a server's data folder, or the log folder in it")
+    .description('print a log in readable form; read-only, so it is safe while the server is running')
+    .argument('<folder>', "a server's data directory, or the log directory in it")
     .action((folder: string) => {
       const inner = `${folder}/log`;
       const path = nodeVfs.exists(inner) ? inner : folder;
-      if (!nodeVfs.exists(path)) throw new KvraftError('INVALID_ARGUMENT', `${folder}: no such folder`);
+      if (!nodeVfs.exists(path)) throw new KvraftError('INVALID_ARGUMENT', `${folder}: no such directory`);
       const names = nodeVfs.list(path);
       if (!names.some((name) => name === SLOTS_FILE || sequenceOf(name) !== null)) {
-        throw new KvraftError('INVALID_ARGUMENT', `${folder} holds no log`);
+        throw new KvraftError('INVALID_ARGUMENT', `${folder} contains no log`);
       }
       for (const line of dumpWal(nodeVfs, path)) {
         console.log(line);

@@ -12,13 +12,13 @@ const titles: Readonly<Record<Exclude<StepName, 'log' | 'send' | 'sync' | 'answe
   reply: 'reply',
 };
 
-/** One line of the waterfall: what a server did is one, with its disk as `#` and the network as `-`. */
+/** One line of the waterfall chart. Each server's steps share a line, with `#` for the disk and `-` for the network. */
 interface Line {
   readonly title: string;
   readonly steps: readonly Step[];
 }
 
-/** The steps of a request as lines of text, each under its time. */
+/** Renders the steps of a request as a text chart with a horizontal time axis. */
 export function waterfall({ steps, totalMs }: Pick<SlowRequest, 'steps' | 'totalMs'>): string[] {
   const lines = linesOf(steps);
   const width = Math.max(...lines.map(({ title }) => title.length));
@@ -49,7 +49,7 @@ function barOf(steps: readonly Step[], totalMs: number): string {
   const cells = Array.from({ length: WIDTH }, () => ' ');
   for (const { name, fromMs, toMs } of steps) {
     const from = Math.min(columnOf(fromMs), WIDTH - 1);
-    // However short it was, it is seen.
+    // Draw at least one cell, so that even the shortest step is visible.
     cells.fill(
       name === 'send' || name === 'answer' ? '-' : '#',
       from,
@@ -61,8 +61,8 @@ function barOf(steps: readonly Step[], totalMs: number): string {
 
 function timeOf(steps: readonly Step[]): string {
   const last = steps.at(-1);
-  if (last?.toMs == null) return 'no answer yet';
+  if (last?.toMs == null) return 'no response yet';
   const text = durationText(last.toMs - (steps[0]?.fromMs ?? 0));
   const disk = steps.length > 1 ? steps.find(({ name }) => name === 'sync') : undefined;
-  return disk?.toMs == null ? text : `${text}, its disk ${durationText(disk.toMs - disk.fromMs)}`;
+  return disk?.toMs == null ? text : `${text} (disk ${durationText(disk.toMs - disk.fromMs)})`;
 }

@@ -59,7 +59,7 @@ async function withoutSecret(cluster: ProcessCluster): Promise<number[]> {
   const env = { KVRAFT_CLUSTER_SECRET: OLD, KVRAFT_CLUSTER_SECRET_REQUIRED: 'true' };
   const { stdout } = await kvraftIn({ env }, 'status', '--config', cluster.configFile);
   const lines = stdout.matchAll(
-    /^server (\d) does not answer: .* does not have the required cluster secret/gm,
+    /^server (\d) is not responding: .* does not have the required cluster secret/gm,
   );
   return [...lines].map(([, id]) => Number(id));
 }
@@ -101,7 +101,7 @@ async function roll(t: TestContext, builds: readonly string[]): Promise<void> {
   }
   const stranger = await kvraft('status', '--config', cluster.configFile);
   assert.equal(stranger.code, 4);
-  assert.match(stranger.stdout, /server 0 does not answer: .* the cluster secret is required/);
+  assert.match(stranger.stdout, /server 0 is not responding: .* the cluster secret is required/);
 
   // It is changed without a restart: all get to know the new one, and then forget the old one.
   for (const id of cluster.ids) write(id, OLD, NEW);

@@ -101,7 +101,7 @@ test('an embedded server has clients show certificates, and says to others what 
   const configFile = join(folder, 'plain.json');
   writeFileSync(configFile, JSON.stringify({ servers: config.servers }));
   const status = await kvraft('status', '--config', configFile);
-  assert.match(status.stdout, /server 0 does not answer: .* only one end uses TLS/);
+  assert.match(status.stdout, /server 0 is not responding: .* only one end uses TLS/);
   const plain = connect({ servers, connectTimeout: 1_000 });
   await assert.rejects(plain, { code: 'UNREACHABLE', message: /a client needs the option tls/ });
 });

@@ -79,7 +79,7 @@ test('users are made, asked for their names and kept apart by commands', async (
   await refused(asBob, 'user remove ada', /may not manage users/);
   const { stdout, stderr } = await run(asBob, 'range --keys-only');
   assert.deepEqual(stdout, 'app/1\nconfig/1\n');
-  assert.match(stderr, /there may be more keys/);
+  assert.match(stderr, /the result may be incomplete/);
   assert.equal((await run(asAda, 'user may bob write app/2')).code, 0);
   assert.equal((await run(asAda, 'user may bob write config/2')).code, 1);
   assert.doesNotMatch(await done(asBob, 'user list'), /ada/);
@@ -95,7 +95,8 @@ test('users are made, asked for their names and kept apart by commands', async (
   const file = join(folder, '.kvraft_credentials');
   writeFileSync(file, `# who I am\n${placesOf(cluster)[0]} ada ${ada.password}\n`, { mode: 0o644 });
   chmodSync(file, 0o644);
-  if (process.platform !== 'win32') await refused({}, 'get app/1', /can be read by others: chmod 600/);
+  if (process.platform !== 'win32')
+    await refused({}, 'get app/1', /is accessible to other users: run chmod 600/);
   chmodSync(file, 0o600);
   assert.equal(await done({}, 'get app/1'), 'x');
 
@@ -240,7 +241,7 @@ test('who may read nothing is told so at once, by a watch as by a backup', async
     const { code, stderr } = await kvraftIn({ env }, ...words);
     assert.equal(code, 2, stderr);
     assert.match(stderr, /user "bob" may not/);
-    assert.doesNotMatch(stderr, /begins anew/);
+    assert.doesNotMatch(stderr, /starting over/);
   }
 });
 

@@ -27,25 +27,25 @@ function flipByte(file: string, offset: number): void {
   closeSync(descriptor);
 }
 
-/** Without the blocks that hold nothing but zeroes: most of a log is blank. */
+/** Makes a sparse copy, because most of a log is zeros. */
 function copyFolder(from: string, to: string): void {
   execFileSync('cp', ['-a', '--sparse=always', from, to]);
 }
 
-/** Of one line, without a stack. */
+/** Asserts that the command failed with this exit code and message, and without a stack trace. */
 function assertRefused(result: CommandResult, code: number, message: RegExp): void {
   assert.equal(result.code, code, result.stderr);
   assert.match(result.stderr, message);
   assert.doesNotMatch(result.stderr, /\n +at /, 'no stack trace');
 }
 
-describe('a data folder that was tampered with', () => {
+describe('a damaged data directory', () => {
   let cluster: ProcessCluster;
   let folder: string;
   let sound: string;
   let keys = 0;
 
-  /** A server that was stopped well, whose log was cut and whose state is on disk. */
+  /** Prepares a cleanly stopped server with a compacted log and its state on disk. */
   before(async () => {
     cluster = await ProcessCluster.create(1, { logBytesMax: MIB });
     cluster.startAll();
@@ -60,7 +60,7 @@ describe('a data folder that was tampered with', () => {
     folder = join(cluster.folder, 'data', 'server-0');
     sound = join(cluster.folder, 'sound');
     for (const name of readdirSync(folder)) if (name.startsWith('lock.')) rmSync(join(folder, name));
-    // The segment that waits to be used is made anew where it is missing: not worth copying it every time.
+    // The server recreates a missing spare segment, so remove it to save copying it for every test.
     rmSync(join(folder, 'log', segments().at(-1) ?? ''));
     copyFolder(folder, sound);
   });
@@ -70,7 +70,7 @@ describe('a data folder that was tampered with', () => {
     rmSync(folder, { recursive: true });
     copyFolder(sound, folder);
   };
-  /** Of the log, the oldest first. */
+  /** Lists the log segments, oldest first. */
   const segments = (): string[] =>
     readdirSync(join(folder, 'log'))
       .filter((name) => name.endsWith('.wal'))
@@ -82,7 +82,7 @@ describe('a data folder that was tampered with', () => {
     return join(folder, 'state', state, name);
   };
 
-  test('says whose it is when it is another server’s', async () => {
+  test('is rejected if it belongs to another server, which the error names', async () => {
     restore();
     const file = join(folder, 'identity.json');
     const identity = JSON.parse(readFileSync(file, 'utf8')) as object;
@@ -90,7 +90,7 @@ describe('a data folder that was tampered with', () => {
     assertRefused(await startServer(), 2, /is the data folder of server 7, not of server 0/);
   });
 
-  test('is refused with a damaged or missing identity', async () => {
+  test('is rejected if its identity file is corrupt or missing', async () => {
     for (const text of ['', 'null', '{"format": 1}', '{"format": 2}', 'garbage']) {
       restore();
       writeFileSync(join(folder, 'identity.json'), text);
@@ -100,10 +100,10 @@ describe('a data folder that was tampered with', () => {
     assertRefused(await startServer(), 3, /identity\.json is missing/);
   });
 
-  test('is refused with a damaged log, naming file and offset', async () => {
+  test('is rejected if its log is corrupt, with the file and offset', async () => {
     restore();
     const segment = join(folder, 'log', segments()[0] ?? '');
-    assert.equal((await kvraft('wal', 'dump', folder)).code, 0, 'sound before');
+    assert.equal((await kvraft('wal', 'dump', folder)).code, 0, 'the log is initially valid');
     flipByte(segment, 100_000);
     assertRefused(await startServer(), 3, new RegExp(`${segment}, byte \\d+: .*durable`));
     const dump = await kvraft('wal', 'dump', folder);
@@ -111,7 +111,7 @@ describe('a data folder that was tampered with', () => {
     assert.match(dump.stdout, /not usable: .*byte \d+/);
   });
 
-  test('is refused without its log, or a part of it', async () => {
+  test('is rejected if all or part of its log is missing', async () => {
     restore();
     const parts = ['', 'hard-state', segments()[0] ?? ''];
     for (const part of parts) {
@@ -125,7 +125,7 @@ describe('a data folder that was tampered with', () => {
     assertRefused(await startServer(), 3, /log is gone/);
   });
 
-  test('is refused without its state once the log was cut', async () => {
+  test('is rejected if its state is missing and the log has been compacted', async () => {
     restore();
     rmSync(join(folder, 'state'), { recursive: true });
     assertRefused(await startServer(), 3, /state stands at index 0, the log begins at \d+/);
@@ -137,7 +137,7 @@ describe('a data folder that was tampered with', () => {
     assertRefused(await startServer(), 3, /data\.mdb.* is missing/);
   });
 
-  test('is refused with a damaged head of the state’s file', async () => {
+  test('is rejected if the header of the state file is corrupt', async () => {
     for (const offset of [24, 4096 + 24]) {
       restore();
       flipByte(inState('data.mdb'), offset);
@@ -146,7 +146,7 @@ describe('a data folder that was tampered with', () => {
     }
   });
 
-  test('is refused with a damaged history, which check-store finds, too', async () => {
+  test('is rejected by the server and by check-store if its history is corrupt', async () => {
     restore();
     const [name = ''] = readdirSync(inState('files')).sort();
     flipByte(inState(`files/${name}`), 100);
@@ -155,14 +155,14 @@ describe('a data folder that was tampered with', () => {
     assertRefused(await kvraft('check-store', folder), 3, damage);
   });
 
-  test('shows damage in its state to check-store, and a sound one as sound', async () => {
+  test('fails check-store if its state is corrupt, and passes if it is intact', async () => {
     restore();
     const result = await kvraft('check-store', '--json', folder);
     assert.equal(result.code, 0, result.stderr);
     const check = JSON.parse(result.stdout) as Record<string, unknown>;
     assert.equal(check['keyCount'], keys);
     assert.equal(check['stateHash'], check['savedStateHash']);
-    // Every page, so that the values are hit, whichever pages they lie on.
+    // Corrupt every page, so that the values are hit wherever they are stored.
     const file = inState('data.mdb');
     const { length } = readFileSync(file);
     for (let offset = 8192 + 2048; offset < length; offset += 4096) flipByte(file, offset);
@@ -171,7 +171,7 @@ describe('a data folder that was tampered with', () => {
     assert.match(damaged.stderr, /damaged/);
   });
 
-  test('starts when it was restored', async () => {
+  test('works again once it is restored, and is locked while the server runs', async () => {
     restore();
     cluster.start(0);
     await cluster.leader();
@@ -181,11 +181,11 @@ describe('a data folder that was tampered with', () => {
     assertRefused(second, 1, /server-0 is in use by process \d+; stop it first/);
     assert.equal((await kvraft('wal', 'dump', folder)).code, 0);
     await cluster.kill('SIGKILL', 0);
-    assert.equal((await kvraft('check-store', folder)).code, 0, 'after a crash as well');
+    assert.equal((await kvraft('check-store', folder)).code, 0, 'check-store also passes after a crash');
   });
 });
 
-test('a state that was deleted is made again from a log that was never cut', async () => {
+test('a deleted state is rebuilt from a log that was never compacted', async () => {
   await using cluster = await ProcessCluster.create(1);
   cluster.startAll();
   await cluster.leader();
@@ -202,7 +202,7 @@ test('a state that was deleted is made again from a log that was never cut', asy
   assert.equal(status.stateHash, stateHash);
 });
 
-test('a server that comes back with an emptied folder is turned away, does not vote, and the others go on', async () => {
+test('a server that restarts with an empty data directory is rejected and does not vote', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   const leader = await cluster.leader();
@@ -215,24 +215,24 @@ test('a server that comes back with an emptied folder is turned away, does not v
   cluster.logs.delete(empty);
   cluster.logs.delete(leader);
   cluster.start(empty);
-  await until('the others say that they turned it away', async () =>
+  await until('the leader logs the rejection', async () =>
     cluster.logs
       .get(leader)
       ?.includes(`server ${empty} comes with a data folder that is not the one its cluster knows`),
   );
-  await until('it is told why', async () =>
+  await until('the rejected server logs the reason', async () =>
     /the peer rejected this server: .*give it back its old data folder, or rebuild it/.test(
       cluster.logs.get(empty) ?? '',
     ),
   );
   assert.match(await client.set('k', 'while it is away'), /^OK/);
-  // With the other follower gone nobody is left whose vote or acknowledgement would make a majority.
+  // With the other follower down, there is no quorum unless the rejected server counts.
   await cluster.kill('SIGKILL', other);
   let answered = false;
   const pending = client.set('k', 'with its vote').finally(() => {
     answered = true;
   });
-  await until('the leader has noticed', async () => (await cluster.status(leader))?.role !== 'leader');
+  await until('the leader has stepped down', async () => (await cluster.status(leader))?.role !== 'leader');
   assert.equal((await cluster.status(empty))?.leaderId, null);
   assert.equal((await cluster.status(empty))?.keys, 0);
   assert.equal(answered, false);

@@ -9,7 +9,7 @@ import { kvraft, type CommandResult } from '../support/command.ts';
 import { isAlive, ProcessCluster, until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
 
-/** A command that cannot do what it is told says so in one line, without a stack. */
+/** Asserts that the command failed with a one-line message and no stack trace. */
 function assertRefused(result: CommandResult, code: number, message: RegExp): void {
   assert.equal(result.code, code, result.stderr);
   assert.match(result.stderr, message);
@@ -17,7 +17,7 @@ function assertRefused(result: CommandResult, code: number, message: RegExp): vo
   assert.equal(result.stderr.trim().split('\n').length, 1, `one line: ${result.stderr}`);
 }
 
-test('every command has its help', async () => {
+test('commands print their usage with --help', async () => {
   const commands = [[], ['server'], ['cluster'], ['status'], ['wal'], ['wal', 'dump'], ['check-store']];
   const results = await Promise.all(commands.map((command) => kvraft(...command, '--help')));
   for (const [at, { code, stdout, stderr }] of results.entries()) {
@@ -28,7 +28,7 @@ test('every command has its help', async () => {
   assert.match(results[0]?.stdout ?? '', /Exit codes: 0 done .* 4 nobody answers/);
 });
 
-test('the help has what is used every day first, and what proves the store last', async () => {
+test('the help lists everyday commands first and verification tools last', async () => {
   const { stdout } = await kvraft('--help');
   const places = [
     ...[
@@ -52,7 +52,7 @@ test('the help has what is used every day first, and what proves the store last'
   assert.doesNotMatch(stdout, /^Commands:/m, 'each has its place');
 });
 
-test('the executable runs itself as the cluster runs its servers', () => {
+test('the executable uses the same Node.js flags and allocator settings as kvraft cluster', () => {
   const executable = join(root, 'bin', 'kvraft.js');
   const line = readFileSync(executable, 'utf8').split('\n')[1] ?? '';
   assert.ok(line.includes(`node ${NODE_FLAGS.join(' ')} "$0"`), line);
@@ -62,7 +62,7 @@ test('the executable runs itself as the cluster runs its servers', () => {
   assert.equal(stderr, '');
 });
 
-test('wrong usage ends with exit code 2', async () => {
+test('invalid usage exits with code 2', async () => {
   const wrong = [
     [],
     ['frobnicate'],
@@ -83,7 +83,7 @@ test('wrong usage ends with exit code 2', async () => {
   }
 });
 
-describe('a configuration that cannot be used', () => {
+describe('an unusable configuration', () => {
   let folder: string;
   before(() => {
     folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
@@ -96,7 +96,7 @@ describe('a configuration that cannot be used', () => {
     return path;
   };
 
-  test('is refused by every command that reads one, with place and fault in one line', async () => {
+  test('is rejected by every command with the location and the problem in one line', async () => {
     const server = '{"Id": 0, "ClientPort": 8000, "LogPort": 9000}';
     const cases: [string, RegExp][] = [
       ['{"servers": [}', /line 1, column 14: not JSON/],
@@ -115,7 +115,7 @@ describe('a configuration that cannot be used', () => {
     await Promise.all(runs);
   });
 
-  test('is missing', async () => {
+  test('is reported if the file is missing', async () => {
     const path = join(folder, 'none.json');
     assertRefused(
       await kvraft('status', '--config', path),
@@ -124,12 +124,12 @@ describe('a configuration that cannot be used', () => {
     );
   });
 
-  test('knows no such server', async () => {
+  test('is reported if it lacks the requested server', async () => {
     const path = file('two.json', '{"servers": [{"Id": 3, "ClientPort": 8000, "LogPort": 9000}]}');
     assertRefused(await kvraft('server', '1', '--config', path), 2, /has no server 1, only 3/);
   });
 
-  test('names a data folder that cannot be made', async () => {
+  test('is reported if its data directory cannot be created', async () => {
     const path = file(
       'path.json',
       '{"path": "file", "servers": [{"Id": 3, "Hostname": "localhost", "ClientPort": 8000, "LogPort": 9000}]}',
@@ -139,7 +139,7 @@ describe('a configuration that cannot be used', () => {
   });
 });
 
-test('status tells of every server, and of one that is down no more than that', async () => {
+test('status reports every server, and only the ID of a server that is down', async () => {
   await using cluster = await ProcessCluster.create(3);
   const nobody = await kvraft('status', '--json', '--config', cluster.configFile);
   assert.equal(nobody.code, 4);
@@ -165,13 +165,13 @@ test('status tells of every server, and of one that is down no more than that', 
   assert.match(table.stdout, /\n +1 +down\n/);
 
   await cluster.kill('SIGKILL', leader);
-  await until('it says that no server leads', async () => {
+  await until('status reports that there is no leader', async () => {
     const left = await kvraft('status', '--config', cluster.configFile);
-    return left.code === 1 && /^no server leads: /m.test(left.stdout);
+    return left.code === 1 && /^no leader: /m.test(left.stdout);
   });
 });
 
-test('what clients saw in a simulated world can be checked by itself', async () => {
+test('kvraft check accepts the client histories of a simulation', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-histories-'));
   try {
     const { code, stderr } = await kvraft('sim', '--seed', '6', '--history', folder);

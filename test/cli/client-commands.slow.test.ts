@@ -14,7 +14,7 @@ import { root } from '../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 
-describe('the commands of a client', () => {
+describe('client commands', () => {
   let cluster: ProcessCluster;
   let folder: string;
   let servers: string[];
@@ -34,7 +34,7 @@ describe('the commands of a client', () => {
   const run = (command: string, ...args: string[]): Promise<CommandResult> =>
     kvraft(command, ...servers, ...args);
 
-  /** Runs a command with something on its standard input; its output as bytes. */
+  /** Runs a command with the given standard input and returns its output as bytes. */
   async function pipe(input: string | Buffer, ...args: string[]): Promise<{ code: number; stdout: Buffer }> {
     const child = spawn(process.execPath, [KVRAFT, ...args, ...servers], { stdio: ['pipe', 'pipe', 'pipe'] });
     const chunks: Buffer[] = [];
@@ -45,7 +45,7 @@ describe('the commands of a client', () => {
     return { code, stdout: Buffer.concat(chunks) };
   }
 
-  test('bytes of every kind go in and come out as they are', async () => {
+  test('binary values round-trip unchanged', async () => {
     const bytes = Buffer.from(Array.from({ length: 256 * 40 }, (_, i) => i % 256));
     assert.equal((await pipe(bytes, 'put', 'bytes', '-')).code, 0);
     assert.deepEqual((await pipe('', 'get', 'bytes')).stdout, bytes);
@@ -56,11 +56,11 @@ describe('the commands of a client', () => {
   });
 
   test(
-    'what standard output does not take whole is no success',
+    'a failed or short write to standard output fails the command',
     { skip: !existsSync('/dev/full') },
     async () => {
       assert.equal((await pipe('x'.repeat(10_000), 'put', 'long', '-')).code, 0);
-      // A disk without room, and one with room for a part, as under a limit on the length of files.
+      // Simulate a full disk, and a nearly full one by limiting the file size.
       for (const script of ['exec "$@" > /dev/full', 'ulimit -f 1; exec "$@" > "$0"']) {
         const command = [process.execPath, KVRAFT, 'get', 'long', ...servers];
         const { status, stderr } = spawnSync('sh', ['-c', script, join(folder, 'long'), ...command], {
@@ -72,7 +72,7 @@ describe('the commands of a client', () => {
     },
   );
 
-  test('a command whose output nobody reads on ends without a word, and without success', async () => {
+  test('a command whose output pipe is closed exits silently with code 1', async () => {
     using watch = new Command('watch', ...servers, '--from-version', '1');
     watch.process.stdout?.destroy();
     await run('put', 'unread', 'value');
@@ -80,15 +80,15 @@ describe('the commands of a client', () => {
     assert.deepEqual({ code, stderr }, { code: 1, stderr: '' });
   });
 
-  test('a chain of put-hash tells the value before each, and the hash of all', async () => {
+  test('put-hash prints the previous value, which is the hash of all earlier calls', async () => {
     assert.equal((await run('put-hash', 'chain', 'a')).stdout, '');
-    // FNV-1a of "a", as others compute it, too.
+    // The standard FNV-1a hash of "a".
     assert.equal((await run('put-hash', 'chain', 'b')).stdout, String(0xe40c292c));
     const { stdout } = await run('put-hash', 'chain', 'c', '--json');
     assert.match(stdout, /^\{"previous":"\d+","version":\d+\}\n$/);
   });
 
-  test('counters, touches and getsets print what scripts go on with', async () => {
+  test('incr, touch and getset print machine-readable results', async () => {
     const outputs: [args: string[], output: RegExp][] = [
       [['incr', 'count'], /^1\n$/],
       [['increment', 'count', '5', '--ttl', '1h'], /^6\n$/],
@@ -108,8 +108,8 @@ describe('the commands of a client', () => {
     }
     const refused: [args: string[], code: number, message: RegExp][] = [
       [['incr', 'count'], 1, /"count" holds no whole number/],
-      [['incr', 'count', 'much'], 2, /a counter changes by a whole number/],
-      [['touch', 'none', '1h'], 1, /there is no key "none"/],
+      [['incr', 'count', 'much'], 2, /the increment must be a whole number/],
+      [['touch', 'none', '1h'], 1, /key "none" not found/],
       [['touch', 'count', 'soon'], 2, /a duration is a number/],
       [['touch', 'count'], 2, /missing required argument 'ttl'/],
     ];
@@ -120,14 +120,14 @@ describe('the commands of a client', () => {
     }
   });
 
-  test('exit codes tell scripts what happened', async () => {
+  test('exit codes distinguish negative results, usage errors and outages', async () => {
     const [unused = 0] = await freePorts(1);
     const nobody = ['--servers', `127.0.0.1:${unused}`, '--timeout', '300ms'];
     assert.equal((await run('put', 'key', 'value')).code, 0);
     const cases: [Promise<CommandResult>, number, RegExp][] = [
-      [run('get', 'none'), 1, /there is no key "none"/],
+      [run('get', 'none'), 1, /key "none" not found/],
       [run('put', 'key', 'other', '--if-absent'), 1, /"key" is there already/],
-      [run('put', 'key', 'other', '--if-absent', '--if-version', '1'), 2, /cannot both hold/],
+      [run('put', 'key', 'other', '--if-absent', '--if-version', '1'), 2, /cannot be used together/],
       [run('put', 'key', 'other', '--ttl', 'soon'), 2, /a duration is a number/],
       [run('put', 'k'.repeat(300), 'value'), 1, /key/],
       [kvraft('get', 'key', ...nobody), 4, /cannot be reached/],
@@ -141,7 +141,7 @@ describe('the commands of a client', () => {
     }
   });
 
-  test('a watch shows what is there, and a lock is given back when its command is ended', async () => {
+  test('watch replays past changes, and lock releases the lock when it is terminated', async () => {
     const alone = await ProcessCluster.create(1);
     try {
       alone.startAll();
@@ -150,14 +150,14 @@ describe('the commands of a client', () => {
       await kvraft('put', 'key', 'value', '--servers', address);
       using watch = new Command('watch', '--servers', address, '--from-version', '1');
       await until('the watch is connected', () => Promise.resolve(watch.stdout.includes('key')));
-      // The shell ends at once; the one that it has started takes its time.
+      // The outer shell exits immediately, while its child takes time to exit.
       const job = `sh -c 'trap "sleep 0.5; echo ended; exit" TERM; echo ready; sleep 60 & wait'; true`;
-      // When a terminal is closed, only the second signal may come.
+      // Closing a terminal may send only SIGHUP.
       for (const signal of ['SIGTERM', 'SIGHUP'] as const) {
         using lock = new Command('lock', '--servers', address, 'job', '--', 'sh', '-c', job);
         await until('the lock is held', () => Promise.resolve(lock.stdout.includes('ready')));
         lock.process.kill(signal);
-        // All of the command is ended, and then the lock is given back.
+        // All processes of the command exit before the lock is released.
         const { code, stdout } = await lock.ended();
         assert.equal(code, 128 + 15);
         assert.match(stdout, /ended/);
@@ -168,7 +168,7 @@ describe('the commands of a client', () => {
     }
   });
 
-  test('a shell runs what stands on its standard input, up to the first line that fails', async () => {
+  test('the shell runs the lines of standard input and stops at the first failure', async () => {
     const script = `put "a key" 'its value'\n# a remark\n\nget "a key"\nrange --prefix "a k"\nnonsense\nput never run\n`;
     const { code, stdout } = await pipe(script, 'shell');
     assert.equal(code, 2);
@@ -176,10 +176,10 @@ describe('the commands of a client', () => {
     assert.equal((await run('get', 'never')).code, 1);
   });
 
-  test('a load that is killed again and again does every line once, and says when it is done', async () => {
+  test('a load that is killed repeatedly applies every line exactly once', async () => {
     const file = join(folder, 'lines.jsonl');
     const lines = 8_000;
-    // Each key is lengthened many times: one line too many or too few, or out of order, would show.
+    // Append to each key many times, so that a duplicated, missing or reordered line is detected.
     const text = Array.from({ length: lines }, (_, i) =>
       JSON.stringify({ op: 'append', key: `load/${i % 7}`, value: `${i};` }),
     ).join('\n');
@@ -188,13 +188,16 @@ describe('the commands of a client', () => {
     for (let kills = 1; kills <= (full ? 5 : 2); kills++) {
       const version = (await cluster.status(0))?.version ?? 0;
       using load = new Command('load', ...servers, file);
-      await until('some of it is loaded', async () => ((await cluster.status(0))?.version ?? 0) > version);
+      await until(
+        'the load has made progress',
+        async () => ((await cluster.status(0))?.version ?? 0) > version,
+      );
       load.process.kill('SIGKILL');
       await load.ended();
     }
     const { code, stdout, stderr } = await run('load', file);
     assert.equal(code, 0, stderr);
-    assert.match(stdout, /^loaded \d+ lines of .*, from line \d+ on, where it was interrupted\n$/);
+    assert.match(stdout, /^loaded \d+ lines of .*, resuming at line \d+\n$/);
     for (let key = 0; key < 7; key++) {
       const expected = Array.from({ length: lines }, (_, i) => (i % 7 === key ? `${i};` : '')).join('');
       assert.equal((await pipe('', 'get', `load/${key}`)).stdout.toString(), expected);
@@ -202,7 +205,7 @@ describe('the commands of a client', () => {
     assert.ok(((await cluster.status(0))?.version ?? 0) > before);
   });
 
-  test('a load loads, whatever was loaded before', async () => {
+  test('a file can be loaded again after a completed load', async () => {
     const files = ['A', 'B'].map((value) => {
       const file = join(folder, `settings-${value}.jsonl`);
       writeFileSync(file, `{"key": "setting", "value": "${value}"}\n`);
@@ -217,15 +220,15 @@ describe('the commands of a client', () => {
     await run('delete', 'setting');
     assert.equal((await run('load', a, '--again')).code, 0);
     assert.equal((await run('get', 'setting')).stdout, 'A');
-    // As version 0.1.0 has left it in a cluster.
+    // Version 0.1.0 left this marker after a completed load.
     const mark = `.kvraft/load/${createHash('sha256').update(readFileSync(b)).digest('hex').slice(0, 32)}`;
     await run('put', mark, JSON.stringify({ offset: 1, lines: 1, done: true }));
     await run('load', b);
     assert.equal((await run('get', 'setting')).stdout, 'B');
-    assert.equal((await run('get', mark)).code, 1, 'nothing is left of a load that is complete');
+    assert.equal((await run('get', mark)).code, 1, 'a completed load leaves no marker');
   });
 
-  test('standard input and output have the name -, and pipes are files as well', async () => {
+  test('load and export accept - and named pipes', async () => {
     await run('put', 'piped/one', '1');
     const exported = await run('export', '-', '--prefix', 'piped/', '--quiet');
     assert.match(exported.stdout, /^\{"key":"piped\/one","value":"1","version":\d+\}\n$/);
@@ -239,14 +242,14 @@ describe('the commands of a client', () => {
     const reader = readFile(fifo, 'utf8');
     assert.equal((await run('export', fifo, '--prefix', 'piped/')).code, 0);
     assert.match(await reader, /^\{"key":"piped\/one".*\n\{"key":"piped\/two".*\n$/);
-    assert.ok(statSync(fifo).isFIFO(), 'it is still what it was');
+    assert.ok(statSync(fifo).isFIFO(), 'the pipe was not replaced by a file');
     assert.deepEqual(
       readdirSync('.').filter((name) => name.startsWith('-')),
       [],
     );
   });
 
-  test('keys that the tool keeps for itself are shown to those alone who ask for them', async () => {
+  test('internal keys are shown only if their prefix is requested', async () => {
     const mark = '.kvraft/load/0123';
     const { version } = JSON.parse((await run('put', mark, 'mark', '--json')).stdout) as { version: number };
     await run('put', '.kvraft/mine', 'own');
@@ -262,7 +265,7 @@ describe('the commands of a client', () => {
     await run('delete', mark);
   });
 
-  test('commands are understood as people type them', async () => {
+  test('commands accept aliases, URLs and all version flags', async () => {
     assert.match((await run('set', 'typed/a', '1', '--ttl', '1h30m')).stdout, /^OK /);
     assert.equal((await run('range', 'typed/', '--prefix', 'typed/')).code, 2);
     const [, address = ''] = servers;
@@ -274,20 +277,20 @@ describe('the commands of a client', () => {
       [['-v'], ['-V'], ['--version'], ['get', '--version']].map((args) => kvraft(...args)),
     );
     for (const { stdout } of versions) assert.match(stdout, /^\d+\.\d+\.\d+\n$/);
-    // Further on it may be somebody's value, which would be lost without a word.
+    // In a later position the flag could be meant as a value, which must not be dropped silently.
     assert.equal((await run('put', 'typed/a', '--version')).code, 2);
   });
 
-  test('a file with a fault is not loaded at all', async () => {
+  test('nothing is loaded from a file with an invalid line', async () => {
     const file = join(folder, 'faulty.jsonl');
     writeFileSync(file, `${'{"key": "faulty", "value": "1"}\n'.repeat(600)}{"key": 1}\n`);
     const { code, stderr } = await run('load', file);
     assert.equal(code, 2);
-    assert.match(stderr, /faulty\.jsonl:601: "key" must be a string, got 1; nothing of it was loaded/);
+    assert.match(stderr, /faulty\.jsonl:601: "key" must be a string, got 1; nothing was loaded/);
     assert.equal((await run('get', 'faulty')).code, 1);
   });
 
-  test('an export is loaded as what it was, and an interrupted one is gone on with', async () => {
+  test('an export can be loaded back, and an interrupted export can be resumed', async () => {
     await run('put', 'export/ä', 'schön');
     await pipe(Buffer.of(0, 255), 'put', 'export/bytes', '-');
     const file = join(folder, 'export.jsonl');
@@ -295,7 +298,7 @@ describe('the commands of a client', () => {
     assert.deepEqual([exported.code, exported.stderr], [0, '']);
     const lines = readFileSync(file, 'utf8');
     assert.equal(lines.trim().split('\n').length, 2);
-    // As a killed export leaves it: one line, and a part of the next.
+    // Simulate a killed export: one complete line and part of the next.
     writeFileSync(`${file}.partial`, lines.slice(0, lines.indexOf('\n') + 10));
     assert.equal((await run('export', file, '--prefix', 'export/', '--resume')).code, 0);
     assert.equal(readFileSync(file, 'utf8'), lines);

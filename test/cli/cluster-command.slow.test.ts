@@ -21,11 +21,11 @@ describe('kvraft cluster', () => {
     return rows.flatMap((row) => (row === null ? [] : [row.pid]));
   };
 
-  test('says where to connect and who leads, reports a dead server, and stops all on Ctrl-C', async () => {
+  test('prints the addresses and the leader, reports a dead server, and stops all servers on Ctrl-C', async () => {
     using command = new Command('cluster', '--config', cluster.configFile);
     await greeting(command);
-    assert.match(command.stdout, /runs 3 servers.*server (\d) leads/);
-    const leader = Number(/server (\d) leads/.exec(command.stdout)?.[1]);
+    assert.match(command.stdout, /is running 3 servers.*server (\d) is the leader/);
+    const leader = Number(/server (\d) is the leader/.exec(command.stdout)?.[1]);
     for (const { Id, ClientPort } of cluster.servers) {
       assert.match(
         command.stdout,
@@ -37,15 +37,15 @@ describe('kvraft cluster', () => {
 
     const victim = cluster.ids.find((id) => id !== leader) ?? 0;
     process.kill((await cluster.status(victim))?.pid ?? 0, 'SIGKILL');
-    await until('the end of the server is reported', async () =>
+    await until("the server's exit is reported", async () =>
       command.stderr.includes(
-        `server ${victim} ended (SIGKILL). To have it back: npx kvraft server ${victim} `,
+        `server ${victim} exited (SIGKILL). To restart it: npx kvraft server ${victim} `,
       ),
     );
     const client = await cluster.client(leader);
-    assert.match(await client.set('k', 'v'), /^OK/, 'the others go on');
+    assert.match(await client.set('k', 'v'), /^OK/, 'the other servers keep serving');
 
-    // This client holds a request half-sent and never hangs up.
+    // This client sends half a request and never disconnects.
     client.write('set k 0 10\r\nhalf');
     const began = performance.now();
     command.process.kill('SIGINT');
@@ -53,29 +53,32 @@ describe('kvraft cluster', () => {
     assert.equal(code, 0);
     assert.ok(performance.now() - began < 4_000, 'within a second or two');
     assert.deepEqual(processes.filter(isAlive), [], 'no process is left');
-    assert.equal(await cluster.status(victim), null, 'what was killed was not started again');
+    assert.equal(await cluster.status(victim), null, 'the killed server was not restarted');
     client.close();
   });
 
-  test('starts again what was killed, when it is told to', async () => {
+  test('restarts a killed server with --restart', async () => {
     await using alone = await ProcessCluster.create(1);
     using command = new Command('cluster', '--restart', '--config', alone.configFile);
     await greeting(command);
     const killed = (await alone.status(0))?.pid ?? 0;
     process.kill(killed, 'SIGKILL');
-    const next = await until('it leads again', async () => {
+    const next = await until('the restarted server is the leader', async () => {
       const status = await alone.status(0);
       return status?.role === 'leader' && status.pid !== killed && status;
     });
-    assert.match(command.stderr, /^server 0 ended \(SIGKILL\), and is started again$/m);
-    // Also while it waits to start one.
+    assert.match(command.stderr, /^server 0 exited \(SIGKILL\); restarting it$/m);
+    // A stop signal must also work during the restart delay.
     process.kill(next.pid, 'SIGKILL');
-    await until('it is told', async () => command.stderr.match(/started again/g)?.length === 2);
+    await until(
+      'the second restart is announced',
+      async () => command.stderr.match(/restarting it/g)?.length === 2,
+    );
     command.process.kill('SIGTERM');
     assert.equal((await command.ended()).code, 0);
   });
 
-  test('ends with an error when its last server has died', async () => {
+  test('exits with an error when its last server dies', async () => {
     await using alone = await ProcessCluster.create(1);
     using command = new Command('cluster', '--config', alone.configFile);
     await greeting(command);
@@ -93,7 +96,7 @@ describe('kvraft cluster', () => {
     await until('all servers are gone', async () => !processes.some(isAlive));
   });
 
-  test('does not take another cluster on its ports for its own', async () => {
+  test('does not mistake another cluster on its ports for its own', async () => {
     using first = new Command('cluster', '--config', cluster.configFile);
     await greeting(first);
     assert.match(first.stdout, new RegExp(`npx kvraft status --config ${cluster.configFile}\n`));
@@ -105,7 +108,7 @@ describe('kvraft cluster', () => {
     await first.ended();
   });
 
-  test('ends with the error when a port is in use', async () => {
+  test('fails with the listen error if a port is in use', async () => {
     for (const name of ['ClientPort', 'LogPort'] as const) {
       const port = cluster.address(1)[name];
       const other = createServer();
@@ -114,7 +117,7 @@ describe('kvraft cluster', () => {
       other.close();
       assert.equal(code, 1, stderr);
       assert.match(stderr, new RegExp(`cannot listen for .*${port}.*EADDRINUSE`));
-      assert.match(stderr, /server 1 ended \(exit code 1\)/);
+      assert.match(stderr, /server 1 exited \(exit code 1\)/);
       assert.doesNotMatch(stderr, /\n +at /);
       assert.equal(stdout, '');
       assert.deepEqual(await pids(), []);
@@ -122,7 +125,7 @@ describe('kvraft cluster', () => {
   });
 });
 
-test('servers and monitors end when what started them was killed before they came up', async () => {
+test('servers and monitors exit if their parent is killed before they have started', async () => {
   await using cluster = await PrimaryBackupCluster.create(2, 1);
   const { configFile, folder } = cluster.servers;
   const kvraft = join(root, 'bin', 'kvraft.js');
@@ -138,13 +141,13 @@ test('servers and monitors end when what started them was killed before they cam
     const pid = Number(spawnSync(process.execPath, ['-e', launcher], { encoding: 'utf8' }).stdout);
     assert.ok(pid > 0);
     await until(`the ${name} is gone`, async () => !isAlive(pid));
-    assert.match(readFileSync(log, 'utf8'), /the process that started this one is gone/);
+    assert.match(readFileSync(log, 'utf8'), /the parent process exited/);
   }
 });
 
-/** Waits until `kvraft cluster` says that it serves; where it does not, its own words tell why. */
+/** Waits for the startup message of `kvraft cluster`. Fails with its standard error if it exits first. */
 async function greeting(command: Command): Promise<void> {
-  const isGreeted = (): boolean => command.stdout.includes('Ctrl-C stops them all');
+  const isGreeted = (): boolean => command.stdout.includes('Ctrl-C stops all servers');
   await until('the greeting is printed', async () => isGreeted() || command.process.exitCode !== null);
   assert.ok(isGreeted(), command.stderr);
 }

@@ -7,10 +7,10 @@ import { root } from '../support/root.ts';
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 const ESCAPE = '\x1b[';
 
-/** What `kvraft` prints on a terminal that shows colours. */
+/** Returns the output of `kvraft` on a colour terminal. */
 function onTerminal(args: string, variables: Readonly<Record<string, string>>): string {
   const env: NodeJS.ProcessEnv = { ...process.env, TERM: 'xterm-256color', ...variables };
-  // Set by those who run tests on a terminal, and where there is none.
+  // Test runners and CI systems set these variables, which override colour detection.
   delete env['FORCE_COLOR'];
   delete env['CI'];
   const command = `'${process.execPath}' '${KVRAFT}' ${args}`;
@@ -20,7 +20,7 @@ function onTerminal(args: string, variables: Readonly<Record<string, string>>): 
 
 const hasScript = spawnSync('script', ['--version']).status === 0;
 
-test('a terminal shows colours, unless somebody wants none', { skip: !hasScript }, () => {
+test('output on a terminal is coloured unless NO_COLOR is set', { skip: !hasScript }, () => {
   for (const args of ['--help', 'frobnicate', 'status --config /nowhere']) {
     assert.ok(onTerminal(args, {}).includes(ESCAPE), args);
     const plain = onTerminal(args, { NO_COLOR: '1' });
@@ -29,7 +29,7 @@ test('a terminal shows colours, unless somebody wants none', { skip: !hasScript 
   }
 });
 
-test('programs get no colours, whatever the variables say', () => {
+test('piped output is never coloured, even with FORCE_COLOR', () => {
   for (const args of [['--help'], ['frobnicate'], ['status', '--config', '/nowhere']]) {
     const env = { ...process.env, TERM: 'xterm-256color', FORCE_COLOR: '1' };
     const { stdout, stderr } = spawnSync(process.execPath, [KVRAFT, ...args], { env, encoding: 'utf8' });

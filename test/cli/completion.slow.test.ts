@@ -22,7 +22,7 @@ describe('kvraft completion', () => {
       assert.match(await client.set(key, 'value'), /^OK/);
     client.close();
     folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-    // As it is installed: under its name, in PATH.
+    // Put a `kvraft` executable in PATH, as an installation would.
     const program = join(folder, 'kvraft');
     writeFileSync(program, `#!/bin/sh\nexec '${process.execPath}' '${KVRAFT}' "$@"\n`);
     chmodSync(program, 0o755);
@@ -36,7 +36,7 @@ describe('kvraft completion', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  /** The words that can stand next. */
+  /** Returns the completions for a line. */
   async function next(line: string, variables: Record<string, string> = {}): Promise<string[]> {
     const { code, stdout, stderr } = await kvraftIn(
       { env: { ...env, ...variables } },
@@ -46,7 +46,7 @@ describe('kvraft completion', () => {
     return stdout.split('\n').flatMap((each) => (each === '' ? [] : [each.replace(/\t.*/, '')]));
   }
 
-  test('knows commands, options, choices and keys', async () => {
+  test('completes commands, options, choices and keys', async () => {
     assert.deepEqual(await next('kvraft pu'), ['put', 'put-hash']);
     assert.ok((await next('kvraft ')).includes('status'));
     assert.deepEqual(await next('kvraft wal '), ['dump', 'help']);
@@ -61,11 +61,11 @@ describe('kvraft completion', () => {
     assert.deepEqual(await next(byOption, { KVRAFT_SERVERS: '127.0.0.1:1' }), ['user:1']);
   });
 
-  test('finds no keys where nobody answers, and says nothing of it', async () => {
+  test('silently offers no keys if the cluster is unreachable', async () => {
     assert.deepEqual(await next('kvraft get us', { KVRAFT_SERVERS: '127.0.0.1:1' }), []);
   });
 
-  test('bash puts in what stands behind a colon, where its words end', () => {
+  test('bash completes only the text after a colon, where it splits words', () => {
     const script = `source <(kvraft completion bash)
       complete -p kvraft
       COMP_LINE='kvraft get user:' COMP_POINT=16 COMP_WORDS=(kvraft get user :) COMP_CWORD=3
@@ -79,7 +79,7 @@ describe('kvraft completion', () => {
 
   for (const shell of ['bash', 'zsh', 'fish']) {
     const isThere = spawnSync(shell, ['--version']).status === 0;
-    test(`${shell} reads what is printed for it`, { skip: !isThere }, async () => {
+    test(`the ${shell} script has valid syntax`, { skip: !isThere }, async () => {
       const { stdout } = await kvraftIn({ env }, 'completion', shell);
       const { status, stderr } = spawnSync(shell, ['-n'], { input: stdout, encoding: 'utf8' });
       assert.deepEqual([status, stderr], [0, '']);

@@ -31,7 +31,7 @@ describe('kvraft edit', () => {
   const run = (...args: string[]): Promise<CommandResult> => kvraftIn({ env }, ...args);
   const value = async (key: string): Promise<string> => (await run('get', key)).stdout;
 
-  /** An editor that runs a script of the shell, which finds the file as `$1`. */
+  /** Creates an editor command that runs a shell script with the file as `$1`. */
   function editor(name: string, script: string): string {
     const path = join(folder, `${name}.sh`);
     writeFileSync(path, script);
@@ -43,9 +43,9 @@ describe('kvraft edit', () => {
     kvraftIn({ env: { ...env, EDITOR } }, 'edit', key);
   const drafts = (): string[] => readdirSync(folder).filter((name) => name.startsWith('kvraft-edit-'));
 
-  test('writes what the editor left, and nothing else changes', async () => {
+  test('writes the edited value and keeps the TTL', async () => {
     await run('put', 'app/config.json', '{}', '--ttl', '1h');
-    // As editors do, it ends the last line, which the value did not.
+    // Like a real editor, this one adds a trailing newline that the value did not have.
     const add = editor('add', 'case $1 in *config.json) printf "[%s]\\n" "$(cat "$1")" > "$1";; esac');
     const { code, stdout, stderr } = await edit('app/config.json', add);
     assert.equal(code, 0, stderr);
@@ -58,11 +58,11 @@ describe('kvraft edit', () => {
     assert.deepEqual(drafts(), [], 'no copy is left');
   });
 
-  test('writes nothing when the editor fails, and leaves bytes alone that are no text', async () => {
+  test('writes nothing if the editor fails, and rejects binary values', async () => {
     await run('put', 'kept', 'old');
     const failed = await edit('kept', editor('fail', 'echo new > "$1"; exit 3'));
     assert.equal(failed.code, 1);
-    assert.match(failed.stderr, /ended with exit code 3: nothing was written/);
+    assert.match(failed.stderr, /exited with code 3: nothing was written/);
     assert.equal(await value('kept'), 'old');
     spawnSync(process.execPath, [KVRAFT, 'put', 'bytes', '-'], {
       input: Buffer.of(0, 255),
@@ -70,10 +70,10 @@ describe('kvraft edit', () => {
     });
     const { code, stderr } = await edit('bytes', 'true');
     assert.equal(code, 2);
-    assert.match(stderr, /the value of "bytes" is no text/);
+    assert.match(stderr, /the value of "bytes" is not UTF-8 text/);
   });
 
-  test('loses neither text when somebody writes, makes or deletes the key meanwhile', async () => {
+  test('keeps both versions if another client changes, creates or deletes the key during the edit', async () => {
     await run('put', 'changed', 'old');
     await run('put', 'deleted', 'old');
     const scripts: [key: string, meanwhile: string, theirs: string][] = [
@@ -84,17 +84,17 @@ describe('kvraft edit', () => {
     for (const [key, meanwhile, theirs] of scripts) {
       const { code, stderr } = await edit(key, editor(key, `${meanwhile}echo mine > "$1"`));
       assert.equal(code, 1, stderr);
-      assert.match(stderr, /somebody changed/);
-      const [, path = ''] = /your text is kept in (.*)/.exec(stderr) ?? [];
+      assert.match(stderr, /another client changed/);
+      const [, path = ''] = /your text is saved in (.*)/.exec(stderr) ?? [];
       assert.equal(readFileSync(path, 'utf8'), 'mine\n');
       assert.equal(await value(key), theirs);
     }
   });
 
   const hasScript = spawnSync('script', ['--version']).status === 0;
-  test('goes on as the user says, on a terminal', { skip: !hasScript }, async () => {
+  test('prompts on a terminal for how to resolve a conflict', { skip: !hasScript }, async () => {
     const once = join(folder, 'once');
-    // Somebody writes while it is edited for the first time.
+    // Another client writes the key during the first edit.
     const both = editor(
       'both',
       `if [ -e ${once} ]; then cat "$2" >> "$1"; else touch ${once}; ${put('asked', 'theirs')}echo mine > "$1"; fi`,

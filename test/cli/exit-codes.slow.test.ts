@@ -4,7 +4,7 @@ import { Command, kvraft } from '../support/command.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-/** Commands whose exit code 1 says that something is not there, not so, or not free. */
+/** Commands that exit with 1 because a key is missing, a condition fails or a lock is held. */
 const questions = [
   ['get', 'missing'],
   ['getm', 'missing'],
@@ -15,7 +15,7 @@ const questions = [
   ['lock', 'there', '--wait', '1s', '--', 'true'],
 ];
 
-test('scripts can tell a no from an outage, whatever they ask', async () => {
+test('every command uses different exit codes for a negative result and an outage', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   const leader = await cluster.leader();
@@ -30,32 +30,32 @@ test('scripts can tell a no from an outage, whatever they ask', async () => {
   }
 
   await cluster.kill('SIGKILL', ...cluster.ids.filter((id) => id !== leader));
-  await until('no server leads', async () => (await cluster.status(leader))?.leaderId === null);
+  await until('there is no leader', async () => (await cluster.status(leader))?.leaderId === null);
   await Promise.all(
     [...questions, ['get', 'there'], ['range'], ['export']].map(async (words) => {
       const { code, stderr } = await run(words, '--timeout', '3s');
       assert.equal(code, 4, `${words.join(' ')}: ${stderr}`);
-      assert.match(stderr, /^kvraft: waiting: no server leads/, 'and it was told what the command waits for');
+      assert.match(stderr, /^kvraft: waiting for a leader/, 'the command reports what it is waiting for');
     }),
   );
 });
 
-test('a command that nobody answers says at once what it waits for, and goes on when a server is there', async () => {
+test('a command reports an unreachable cluster promptly and continues once a server is up', async () => {
   await using cluster = await ProcessCluster.create(1);
   using get = new Command('get', 'key', '--config', cluster.configFile, '--timeout', '60s');
-  await until('it says so', async () =>
-    /^kvraft: waiting for up to 59 s more: .* cannot be reached: /.test(get.stderr),
+  await until('the command reports the retry', async () =>
+    /^kvraft: retrying for up to 59 s: .* cannot be reached: /.test(get.stderr),
   );
   cluster.startAll();
   assert.equal((await get.ended()).code, 1);
-  assert.match(get.stderr, /there is no key "key"/);
+  assert.match(get.stderr, /key "key" not found/);
 });
 
-test('an interrupted command ends by its signal, which ends a script, too', async () => {
+test('an interrupted command dies by its signal, so that a calling script stops too', async () => {
   const [unused = 0] = await freePorts(1);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     using get = new Command('get', 'key', '--servers', `127.0.0.1:${unused}`, '--timeout', '60s');
-    await until('it waits', async () => get.stderr !== '');
+    await until('the command is waiting', async () => get.stderr !== '');
     get.process.kill(signal);
     const { code, signal: endedBy } = await get.ended();
     assert.deepEqual([code, endedBy], [null, signal], get.stderr);

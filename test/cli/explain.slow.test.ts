@@ -4,7 +4,7 @@ import type { ExplainedRequest } from '#dist/server/cluster/slow-requests.js';
 import { kvraft } from '../support/command.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-test('the command says where the time of requests went, and what it could not find out', async () => {
+test('the latency breakdown of slow requests is shown, and unreachable servers are reported', async () => {
   await using cluster = await ProcessCluster.create(3);
   const run = (...args: string[]) => kvraft(...args, '--config', cluster.configFile);
   cluster.startAll();
@@ -21,7 +21,7 @@ test('the command says where the time of requests went, and what it could not fi
   await cluster.kill('SIGKILL', 2);
   const { stdout, stderr } = await run('explain', '--limit', '1000');
   assert.match(stdout, /ms: set slow\\tkey, at server \d, 2/);
-  // If the leader was killed, nobody knows more of its part than how long it took.
+  // If the killed server was the leader, only the total duration of its part is known.
   assert.match(stdout, /(majority|leader) +#/);
-  assert.equal(stderr, 'server 2 does not answer: what it knows is missing\n');
+  assert.equal(stderr, 'server 2 does not answer: its requests are not included\n');
 });

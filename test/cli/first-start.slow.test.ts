@@ -8,7 +8,7 @@ import { commandIn, kvraftIn, type Program } from '../support/command.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
-/** An empty folder, to begin in. */
+/** An empty temporary working directory. */
 class Folder {
   readonly path = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 
@@ -31,7 +31,7 @@ async function stop(program: Program): Promise<void> {
   assert.deepEqual([code, stderr], [0, '']);
 }
 
-/** Does what the greeting says: `npx kvraft` is what is tested. */
+/** Runs the commands from the startup message, with the build under test in place of `npx kvraft`. */
 async function paste(greeting: string, cwd: string): Promise<string> {
   const [, servers = ''] = /^ {2}export KVRAFT_SERVERS=(localhost:\d+)$/m.exec(greeting) ?? [];
   const [, words = ''] = /^ {2}npx kvraft (.+)$/m.exec(greeting) ?? [];
@@ -41,10 +41,10 @@ async function paste(greeting: string, cwd: string): Promise<string> {
   return (await fetch(url)).text();
 }
 
-test('from one server without a configuration to a cluster, with all data', async () => {
+test('a development server can grow into a cluster and keep its data', async () => {
   using folder = new Folder();
   const cwd = folder.path;
-  // Whoever has the usual port, it is not free now.
+  // Occupy the default port, unless another process already has it.
   const other = createServer().unref();
   await new Promise<void>((resolve) => {
     other.once('error', () => resolve());
@@ -61,7 +61,7 @@ test('from one server without a configuration to a cluster, with all data', asyn
   other.close();
 
   const made = await kvraftIn({ cwd }, 'init', '--servers', '3');
-  assert.equal(made.stdout, 'config.json names 3 servers on this machine. Run:\n  npx kvraft cluster\n');
+  assert.equal(made.stdout, 'config.json defines 3 servers on this machine. Run:\n  npx kvraft cluster\n');
   const file = join(cwd, 'config.json');
   const ports = await freePorts(9);
   const text = readFileSync(file, 'utf8').replaceAll(
@@ -82,14 +82,14 @@ test('from one server without a configuration to a cluster, with all data', asyn
   );
 });
 
-test('init writes what people can read, and overwrites nothing unless it is told to', async () => {
+test('init writes a readable configuration and overwrites it only with --force', async () => {
   using folder = new Folder();
   const cwd = folder.path;
   const file = join(cwd, 'config.json');
   const { stdout } = await kvraftIn({ cwd }, 'init', 'kv-0.example', 'kv-1.example');
   assert.equal(
     stdout,
-    `config.json names 2 servers. Give each machine this file and cluster-secret, and run:
+    `config.json defines 2 servers. Copy this file and cluster-secret to each machine, and run:
   kvraft server 0   # on kv-0.example
   kvraft server 1   # on kv-1.example
 `,
@@ -108,10 +108,13 @@ test('init writes what people can read, and overwrites nothing unless it is told
 `,
   );
   const refused: [string[], RegExp][] = [
-    [[], /^kvraft: config\.json is there already: --force overwrites it\n$/],
+    [[], /^kvraft: config\.json already exists: use --force to overwrite it\n$/],
     [['a:8000', '--force'], /Hostname: "a:8000" is neither the name nor the address of a machine/],
-    [['a', 'b', '--servers', '3', '--force'], /--servers 3, and 2 hosts: name one for each server, or none/],
-    [['--servers', '10', '--force'], /a cluster has from 1 to 9 servers/],
+    [
+      ['a', 'b', '--servers', '3', '--force'],
+      /--servers 3 does not match 2 hosts: specify one host per server, or none/,
+    ],
+    [['--servers', '10', '--force'], /a cluster must have 1 to 9 servers/],
   ];
   for (const [words, message] of refused) {
     const { code, stderr } = await kvraftIn({ cwd }, 'init', ...words);
@@ -124,11 +127,11 @@ test('init writes what people can read, and overwrites nothing unless it is told
   assert.match(made, /^[\w+/]{43}=\n$/);
   assert.equal(statSync(secret).mode & 0o777, 0o600);
   assert.equal((await kvraftIn({ cwd }, 'init', '--force')).code, 0);
-  assert.equal(readFileSync(secret, 'utf8'), made, 'servers that run may know it');
+  assert.equal(readFileSync(secret, 'utf8'), made, 'the secret is kept, because running servers may use it');
   assert.match(readFileSync(file, 'utf8'), /^ {4}\{ "Id": 0, "Hostname": "localhost", [^\n]+ \}\n {2}\]$/m);
 });
 
-test('a server takes its settings and its id from the environment', async () => {
+test('a server takes its settings and its ID from the environment', async () => {
   using folder = new Folder();
   const cwd = folder.path;
   const [a, b, c, d] = await freePorts(4);
@@ -139,7 +142,7 @@ test('a server takes its settings and its id from the environment', async () => 
   writeFileSync(join(cwd, 'all.json'), JSON.stringify({ servers }));
   const env = { KVRAFT_CONFIG: 'all.json', KVRAFT_ID: '7', KVRAFT_PATH: 'state', KVRAFT_LOG_LEVEL: '' };
   using server = commandIn({ cwd, env }, 'server');
-  await until('it listens', async () => server.stderr.includes('"msg":"listening"'));
+  await until('the server is listening', async () => server.stderr.includes('"msg":"listening"'));
   assert.match(server.stderr, /^\{.*"server":7,"variables":\["KVRAFT_PATH"\]/);
   assert.ok(readFileSync(join(cwd, 'state', 'server-7', 'identity.json')).length > 0);
   server.process.kill('SIGTERM');

@@ -4,14 +4,14 @@ import { kvraft, type CommandResult } from '../support/command.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster } from '../support/processes.ts';
 
-/** Every line of standard error, each of which has to be JSON. */
+/** Parses every line of standard error as JSON. */
 const linesOf = ({ stderr }: CommandResult): Record<string, unknown>[] =>
   stderr
     .trimEnd()
     .split('\n')
     .map((line) => JSON.parse(line) as Record<string, unknown>);
 
-test('with --json, programs read what went wrong, whatever it is', async () => {
+test('with --json, every kind of error is printed as JSON', async () => {
   await using cluster = await ProcessCluster.create(1);
   cluster.startAll();
   await cluster.leader();
@@ -40,11 +40,11 @@ test('with --json, programs read what went wrong, whatever it is', async () => {
   }
 });
 
-test('what a command waits for is JSON, too, and a value --json asks for nothing', async () => {
+test('with --json, notices are JSON too, and --json after -- is only a value', async () => {
   const [unused = 0] = await freePorts(1);
   const nobody = ['--servers', `127.0.0.1:${unused}`, '--timeout', '2500ms'];
   const [notice, error] = linesOf(await kvraft('get', 'key', '--json', ...nobody));
-  assert.match(String(notice?.['notice']), /^waiting for up to 1.5 s more: /);
+  assert.match(String(notice?.['notice']), /^retrying for up to 1.5 s: /);
   assert.ok(error?.['error']);
   const { stderr } = await kvraft('put', '--servers', 'nonsense', 'key', '--', '--json');
   assert.match(stderr, /^kvraft: /);

@@ -10,7 +10,7 @@ test('ls shows the store as folders', async () => {
   await cluster.leader();
   const server = `127.0.0.1:${cluster.address(0).ClientPort}`;
   const client = await connect({ servers: server });
-  // More in one folder than is passed by one key at a time, and names that sort around the slash.
+  // Include a folder with more keys than ls skips one by one, and names that sort next to the slash.
   const many = Array.from({ length: 300 }, (_, i) => `a/many/${String(i).padStart(3, '0')}`);
   const keys = [
     'a',
@@ -34,14 +34,14 @@ test('ls shows the store as folders', async () => {
   assert.deepEqual(await lines(), ['a', 'a-', 'a/', 'a0', 'b/']);
   const inside = ['a/', 'a/b', 'a/b/', 'a/many/', 'a/many0', 'a/ö/'];
   assert.deepEqual(await lines('a/'), inside);
-  assert.deepEqual(await lines('a'), ['a', ...inside], 'the key of this name, too');
+  assert.deepEqual(await lines('a'), ['a', ...inside], 'the key with the same name is listed too');
   assert.deepEqual(await lines('a/many'), many);
   assert.deepEqual(await lines('a/b/c'), ['a/b/c']);
   assert.deepEqual(await lines('-r', 'a/ö'), ['a/ö/ü']);
-  assert.equal((await lines('-r')).length, keys.length - 1, 'all but what the tool keeps for itself');
+  assert.equal((await lines('-r')).length, keys.length - 1, 'all keys except internal ones');
   assert.deepEqual(await lines('b', '--json'), ['{"folder":"b/c/"}']);
   assert.deepEqual(await lines('b/c', '--json'), ['{"key":"b/c/d"}']);
   const missing = await ls('c');
   assert.equal(missing.code, 1);
-  assert.match(missing.stderr, /there is no key "c", and none below it/);
+  assert.match(missing.stderr, /no key or folder named "c"/);
 });

@@ -10,7 +10,7 @@ import { root } from '../support/root.ts';
 
 const EXECUTABLE = join(root, 'bin', 'kvraft.js');
 
-/** Tells its process id, and goes on until it is ended. */
+/** A job that prints its process ID and runs until it is terminated. */
 const job = ['sh', '-c', 'echo $$; exec sleep 60'];
 
 describe('kvraft lock', () => {
@@ -29,7 +29,7 @@ describe('kvraft lock', () => {
     return Number(command.stdout);
   };
 
-  test('leaves to the command what stands behind it', async () => {
+  test('passes all options after the command name to the command', async () => {
     const options = ['--version', '-v', '--help', '--ttl', 'soon', '--', '-x'];
     const show = [process.execPath, '-p', 'JSON.stringify(process.argv.slice(1))', '--'];
     for (const own of [['a'], ['a', '--'], ['a', '--ttl', '5s'], ['--ttl', '5s', 'a', '--wait=1m', '--']]) {
@@ -38,7 +38,7 @@ describe('kvraft lock', () => {
     }
   });
 
-  test('ends its command before itself, whatever signal ends it, and however often', async () => {
+  test('terminates its command before exiting, on any signal and on repeated signals', async () => {
     await Promise.all(
       ENDING_SIGNALS.map(async (signal) => {
         using command = lock(signal, ...job);
@@ -50,19 +50,23 @@ describe('kvraft lock', () => {
         assert.equal(
           (await kvraft('get', signal, '--config', cluster.configFile)).code,
           1,
-          'it is free again',
+          'the lock is released',
         );
       }),
     );
   });
 
-  test('goes on under nohup, and so does its command', async () => {
+  test('ignores SIGHUP under nohup, and so does its command', async () => {
     const args = ['lock', '--config', cluster.configFile, 'nohup', '--', ...job];
     const child = spawn('nohup', [EXECUTABLE, ...args], { stdio: ['ignore', 'pipe', 'ignore'] });
     const [line] = (await once(child.stdout, 'data')) as [Buffer];
     const pid = Number(line);
     for (const each of [pid, child.pid ?? 0]) process.kill(each, 'SIGHUP');
-    assert.equal((await kvraft('get', 'nohup', '--config', cluster.configFile)).code, 0, 'it is held');
+    assert.equal(
+      (await kvraft('get', 'nohup', '--config', cluster.configFile)).code,
+      0,
+      'the lock is still held',
+    );
     assert.ok(isAlive(pid));
     child.kill('SIGTERM');
     assert.deepEqual(await once(child, 'exit'), [128 + 15, null]);

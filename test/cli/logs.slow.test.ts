@@ -11,23 +11,22 @@ import { executableOf, ProcessCluster, until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
 
 const CHATTERBOX = join(import.meta.dirname, '..', 'support', 'chatterbox.js');
-/** More than pipes and the process itself keep for somebody who reads late. */
+/** More lines than the pipe and the process can buffer. */
 const LINES = 30_000;
-/** As a line of JSON, and as a terminal shows it. */
-const LOSS =
-  /"lines":(\d+),"msg":"lines of this log were lost|lines of this log were lost[^\n]*\n *lines: (\d+)\r/;
+/** Matches the warning about dropped lines, in JSON and in terminal format. */
+const LOSS = /"lines":(\d+),"msg":"log lines were dropped|log lines were dropped[^\n]*\n *lines: (\d+)\r/;
 const CTRL_S = '\x13';
 const CTRL_Q = '\x11';
 
 interface Talk {
   readonly child: ChildProcess;
-  /** What nobody reads yet. */
+  /** The log stream, which is not being read yet. */
   readonly log: Readable;
-  /** What makes it readable, where that takes more than to read it. */
+  /** The input that unblocks the stream, if reading is not enough. */
   readonly release?: string;
 }
 
-describe('a log that nobody reads', () => {
+describe('a blocked log', () => {
   let folder: string;
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'))));
   after(() => rmSync(folder, { recursive: true, force: true }));
@@ -54,25 +53,35 @@ describe('a log that nobody reads', () => {
 
   for (const [kind, start] of Object.entries(kinds)) {
     const skip = kind === 'terminal' && spawnSync('script', ['--version']).error !== undefined;
-    test(`holds up nobody, and misses as many lines as it says: a ${kind}`, { skip }, async () => {
-      const done = join(folder, `${kind}-done`);
-      const { child, log, release = '' } = start([process.execPath, CHATTERBOX, String(LINES), done]);
-      try {
-        child.stdin?.write('go\n');
-        await until('all is said', async () => existsSync(done));
-        child.stdin?.write(release);
-        let text = '';
-        log.on('data', (chunk: Buffer) => (text += chunk.toString()));
-        const lost = await until('the loss is told', async () => LOSS.exec(text)?.slice(1).join(''));
-        assert.equal(text.match(/said/g)?.length, LINES - Number(lost), 'all others are there, each once');
-        if (kind !== 'terminal') for (const line of text.trimEnd().split('\n')) JSON.parse(line);
-      } finally {
-        child.kill('SIGKILL');
-      }
-    });
+    test(
+      `on a ${kind} does not block the process, and reports the exact number of dropped lines`,
+      { skip },
+      async () => {
+        const done = join(folder, `${kind}-done`);
+        const { child, log, release = '' } = start([process.execPath, CHATTERBOX, String(LINES), done]);
+        try {
+          child.stdin?.write('go\n');
+          await until('all lines have been logged', async () => existsSync(done));
+          child.stdin?.write(release);
+          let text = '';
+          log.on('data', (chunk: Buffer) => (text += chunk.toString()));
+          const lost = await until('the dropped lines are reported', async () =>
+            LOSS.exec(text)?.slice(1).join(''),
+          );
+          assert.equal(
+            text.match(/said/g)?.length,
+            LINES - Number(lost),
+            'every other line appears exactly once',
+          );
+          if (kind !== 'terminal') for (const line of text.trimEnd().split('\n')) JSON.parse(line);
+        } finally {
+          child.kill('SIGKILL');
+        }
+      },
+    );
   }
 
-  test('holds up no server, not even when that is to stop', async () => {
+  test('blocks neither the startup nor the shutdown of a server', async () => {
     const path = join(folder, 'full-log');
     execFileSync('mkfifo', [path]);
     const log = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
@@ -81,14 +90,14 @@ describe('a log that nobody reads', () => {
     const command = [process.execPath, executableOf(root)];
     const args = ['server', '0', '--config', cluster.configFile];
     const server = spawn('sh', ['-c', `exec "$0" "$@" 2>'${path}'`, ...command, ...args]);
-    await until('it serves', async () => (await cluster.status(0))?.role === 'leader');
+    await until('the server is the leader', async () => (await cluster.status(0))?.role === 'leader');
     server.kill('SIGTERM');
     assert.deepEqual(await once(server, 'exit'), [0, null]);
     closeSync(log);
   });
 });
 
-/** Writes until the pipe takes nothing more. */
+/** Writes until the pipe is full. */
 function fill(pipe: number): void {
   const page = Buffer.alloc(4_096);
   try {

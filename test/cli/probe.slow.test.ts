@@ -10,7 +10,7 @@ import { kvraft, kvraftIn } from '../support/command.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-test('a probe tells a server that is ready from one that only lives, and from none', async (context) => {
+test('probe distinguishes a ready server, a live server and a stopped server', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   context.after(() => rmSync(folder, { recursive: true }));
   const files = await (await Authority.create(folder)).issue('server', { hosts: ['127.0.0.1'] });
@@ -24,7 +24,7 @@ test('a probe tells a server that is ready from one that only lives, and from no
   await until('a probe finds the server ready', async () => (await probe('0')).code === exitCodes.done);
 
   await cluster.kill('SIGKILL', 1);
-  const unready = await until('a majority is missed', async () => {
+  const unready = await until('the quorum is lost', async () => {
     const result = await probe('0');
     return result.code !== exitCodes.done && result;
   });
@@ -35,13 +35,13 @@ test('a probe tells a server that is ready from one that only lives, and from no
   assert.equal((await probe('1', '--live')).code, exitCodes.unreachable);
 });
 
-test('a probe goes to the server that runs here, and says what the configuration lacks', async () => {
+test('probe defaults to the local server, and reports a server that is not configured', async () => {
   const [HttpPort = 0] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ HttpPort }));
   cluster.startAll();
   const probe = (id: string) =>
     kvraftIn({ env: { KVRAFT_ID: id, KVRAFT_CONFIG: cluster.configFile } }, 'probe');
-  await until('it is ready', async () => (await probe('0')).stdout === 'ready\n');
+  await until('the server is ready', async () => (await probe('0')).stdout === 'ready\n');
   const other = await probe('1');
   assert.equal(other.code, exitCodes.usage);
   assert.match(other.stderr, /there is no server 1 with an HttpPort/);

@@ -12,11 +12,11 @@ interface Shown {
   readonly monitors?: readonly { readonly id: number; readonly up: boolean }[];
 }
 
-test('commands for operators find the cluster by any of its servers, as all others do', async () => {
+test('administrative commands discover the cluster through any of its servers', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await cluster.leader();
-  const { clusterId } = await until('the cluster is founded', async () => {
+  const { clusterId } = await until('the cluster is bootstrapped', async () => {
     const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
     return rows.every((row) => (row?.clusterId ?? '') !== '') && rows[0];
   });
@@ -43,7 +43,7 @@ test('commands for operators find the cluster by any of its servers, as all othe
   assert.match(nobody.stderr, /^kvraft: server 127\.0\.0\.1:\d+ cannot be reached: .*\n$/);
 });
 
-test('a server tells of the monitors of its cluster, too', async () => {
+test('the monitors are also discovered through a server', async () => {
   await using cluster = await PrimaryBackupCluster.create(2, 1);
   await cluster.startAll();
   const servers = ['--servers', `127.0.0.1:${cluster.servers.address(0).ClientPort}`];
@@ -53,10 +53,10 @@ test('a server tells of the monitors of its cluster, too', async () => {
     monitors?.map(({ id, up }) => [id, up]),
     [[0, true]],
   );
-  assert.match((await kvraft('remove', '1', ...servers)).stderr, /no server has a vote/);
+  assert.match((await kvraft('remove', '1', ...servers)).stderr, /has no voters/);
 });
 
-test('of a server that is too old to tell at its port for clients, the command says so', async () => {
+test('status reports a server that is too old to describe itself on its client port', async () => {
   const refusal = { code: 'INVALID_ARGUMENT', message: 'there is no request of type 13' };
   const old = createServer((socket) => {
     socket.once('data', () => {
@@ -83,5 +83,8 @@ test('of a server that is too old to tell at its port for clients, the command s
   const { code, stderr } = await kvraft('status', '--servers', `127.0.0.1:${port}`);
   old.close();
   assert.equal(code, 4);
-  assert.match(stderr, /runs a version of kvraft that says this at its LogPort alone: .* --config\n$/);
+  assert.match(
+    stderr,
+    /runs a version of kvraft that reports its status only on its LogPort: .* --config\n$/,
+  );
 });

@@ -11,9 +11,9 @@ import { root } from '../support/root.ts';
 const bin = join(root, 'bin');
 const EXECUTABLE = join(bin, 'kvraft.js');
 
-test('what was told to ignore a signal does so, as a server under nohup', async () => {
+test('server and cluster keep ignoring signals that their parent ignored', async () => {
   await using cluster = await ProcessCluster.create(1);
-  // Shells have what they start in the background of a script ignore Ctrl-C.
+  // Shells make a script's background jobs ignore SIGINT.
   const ignore = 'trap "" HUP INT; exec "$0" "$@"';
   const start = (command: string): ChildProcess =>
     spawn('sh', ['-c', ignore, EXECUTABLE, ...command.split(' '), '--config', cluster.configFile], {
@@ -25,14 +25,14 @@ test('what was told to ignore a signal does so, as a server under nohup', async 
     await until('the server leads', async () => (await cluster.status(0))?.role === 'leader');
     child.kill('SIGHUP');
     child.kill('SIGINT');
-    // A server that stops takes no writes any more.
+    // A server that was shutting down would reject this write.
     assert.equal((await kvraft('put', 'key', 'value', '--config', cluster.configFile)).code, 0);
     child.kill('SIGTERM');
     assert.deepEqual(await exit, [0, null], command);
   }
 });
 
-test('a server under nohup goes on when its terminal is closed, also as npm starts it', async () => {
+test("a server under nohup survives SIGHUP when started through npm's entry point", async () => {
   await using cluster = await ProcessCluster.create(1);
   const words = [join(bin, 'command.js'), 'server', '0', '--config', cluster.configFile];
   const child = spawn('bash', ['-c', 'nohup "$0" "$@"', ...words], { stdio: 'ignore' });
@@ -44,9 +44,9 @@ test('a server under nohup goes on when its terminal is closed, also as npm star
   assert.deepEqual(await exit, [0, null]);
 });
 
-test('a server hears that it is to stop while it starts', async () => {
+test('a server handles a stop signal during startup', async () => {
   await using cluster = await ProcessCluster.create(2);
-  // A rebuilt server asks the others before it serves; this one never answers.
+  // A rebuilding server contacts its peers before serving. This peer never responds.
   const other = createServer().listen(cluster.address(1).LogPort, '127.0.0.1');
   const asked = once(other, 'connection');
   using server = new Command('server', '0', '--rebuild', '--config', cluster.configFile);

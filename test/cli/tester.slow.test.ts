@@ -22,7 +22,7 @@ interface Report {
 
 const quick = ['--patience', '30', '--silence', '0.5', '--json', '--seed', '7'];
 
-/** Lets the tester start and kill the servers by this program. */
+/** Runs the tester and lets it start and kill servers with this program. */
 const testStarting = (
   cluster: ProcessCluster,
   program: string,
@@ -37,7 +37,7 @@ const reportOf = ({ stdout }: CommandResult): Report => JSON.parse(stdout) as Re
 
 const sizes = full ? [3, 5, 7] : [3];
 const dialects = full ? ['kvraft', 'raft-golang', 'redirect', 'redirect-legacy'] : ['raft-golang'];
-/** Of a sample: at least one check that kills, one that needs redirects, one that needs neither. */
+/** The quick run includes a check that kills servers, one that needs redirects, and one that needs neither. */
 const only = full ? [] : ['--only', 'basic/cas,redirect/,failure/leader-election'];
 
 for (const size of sizes) {
@@ -76,7 +76,7 @@ const allFaults: [fault: string, check: string][] = [
 
 const faults = full ? allFaults : allFaults.slice(-1);
 
-describe('the tester fails real servers with a fault', { concurrency: 2 }, () => {
+describe('the tester detects servers with an injected bug', { concurrency: 2 }, () => {
   for (const [fault, check] of faults) {
     test(fault, async () => {
       await using cluster = await ProcessCluster.create(3);
@@ -92,7 +92,7 @@ describe('the tester fails real servers with a fault', { concurrency: 2 }, () =>
   }
 });
 
-test('the tester takes servers that run already, and leaves out what needs killing', async () => {
+test('the tester uses running servers and skips the checks that kill servers', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await cluster.leader();
@@ -103,12 +103,12 @@ test('the tester takes servers that run already, and leaves out what needs killi
   assert.match(stdout, /^3 servers, dialect kvraft, seed \d+\nok +[\d.]+ s {2}basic\/cas /);
   assert.match(stdout, /\n1 passed, 0 failed, \d\d left out, in [\d.]+ s\n$/);
   const twice = await kvraft('tester', ...where, '--start', `exec ${process.execPath} ${KVRAFT} server {id}`);
-  assert.equal(twice.code, 2, 'it does not take servers that run for those that it was to start');
-  assert.match(twice.stderr, /127\.0\.0\.1:\d+ somebody listens already: stop server 0/);
+  assert.equal(twice.code, 2, 'with --start, servers that are already running are rejected');
+  assert.match(twice.stderr, /127\.0\.0\.1:\d+ is already in use: stop server 0/);
   assert.equal(cluster.running.length, 3);
 });
 
-test('the tester says what is wrong with its arguments, and that nobody answers', async () => {
+test('the tester reports invalid arguments and unreachable servers', async () => {
   const wrong = [
     ['--ports', 'a,b'],
     ['--dialect', 'klingon', '--ports', '9000'],

@@ -4,7 +4,7 @@ import { connect } from '#dist/client/index.js';
 import { Command, kvraft } from '../support/command.ts';
 import { ProcessCluster } from '../support/processes.ts';
 
-test('watch --exec gives the change to a command, and never makes it a part of one', async () => {
+test('watch --exec passes a change to the command without shell interpolation', async () => {
   await using cluster = await ProcessCluster.create(1);
   cluster.startAll();
   await cluster.leader();
@@ -12,7 +12,7 @@ test('watch --exec gives the change to a command, and never makes it a part of o
   const hostile = '$(echo run); `echo run` "\' * ; echo run';
   const { stdout } = await kvraft('put', ...servers, hostile, `${hostile}\nand more`);
   const [, version = ''] = /^OK (\d+)/.exec(stdout) ?? [];
-  // Longer than what a variable can hold.
+  // This value is too large for an environment variable.
   const long = 'x'.repeat(200_000);
   const client = await connect({ servers: servers.slice(1) });
   await client.put('long', long);
@@ -41,5 +41,5 @@ test('watch --exec gives the change to a command, and never makes it a part of o
     'exit 3',
   );
   assert.equal(failing.code, 1);
-  assert.equal(failing.stderr.match(/ended with exit code 3/g)?.length, 2, 'it goes on');
+  assert.equal(failing.stderr.match(/exited with code 3/g)?.length, 2, 'the watch continues after a failure');
 });

@@ -86,7 +86,7 @@ test('a backup is for its owner alone, and says what is in it without a cluster'
   writeFileSync(cut, readFileSync(backup).subarray(0, 100_000));
   const damaged = await kvraft('backup', '--verify', cut);
   assert.equal(damaged.code, 3);
-  assert.match(damaged.stderr, /cut\.kvb is cut off: it ends at byte 100000/);
+  assert.match(damaged.stderr, /cut\.kvb is truncated: it ends at byte 100000/);
 });
 
 test('three accidents, the same file, and all is there each time, under versions that never fall', async () => {
@@ -120,7 +120,7 @@ test('an interrupted restore serves nobody, and goes on when it is started again
   assert.match(get.stderr, /only a part of a backup has been restored/);
   const put = await run(cluster, 'put', 'key/1', 'x', '--timeout', '300ms');
   assert.notEqual(put.code, 0, put.stderr);
-  assert.match((await run(cluster, 'status')).stdout, /waits: only a part of a backup/);
+  assert.match((await run(cluster, 'status')).stdout, /is waiting: only a part of a backup/);
   assert.match(
     (await run(cluster, 'backup', join(folder, 'half.kvb'), '--timeout', '300ms')).stderr,
     /part of a backup/,
@@ -128,7 +128,7 @@ test('an interrupted restore serves nobody, and goes on when it is started again
 
   const again = await run(cluster, 'restore', backup);
   assert.equal(again.code, 0, again.stderr);
-  assert.match(again.stderr, /going on where it was interrupted/);
+  assert.match(again.stderr, /resuming an interrupted restore/);
   await using client = await clientOf(cluster);
   await assertSame(client);
 });
@@ -143,7 +143,7 @@ test('single keys come back beside others, and none is replaced unasked', async 
   assert.match(whole.stderr, /has 2 keys, and only an empty one/);
   const asked = await run(cluster, 'restore', backup, '--prefix', 'key/10');
   assert.equal(asked.code, 1);
-  assert.match(asked.stderr, /1 have another value now, as "key\/100": nothing was done/);
+  assert.match(asked.stderr, /1 now have a different value, such as "key\/100": nothing was restored/);
   assert.equal((await client.status()).keys, 2);
 
   const keep = ['--prefix', 'key/10', '--existing', 'keep'];

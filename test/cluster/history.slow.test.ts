@@ -111,9 +111,9 @@ test('a key is there though no change of it is remembered', async () => {
   assert.deepEqual(await db.history('old'), []);
   const { code, stderr } = await run('history', 'old');
   assert.equal(code, 0);
-  assert.match(stderr, new RegExp(`"old" is as it was made at version ${version}; `));
+  assert.match(stderr, new RegExp(`"old" has not changed since version ${version}; `));
   assert.deepEqual(await run('history', 'old', '--json').then(({ code, stdout }) => [code, stdout]), [0, '']);
-  assert.match((await run('history', 'nothing')).stderr, /there is no key "nothing"/);
+  assert.match((await run('history', 'nothing')).stderr, /key "nothing" not found/);
 });
 
 test('a folder is read as it was, and brought back as a whole', async () => {

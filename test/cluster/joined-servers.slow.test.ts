@@ -72,7 +72,7 @@ test('servers that join have the settings of the cluster, and start also where e
   await first.ended();
   const again = start(1, atClientPort);
   await shownToAll(1);
-  assert.match(again.stderr, /settings that the cluster told it before: .*asks everybody who he is/);
+  assert.match(again.stderr, /starting with the cached cluster configuration: .*asks everybody who he is/);
 
   again.process.kill('SIGTERM');
   await again.ended();
@@ -82,7 +82,10 @@ test('servers that join have the settings of the cluster, and start also where e
   await expect(2);
   const stranger = await start(2, atClientPort).ended();
   assert.equal(stranger.code, 2, stranger.stderr);
-  assert.match(stranger.stderr, /name the LogPort .* secret of the cluster is enough\n.*KVRAFT_TOKEN/);
+  assert.match(
+    stranger.stderr,
+    /pass a server's LogPort .* requires only the cluster secret\n.*KVRAFT_TOKEN/,
+  );
   start(2, atClientPort, asAda);
   await shownToAll(2);
   await expect(3);

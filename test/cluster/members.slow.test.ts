@@ -17,7 +17,7 @@ function configOfFirst(cluster: ProcessCluster, count: number): string {
 /** Runs all servers of a configuration until they have said that they answer. */
 async function run(config: string): Promise<Command> {
   const command = new Command('cluster', '--config', config);
-  await until('the greeting is printed', async () => command.stdout.includes('Ctrl-C stops them all'));
+  await until('the greeting is printed', async () => command.stdout.includes('Ctrl-C stops all servers'));
   return command;
 }
 
@@ -38,16 +38,19 @@ test('a server joins once the configuration names it, and is removed dead, leadi
   using command = await run(four);
   const kill = async (id: number): Promise<void> => {
     process.kill((await cluster.status(id))?.pid ?? 0, 'SIGKILL');
-    await until('its end is told', async () => command.stderr.includes(`server ${id} ended`));
+    await until('its end is told', async () => command.stderr.includes(`server ${id} exited`));
   };
-  assert.match(command.stdout, /runs 4 servers.*\n\nAny of them answers/s);
+  assert.match(command.stdout, /is running 4 servers.*\n\nYou can connect to any server/s);
   assert.equal(typeof (await cluster.status(3))?.leaderId, 'number', 'the new one, too');
   await until('the new server votes', async () => (await votersOf(3)) === '0 1 2 3');
 
   await kill(3);
   await until('the others have a leader', () => votersOf(0));
   const before = await kvraft('status', '--config', three);
-  assert.match(before.stdout, /^server 3 votes, but the configuration does not name it: .*kvraft remove 3/m);
+  assert.match(
+    before.stdout,
+    /^server 3 is a voter but is missing from the configuration: .*kvraft remove 3/m,
+  );
   const remove = (id: number): Promise<CommandResult> => kvraft('remove', String(id), '--config', three);
   const [unknown, ...twice] = await Promise.all([remove(9), remove(3), remove(3)]);
   assert.equal(unknown.code, 2);
@@ -89,7 +92,7 @@ test('under the engine primary-backup nobody is removed, and the command says wh
   await using cluster = await ProcessCluster.create(2, { engine: 'primary-backup', monitors });
   const { code, stderr } = await kvraft('remove', '1', '--config', cluster.configFile);
   assert.equal(code, 2);
-  assert.match(stderr, /no server has a vote: stop the server, take it out of the configuration/);
+  assert.match(stderr, /has no voters: stop the server, remove it from the configuration/);
 });
 
 test(

@@ -97,7 +97,7 @@ test('an etcd is copied and followed until its clients have moved', { skip }, as
   const exit = once(copy, 'close');
   copy.kill('SIGINT');
   assert.deepEqual(await exit, [0, null]);
-  assert.match(said, /changes? copied, last change at etcd \d+ s ago, 1 change left out, .*\n$/);
+  assert.match(said, /changes? copied, last change in etcd \d+ s ago, 1 change skipped because .*\n$/);
 });
 
 test(
@@ -135,13 +135,13 @@ test(
       /does not have 3 keys of this cluster: a\/1, a\/3, own\n.*--delete-others/,
     );
     assert.equal(await keys(), 'a/1 a/2 a/3 b/1 own');
-    assert.match(await copy('--delete-others', '--prefix', 'c/'), /^2 .*etcd has no such key/);
+    assert.match(await copy('--delete-others', '--prefix', 'c/'), /^2 .*etcd has no matching keys/);
     assert.match(await copy('--delete-others', '--prefix', 'a/'), /deleted 2 keys .*: a\/1, a\/3\n/);
     assert.equal(await keys(), 'a/2 b/1 own');
 
     const itself = await run('import', 'etcd', `127.0.0.1:${here}`, ...config);
     assert.equal(itself.code, 2);
-    assert.match(itself.stderr, /are the same store/);
+    assert.match(itself.stderr, /are the same cluster/);
   },
 );
 
@@ -165,12 +165,12 @@ test('an import that is begun anew goes on from the one before', { skip }, async
   await etcdctl(etcd.port, ['put', 'k/renewed', '2']);
 
   const said = await copy('--prefix', 'k/');
-  assert.match(said, /^copied 3 keys and 0 leases; 1 key had another value here, and kept it\n/);
-  assert.match(said, /left out 1 key deleted here since the import before: k\/deleted; /);
+  assert.match(said, /^copied 3 keys and 0 leases; 1 key kept a different existing value\n/);
+  assert.match(said, /skipped 1 key deleted in kvraft since the previous import: k\/deleted; /);
   assert.equal(await values(here), 'k/changed 2 k/moved here k/new 2 k/renewed 2');
-  assert.match(await copy('--existing', 'replace'), /wrote 1 key anew .*: k\/deleted\n/);
+  assert.match(await copy('--existing', 'replace'), /restored 1 key deleted .*: k\/deleted\n/);
   assert.equal(await values(here), await values(etcd.port));
-  assert.equal(await copy(), 'copied 5 keys and 0 leases; 5 keys had the same value here before\n');
+  assert.equal(await copy(), 'copied 5 keys and 0 leases; 5 keys already had the same value\n');
 });
 
 for (const [name, keys] of Object.entries({
@@ -187,7 +187,7 @@ for (const [name, keys] of Object.entries({
     for (const key of keys) await etcdctl(second.port, ['put', key, 'x']);
     assert.match(
       await copyOnce(second, kvraft),
-      /^this etcd has other keys than the one of the import before/,
+      /^this etcd does not match the one from the previous import/,
     );
     const get = ['get', 'n', '--prefix'];
     assert.equal((await etcdctl(kvraft.ports[0] ?? 0, get)).stdout, (await etcdctl(second.port, get)).stdout);
@@ -239,7 +239,7 @@ for (const [when, keys] of [
     first.process.kill('SIGKILL');
     await first.ended();
     for (const value of ['3', '4']) await etcdctl(etcd.port, ['put', 'a', value]);
-    assert.doesNotMatch(await copyOnce(etcd, kvraft), /kept it|left out/);
+    assert.doesNotMatch(await copyOnce(etcd, kvraft), /kept a different|skipped/);
     const all = ['get', 'a', 'z'];
     assert.equal((await etcdctl(here, all)).stdout, (await etcdctl(etcd.port, all)).stdout);
   });
@@ -312,9 +312,9 @@ test('an import says soon why nobody answers', async () => {
   const at = `127.0.0.1:${(other.address() as AddressInfo).port}`;
   const [closed = 0] = await freePorts(1);
   for (const [endpoint, reason] of [
-    [`127.0.0.1:${closed}`, /does not answer yet: trying again \(.*ECONNREFUSED/],
-    [`https://${at}`, /trying again \(.*the peer does not use TLS/],
-    [`http://${at}`, /trying again \(.*if it speaks TLS, name it with https/],
+    [`127.0.0.1:${closed}`, /is not responding: retrying \(.*ECONNREFUSED/],
+    [`https://${at}`, /retrying \(.*the peer does not use TLS/],
+    [`http://${at}`, /retrying \(.*if the server uses TLS, specify the endpoint with https/],
   ] as const) {
     using command = new Command('import', 'etcd', endpoint, '--to', at);
     await until('it says so', () => Promise.resolve(command.stderr.includes('\n')));
@@ -333,7 +333,7 @@ test('an import says soon that nobody answers', async () => {
   await once(silent, 'listening');
   const at = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
   using command = new Command('import', 'etcd', at, '--to', at);
-  await until('it says so', () => Promise.resolve(command.stderr.includes(`${at} does not answer yet`)));
+  await until('it says so', () => Promise.resolve(command.stderr.includes(`${at} is not responding`)));
   command.process.kill('SIGINT');
   await command.ended();
   silent.close();

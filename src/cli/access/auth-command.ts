@@ -11,19 +11,19 @@ interface OutputOptions {
 }
 
 export function registerAuth(program: Command, session: ClientSession): void {
-  const auth = program.command('auth').description('ask everybody for a name, or nobody');
+  const auth = program.command('auth').description('enable, disable and inspect authentication');
 
   session
     .addOptions(auth.command('on'))
-    .description('have everybody asked who he is; takes an administrator')
+    .description('require all clients to authenticate; you must log in as an administrator')
     .addHelpText(
       'after',
       `
-As somebody who may manage everything:
+Create an administrator first, then log in as that user:
   echo "$password" | kvraft user add ada --role admin
   KVRAFT_USER=ada KVRAFT_PASSWORD="$password" kvraft auth on
 
-See before that with auth watch which programs still come without a name.`,
+To find clients that still connect anonymously, run kvraft auth watch first.`,
     )
     .action((_options: object, command: Command) =>
       change(session, command, (access, options) => access.enable(options)),
@@ -31,14 +31,14 @@ See before that with auth watch which programs still come without a name.`,
 
   session
     .addOptions(auth.command('off'))
-    .description('let everybody do everything')
+    .description('disable authentication, which gives every client full access')
     .action((_options: object, command: Command) =>
       change(session, command, (access, options) => access.disable(options)),
     );
 
   session
     .addOptions(auth.command('status'))
-    .description('say whether everybody is asked who he is, and who you are')
+    .description('show whether authentication is enabled, and the current user')
     .addOption(jsonOption())
     .action(({ json }: OutputOptions, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -54,7 +54,7 @@ See before that with auth watch which programs still come without a name.`,
 
   session
     .addOptions(auth.command('watch'))
-    .description('print who comes to any server without a name, until Ctrl-C')
+    .description('print the clients that connect anonymously to any server, until Ctrl-C')
     .addOption(jsonOption())
     .action(({ json }: OutputOptions, command: Command) =>
       session.run(command, (client, signal) => watchUnnamed(session, command, { client, signal, json })),
@@ -63,8 +63,8 @@ See before that with auth watch which programs still come without a name.`,
 
 const statusText = ({ isOn, user, users, roles }: AccessInfo): string =>
   [
-    isOn ? 'on: everybody is asked who he is' : 'off: everybody may do everything',
-    user === null ? 'you are nobody whom the cluster knows' : `you are ${user}`,
+    isOn ? 'on: authentication is required' : 'off: every client has full access',
+    user === null ? 'you are not logged in' : `you are ${user}`,
     `${counted(users.length, 'user')}, ${counted(roles.length, 'role')}`,
     '',
   ].join('\n');

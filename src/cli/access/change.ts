@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { Access, CallOptions } from '../../client/index.ts';
 import type { ClientSession } from '../client/session.ts';
 
-/** Changes users and roles, and says that it was done. */
+/** Applies a change to users or roles and prints `OK`. */
 export const change = (
   session: ClientSession,
   command: Command,
@@ -13,5 +13,5 @@ export const change = (
     await session.write('OK\n');
   });
 
-/** For an option that may be repeated. */
+/** Collects the values of a repeatable option. */
 export const collect = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];

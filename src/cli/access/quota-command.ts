@@ -9,15 +9,17 @@ import { tableOf } from '../table.ts';
 type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests'>;
 
 export function registerQuota(program: Command, session: ClientSession): void {
-  const quota = program.command('quota').description('say how much may be under a prefix of keys');
+  const quota = program
+    .command('quota')
+    .description('limit the keys, bytes and request rate under a key prefix');
 
   session
     .addOptions(quota.command('set'))
-    .description('give the keys that begin so a quota, instead of the one that they have')
-    .argument('<prefix>', 'an empty one stands for all keys')
-    .option('--keys <number>', 'so many keys', parseNumber)
-    .option('--bytes <size>', 'so many bytes of keys and values, as 500MB or 1GiB', parseSize)
-    .option('--requests <number>', 'so many reads and writes a second, at each server', parseNumber)
+    .description('set the quota of a prefix, replacing any existing quota')
+    .argument('<prefix>', 'key prefix; an empty prefix matches all keys')
+    .option('--keys <number>', 'maximum number of keys', parseNumber)
+    .option('--bytes <size>', 'maximum size of keys and values, such as 500MB or 1GiB', parseSize)
+    .option('--requests <number>', 'maximum reads and writes per second on each server', parseNumber)
     .addHelpText(
       'after',
       '\nExample:\n  kvraft quota set sessions/ --keys 1000000 --bytes 1GiB --requests 1000',
@@ -47,7 +49,7 @@ export function registerQuota(program: Command, session: ClientSession): void {
 
   session
     .addOptions(quota.command('list'))
-    .description('show all quotas, and how much of each is used')
+    .description('list all quotas and their usage')
     .addOption(jsonOption())
     .action(({ json }: { readonly json?: true }, command: Command) =>
       session.run(command, async ({ quotas }, signal) => {
@@ -59,7 +61,7 @@ export function registerQuota(program: Command, session: ClientSession): void {
 }
 
 function parseNumber(text: string): number {
-  if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('must be a whole number from 0 on');
+  if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('must be a whole number, 0 or greater');
   return Number(text);
 }
 

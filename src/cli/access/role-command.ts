@@ -13,19 +13,25 @@ interface SetOptions {
 }
 
 export function registerRole(program: Command, session: ClientSession): void {
-  const role = program.command('role').description('say what users may do');
+  const role = program.command('role').description('manage roles and their permissions');
 
   session
     .addOptions(role.command('set'))
-    .description('make a role, or give one that is there other rights: these, and no others')
+    .description('create a role, or replace all permissions of an existing role')
     .argument('<name>')
-    .option('--read <prefix>', 'read keys that begin so; may be repeated', collect)
-    .option('--write <prefix>', 'write them, and read them', collect)
-    .option('--manage <prefix>', 'change their settings, too; with an empty prefix: everything', collect)
+    .option('--read <prefix>', 'allow reading keys with this prefix; can be repeated', collect)
+    .option('--write <prefix>', 'allow reading and writing keys with this prefix', collect)
+    .option(
+      '--manage <prefix>',
+      'also allow changing the settings of this prefix; an empty prefix grants full access',
+      collect,
+    )
     .addHelpText(
       'after',
       `
-An empty prefix stands for all keys:
+An empty prefix matches all keys.
+
+Examples:
   kvraft role set reader --read ''
   kvraft role set app --read config/ --write sessions/`,
     )
@@ -37,7 +43,7 @@ An empty prefix stands for all keys:
 
   session
     .addOptions(role.command('remove'))
-    .description('remove a role; users who have it lose it')
+    .description('remove a role and revoke it from all users')
     .argument('<name>')
     .action((name: string, _options: object, command: Command) =>
       change(session, command, (access, options) => access.removeRole(name, options)),
@@ -45,7 +51,7 @@ An empty prefix stands for all keys:
 
   session
     .addOptions(role.command('list'))
-    .description('show what each role may do; who may not manage users sees his own')
+    .description('list roles and their permissions; non-administrators see only their own roles')
     .addOption(jsonOption())
     .action(({ json }: { readonly json?: true }, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -87,6 +93,6 @@ const rangeJson = ({ right, start, end }: RangeInfo): object => ({
   end: end === null ? null : prefixJson(end),
 });
 
-/** Text, or an object with the bytes that are none. */
+/** Returns the prefix as a string, or as an object with base64 if it is not valid UTF-8. */
 const prefixJson = (prefix: Bytes): unknown =>
   typeof prefix === 'string' ? prefix : jsonBytes('prefix', prefix);

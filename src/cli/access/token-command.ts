@@ -15,13 +15,13 @@ const HOUR_MS = 3_600_000;
 export function registerToken(program: Command, session: ClientSession): void {
   const token = program
     .command('token')
-    .description('make and end tokens, which programs show instead of a password');
+    .description('manage tokens, which programs use instead of a password');
 
   session
     .addOptions(token.command('create'))
-    .description('make a token that stands for a user, and print it: nobody can tell it again')
+    .description('create a token for a user and print it; it cannot be shown again')
     .argument('<user>')
-    .addOption(durationOption('--ttl <duration>', 'let it end after 12h, 30d, …; without it, it does not'))
+    .addOption(durationOption('--ttl <duration>', 'lifetime, such as 12h or 30d (default: never expires)'))
     .addOption(jsonOption())
     .action((user: string, { ttl, json }: CreateOptions, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -32,8 +32,8 @@ export function registerToken(program: Command, session: ClientSession): void {
 
   session
     .addOptions(token.command('remove'))
-    .description('end a token at once')
-    .argument('<id>', 'as token list shows it, or the token itself')
+    .description('revoke a token immediately')
+    .argument('<id>', 'ID from kvraft token list, or the token itself')
     .action((given: string, _options: object, command: Command) =>
       change(session, command, (access, options) =>
         access.removeToken(/^kvraft_([0-9a-z]+)_/.exec(given)?.[1] ?? given, options),
@@ -42,7 +42,7 @@ export function registerToken(program: Command, session: ClientSession): void {
 
   session
     .addOptions(token.command('list'))
-    .description('show the ids of all tokens, whose they are, and when they end')
+    .description('list the ID, user and expiry of every token')
     .addOption(jsonOption())
     .action(({ json }: { readonly json?: true }, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -61,7 +61,7 @@ export function registerToken(program: Command, session: ClientSession): void {
     );
 }
 
-/** Roughly, as a person would say it. */
+/** Formats a duration, rounded to a convenient unit. */
 function span(ms: number): string {
   if (ms >= 48 * HOUR_MS) return `${Math.round(ms / (24 * HOUR_MS))} days`;
   if (ms >= 2 * HOUR_MS) return `${Math.round(ms / HOUR_MS)} hours`;

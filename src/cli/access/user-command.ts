@@ -19,18 +19,18 @@ interface AddOptions {
 const rights: readonly Right[] = ['read', 'write', 'manage'];
 
 const PASSWORD_HELP = `
-The password comes from standard input, or you are asked for it at a terminal:
+The password is read from standard input, or prompted for on a terminal:
   echo "$password" | kvraft user`;
 
 export function registerUser(program: Command, session: ClientSession): void {
-  const user = program.command('user').description('make, change and show users');
+  const user = program.command('user').description('manage users');
 
   session
     .addOptions(user.command('add'))
-    .description('make a user')
+    .description('create a user')
     .argument('<name>')
-    .option('--role <role>', 'what the user may do, as admin; may be repeated', collect)
-    .option('--no-password', 'who comes by a token or a certificate needs none')
+    .option('--role <role>', 'role to grant, such as admin; can be repeated', collect)
+    .option('--no-password', 'set no password, for a user who authenticates with a token or certificate')
     .addHelpText('after', `${PASSWORD_HELP} add ada --role admin`)
     .action(async (name: string, { role = [], password }: AddOptions, command: Command) => {
       const given = password ? await readNewPassword(name) : null;
@@ -41,7 +41,7 @@ export function registerUser(program: Command, session: ClientSession): void {
 
   session
     .addOptions(user.command('roles'))
-    .description('give a user these roles, and no others')
+    .description("replace a user's roles")
     .argument('<name>')
     .argument('[role...]')
     .action((name: string, roles: string[], _options: object, command: Command) =>
@@ -52,7 +52,7 @@ export function registerUser(program: Command, session: ClientSession): void {
 
   session
     .addOptions(user.command('password'))
-    .description('give a user another password; everybody may do that for himself')
+    .description("change a user's password; all users can change their own")
     .argument('<name>')
     .addHelpText('after', `${PASSWORD_HELP} password ada`)
     .action(async (name: string, _options: object, command: Command) => {
@@ -64,7 +64,7 @@ export function registerUser(program: Command, session: ClientSession): void {
 
   session
     .addOptions(user.command('remove'))
-    .description('remove a user, and all tokens that stand for it')
+    .description("remove a user and revoke the user's tokens")
     .argument('<name>')
     .action((name: string, _options: object, command: Command) =>
       change(session, command, (access, options) => access.removeUser(name, options)),
@@ -72,7 +72,7 @@ export function registerUser(program: Command, session: ClientSession): void {
 
   session
     .addOptions(user.command('list'))
-    .description('show all users; who may not manage them sees himself')
+    .description('list users; non-administrators see only themselves')
     .addOption(jsonOption())
     .action(({ json }: { readonly json?: true }, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -84,7 +84,7 @@ export function registerUser(program: Command, session: ClientSession): void {
 
   session
     .addOptions(user.command('may'))
-    .description('say whether a user may read, write or manage a key; exit code 1 when not')
+    .description('check whether a user is allowed to read, write or manage a key; exit code 1 if not')
     .argument('<name>')
     .argument('<right>', rights.join(', '))
     .argument('<key>')
@@ -108,12 +108,12 @@ function rowOf({ name, roles, hasPassword, tokens }: UserInfo): string[] {
 function rightOf(text: string): Right {
   const right = rights.find((each) => each === text);
   if (right !== undefined) return right;
-  throw new KvraftError('INVALID_ARGUMENT', `a right is one of ${rights.join(', ')}, not ${text}`);
+  throw new KvraftError('INVALID_ARGUMENT', `unknown permission ${text}: use one of ${rights.join(', ')}`);
 }
 
 function mayDo({ users, roles }: AccessInfo, name: string, right: Right, key: string): boolean {
   const user = users.find((each) => each.name === name);
-  if (user === undefined) throw new KvraftError('NOT_FOUND', `there is no user ${JSON.stringify(name)}`);
+  if (user === undefined) throw new KvraftError('NOT_FOUND', `user ${JSON.stringify(name)} does not exist`);
   const prefixText = (prefix: Bytes): string => bytesText(prefix, 'a prefix');
   const grants = roles
     .filter((role) => user.roles.includes(role.name))

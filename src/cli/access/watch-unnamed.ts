@@ -16,7 +16,7 @@ interface Watching {
   readonly json: true | undefined;
 }
 
-/** Each server counts for itself who comes to it without a name: all are asked again and again, and what is new is printed. */
+/** Polls every server for its count of anonymous connections, which is not replicated, and prints the changes. */
 export async function watchUnnamed(
   session: ClientSession,
   command: Command,
@@ -32,7 +32,7 @@ export async function watchUnnamed(
       await sleep(POLL_MS, undefined, { signal });
     }
   } catch (error) {
-    // Ctrl-C is how a watch ends.
+    // Ctrl-C is the normal way to stop watching.
     if (!signal.aborted) throw error;
   } finally {
     await Promise.all(watched.map((server) => server.close()));
@@ -40,16 +40,16 @@ export async function watchUnnamed(
   return exitCodes.done;
 }
 
-/** Somebody who came without a name. */
+/** A client address that has connected anonymously. */
 interface Unnamed {
   readonly server: number;
   readonly address: string;
-  /** Since the server began. */
+  /** The number of anonymous connections since the server started. */
   readonly connections: number;
 }
 
 const lineOf = ({ server, address, connections }: Unnamed): string =>
-  `${address}\thas come to server ${server} without a name ${connections === 1 ? 'once' : `${connections} times`}\n`;
+  `${address}\tconnected to server ${server} anonymously ${connections === 1 ? 'once' : `${connections} times`}\n`;
 
 class WatchedServer {
   readonly #command: Command;
@@ -63,7 +63,7 @@ class WatchedServer {
     this.#server = server;
   }
 
-  /** Those whose count has changed since the last time. */
+  /** Returns the clients whose connection count has changed since the previous call. */
   async news(signal: AbortSignal): Promise<Unnamed[]> {
     const { id } = this.#server;
     try {
@@ -78,7 +78,7 @@ class WatchedServer {
       if (!this.#isLost)
         reportNotice(
           this.#command,
-          `server ${id} at ${addressText(this.#server)} does not answer: ${messageOf(error)}`,
+          `server ${id} at ${addressText(this.#server)} is not responding: ${messageOf(error)}`,
         );
       this.#isLost = true;
       return [];

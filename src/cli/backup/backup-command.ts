@@ -33,22 +33,24 @@ const NOTE_MS_MAX = 10_000;
 export function registerBackup(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('backup'))
-    .description('write all that the cluster holds, as it is at this moment, to one file')
-    .argument('<file>', 'where to; - for standard output; with --every, a folder')
-    .option('--verify', 'read the file instead, without a cluster, and tell what is in it')
-    .addOption(durationOption('--every <duration>', 'go on, and make a backup so often, as 1h'))
-    .option('--keep <count>', `with --every: how many of the newest stay (default: ${KEEP})`, parseCount)
+    .description('write a consistent backup of the whole cluster to one file')
+    .argument('<file>', 'output file, or - for standard output; with --every, a directory')
+    .option('--verify', 'verify an existing backup and describe it, without contacting a cluster')
+    .addOption(
+      durationOption('--every <duration>', 'keep running and take a backup at this interval, such as 1h'),
+    )
+    .option('--keep <count>', `with --every: number of recent backups to keep (default: ${KEEP})`, parseCount)
     .option(
       '--keep-days <count>',
-      'with --every: for how many days the last one of each stays, too',
+      'with --every: also keep the last backup of each day for this many days',
       parseCount,
     )
     .addOption(staleOption())
-    .option('-q, --quiet', 'say nothing unless something goes wrong')
+    .option('-q, --quiet', 'print only errors and warnings')
     .addOption(jsonOption())
     .addHelpText(
       'after',
-      '\nkvraft restore brings it back. For a text file that other programs read, there is kvraft export.',
+      '\nUse kvraft restore to restore a backup, or kvraft export to write a text file\nthat other programs can read.',
     )
     .action((file: string, options: BackupOptions, command: Command) => {
       checkOptions(file, options);
@@ -64,9 +66,9 @@ export function registerBackup(program: Command, session: ClientSession): void {
 function checkOptions(file: string, { verify, every, keep, keepDays, json }: BackupOptions): void {
   const fault =
     every === undefined && (keep ?? keepDays) !== undefined
-      ? '--keep and --keep-days go with --every'
+      ? '--keep and --keep-days require --every'
       : every !== undefined && (verify || !statSync(file, { throwIfNoEntry: false })?.isDirectory())
-        ? `--every needs a folder that is there, and ${file} is none`
+        ? `--every requires ${file} to be an existing directory, and cannot be used with --verify`
         : json && file === '-' && !verify
           ? '--json and the backup cannot both go to standard output'
           : null;
@@ -109,7 +111,7 @@ const serve = (folder: string, everyMs: number, run: Run): Promise<void> =>
     take: async (file) => summary(file, await take(file, run, noProgress)),
   });
 
-/** A whole backup, or nothing. */
+/** Takes one backup, and discards the partial output on failure. */
 async function take(file: string, run: Run, progress: Progress): Promise<TakenBackup> {
   const { session, client, command, signal, options } = run;
   const stale = options.stale === true;
@@ -129,7 +131,7 @@ async function take(file: string, run: Run, progress: Progress): Promise<TakenBa
   }
 }
 
-/** The servers tell Prometheus how old the last backup is. Without that it is as good. */
+/** Records the backup time, which the servers export as a metric. A failure here does not affect the backup. */
 async function tellCluster(
   client: Client,
   command: Command,
@@ -144,9 +146,12 @@ async function tellCluster(
       core.call({ request, parse: parseReply.done, deadlineMs, waits: false, only: null }, done),
     );
   } catch (error) {
-    reportNotice(command, `the backup is whole, but the cluster took no note of it: ${messageOf(error)}`);
+    reportNotice(
+      command,
+      `the backup is complete, but the cluster did not record its time: ${messageOf(error)}`,
+    );
   }
 }
 
 const summary = (file: string, { totals }: TakenBackup): string =>
-  `backed up ${counted(totals.keys, 'key')} of ${bytesText(totals.bytes)}${file === '-' ? '' : ` to ${file}`}`;
+  `backed up ${counted(totals.keys, 'key')} (${bytesText(totals.bytes)})${file === '-' ? '' : ` to ${file}`}`;

@@ -1,4 +1,4 @@
-/** Bytes that come in chunks, taken in the pieces that a format has. */
+/** Reads exact byte counts from a stream of chunks. */
 export class ByteSource {
   readonly #chunks: AsyncIterator<Buffer>;
   #waiting: Buffer[] = [];
@@ -9,22 +9,22 @@ export class ByteSource {
     this.#chunks = chunks[Symbol.asyncIterator]();
   }
 
-  /** Bytes that were taken. */
+  /** The number of bytes consumed. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** Bytes that have come. */
+  /** The number of bytes received. */
   get end(): number {
     return this.#offset + this.#waitingBytes;
   }
 
-  /** What has come and was not taken. */
+  /** The bytes that have been received but not consumed. */
   get rest(): Buffer {
     return Buffer.concat(this.#waiting);
   }
 
-  /** The next so many bytes; null where there are fewer. */
+  /** Consumes the next `length` bytes. Returns null if the stream ends first. */
   async take(length: number): Promise<Buffer | null> {
     while (this.#waitingBytes < length) {
       const step = await this.#chunks.next();

@@ -6,26 +6,26 @@ import { reportNotice } from '../errors.ts';
 import { connectTo } from '../client/one-shot-session.ts';
 import type { BackupTarget } from './target.ts';
 
-/** A server that cannot be reached from here is passed over soon. */
+/** A short timeout, so that an unreachable server is skipped quickly. */
 const CONNECT_MS_MAX = 2_000;
 
 interface Surroundings {
-  /** Connected to any server. */
+  /** A client that is connected to any server of the cluster. */
   readonly client: Client;
   readonly command: Command;
   readonly signal: AbortSignal;
   readonly target: BackupTarget;
 }
 
-/** The leader has most to do: others are asked for what takes long. */
+/** Returns the followers. They are preferred for backups because the leader is the busiest server. */
 export async function followersOf(client: Client, signal: AbortSignal): Promise<ClusterServer[]> {
   const { servers } = await client.status({ signal });
   return servers.filter(({ isLeader }) => !isLeader);
 }
 
 /**
- * Has one server after the other take a backup until one has done it; last whoever `client` is connected to, for the others may not be
- * reached from here. What the target has from one that was lost is thrown away.
+ * Tries the servers in turn until one completes the backup. Falls back to `client`, since the other servers
+ * may be unreachable from here. Partial output from a failed attempt is discarded.
  */
 export async function atSomeServer<T>(
   servers: readonly ClusterServer[],
@@ -48,7 +48,7 @@ export async function atSomeServer<T>(
       const name = `server ${server.id} (${addressText(server)})`;
       reportNotice(
         command,
-        `${name} did not finish the backup, so another one begins anew: ${messageOf(error)}`,
+        `${name} did not finish the backup; starting over on another server: ${messageOf(error)}`,
       );
     } finally {
       await other.close();
@@ -58,9 +58,9 @@ export async function atSomeServer<T>(
   return take(client);
 }
 
-/** Another server would say the same. */
+/** Errors that every other server would return too. */
 const FINAL = ['ABORTED', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 
-/** Whether it was the server's fault, and nothing is lost by another try. */
+/** True if the failure is specific to this server and the target can be restarted. */
 const mayGoOn = (error: unknown, target: BackupTarget): boolean =>
   target.mayBegin && error instanceof KvraftError && !FINAL.includes(error.code);

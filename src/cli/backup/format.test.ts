@@ -48,7 +48,7 @@ async function read(file: Buffer, chunkBytes?: number): Promise<Found> {
   }
 }
 
-test('a backup may have the seal that clients of etcd look for, and nothing else behind it', async () => {
+test('a backup may end with the checksum trailer that etcd clients expect, but with nothing else', async () => {
   for (const value of ['', 'x'.repeat(400), 'another length']) {
     const file = await written([[['ka', Buffer.from(value)]]]);
     const sealed = Buffer.concat([file, sealOf(file.length, createHash('sha256').update(file))]);
@@ -57,7 +57,7 @@ test('a backup may have the seal that clients of etcd look for, and nothing else
     assert.deepEqual(sealed.subarray(-32), hash);
     assert.equal((await read(sealed, 100)).totals.keys, 1);
     for (const wrong of [sealed.subarray(0, -1), Buffer.concat([sealed, Buffer.alloc(1)])])
-      await assert.rejects(read(wrong), /more behind its end/);
+      await assert.rejects(read(wrong), /unexpected data after the last block/);
   }
 });
 
@@ -67,7 +67,7 @@ const key = fc
 const value = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
 const blocks = fc.array(fc.array(fc.tuple(key, value), { minLength: 1, maxLength: 5 }), { maxLength: 6 });
 
-test('what is written is read again, however the file comes in', async () => {
+test('a backup round-trips with any chunk size', async () => {
   await fc.assert(
     fc.asyncProperty(blocks, fc.integer({ min: 1, max: 500 }), async (blocks, chunkBytes) => {
       const entries = blocks.flat();
@@ -80,17 +80,17 @@ test('what is written is read again, however the file comes in', async () => {
   );
 });
 
-test('a file that is cut off anywhere says so, and where it ends', async () => {
+test('a file that is truncated at any byte is reported with its length', async () => {
   const file = await written([[['ka', Buffer.from('1')]], [['kb', Buffer.from('2')]]]);
   for (let bytes = 1; bytes < file.length; bytes++) {
     await assert.rejects(read(file.subarray(0, bytes), 7), {
       code: 'STORE_DAMAGED',
-      message: new RegExp(`x\\.kvb is cut off: it ends at byte ${bytes}, `),
+      message: new RegExp(`x\\.kvb is truncated: it ends at byte ${bytes}, `),
     });
   }
 });
 
-test('no changed byte goes unnoticed', async () => {
+test('a corrupt byte is detected at any offset', async () => {
   const file = await written([[['ka', Buffer.from('1')]], [['kb', Buffer.from('2')]]]);
   for (let at = 0; at < file.length; at++) {
     const damaged = Buffer.from(file);
@@ -102,7 +102,7 @@ test('no changed byte goes unnoticed', async () => {
   }
 });
 
-test('a file whose parts are missing, doubled or in another order names the first that is wrong', async () => {
+test('missing, duplicated or reordered blocks are reported at the first wrong block', async () => {
   const parts: Buffer[] = [];
   const writer = new BackupWriter((bytes) => Promise.resolve(void parts.push(Buffer.from(bytes))));
   await writer.begin(head);
@@ -111,21 +111,25 @@ test('a file whose parts are missing, doubled or in another order names the firs
   const [magic, first, a, b, c, end] = parts as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];
   const expected = (parts: readonly Buffer[], message: RegExp): Promise<void> =>
     assert.rejects(read(Buffer.concat(parts)), { code: 'STORE_DAMAGED', message });
-  await expected([magic, first, a, c, end], /block 2, byte \d+, is block 3: a part of the file is missing/);
+  await expected([magic, first, a, c, end], /block 2, byte \d+, is block 3: part of the file is missing/);
   await expected([magic, first, a, a, b, c, end], /block 2, byte \d+, is block 1/);
   await expected([magic, first, b, a, c, end], /block 1, byte \d+, is block 2/);
   await expected([magic, a, b, c, end], /block 0, byte 16, is block 1/);
-  await expected([magic, first, a, b, c, end, end], /more behind its end/);
+  await expected([magic, first, a, b, c, end, end], /unexpected data after the last block/);
   const short = encodeBlock(4, 'end', Buffer.from('{"keys":2,"bytes":3}'));
-  await expected([magic, first, a, b, c, short], /has 3 keys, and says at its end that it has 2/);
+  await expected([magic, first, a, b, c, short], /contains 3 keys, but its last block records 2/);
 });
 
-test('what is no backup, or one of a later format, is told from one that is damaged', async () => {
+test('other file types and newer formats are distinguished from a damaged backup', async () => {
   const refused = (text: string, code: string, message: RegExp): Promise<void> =>
     assert.rejects(read(Buffer.from(text)), { code, message });
-  await refused('{"key":"a","value":"1"}\n', 'INVALID_ARGUMENT', /x\.kvb is no backup.* kvraft load/);
-  await refused('', 'INVALID_ARGUMENT', /x\.kvb is no backup of kvraft$/);
+  await refused(
+    '{"key":"a","value":"1"}\n',
+    'INVALID_ARGUMENT',
+    /x\.kvb is not a kvraft backup.* kvraft load/,
+  );
+  await refused('', 'INVALID_ARGUMENT', /x\.kvb is not a kvraft backup$/);
   const ofEtcd = Buffer.concat([Buffer.alloc(16), Buffer.from('edda0ced02000000', 'hex')]);
-  await assert.rejects(read(ofEtcd), { message: /x\.kvb is no backup of kvraft: .* kvraft import etcd$/ });
+  await assert.rejects(read(ofEtcd), { message: /x\.kvb is not a kvraft backup: .* kvraft import etcd$/ });
   await refused(MAGIC.replace('1', '2'), 'UNSUPPORTED_VERSION', /format 2, and this kvraft reads format 1/);
 });

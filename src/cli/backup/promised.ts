@@ -1,7 +1,7 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { CallOutcome } from '../../client/pending-call.ts';
 
-/** An answer of a server as a promise, which rejects at once when somebody interrupts the command. */
+/** Wraps a callback-style request in a promise that rejects as soon as the command is interrupted. */
 export function promised<T>(
   signal: AbortSignal,
   ask: (done: (outcome: CallOutcome<T>) => void) => void,

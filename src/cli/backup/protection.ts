@@ -6,8 +6,8 @@ import type { VerifiedBackup } from './verify.ts';
 const NAMES_SHOWN_MAX = 5;
 
 /**
- * Warnings about the protection that keys of the backup lose in this cluster, judged by the cluster's current state. `isWhole`: the whole
- * backup has been restored, so its users should be there.
+ * Returns warnings about access control that the restored keys lose in this cluster, based on its current
+ * state. `isWhole` means that the whole backup was restored, so its users should exist.
  */
 export async function protectionWarnings(
   client: Client,

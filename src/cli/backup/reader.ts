@@ -14,9 +14,9 @@ import {
 import { isSeal, SEAL_BYTES_MAX } from '../../wire/backup/seal.ts';
 import { NOTHING, withEntries, type BackupTotals } from '../../wire/backup/totals.ts';
 
-/** Entries as they stand together in a backup. */
+/** One block of entries from a backup. */
 export interface EntryBlock {
-  /** As a server takes them. */
+  /** The encoded entries, in the form that a server accepts for a restore. */
   readonly bytes: Uint8Array;
   readonly entries: readonly BackupEntry[];
 }
@@ -26,7 +26,7 @@ interface Block {
   readonly content: Buffer;
 }
 
-/** Reads a backup and checks all of it. Throws `STORE_DAMAGED`, naming what is wrong and where. */
+/** Reads and validates a backup. Throws `STORE_DAMAGED` with the kind and position of any damage. */
 export class BackupFile {
   readonly head: BackupHead;
   readonly #source: ByteSource;
@@ -39,21 +39,21 @@ export class BackupFile {
     this.head = head;
   }
 
-  /** `name` is what messages call it. */
+  /** `name` identifies the file in error messages. */
   static async open(chunks: AsyncIterable<Buffer>, name: string): Promise<BackupFile> {
     const source = new ByteSource(chunks);
     await checkMagic(source, name);
     const { kind, content } = await readBlock(source, name, 0);
-    if (kind !== 'head') throw damaged(name, 'it does not begin with a head');
+    if (kind !== 'head') throw damaged(name, 'it does not start with a header block');
     return new BackupFile(source, name, parse(content, name) as BackupHead);
   }
 
-  /** How far it was read. */
+  /** The number of bytes read so far. */
   get offset(): number {
     return this.#source.offset;
   }
 
-  /** All entries, block by block. What it returns are the totals, which fit them. */
+  /** Yields all entries block by block, and returns the totals after checking them against the entries. */
   async *blocks(): AsyncGenerator<EntryBlock, BackupTotals> {
     let found = NOTHING;
     for (;;) {
@@ -64,27 +64,30 @@ export class BackupFile {
         if (totals.keys !== found.keys || totals.bytes !== found.bytes)
           throw damaged(
             this.#name,
-            `it has ${found.keys} keys, and says at its end that it has ${totals.keys}`,
+            `it contains ${found.keys} keys, but its last block records ${totals.keys}`,
           );
         const { offset } = this.#source;
         const rest = (await this.#source.take(SEAL_BYTES_MAX + 1)) ?? this.#source.rest;
         if (rest.length > 0 && !isSeal(rest, offset))
-          throw damaged(this.#name, `there is more behind its end, byte ${offset}`);
+          throw damaged(this.#name, `unexpected data after the last block, at byte ${offset}`);
         return totals;
       }
-      if (kind !== 'entries') throw damaged(this.#name, `${at} is a second head`);
+      if (kind !== 'entries') throw damaged(this.#name, `${at} is a second header block`);
       const block = await decompress(content).catch((cause: unknown) => {
         throw damaged(this.#name, `${at} cannot be decompressed: ${messageOf(cause)}`);
       });
       const entries = decodeBlock(block);
-      if (entries === null) throw damaged(this.#name, `${at} holds no entries`);
+      if (entries === null) throw damaged(this.#name, `${at} contains no valid entries`);
       found = withEntries(found, entries);
       yield { bytes: block, entries };
     }
   }
 }
 
-/** What a database of etcd has behind the header of its first page, which is as long as our magic. */
+/**
+ * The magic number of an etcd database. It follows the first page header, which has the same length as our
+ * own magic string.
+ */
 const BBOLT_MAGIC = Buffer.from('edda0ced', 'hex');
 
 async function checkMagic(source: ByteSource, name: string): Promise<void> {
@@ -98,11 +101,11 @@ async function checkMagic(source: ByteSource, name: string): Promise<void> {
   if (MAGIC.startsWith(magic) && magic !== '') throw cut(name, source.end);
   const isOfEtcd = (await source.take(BBOLT_MAGIC.length))?.equals(BBOLT_MAGIC) === true;
   const hint = magic.startsWith('{')
-    ? ': lines of JSON, as kvraft export writes them, are for kvraft load'
+    ? ': use kvraft load for JSON lines written by kvraft export'
     : isOfEtcd
-      ? ': it is a snapshot of etcd. Start an etcd with it, and copy that with kvraft import etcd'
+      ? ': it is an etcd snapshot. Restore it into etcd, then run kvraft import etcd'
       : '';
-  throw new KvraftError('INVALID_ARGUMENT', `${name} is no backup of kvraft${hint}`);
+  throw new KvraftError('INVALID_ARGUMENT', `${name} is not a kvraft backup${hint}`);
 }
 
 async function readBlock(source: ByteSource, name: string, number: number): Promise<Block> {
@@ -111,13 +114,13 @@ async function readBlock(source: ByteSource, name: string, number: number): Prom
   const header = await source.take(BLOCK_HEADER_BYTES);
   if (header === null) throw cut(name, source.end);
   const { length, number: found, kind, checksum } = decodeBlockHeader(header);
-  // A length that is none would have the rest of the file looked for in vain.
-  if (length > CONTENT_BYTES_MAX || kind === undefined) throw damaged(name, `${at}, is none`);
+  // Reject a corrupt length here, before buffering the rest of the file in search of the block's end.
+  if (length > CONTENT_BYTES_MAX || kind === undefined) throw damaged(name, `${at}, has an invalid header`);
   const content = await source.take(length);
   if (content === null) throw cut(name, source.end);
   if (checksumOf(header, content) !== checksum) throw damaged(name, `${at}, has a wrong checksum`);
   if (found !== number)
-    throw damaged(name, `${at}, is block ${found}: a part of the file is missing or doubled`);
+    throw damaged(name, `${at}, is block ${found}: part of the file is missing or duplicated`);
   return { kind, content };
 }
 
@@ -130,10 +133,10 @@ const parse = (content: Buffer, name: string): unknown => {
 };
 
 const damaged = (name: string, what: string): KvraftError =>
-  new KvraftError('STORE_DAMAGED', `${name} is damaged: ${what}; take another copy of it, or another backup`);
+  new KvraftError('STORE_DAMAGED', `${name} is damaged: ${what}; use another copy or another backup`);
 
 const cut = (name: string, end: number): KvraftError =>
   new KvraftError(
     'STORE_DAMAGED',
-    `${name} is cut off: it ends at byte ${end}, before its last block; take another copy of it, or another backup`,
+    `${name} is truncated: it ends at byte ${end}, before its last block; use another copy or another backup`,
   );

@@ -7,27 +7,27 @@ import { namespaces } from '../../kv/namespaces.ts';
 import { promised } from './promised.ts';
 import type { BackupFile } from './reader.ts';
 
-/** How long each block may take: the disks of a majority may have to catch up. */
+/** The timeout for each block. It is long because the disks of a quorum may need to catch up. */
 const STEP_MS_MAX = 60_000;
-/** Blocks under way at once. */
+/** The maximum number of blocks in flight. */
 const AHEAD = 8;
 const ATTEMPT_MAX = 2 ** 48 - 1;
 
 export interface RestoreOptions {
   readonly signal: AbortSignal;
-  /** Told how many keys the cluster has. */
+  /** Receives the number of keys restored so far. */
   readonly onProgress: (keys: number) => void;
 }
 
 export interface RestoreResult {
   readonly keys: number;
-  /** New versions are above this one. */
+  /** All new versions are greater than this one. */
   readonly version: number;
-  /** The block that it went on with after an interruption; 0 if it began. */
+  /** The block at which this run started: 0, unless it resumed an interrupted restore. */
   readonly firstBlock: number;
 }
 
-/** Fills an empty cluster with a backup, or goes on where that was interrupted. */
+/** Restores a backup into an empty cluster, or resumes an interrupted restore. */
 export async function restoreAll(
   client: Client,
   file: BackupFile,
@@ -47,7 +47,7 @@ export async function restoreAll(
     const own = number++;
     if (own < firstBlock) continue;
     const sent = promised<null>(signal, (done) => restorer.send(own, bytes, done));
-    // Where it fails, that is told to who waits for it.
+    // Prevent an unhandled rejection. The error is thrown when the promise is awaited below.
     sent.catch(() => undefined);
     underWay.push(sent);
     if (underWay.length >= AHEAD) await underWay.shift();

@@ -25,7 +25,7 @@ interface RestoreOptions {
   readonly quiet?: true;
 }
 
-/** What a restore works with. */
+/** The context of a running restore. */
 interface Restoring {
   readonly client: Client;
   readonly signal: AbortSignal;
@@ -37,24 +37,24 @@ interface Restoring {
 export function registerRestore(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('restore'))
-    .description('fill an empty cluster with a backup, or bring back the keys of one prefix')
-    .argument('[file]', 'what kvraft backup wrote; - for standard input')
+    .description('restore a backup into an empty cluster, or restore the keys with one prefix')
+    .argument('[file]', 'file written by kvraft backup, or - for standard input')
     .option(
       '--prefix <prefix>',
-      'only keys that begin so, into a cluster that may have others; "" for all keys',
+      'restore only keys with this prefix ("" for all); the cluster need not be empty',
     )
     .addOption(
       new Option(
         '--existing <what>',
-        'with --prefix, of keys that have another value than in the backup: keep the value, or replace it',
+        'with --prefix: whether to keep or replace values that differ from the backup',
       ).choices(existingChoices),
     )
-    .option('--discard', 'give up a restore that was interrupted, and remove what it had brought')
-    .option('-q, --quiet', 'say nothing unless something goes wrong')
+    .option('--discard', 'abandon an interrupted restore and delete its data')
+    .option('-q, --quiet', 'print only errors and warnings')
     .addHelpText(
       'after',
-      '\nAn interrupted restore of a whole backup goes on when it is started again. Until it has come to its end, the cluster' +
-        '\nanswers no other clients.',
+      '\nTo resume an interrupted full restore, run the same command again. The cluster' +
+        '\nrejects other clients until the restore is complete.',
     )
     .action((file: string | undefined, options: RestoreOptions, command: Command) => {
       checkOptions(file, options);
@@ -63,7 +63,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
         const progress = options.quiet ? noProgress : createProgress('restoring', 'keys');
         try {
           const said = await withSourceFile(file, signal, async ({ path, name }) => {
-            // Nothing is restored from a file that has a fault anywhere.
+            // Verify the whole file first, so that nothing is restored from a damaged backup.
             const backup = { ...(await verifyBackup(path)), name };
             const restoring = { client, signal, path, backup, progress };
             return options.prefix === undefined
@@ -84,16 +84,16 @@ export function registerRestore(program: Command, session: ClientSession): void 
 function checkOptions(file: string | undefined, { prefix, existing, discard }: RestoreOptions): void {
   const fault =
     discard && (file !== undefined || prefix !== undefined)
-      ? '--discard stands alone'
+      ? '--discard cannot be combined with a file or --prefix'
       : !discard && file === undefined
-        ? 'name the file that kvraft backup wrote'
+        ? 'specify the backup file to restore'
         : existing !== undefined && prefix === undefined
-          ? '--existing goes with --prefix: a whole backup is restored into an empty cluster'
+          ? '--existing requires --prefix, because a full restore needs an empty cluster'
           : null;
   if (fault !== null) throw new KvraftError('INVALID_ARGUMENT', fault);
 }
 
-/** Prints in spite of `--quiet`. */
+/** Warns if the restored keys lose their access control, even with `--quiet`. */
 async function warnOfLostProtection(
   { client, signal, backup, progress }: Restoring,
   isWhole: boolean,
@@ -110,25 +110,25 @@ async function restoreWhole(restoring: Restoring): Promise<string> {
   try {
     const { version, firstBlock } = await restoreAll(client, await openBackup(path), { signal, onProgress });
     await warnOfLostProtection(restoring, true);
-    const went = firstBlock === 0 ? '' : ', going on where it was interrupted';
+    const went = firstBlock === 0 ? '' : ', resuming an interrupted restore';
     return `restored ${counted(total, 'key')} as they were ${ageOf(backup)} ago${went}; new versions are above ${version}`;
   } catch (error) {
     throw explained(error);
   }
 }
 
-/** What to do next is another thing each time. */
+/** Appends advice on what to do next, depending on the error code. */
 function explained(error: unknown): unknown {
   if (!(error instanceof KvraftError)) return error;
   const { code, outcome, retryable } = error;
   const next =
     code === 'EXISTS'
-      ? 'with --prefix "", all keys are brought back beside those that are there'
+      ? 'use --prefix "" to restore all keys alongside the existing ones'
       : code === 'RESTORING'
-        ? 'go on with that one, or remove it with kvraft restore --discard'
+        ? 'resume that restore, or abandon it with kvraft restore --discard'
         : code === 'UNSUPPORTED_VERSION' || code === 'INVALID_ARGUMENT'
           ? null
-          : 'the same command goes on where this one stopped; until then the cluster may have a part of the backup, and refuse clients';
+          : 'run the same command again to resume; until then the cluster may hold part of the backup and reject clients';
   const message = next === null ? error.message : `${error.message}; ${next}`;
   return new KvraftError(code, message, { outcome, retryable, cause: error });
 }
@@ -143,7 +143,7 @@ async function restoreSome(
   if (found.missing + found.same + found.changed === 0)
     throw new KvraftError(
       'NOT_FOUND',
-      `${backup.name} has no keys that begin with ${JSON.stringify(prefix)}`,
+      `${backup.name} has no keys with the prefix ${JSON.stringify(prefix)}`,
     );
   if (found.changed > 0 && existing === undefined) throw undecided(found);
   const total = found.missing + (existing === 'replace' ? found.changed : 0);
@@ -162,20 +162,20 @@ async function restoreSome(
   }
   const kept = existing === 'replace' ? found.same : found.same + found.changed;
   const above = raised === null ? '' : `; new versions are above ${raised}`;
-  return `restored ${counted(written, 'key')} as they were ${ageOf(backup)} ago, and left ${counted(kept, 'key')} as they are${above}`;
+  return `restored ${counted(written, 'key')} as they were ${ageOf(backup)} ago, and left ${counted(kept, 'key')} unchanged${above}`;
 }
 
 function endedHalfWay(error: unknown, written: number, total: number): unknown {
   if (!(error instanceof KvraftError)) return error;
   const message =
-    `${error.message}; ${written} of ${counted(total, 'key')} were restored, and perhaps some more: ` +
-    'run the same command again, and it restores the others';
+    `${error.message}; at least ${written} of ${counted(total, 'key')} were restored: ` +
+    'run the same command again to restore the rest';
   return new KvraftError(error.code, message, { outcome: 'unknown', cause: error });
 }
 
 /**
- * Another cluster than that of the backup may stand at lower versions: whoever remembers one, or a fencing token, must not meet it again. Gives
- * the version above which it goes on; null where it needs no other one.
+ * Raises this cluster's version above that of the backup's cluster, so that clients never see a version or
+ * fencing token reused. Returns the new lower bound, or null if no change is needed.
  */
 async function raiseVersions(
   client: Client,
@@ -190,7 +190,7 @@ async function raiseVersions(
     await ask(client, signal, { type: 'raise-versions', above }, parseReply.done);
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
-    const message = `${error.message}; the backup is of another cluster, so the versions of this one must rise above those there: nothing was restored`;
+    const message = `${error.message}; the backup is from another cluster, so this cluster's versions must be raised first: nothing was restored`;
     throw new KvraftError(error.code, message, { outcome: error.outcome, cause: error });
   }
   return above;
@@ -198,8 +198,8 @@ async function raiseVersions(
 
 function undecided({ missing, same, changed, firstChanged }: Comparison): KvraftError {
   const message =
-    `of the keys in the backup, ${missing} are missing, ${same} are unchanged and ${changed} have another value now, as ` +
-    `${JSON.stringify(firstChanged)}: nothing was done; --existing keep leaves those as they are, --existing replace gives them their old values`;
+    `of the keys in the backup, ${missing} are missing, ${same} are unchanged and ${changed} now have a different value, such as ` +
+    `${JSON.stringify(firstChanged)}: nothing was restored; use --existing keep to keep the current values, or --existing replace to overwrite them`;
   return new KvraftError('EXISTS', message);
 }
 
@@ -218,7 +218,7 @@ function ask<T>(
 
 async function discard(client: Client, signal: AbortSignal): Promise<void> {
   await ask(client, signal, { type: 'restore-drop' }, parseReply.restore);
-  console.error('what the interrupted restore had brought is removed: the cluster is empty');
+  console.error('discarded the interrupted restore: the cluster is empty');
 }
 
 const ageOf = ({ head }: VerifiedBackup): string => ageText(Date.now() - Date.parse(head.takenAt));

@@ -5,35 +5,35 @@ import type { BackupEntry } from '../../kv/backup-block.ts';
 import { decodeRecord } from '../../kv/records.ts';
 import type { BackupFile } from './reader.ts';
 
-/** What becomes of keys that are there and are not as in the backup. */
+/** The ways to handle an existing key whose value differs from the backup. */
 export const existingChoices = ['keep', 'replace'] as const;
 export type Existing = (typeof existingChoices)[number];
 
-/** How the keys of a backup stand in the cluster. */
+/** How the keys of a backup compare with those in the cluster. */
 export interface Comparison {
-  /** The cluster has none of that name. */
+  /** The number of keys that do not exist in the cluster. */
   missing: number;
-  /** It has the same value. */
+  /** The number of keys that have the same value in the cluster. */
   same: number;
-  /** It has another one. */
+  /** The number of keys that have a different value in the cluster. */
   changed: number;
-  /** The first of those. */
+  /** The first key with a different value. */
   firstChanged: string | null;
 }
 
-/** A key of the backup. */
+/** A key from the backup. */
 interface SavedKey {
   readonly key: Buffer;
   readonly value: Uint8Array;
   readonly flags: number;
-  /** What was left when the backup was taken; null if it does not expire. */
+  /** The remaining TTL when the backup was taken, or null if the key does not expire. */
   readonly ttl: number | null;
 }
 
-/** Keys and values of one question, or of writes under way at once. */
+/** The maximum number of keys per read, and of writes in flight. */
 const KEYS_MAX = 500;
 
-/** Compares all keys of the backup that begin so with those of the cluster. */
+/** Compares the backup's keys that have this prefix with the keys in the cluster. */
 export async function compare(
   client: Client,
   file: BackupFile,
@@ -51,7 +51,7 @@ export async function compare(
   return found;
 }
 
-/** Brings back what is missing, and what was changed where that is to be replaced. Returns how many keys it wrote. */
+/** Restores missing keys, and also changed keys if `existing` is `replace`. Returns the number of keys written. */
 export async function restorePrefix(
   client: Client,
   file: BackupFile,
@@ -65,7 +65,7 @@ export async function restorePrefix(
     const toWrite = (await inCluster(client, saved, signal)).filter(
       ([key, entry]) => entry === null || (existing === 'replace' && !isSame(key, entry)),
     );
-    // Calls of one turn go out together.
+    // The client sends calls from the same event-loop iteration together.
     const results = await Promise.all(toWrite.map(([key]) => write(writer, key, existing, signal)));
     written += results.filter(Boolean).length;
     onProgress(written);
@@ -104,7 +104,7 @@ async function inCluster(
 const isSame = (saved: SavedKey, entry: Entry): boolean =>
   saved.flags === entry.flags && Buffer.compare(saved.value, entry.value) === 0;
 
-/** Whether it was written: somebody may have made the key meanwhile. */
+/** Returns false if the key was not written because another client created it first. */
 async function write(
   client: Client,
   { key, value, flags, ttl }: SavedKey,

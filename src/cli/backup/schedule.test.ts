@@ -10,14 +10,14 @@ const START_MS = Date.parse('2026-01-30T00:00:00Z');
 const hourly = (count: number): string[] =>
   Array.from({ length: count }, (_, hour) => backupName(START_MS + hour * HOUR_MS));
 
-test('a name tells when the backup was begun', () => {
+test("a backup's file name encodes its start time", () => {
   assert.equal(backupName(START_MS), 'kvraft-2026-01-30T00-00-00Z.kvb');
   assert.equal(timeOf(backupName(START_MS + 61_000)), START_MS + 61_000);
   assert.equal(timeOf('kvraft-2026-01-30T00-00-00Z.kvb.partial'), null);
   assert.equal(timeOf('mine.kvb'), null);
 });
 
-test('the newest stay, and the last one of each of some days', () => {
+test('retention keeps the newest backups and the last backup of each recent day', () => {
   const names = hourly(72);
   const left = (keep: number, keepDays: number): string[] => {
     const gone = new Set(surplus(names, keep, keepDays));
@@ -29,7 +29,7 @@ test('the newest stay, and the last one of each of some days', () => {
   assert.deepEqual(left(100, 0), names);
 });
 
-test('only backups of the service are removed', async () => {
+test('retention removes only scheduled backups', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   try {
     for (const name of [...hourly(3), 'mine.kvb', 'a.txt']) writeFileSync(join(folder, name), '');

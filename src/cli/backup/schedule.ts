@@ -1,25 +1,28 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Names of backups that are made regularly: they sort by the time at which each was begun. */
+/** Matches the file names of scheduled backups, which sort by start time. */
 const NAME = /^kvraft-(\d{4}-\d\d-\d\d)T(\d\d)-(\d\d)-(\d\d)Z\.kvb$/;
 const DAY_CHARS = 'kvraft-2026-01-31'.length;
 
 export const backupName = (atMs: number): string =>
   `kvraft-${new Date(atMs).toISOString().slice(0, 19).replaceAll(':', '-')}Z.kvb`;
 
-/** When the backup was begun; null for a file that is none of them. */
+/** Returns the start time of a scheduled backup, or null for any other file name. */
 export function timeOf(name: string): number | null {
   const [, day, hours, minutes, seconds] = NAME.exec(name) ?? [];
   return day === undefined ? null : Date.parse(`${day}T${hours}:${minutes}:${seconds}Z`);
 }
 
-/** The backups in a folder, the oldest first. */
+/** Lists the scheduled backups in a directory, oldest first. */
 export async function backupsIn(folder: string): Promise<string[]> {
   return (await readdir(folder)).filter((name) => timeOf(name) !== null).sort();
 }
 
-/** Those that are to go: all but the newest so many, and but the last ones of the newest so many days that have any. */
+/**
+ * Returns the backups to delete: all except the newest `keep`, and the last one from each of the `keepDays`
+ * most recent days that have a backup.
+ */
 export function surplus(names: readonly string[], keep: number, keepDays: number): string[] {
   const lastOfDay = new Map(names.map((name) => [name.slice(0, DAY_CHARS), name]));
   const kept = new Set([...newest(names, keep), ...newest([...lastOfDay.values()], keepDays)]);

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../base/errors.ts';
 import { backupName, backupsIn, removeSurplus, timeOf } from './schedule.ts';
 
-/** A backup that failed is tried again after so long, or when the next one would be due. */
+/** A failed backup is retried after this delay, or at the next scheduled time if that is sooner. */
 const AGAIN_MS = 60_000;
 
 export interface ServiceOptions {
@@ -11,13 +11,13 @@ export interface ServiceOptions {
   readonly keep: number;
   readonly keepDays: number;
   readonly signal: AbortSignal;
-  /** Takes a backup, and gives a line to say of it. */
+  /** Takes a backup and returns a one-line summary. */
   readonly take: (file: string) => Promise<string>;
 }
 
 /**
- * Has a folder hold a backup for each interval, until it is interrupted. What was made before counts: a service that is started again does
- * not begin with one.
+ * Writes a backup to the directory at every interval until interrupted. The schedule continues from the
+ * newest existing backup, so a restart does not trigger an extra one.
  */
 export async function keepBackingUp(folder: string, options: ServiceOptions): Promise<void> {
   const { everyMs, keep, keepDays, signal, take } = options;
@@ -35,7 +35,7 @@ export async function keepBackingUp(folder: string, options: ServiceOptions): Pr
       if (signal.aborted) return;
       dueMs = Math.min(startMs + everyMs, Date.now() + AGAIN_MS);
       console.error(
-        `kvraft: no backup, the next attempt begins at ${new Date(dueMs).toISOString()}: ${messageOf(error)}`,
+        `kvraft: backup failed, retrying at ${new Date(dueMs).toISOString()}: ${messageOf(error)}`,
       );
     }
   }

@@ -10,24 +10,24 @@ import { promised } from './promised.ts';
 import type { BackupTarget } from './target.ts';
 import { BackupWriter } from '../../wire/backup/writer.ts';
 
-/** How long a server may take for each answer: before the first one it writes what it has in memory to its disk. */
+/** The timeout for each response. It is long because the server flushes its memory to disk before the first one. */
 const STEP_MS_MAX = 60_000;
 
-/** A backup that was taken. */
+/** A completed backup. */
 export interface TakenBackup {
   readonly head: BackupHead;
   readonly totals: BackupTotals;
 }
 
 export interface TakeOptions {
-  /** Of what the server has, without asking the others. */
+  /** Back up the server's local state without confirming that it is current. */
   readonly stale: boolean;
   readonly signal: AbortSignal;
-  /** Told how many keys have come, of about how many. */
+  /** Receives the number of keys written and the estimated total. */
   readonly onProgress: (keys: number, total: number) => void;
 }
 
-/** Writes all that a server has at this moment. The target is begun, and has all of it in the end. */
+/** Writes a snapshot of one server's data to the target. The caller begins and finishes the target. */
 export async function takeBackup(
   client: Client,
   target: BackupTarget,

@@ -5,27 +5,29 @@ import { nodeVfs } from '../../wal/node-vfs.ts';
 import { isSpecial, partialName } from '../client/export-file.ts';
 import type { ClientSession } from '../client/session.ts';
 
-/** Where the bytes of a backup go. */
+/** The destination of a backup. */
 export interface BackupTarget {
-  /** Whether a backup can begin here, in the place of one that came to nothing. */
+  /** True if a new attempt can replace a failed one. */
   readonly mayBegin: boolean;
-  /** Forgets what was written. */
+  /** Starts an attempt and discards any earlier output. */
   begin(): Promise<void>;
   write(bytes: Uint8Array): Promise<void>;
-  /** The backup is whole. */
+  /** Completes the backup. */
   finish(): Promise<void>;
   /** Removes an incomplete backup if possible. Never rejects: the caller reports why the backup failed. */
   discard(): Promise<void>;
 }
 
-/** A file that has its name only once it is whole and synced; until then it is called `….partial`. Pipes are written to as they are. */
+/**
+ * A file target writes to `<file>.partial` and renames it once it is complete and synced. Pipes are written directly.
+ */
 export function targetOf(file: string, session: ClientSession): BackupTarget {
   if (file === '-') return new StreamTarget((bytes) => session.write(bytes));
   if (!isSpecial(file)) return new FileTarget(file);
   return new StreamTarget((bytes) => appendFile(file, bytes));
 }
 
-/** What was written to it cannot be taken back. */
+/** A target whose output cannot be discarded once it is written. */
 class StreamTarget implements BackupTarget {
   readonly #write: (bytes: Uint8Array) => Promise<void>;
   mayBegin = true;

@@ -9,7 +9,7 @@ import { BackupFile } from './reader.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
 
-/** What a backup that is whole holds. */
+/** A summary of a backup that passed verification. */
 export interface VerifiedBackup {
   readonly name: string;
   readonly head: BackupHead;
@@ -20,14 +20,14 @@ export interface VerifiedBackup {
   readonly userNames: readonly string[];
 }
 
-/** Opens a file, or standard input where it is called `-`. */
+/** Opens a backup file, or standard input for `-`. */
 export function openBackup(file: string): Promise<BackupFile> {
   const chunks: AsyncIterable<Buffer> =
     file === '-' ? process.stdin : createReadStream(file, { highWaterMark: CHUNK_BYTES });
   return BackupFile.open(chunks, file === '-' ? 'standard input' : file);
 }
 
-/** Reads all of it. Throws where anything is wrong with it. */
+/** Reads the whole backup and throws if it is invalid. */
 export async function verifyBackup(file: string): Promise<VerifiedBackup> {
   const backup = await openBackup(file);
   const blocks = backup.blocks();
@@ -48,19 +48,19 @@ export async function verifyBackup(file: string): Promise<VerifiedBackup> {
 export function describeBackup({ name, head, totals, fileBytes }: VerifiedBackup): string {
   const rows = [
     ['taken', `${head.takenAt} (${ageText(Date.now() - Date.parse(head.takenAt))} ago)`],
-    ['of cluster', head.clusterId],
+    ['cluster', head.clusterId],
     ['keys', totals.keys.toLocaleString('en')],
     ...(totals.users > 0 ? [['users', String(totals.users)]] : []),
     ['data', `${bytesText(totals.bytes)}, in a file of ${bytesText(fileBytes)}`],
     ['version', String(head.version)],
     ['written by', `kvraft ${head.program}`],
   ];
-  return [`${name} is whole:`, ...rows.map(([what = '', is]) => `  ${what.padEnd(12)}${is}`)].join('\n');
+  return [`${name} is valid:`, ...rows.map(([what = '', is]) => `  ${what.padEnd(12)}${is}`)].join('\n');
 }
 
 const UNITS = ['bytes', 'kB', 'MB', 'GB', 'TB'];
 
-/** A size for people, as `12.3 MB`. */
+/** Formats a size, such as `12.3 MB`. */
 export function bytesText(bytes: number): string {
   if (bytes < 1_000) return counted(bytes, 'byte');
   const power = Math.min(UNITS.length - 1, Math.floor(Math.log10(bytes) / 3));
@@ -69,7 +69,7 @@ export function bytesText(bytes: number): string {
 
 const MINUTE_MS = 60_000;
 
-/** As people speak of it: in the unit of which there are a few. */
+/** Formats an age in minutes, hours or days. */
 export function ageText(ms: number): string {
   const minutes = Math.round(ms / MINUTE_MS);
   if (minutes < 1) return 'less than a minute';

@@ -12,9 +12,9 @@ interface AppendOptions {
 export function registerAppend(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('append'))
-    .description('lengthen the value of a key; one that is not there is made')
+    .description('append to a value, creating the key if needed')
     .argument('<key>')
-    .argument('<value>', '- for standard input')
+    .argument('<value>', 'value to append, or - for standard input')
     .addOption(fenceOption())
     .addOption(jsonOption())
     .action(async (key: string, argument: string, { fence, json }: AppendOptions, command: Command) => {

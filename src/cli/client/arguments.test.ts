@@ -8,7 +8,7 @@ import { parseCount, parseFence, parseVersion } from './arguments.ts';
 import { lineText } from './output.ts';
 import { findCluster, type ServerOptions } from './servers.ts';
 
-test('versions and counts are whole numbers from 1 on', () => {
+test('versions and counts must be positive whole numbers', () => {
   assert.equal(parseVersion('9007199254740991'), Number.MAX_SAFE_INTEGER);
   assert.equal(parseCount('12'), 12);
   for (const text of ['', '0', '-1', '1.5', '0x10', '9007199254740993', 'one']) {
@@ -17,19 +17,19 @@ test('versions and counts are whole numbers from 1 on', () => {
   }
 });
 
-test('a fence is a token and the name of a lock', () => {
+test('a fence is parsed into a token and a lock name', () => {
   assert.deepEqual(parseFence('12:jobs:nightly'), { lock: 'jobs:nightly', token: 12 });
   for (const text of ['', '12', ':jobs', 'x:jobs', '12:'])
     assert.throws(() => parseFence(text), InvalidArgumentError);
 });
 
-test('bytes on a line neither break it nor reach the terminal as commands', () => {
+test('control characters and invalid UTF-8 are escaped in line output', () => {
   assert.equal(lineText(Buffer.from('schön 😀')), 'schön 😀');
   assert.equal(lineText(Buffer.from('a\tb\nc\\d\x1b[31m\x7f\u0085')), String.raw`a\tb\nc\\d\x1b[31m\x7f\x85`);
   assert.equal(lineText(Buffer.of(0xff, 0x41, 0x5c, 0x0a)), String.raw`\xffA\\\n`);
 });
 
-test('servers come from the option, the file, the environment, in this order', (t) => {
+test('servers come from --servers, the configuration file or the environment, in that order', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const config = join(folder, 'config.json');
@@ -56,8 +56,12 @@ test('servers come from the option, the file, the environment, in this order', (
     findCluster(options, { ...environment, KVRAFT_CA: 'ca', KVRAFT_KEY: '' }).tls;
   assert.deepEqual(tlsOf({}), { ca: 'ca' });
   assert.deepEqual(tlsOf({ ca: 'mine', key: 'k' }), { ca: 'mine', key: 'k' });
-  assert.equal(tlsOf({ config }), undefined, 'the environment is of other servers');
-  assert.deepEqual(tlsOf({ config: secure(false) }), { ca: '/ca' }, 'it need not be able to read the key');
+  assert.equal(tlsOf({ config }), undefined, 'the TLS variables do not apply to configured servers');
+  assert.deepEqual(
+    tlsOf({ config: secure(false) }),
+    { ca: '/ca' },
+    "the client does not need the servers' private key",
+  );
   assert.deepEqual(tlsOf({ config: secure(true) }), ofServers);
   assert.throws(() => findCluster({ servers: ' , ' }, {}), {
     code: 'INVALID_ARGUMENT',

@@ -8,72 +8,75 @@ import type { ClientSession } from './session.ts';
 export function parseVersion(text: string): number {
   const version = Number(text);
   if (!/^\d+$/.test(text) || version < 1 || !Number.isSafeInteger(version)) {
-    throw new InvalidArgumentError('a version is a whole number from 1 on');
+    throw new InvalidArgumentError('a version must be a whole number, 1 or greater');
   }
   return version;
 }
 
 export function parseCount(text: string): number {
   if (!/^\d{1,15}$/.test(text) || Number(text) < 1) {
-    throw new InvalidArgumentError('must be a whole number from 1 on');
+    throw new InvalidArgumentError('must be a whole number, 1 or greater');
   }
   return Number(text);
 }
 
-/** What a counter changes by, as `5` or `-5`. */
+/** Parses a counter increment, such as `5` or `-5`. */
 export function parseChange(text: string): number {
-  if (!/^[+-]?\d+$/.test(text)) throw new InvalidArgumentError('a counter changes by a whole number');
+  if (!/^[+-]?\d+$/.test(text)) throw new InvalidArgumentError('the increment must be a whole number');
   if (!Number.isSafeInteger(Number(text)))
-    throw new InvalidArgumentError(`a counter changes by ${Number.MAX_SAFE_INTEGER} at most`);
+    throw new InvalidArgumentError(`the increment must not exceed ${Number.MAX_SAFE_INTEGER} in magnitude`);
   return Number(text);
 }
 
-/** Null: the key is to stay. */
+/** Parses a TTL. Returns null for `never`. */
 export const parseLastingTtl = (text: string): number | null =>
   text === 'never' ? null : parseDuration(text);
 
-/** A value from the command line; `-` stands for all of standard input, byte by byte. */
+/** Returns a value argument. `-` reads all of standard input as raw bytes. */
 export async function readValue(session: ClientSession, argument: string): Promise<string | Buffer> {
   return argument === '-' ? session.readInput(limits.valueBytesCeiling) : argument;
 }
 
-/** A prefix that may stand by itself or behind `--prefix`. */
+/** Returns the prefix, which can be given either as an argument or with `--prefix`. */
 export function onePrefix(argument: string | undefined, option: string | undefined): string | undefined {
   if (argument !== undefined && option !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', 'a prefix stands by itself or behind --prefix, not both');
+    throw new KvraftError('INVALID_ARGUMENT', 'specify the prefix as an argument or with --prefix, not both');
   return argument ?? option;
 }
 
 export const ttlOption = (): Option =>
-  durationOption('--ttl <duration>', 'let the key expire after 30s, 5m, 1h30m, …');
-export const jsonOption = (): Option => new Option('--json', 'print JSON for programs');
+  durationOption('--ttl <duration>', 'expire the key after this time, such as 30s, 5m or 1h30m');
+export const jsonOption = (): Option => new Option('--json', 'print the result as JSON');
 export const ifVersionOption = (): Option =>
   new Option('--if-version <version>', 'only if the key has this version').argParser(parseVersion);
-/** What `kvraft lock` tells the command that it runs: `<token>:<lock>`. */
+/** Parses the `<token>:<lock>` value that `kvraft lock` passes to its command. */
 export function parseFence(text: string): Fence {
   const [, token = '', lock = ''] = /^(\d{1,16}):(.+)$/s.exec(text) ?? [];
-  if (token === '') throw new InvalidArgumentError('a fence is what KVRAFT_FENCE holds under kvraft lock');
+  if (token === '')
+    throw new InvalidArgumentError('must be the value of KVRAFT_FENCE, which kvraft lock sets');
   return { lock, token: Number(token) };
 }
 
 export const fenceOption = (): Option =>
-  new Option('--fence <fence>', 'only as long as the lock is held: KVRAFT_FENCE of kvraft lock').argParser(
-    parseFence,
-  );
+  new Option(
+    '--fence <fence>',
+    'write only while the lock is held; pass the KVRAFT_FENCE that kvraft lock sets',
+  ).argParser(parseFence);
 
 export const staleOption = (): Option =>
-  new Option('--stale', 'what the server at hand has, without asking the others');
+  new Option('--stale', "read the connected server's local data, which may be out of date");
 
-/** A version, or a time ago. */
+/** Parses a version, or a duration that means that long ago. */
 export function parseMoment(text: string): Moment {
   if (/^\d+$/.test(text)) return parseVersion(text);
   return { ago: parseDuration(text) };
 }
 
 export const atOption = (name = '--at'): Option =>
-  new Option(`${name} <version or time>`, 'what was there at a version, or 30s, 10m, 1h ago').argParser(
-    parseMoment,
-  );
+  new Option(
+    `${name} <version or time>`,
+    'use the state at this version, or this long ago, such as 30s, 10m or 1h',
+  ).argParser(parseMoment);
 
 export const consistency = (stale: true | undefined): { consistency?: 'stale' } =>
   stale ? { consistency: 'stale' } : {};

@@ -2,8 +2,8 @@ import type { Client, KeyEntry, StoredValue } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 
 /**
- * Gives a key what it had before, and deletes it where `before` is null: it was not there. Fails if somebody has changed it since `now` was
- * read. Resolves with its new version; null: it is gone.
+ * Restores a key to an earlier value, or deletes it if `before` is null. Fails if the key has changed since
+ * `now` was read. Resolves with the new version, or with null if the key was deleted.
  */
 export async function bringBack(
   client: Client,

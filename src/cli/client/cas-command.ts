@@ -13,10 +13,12 @@ interface CasOptions {
 export function registerCas(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('cas'))
-    .description('replace the value of a key that has a certain version; exit code 1 when it has another')
+    .description(
+      'compare and swap: replace a value only if the key has this version; exit code 1 if it does not',
+    )
     .argument('<key>')
-    .argument('<version>', 'as get --json shows it', parseVersion)
-    .argument('<value>', '- for standard input')
+    .argument('<version>', 'expected version, as shown by get --json', parseVersion)
+    .argument('<value>', 'new value, or - for standard input')
     .addOption(ttlOption())
     .addOption(fenceOption())
     .addOption(jsonOption())

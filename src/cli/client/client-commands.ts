@@ -1,7 +1,7 @@
 import type { Load } from '../load-commands.ts';
 import { dataCommands, type LoadDataCommand } from './data-commands.ts';
 
-/** A command that talks to a cluster: alone it has a session of its own, in the shell they share one. */
+/** Loads a client command with a session of its own. In the shell, commands share one session instead. */
 export const ofClient =
   (load: LoadDataCommand): Load =>
   async (program) => {
@@ -11,7 +11,7 @@ export const ofClient =
 
 const { 'put-hash': _check, ...data } = dataCommands;
 
-/** Who may do what. */
+/** The access control commands. */
 export const accessCommands: Readonly<Record<string, Load>> = {
   user: ofClient(async () => (await import('../access/user-command.ts')).registerUser),
   role: ofClient(async () => (await import('../access/role-command.ts')).registerRole),
@@ -20,7 +20,7 @@ export const accessCommands: Readonly<Record<string, Load>> = {
   quota: ofClient(async () => (await import('../access/quota-command.ts')).registerQuota),
 };
 
-/** What works with the data of a cluster, wherever its servers run. */
+/** The commands that read and write a cluster's data as a client. */
 export const clientCommands: Readonly<Record<string, Load>> = {
   ...Object.fromEntries(Object.entries(data).map(([name, load]) => [name, ofClient(load)])),
   edit: ofClient(async () => (await import('./edit-command.ts')).registerEdit),

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import type { ClientSession } from './session.ts';
 
-/** Loads the code of a command, which gives the function that adds it to a program. */
+/** Imports a command and returns the function that registers it. */
 export type LoadDataCommand = () => Promise<(program: Command, session: ClientSession) => void>;
 
-/** The commands that the shell has, too, in the order of the help. Each loads its code when it is asked for. */
+/** The commands that are also available in the shell, in help order. Each is imported on demand. */
 export const dataCommands = {
   put: async () => (await import('./put-command.ts')).registerPut,
   append: async () => (await import('./append-command.ts')).registerAppend,

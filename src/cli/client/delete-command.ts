@@ -13,7 +13,7 @@ interface DeleteOptions {
 export function registerDelete(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('delete').alias('del'))
-    .description('remove a key; exit code 1 when it was not there')
+    .description('delete a key; exit code 1 if it does not exist')
     .argument('<key>')
     .addOption(ifVersionOption())
     .addOption(fenceOption())

@@ -13,12 +13,12 @@ const NOTHING = new Uint8Array();
 export function registerEdit(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('edit'))
-    .description('change the value of a key in your editor ($VISUAL, else $EDITOR, else vi)')
-    .argument('<key>', 'one that is not there is made')
+    .description('edit a value in your editor ($VISUAL, $EDITOR or vi)')
+    .argument('<key>', 'key to edit; created if it does not exist')
     .addHelpText(
       'after',
-      '\nWrites only over the value that you have seen. If somebody changed it meanwhile, both texts are kept, and you are' +
-        '\nasked how to go on. The key keeps the time that it has left.',
+      '\nIf another client changes the key while you edit it, both versions are kept' +
+        '\nand you are asked how to proceed. The key keeps its remaining TTL.',
     )
     .action((key: string, _options: object, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -28,7 +28,7 @@ export function registerEdit(program: Command, session: ClientSession): void {
         try {
           version = await editUntilWritten(client, key, entry, draft, signal);
         } catch (error) {
-          console.error(`kvraft: your text is kept in ${draft.path}`);
+          console.error(`kvraft: your text is saved in ${draft.path}`);
           if (!(error instanceof EditorFailed)) throw error;
           console.error(`kvraft: ${error.message}`);
           return exitCodes.failed;
@@ -41,24 +41,27 @@ export function registerEdit(program: Command, session: ClientSession): void {
     );
 }
 
-/** Editors can be told to end so, as vi by `:cq`, when nothing is to be written. */
+/** The editor exited with an error. Users can cancel an edit this way, for example with `:cq` in vi. */
 class EditorFailed extends Error {}
 
-/** The entry, and when it was read: its time goes on while it is edited. */
+/** The entry and the time at which it was read, since its TTL keeps running during the edit. */
 type Seen = (Pick<Entry, 'value' | 'version' | 'flags' | 'ttl'> & { readonly readAtMs: number }) | null;
 
 async function readText(client: Client, key: string, signal: AbortSignal): Promise<Seen> {
   const entry = await client.get(key, { signal });
   if (entry === null) return null;
   if (textOf(entry.value) === null) {
-    const ways = 'take it out with "kvraft get", and put it back with "kvraft put <key> -"';
-    throw new KvraftError('INVALID_ARGUMENT', `the value of ${JSON.stringify(key)} is no text: ${ways}`);
+    const ways = 'use "kvraft get" and "kvraft put <key> -" instead';
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      `the value of ${JSON.stringify(key)} is not UTF-8 text: ${ways}`,
+    );
   }
   const { value, version, flags, ttl } = entry;
   return { value, version, flags, ttl, readAtMs: performance.now() };
 }
 
-/** Resolves with the version of the new value; with null where there is none to write. */
+/** Resolves with the new version, or with null if the value is unchanged. */
 async function editUntilWritten(
   client: Client,
   key: string,
@@ -71,19 +74,21 @@ async function editUntilWritten(
   while (true) {
     if (paths.length > 0) await edit(paths);
     const before = seen?.value ?? NOTHING;
-    // The end of the last line is a matter of the value that was there at first.
+    // The original value determines whether a trailing newline is kept.
     const value = await draft.read(first?.value ?? NOTHING);
     if (Buffer.compare(value, before) === 0) return null;
     try {
       return await write(client, key, value, seen, signal);
     } catch (error) {
       if (!isConflict(error)) throw error;
-      console.error(`kvraft: somebody changed ${JSON.stringify(key)} meanwhile: ${error.message}`);
+      console.error(
+        `kvraft: another client changed ${JSON.stringify(key)} while you were editing: ${error.message}`,
+      );
       if (!process.stdin.isTTY) throw error;
       seen = await readText(client, key, signal);
       const theirs = await draft.putBeside(seen?.value ?? NOTHING);
       const answer = await ask(
-        `Your text is in ${draft.path}, theirs in ${theirs}.\n[e]dit yours again with theirs beside it, [w]rite yours over theirs, or [s]top? `,
+        `Your text is in ${draft.path}, theirs in ${theirs}.\n[e]dit both files, [w]rite yours over theirs, or [s]top? `,
         signal,
       );
       if (!['e', 'w'].includes(answer)) throw error;
@@ -95,7 +100,7 @@ async function editUntilWritten(
 async function edit(paths: readonly string[]): Promise<void> {
   const code = await runEditor(paths);
   if (code !== exitCodes.done)
-    throw new EditorFailed(`the editor ended with exit code ${code}: nothing was written`);
+    throw new EditorFailed(`the editor exited with code ${code}: nothing was written`);
 }
 
 async function write(
@@ -115,7 +120,7 @@ async function write(
 const isConflict = (error: unknown): error is KvraftError =>
   error instanceof KvraftError && ['VERSION_MISMATCH', 'EXISTS', 'NOT_FOUND'].includes(error.code);
 
-/** The first letter of the answer; none where the terminal is gone. */
+/** Prompts and returns the first letter of the answer, or an empty string if the terminal has closed. */
 async function ask(question: string, signal: AbortSignal): Promise<string> {
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {

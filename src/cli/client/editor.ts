@@ -7,7 +7,7 @@ import { foreignEnvironment } from '../node-flags.ts';
 const NAME_CHARS_MAX = 100;
 const NEWLINE = 0x0a;
 
-/** A value as a file in a folder of its own, for its owner alone. */
+/** A temporary file that holds a value, in a private directory. */
 export class Draft {
   readonly path: string;
 
@@ -15,7 +15,7 @@ export class Draft {
     this.path = path;
   }
 
-  /** The file is called as the end of the key, so that editors know by `config.json` what is in it. */
+  /** Names the file after the last segment of the key, such as `config.json`, so that editors detect the file type. */
   static async create(key: string, value: Uint8Array): Promise<Draft> {
     const end = key.slice(key.lastIndexOf('/') + 1).slice(-NAME_CHARS_MAX);
     const name = end.replaceAll(/[^\w.-]/g, '_').replace(/^\.+/, '');
@@ -25,15 +25,14 @@ export class Draft {
   }
 
   /**
-   * What the file holds. Editors end the last line of a file; a value that had no such end, as `before` tells, is to get
-   * none by that.
+   * Reads the edited value. Strips the trailing newline that editors add, unless the original value `before` had one.
    */
   async read(before: Uint8Array): Promise<Uint8Array> {
     const value = await readFile(this.path);
     return before.at(-1) !== NEWLINE && value.at(-1) === NEWLINE ? value.subarray(0, -1) : value;
   }
 
-  /** Puts another value beside it, and gives the path of that. */
+  /** Writes a conflicting value next to the draft and returns its path. */
   async putBeside(value: Uint8Array): Promise<string> {
     const path = join(dirname(this.path), `theirs-${this.path.slice(dirname(this.path).length + 1)}`);
     await writeFile(path, value);
@@ -45,13 +44,13 @@ export class Draft {
   }
 }
 
-/** Opens files in the user's editor; resolves with its exit code when it has ended. */
+/** Opens files in the user's editor and resolves with the editor's exit code. */
 export function runEditor(paths: readonly string[]): Promise<number> {
   const { VISUAL = '', EDITOR = '' } = process.env;
   const isWindows = process.platform === 'win32';
   const editor = [VISUAL, EDITOR].find((command) => command !== '') ?? (isWindows ? 'notepad' : 'vi');
   const options = { stdio: 'inherit', env: foreignEnvironment() } as const;
-  // As git does it: the variable may hold options, too, and the paths are not the shell's to read.
+  // As in git, the variable may include options, but the shell must not interpret the paths.
   const child = isWindows
     ? spawn(`${editor} ${paths.map((path) => `"${path}"`).join(' ')}`, { ...options, shell: true })
     : spawn('sh', ['-c', `${editor} "$@"`, editor, ...paths], options);

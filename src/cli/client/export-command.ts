@@ -20,21 +20,21 @@ interface ExportOptions {
 export function registerExport(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('export'))
-    .description('write all entries of one state of the store, a line of JSON for each')
-    .argument('[file]', 'standard output without it, or with -')
-    .option('--prefix <prefix>', 'only keys that begin so')
+    .description('export a consistent snapshot of all keys as JSON lines')
+    .argument('[file]', 'output file; - or none for standard output')
+    .option('--prefix <prefix>', 'export only keys with this prefix')
     .addOption(staleOption())
-    .option('-q, --quiet', 'say nothing unless something goes wrong')
-    .option('--resume', 'go on behind what an interrupted export has left in file.partial')
+    .option('-q, --quiet', 'print only errors and warnings')
+    .option('--resume', 'resume an interrupted export from <file>.partial')
     .addHelpText(
       'after',
-      '\nA server holds a state for at most 60 s. A resumed export goes on with the state of its own time: what it adds is' +
-        '\nof one state again, but not of the same as what was there.',
+      '\nA server keeps a snapshot for at most 60 s. A resumed export reads a new' +
+        '\nsnapshot, so the two parts of the file come from different points in time.',
     )
     .action((name: string | undefined, options: ExportOptions, command: Command) => {
       const file = name === '-' ? undefined : name;
       if (options.resume && file === undefined) {
-        throw new KvraftError('INVALID_ARGUMENT', '--resume needs the file that is to be gone on with');
+        throw new KvraftError('INVALID_ARGUMENT', '--resume requires an output file');
       }
       return session.run(command, async (client, signal) => {
         const target =
@@ -68,18 +68,18 @@ async function exportAll(
   const query = { ...selection(prefix, target.lastKey), ...consistency(stale), signal };
   const range = client.range(query);
   for await (const entry of range) {
-    // How far loads have come says nothing elsewhere.
+    // The progress markers of loads are meaningless in another cluster.
     if (isHidden(entry.key)) continue;
     await target.write(`${JSON.stringify(entryJson(entry))}\n`);
     count++;
     if (total !== null) progress.update(Math.min(count, total), total);
   }
   if (range.isPartial)
-    console.error('kvraft: there may be more keys, which you may not read: they are not exported');
+    console.error('kvraft: the export may be incomplete: you do not have permission to read the whole range');
   return count;
 }
 
-/** From behind the last key on, up to the end of what was asked for. */
+/** Returns the range that remains to be exported after `lastKey`. */
 function selection(prefix: string | undefined, lastKey: Uint8Array | null): object {
   if (lastKey === null) return prefix === undefined ? {} : { prefix };
   const end = prefix === undefined ? null : prefixEnd(Buffer.from(prefix).toString('latin1'));
@@ -92,7 +92,7 @@ function selection(prefix: string | undefined, lastKey: Uint8Array | null): obje
 function resumable(error: unknown, partial: string): unknown {
   if (!(error instanceof KvraftError)) return error;
   const { code, outcome, retryable } = error;
-  const message = `${error.message}; what there is stands in ${partial}, --resume goes on with it`;
+  const message = `${error.message}; the partial export is in ${partial}: use --resume to continue`;
   return new KvraftError(code, message, { outcome, retryable, cause: error });
 }
 

@@ -9,7 +9,7 @@ let folder: string;
 before(() => void (folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'))));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-test('wherever a write was cut short, the export goes on with the line that it belongs to', async () => {
+test('an export that is truncated at any byte resumes at the incomplete line', async () => {
   const file = join(folder, 'export.jsonl');
   const lines = ['a', 'b'].map((key) => `${JSON.stringify({ key, value: 'ä' })}\n`);
   const text = Buffer.from(lines.join(''));
@@ -25,7 +25,7 @@ test('wherever a write was cut short, the export goes on with the line that it b
   }
 });
 
-test('an export that cannot have its name stays what it was, and can be left', async () => {
+test('if the final rename fails, the partial file is kept and can be closed', async () => {
   const taken = join(folder, 'taken');
   mkdirSync(taken);
   const target = await ExportFile.open(taken, false);

@@ -6,22 +6,22 @@ import { operationOf, readLines } from './line-reader.ts';
 
 const BUFFER_BYTES = 256 * 1024;
 
-/** Where the lines of an export go. */
+/** The destination of an export. */
 export interface ExportTarget {
-  /** The last key that it has from an export that was interrupted. */
+  /** The last key written by the interrupted export that is being resumed. */
   readonly lastKey: Uint8Array | null;
-  /** Where an interrupted export is to be found, if it can be gone on with. */
+  /** The path of the partial file, or null if this target cannot be resumed. */
   readonly partial: string | null;
   write(line: string): Promise<void>;
-  /** The export is complete. */
+  /** Completes the export. */
   finish(): Promise<void>;
-  /** It is not, and may be gone on with. */
+  /** Closes an incomplete export so that it can be resumed. */
   leave(): Promise<void>;
 }
 
 /**
- * A file that has its name only once it is complete; until then it is called `….partial`. What is no regular file, as a pipe
- * or `/dev/stdout`, is written to as it is.
+ * Writes to `<file>.partial` and renames it when the export is complete. Special files, such as pipes and
+ * `/dev/stdout`, are written directly.
  */
 export class ExportFile implements ExportTarget {
   readonly #file: string;
@@ -43,7 +43,7 @@ export class ExportFile implements ExportTarget {
     this.lastKey = lastKey;
   }
 
-  /** `resume`: goes on behind what an export before has left. */
+  /** With `resume`, appends to the partial file of an earlier export. */
   static async open(file: string, resume: boolean): Promise<ExportFile> {
     if (isSpecial(file)) return new ExportFile(file, null, await open(file, 'w'));
     const partial = partialName(file);
@@ -90,7 +90,7 @@ export class ExportFile implements ExportTarget {
   }
 }
 
-/** A pipe, a terminal, a device. */
+/** True for a pipe, terminal or device. */
 export function isSpecial(file: string): boolean {
   const stats = statSync(file, { throwIfNoEntry: false });
   return stats !== undefined && !stats.isFile() && !stats.isDirectory();

@@ -2,26 +2,29 @@ import type { Client, ReadOptions } from '../../client/index.ts';
 import { isHidden } from './own-keys.ts';
 
 const SLASH = '/';
-/** The character behind the slash. */
+/** The character that sorts directly after the slash. */
 const BEHIND_SLASH = '0';
-/** So many keys of a folder are passed by before the cluster is asked for what comes behind it. */
+/** After skipping this many keys of one folder, start a new range request after that folder. */
 const PASSED_MAX = 100;
 
-/** A key, or a folder, which is all that begins with its name. */
+/** A key, or a folder, which represents all keys with its name as their prefix. */
 export interface Item {
-  /** The whole name; that of a folder ends with a slash. */
+  /** The full name. A folder's name ends with a slash. */
   readonly name: Buffer;
   readonly isFolder: boolean;
 }
 
-/** What begins so, up to the next slash, as files and folders are listed. With `isRecursive`, all keys that begin so. */
+/**
+ * Lists the keys and folders with a prefix, up to the next slash, like a directory listing. With
+ * `isRecursive`, lists all keys with the prefix.
+ */
 export async function* itemsOf(
   client: Client,
   begin: string,
   options: ReadOptions,
   isRecursive = false,
 ): AsyncGenerator<Item, void> {
-  // The store compares bytes: here each is a character.
+  // The store compares bytes, so use latin1 strings, which hold one byte per character.
   const prefix = Buffer.from(begin).toString('latin1');
   let start = prefix;
   let folder: string | null = null;

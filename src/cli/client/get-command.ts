@@ -15,7 +15,7 @@ interface GetOptions {
 export function registerGet(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('get'))
-    .description('print the value of a key, byte by byte; exit code 1 when it is not there')
+    .description('print the raw value of a key; exit code 1 if the key does not exist')
     .argument('<key>')
     .addOption(atOption())
     .addOption(staleOption())
@@ -32,7 +32,7 @@ export function registerGet(program: Command, session: ClientSession): void {
     );
 }
 
-/** A moment that is forgotten is a wrong argument: its exit code must not say that the key was not there. */
+/** Reports a compacted version as an invalid argument, because exit code 1 would mean that the key did not exist. */
 function rethrow(error: unknown): never {
   if (!(error instanceof KvraftError && error.code === 'COMPACTED')) throw error;
   throw new KvraftError('INVALID_ARGUMENT', error.message, { cause: error });

@@ -13,7 +13,7 @@ interface GetmOptions {
 export function registerGetm(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('getm'))
-    .description('print version, remaining seconds (0: does not expire), length, and the value of a key')
+    .description("print a key's version, TTL in seconds (0 if it does not expire), length and value")
     .argument('<key>')
     .addOption(staleOption())
     .addOption(jsonOption())
@@ -27,7 +27,7 @@ export function registerGetm(program: Command, session: ClientSession): void {
     );
 }
 
-/** As the text protocol has it. */
+/** Formats the header as the text protocol does. */
 function header({ version, ttl, value }: Entry): string {
   return `VALUE ${version} ${ttl === null ? 0 : Math.ceil(ttl / 1_000)} ${value.length}\n`;
 }

@@ -12,9 +12,9 @@ interface GetsetOptions {
 export function registerGetset(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('getset'))
-    .description('give a key a value, and print the one that it had; nothing when it was not there')
+    .description('set a key and print its previous value, if it had one')
     .argument('<key>')
-    .argument('<value>', '- for standard input')
+    .argument('<value>', 'new value, or - for standard input')
     .addOption(fenceOption())
     .addOption(jsonOption())
     .action(async (key: string, argument: string, { fence, json }: GetsetOptions, command: Command) => {

@@ -13,7 +13,7 @@ interface HistoryOptions {
 }
 
 const CHANGES = 20;
-/** Of a value, in a line for people. */
+/** The maximum number of value bytes shown in a table row. */
 const SHOWN_BYTES = 60;
 
 const SECOND = 1_000;
@@ -23,9 +23,13 @@ const HOUR = 60 * MINUTE;
 export function registerHistory(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('history'))
-    .description('list the last changes of a key, the newest first; exit code 1 when it was never there')
+    .description(
+      'list the recent changes to a key, newest first; exit code 1 if it has no history and does not exist',
+    )
     .argument('<key>')
-    .addOption(new Option('--limit <changes>', 'at most so many').argParser(parseCount).default(CHANGES))
+    .addOption(
+      new Option('--limit <changes>', 'maximum number of changes').argParser(parseCount).default(CHANGES),
+    )
     .addOption(jsonOption())
     .action((key: string, { limit, json }: HistoryOptions, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -42,7 +46,7 @@ export function registerHistory(program: Command, session: ClientSession): void 
     );
 }
 
-/** A key that nobody has changed for long is there all the same. */
+/** Handles an empty history. The key may still exist if it has not changed for a long time. */
 async function withoutChanges(
   session: ClientSession,
   client: Client,
@@ -55,7 +59,7 @@ async function withoutChanges(
   const entry = await client.get(key, { signal });
   if (entry === null) return notFound(session, key, json);
   console.error(
-    `${JSON.stringify(key)} is as it was made at version ${entry.version}; what it was before is not known`,
+    `${JSON.stringify(key)} has not changed since version ${entry.version}; no earlier history is available`,
   );
   return exitCodes.done;
 }

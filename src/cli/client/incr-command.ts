@@ -12,11 +12,9 @@ interface IncrOptions {
 export function registerIncr(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('incr').alias('increment'))
-    .description(
-      'count up, or down by a number below 0, and print the new number; a key that is not there is made',
-    )
+    .description('increment a counter and print its new value, creating the key if needed')
     .argument('<key>')
-    .argument('[by]', 'a whole number', parseChange, 1)
+    .argument('[by]', 'amount to add, which can be negative', parseChange, 1)
     .addOption(ttlOption())
     .addOption(fenceOption())
     .addOption(jsonOption())
@@ -27,7 +25,7 @@ export function registerIncr(program: Command, session: ClientSession): void {
           ...(ttl === undefined ? {} : { ttl }),
           ...(fence === undefined ? {} : { fence }),
         });
-        // As text, as `get` has it: a number of 64 bits is more than most readers of JSON can hold.
+        // Print the value as a string, as `get` does, because most JSON parsers cannot represent 64-bit integers.
         await session.write(json ? `${JSON.stringify({ value: String(value), version })}\n` : `${value}\n`);
       }),
     );

@@ -25,7 +25,7 @@ async function all(text: string, offset = 0, number = 1): Promise<Line[]> {
   return lines;
 }
 
-test('a file is cut at line feeds, and every line knows where the next begins', async () => {
+test('a file is split at line feeds, and each line reports its end offset', async () => {
   assert.deepEqual(await all(''), []);
   assert.deepEqual(await all('ä\n\nb'), [
     { text: 'ä', number: 1, endOffset: 3 },
@@ -34,7 +34,7 @@ test('a file is cut at line feeds, and every line knows where the next begins', 
   ]);
 });
 
-test('reading from where a line ended gives the lines behind it', async () => {
+test("reading from a line's end offset returns the following lines", async () => {
   const prng = createPrng(1);
   const text = Array.from({ length: 300 }, () => 'x'.repeat(prng.below(2_000))).join('\n');
   const lines = await all(text);
@@ -45,7 +45,7 @@ test('reading from where a line ended gives the lines behind it', async () => {
   }
 });
 
-test('a line may be as long as the longest value with all bytes escaped, and not much longer', async () => {
+test('a line can hold the largest value fully escaped, but a much longer line is rejected', async () => {
   const file = sourceFile('long');
   const bytes = 6 * limits.valueBytesCeiling;
   writeFileSync(file.path, '');

@@ -10,7 +10,7 @@ interface ReadOptions {
   readonly skipsPartialLine?: boolean;
 }
 
-/** The lines of a file from `offset` on, which is where line `number` starts. */
+/** Reads the lines of a file, starting at byte `offset`, where line `number` begins. */
 export async function* readLines(
   { path, name }: SourceFile,
   offset: number,
@@ -27,7 +27,7 @@ export async function* readLines(
   return yield* decodeLines({ name, head, chunks: read(), offset, number, skipsPartialLine });
 }
 
-/** The operation of a line as the client takes it; null for a blank line. */
+/** Converts a line to a batch operation. Returns null for a blank line. */
 export function operationOf(line: Pick<Line, 'text' | 'number'>, file: string): BatchOperation | null {
   const parsed = parseLine(line, file);
   if (parsed === null) return null;

@@ -16,12 +16,12 @@ interface ListOptions {
 export function registerList(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('ls'))
-    .description('list keys as files in folders, with / between the names; exit code 1 when there are none')
-    .argument('[folder]', 'without one, from the top')
-    .option('-r, --recursive', 'all keys in the folder and below it')
+    .description('list keys like files in folders, with / as the separator; exit code 1 if nothing matches')
+    .argument('[folder]', 'folder to list (default: the top level)')
+    .option('-r, --recursive', 'list all keys in the folder and its subfolders')
     .addOption(staleOption())
     .addOption(jsonOption())
-    .addHelpText('after', '\nPrints whole names, as get and ls take them, with control characters escaped.')
+    .addHelpText('after', '\nPrints full key names, with control characters escaped.')
     .action((name: string | undefined, options: ListOptions, command: Command) =>
       session.run(command, async (client, signal) => {
         const { recursive, stale, json } = options;
@@ -32,13 +32,13 @@ export function registerList(program: Command, session: ClientSession): void {
           await session.write(`${json ? itemJson(item) : itemLine(item)}\n`);
         }
         if (!isEmpty || name === undefined) return exitCodes.done;
-        if (!json) console.error(`kvraft: there is no key ${JSON.stringify(name)}, and none below it`);
+        if (!json) console.error(`kvraft: no key or folder named ${JSON.stringify(name)}`);
         return exitCodes.failed;
       }),
     );
 }
 
-/** The key of this name, and what is in the folder of this name. */
+/** Yields the key with this name, if it exists, and the contents of the folder with this name. */
 async function* list(
   client: Client,
   name = '',

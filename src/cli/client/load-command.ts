@@ -8,17 +8,19 @@ import { withSourceFile } from './source-file.ts';
 export function registerLoad(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('load'))
-    .description('execute the lines of a file, in atomic batches; interrupted, it goes on when started again')
+    .description(
+      'apply the JSON lines of a file in atomic batches; run it again to resume an interrupted load',
+    )
     .argument(
       '<file>',
-      'lines of {"key": "k", "value": "v"}, as kvraft export writes them; - for standard input',
+      'file with lines like {"key": "k", "value": "v"}, as written by kvraft export, or - for standard input',
     )
-    .option('--again', 'begin with the first line, though a load of the file was interrupted')
+    .option('--again', 'start from the first line instead of resuming')
     .addHelpText(
       'after',
-      '\n"op" may be put (the default), append or delete; "ttl" is in milliseconds; "flags" are those of memcached clients;' +
-        '\nbytes that are no text stand in base64 under "keyBase64" and "valueBase64". How far a load has come stands in the' +
-        '\ncluster, under .kvraft/load/, until it is complete.',
+      '\n"op" is put (the default), append or delete. "ttl" is in milliseconds, and' +
+        '\n"flags" are memcached flags. Use "keyBase64" and "valueBase64" for binary data.' +
+        '\nUntil a load completes, its progress is stored under .kvraft/load/.',
     )
     .action((file: string, { again = false }: { again?: boolean }, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -39,10 +41,10 @@ export function registerLoad(program: Command, session: ClientSession): void {
 }
 
 const STILL_OPEN =
-  'all is loaded, but the cluster could not take note of it: to load the same file again, say --again';
+  'the load is complete, but its progress marker could not be removed: use --again to load the same file again';
 
 function summary(file: string, { lines, firstLine }: LoadResult): string {
   const name = file === '-' ? 'standard input' : file;
-  const went = firstLine === 1 ? '' : `, from line ${firstLine} on, where it was interrupted`;
+  const went = firstLine === 1 ? '' : `, resuming at line ${firstLine}`;
   return `loaded ${counted(lines, 'line')} of ${name}${went}`;
 }

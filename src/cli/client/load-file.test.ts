@@ -36,7 +36,7 @@ function loadUnder(signal: AbortSignal, ...lines: readonly object[]): Promise<Lo
   );
 }
 
-test('what was exported is loaded with its flags, and expires where it had a lease', async () => {
+test('exported keys are loaded with their flags, and leased keys get a TTL', async () => {
   const lease = await client.lease({ ttl: 60_000 });
   await client.put('backup/lock', '', { lease });
   await client.put('backup/packed', 'x', { flags: 2 ** 31 });
@@ -46,11 +46,11 @@ test('what was exported is loaded with its flags, and expires where it had a lea
   await load(...lines);
   await lease.revoke();
   const [lock, packed] = await client.getMany(['backup/lock', 'backup/packed']);
-  assert.ok(typeof lock?.ttl === 'number', 'it is there without its lease, and not for ever');
+  assert.ok(typeof lock?.ttl === 'number', 'the key outlives its lease but has a TTL');
   assert.deepEqual([packed?.string(), packed?.flags, packed?.ttl], ['x', 2 ** 31, null]);
 });
 
-test('a batch that lengthens a long value too often is loaded in parts', async () => {
+test('a batch with too many appends to a large value is split', async () => {
   const value = 'x'.repeat(100_000);
   await client.put('log', value);
   const tails = Array.from({ length: 700 }, (_, i) => `${i};`);
@@ -59,7 +59,7 @@ test('a batch that lengthens a long value too often is loaded in parts', async (
   assert.equal((await client.get('log'))?.string(), value + tails.join(''));
 });
 
-test('keys and values that are longer than new ones are loaded', async () => {
+test('keys and values above the limits for new writes can be loaded', async () => {
   const [key, value] = ['k'.repeat(limits.keyBytesMax + 1), 'x'.repeat(limits.valueBytesMax + 1)];
   await load({ key, value });
   assert.equal((await client.get(key))?.string(), value);
@@ -68,11 +68,11 @@ test('keys and values that are longer than new ones are loaded', async () => {
   assert.deepEqual(await client.delete(key), { deleted: true });
 });
 
-test('a key that no server can have is too large to be deleted', async () => {
+test('deleting a key above the absolute size limit fails with TOO_LARGE', async () => {
   await assert.rejects(client.delete('k'.repeat(limits.keyBytesCeiling + 1)), { code: 'TOO_LARGE' });
 });
 
-test('a value that is longer than the servers take is named by its line, behind all that is loaded', async () => {
+test('an oversized value is reported with its line number, after the preceding lines are loaded', async () => {
   const long = 'x'.repeat(limits.valueBytesCeiling + 1);
   await assert.rejects(load({ key: 'short', value: 'x' }, { key: 'long', value: long }), {
     code: 'TOO_LARGE',
@@ -81,7 +81,7 @@ test('a value that is longer than the servers take is named by its line, behind 
   assert.equal((await client.get('short'))?.string(), 'x');
 });
 
-test('an interruption while the file is checked is told as one', async () => {
+test('an interruption during validation fails with ABORTED', async () => {
   await assert.rejects(loadUnder(AbortSignal.abort(), { key: 'k', value: 'v' }), { code: 'ABORTED' });
 });
 
@@ -101,7 +101,7 @@ test('nothing is loaded from a file with an invalid encoding in a later batch', 
   for (const bad of ['"key":"M\xfcller"', '"key":"\\udc00"', '"keyBase64":"QUJDR"']) {
     await assert.rejects(loadBytes(Buffer.from(`${good}{${bad},"value":"v"}`, 'latin1')), {
       code: 'INVALID_ARGUMENT',
-      message: /^bytes\.jsonl:601: .*; nothing of it was loaded$/,
+      message: /^bytes\.jsonl:601: .*; nothing was loaded$/,
     });
   }
   assert.equal(await client.get('early'), null);

@@ -7,56 +7,56 @@ import { operationOf, readLines } from './line-reader.ts';
 import { LOAD_PREFIX } from './own-keys.ts';
 import type { SourceFile } from './source-file.ts';
 
-/** Operations and bytes of one batch; a single operation always fits. */
+/** The limits of one batch. A single operation may exceed the byte limit. */
 const BATCH_OPERATIONS_MAX = 500;
 const BATCH_BYTES_MAX = 512 * 1024;
 
-/** A load that is not gone on with for so long begins anew. */
+/** A load that is not resumed within this time starts from the beginning. */
 const MARK_TTL_MS = 7 * 86_400_000;
 
 export interface LoadOptions {
-  /** Begin with the first line, though an earlier load was interrupted. */
+  /** Start from the first line, even if an earlier load was interrupted. */
   readonly again: boolean;
   readonly signal: AbortSignal;
-  /** Told how much of the file is loaded, in bytes, of how many. */
+  /** Receives the number of bytes loaded and the size of the file. */
   readonly onProgress: (bytes: number, total: number) => void;
 }
 
 export interface LoadResult {
-  /** Lines that this load has executed. */
+  /** The number of lines that this run applied. */
   readonly lines: number;
-  /** The line that it went on with after an interruption; 1 if it began. */
+  /** The line at which this run started: 1, unless it resumed an interrupted load. */
   readonly firstLine: number;
-  /** Whether the cluster could be told that the load is complete: else it takes the next one for a part of this. */
+  /** True if the progress marker was removed. Otherwise the next load of this file would resume this one. */
   readonly isClosed: boolean;
 }
 
-/** A line, and what it asks for: null where it is empty. */
+/** A line and its operation, which is null for a blank line. */
 interface Step {
   readonly line: Line;
   readonly operation: BatchOperation | null;
 }
 
-/** How far a load has come: it stands in the cluster until the load is complete, and changes with what it speaks of. */
+/** The progress marker of a load. It is stored in the cluster and updated atomically with each batch. */
 interface Mark {
   readonly offset: number;
   readonly lines: number;
-  /** Earlier versions kept the mark of a load that was complete. */
+  /** Earlier versions kept the marker of a completed load and set this flag. */
   readonly done?: boolean;
 }
 
 const START: Mark = { offset: 0, lines: 0 };
 
 interface CheckedFile {
-  /** Names the content, whatever the file is called. */
+  /** The key of the progress marker, derived from the file's content and not its name. */
   readonly markKey: string;
   readonly bytes: number;
 }
 
 /**
- * Executes the lines of a file, batch by batch. A batch is atomic, and the mark of how far the load has come is a part
- * of it: a load that is interrupted at any moment, and started again, goes on behind the last batch that happened. The
- * mark goes when all was acknowledged.
+ * Applies the lines of a file in atomic batches. Each batch also updates the progress marker, so a load that
+ * is interrupted at any point resumes after the last applied batch. The marker is deleted once all batches
+ * are acknowledged.
  */
 export async function loadFile(client: Client, file: SourceFile, options: LoadOptions): Promise<LoadResult> {
   const { markKey, bytes } = await checkFile(file, options.signal);
@@ -78,7 +78,7 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
       );
     } catch (error) {
       if (steps.length === 1 || !isTooLarge(error)) throw error;
-      // Each append to a long value writes it anew, of which a batch may do only so much.
+      // Each append rewrites the whole value, and a batch may write only a limited number of bytes. Split the batch.
       const half = steps.length >> 1;
       await execute(steps.slice(0, half));
       return execute(steps.slice(half));
@@ -92,7 +92,7 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
   } catch (error) {
     if (!(error instanceof KvraftError) || last.lines === 0) throw error;
     const { code, outcome, message } = error;
-    throw new KvraftError(code, `${message}; the file is loaded up to line ${last.lines}`, {
+    throw new KvraftError(code, `${message}; the file was loaded up to line ${last.lines}`, {
       outcome,
       cause: error,
     });
@@ -104,7 +104,7 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
   };
 }
 
-/** What is loaded stays loaded, whether or not the mark can be removed. */
+/** Tries to delete the progress marker. A failure does not affect the loaded data. */
 async function isRemoved(client: Client, markKey: string, version: number): Promise<boolean> {
   try {
     await client.delete(markKey, { ifVersion: version });
@@ -115,7 +115,7 @@ async function isRemoved(client: Client, markKey: string, version: number): Prom
   }
 }
 
-/** Reads the file once, so that nothing is loaded from one that has a fault anywhere. */
+/** Validates and hashes the whole file first, so that nothing is loaded from a file with an invalid line. */
 async function checkFile(file: SourceFile, signal: AbortSignal): Promise<CheckedFile> {
   const hash = createHash('sha256');
   let bytes = 0;
@@ -125,12 +125,12 @@ async function checkFile(file: SourceFile, signal: AbortSignal): Promise<Checked
   };
   try {
     for await (const line of readLines(file, 0, 1, { onChunk })) {
-      if (signal.aborted) throw new KvraftError('ABORTED', `interrupted while ${file.name} was checked`);
+      if (signal.aborted) throw new KvraftError('ABORTED', `interrupted while validating ${file.name}`);
       operationOf(line, file.name);
     }
   } catch (error) {
     if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
-    throw new KvraftError(error.code, `${error.message}; nothing of it was loaded`, { cause: error });
+    throw new KvraftError(error.code, `${error.message}; nothing was loaded`, { cause: error });
   }
   return { markKey: `${LOAD_PREFIX}${hash.digest('hex').slice(0, 32)}`, bytes };
 }
@@ -155,12 +155,12 @@ async function* batches(file: SourceFile, from: Mark): AsyncGenerator<Step[], un
 interface MarkedBatch {
   readonly markKey: string;
   readonly mark: Mark;
-  /** Of the mark before; null where there is none. */
+  /** The version of the previous marker, or null if there is none. */
   readonly version: number | null;
   readonly file: string;
 }
 
-/** Returns the version of the new mark. */
+/** Applies a batch and returns the version of the new marker. */
 async function executeBatch(
   client: Client,
   steps: readonly Step[],
@@ -186,11 +186,11 @@ function explained(error: unknown, markIndex: number, place: string, file: strin
   if (!(error instanceof KvraftError)) return error;
   const { code, outcome, index } = error;
   if (index === markIndex) {
-    const message = `${file} is being loaded by somebody else at the same time; what that load does is not done twice`;
+    const message = `another client is loading ${file} at the same time; no line is applied twice`;
     return new KvraftError(code, message, { outcome, cause: error });
   }
-  // A value that was lengthened in its cluster may be longer than what may be put at once.
-  const when = code === 'TOO_LARGE' ? 'once the servers allow more, ' : '';
-  const message = `${place}: ${error.message}; ${when}the same command goes on where this one stopped`;
+  // A value that grew through appends in the source cluster can exceed the limit for a single put.
+  const when = code === 'TOO_LARGE' ? 'raise the limit on the servers, then ' : '';
+  const message = `${place}: ${error.message}; ${when}run the same command again to resume`;
   return new KvraftError(code, message, { outcome, cause: error });
 }

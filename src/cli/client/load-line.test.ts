@@ -6,7 +6,7 @@ import { entryJson } from './output.ts';
 
 const parseOperation = (text: string) => operationOf({ text, number: 7 }, 'f');
 
-test('each form of a line is the operation that it says', () => {
+test('put, append and delete lines are parsed into operations', () => {
   assert.deepEqual(parseOperation('{"key": "k", "value": "v", "version": 9}'), {
     op: 'put',
     key: 'k',
@@ -26,7 +26,7 @@ test('each form of a line is the operation that it says', () => {
   assert.deepEqual(parseOperation('{"op": "delete", "key": "k"}'), { op: 'delete', key: 'k' });
 });
 
-test('what an export writes is read as the entry that it was', () => {
+test('an exported line is parsed into the original entry', () => {
   const keyBytes = Buffer.from('schlüssel\n');
   const value = Buffer.of(0, 255, 10);
   const entry: Partial<Entry> = { keyBytes, value, version: 3, ttl: 70, flags: 2 ** 31 };
@@ -40,7 +40,7 @@ test('what an export writes is read as the entry that it was', () => {
   });
 });
 
-test('a line that cannot be understood is refused with the reason', () => {
+test('an invalid line is rejected with the reason', () => {
   const cases: [string, RegExp][] = [
     ['{"key": "k"', /not JSON/],
     ['[]', /not an object/],

@@ -10,9 +10,9 @@ import { ENDING_SIGNALS, ignoredSignals, onSignals, signalExitCode } from '../si
 import { signal, withDescendants } from './process-tree.ts';
 import type { ClientSession } from './session.ts';
 
-/** A command that does not end when it is told to is killed after this long. */
+/** The time between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000;
-/** What not even that ends is waited for no longer. */
+/** How long to wait for processes to exit after SIGKILL. */
 const KILLED_MS_MAX = 1_000;
 const LOOK_EVERY_MS = 20;
 
@@ -21,7 +21,7 @@ interface LockCommandOptions {
   readonly wait?: number;
 }
 
-/** Options end with the first word of the command that is to run: what stands behind it is that command's. */
+/** Stops parsing options at the first word of the command to run. All later words belong to that command. */
 class LockCommand extends Command {
   override parseOptions(words: string[]): ParseOptionsResult {
     const { operands, unknown } = super.parseOptions(words);
@@ -38,21 +38,22 @@ export function registerLock(program: Command, session: ClientSession): void {
   session
     .addOptions(lock)
     .usage('[options] <name> [--] <command> [arguments…]')
-    .description('run a command while holding a lock; ends as the command does')
-    .argument('<name>', 'a key, which is there as long as the lock is held')
+    .description("run a command while holding a lock, and exit with the command's exit code")
+    .argument('<name>', 'name of the lock: a key that exists while the lock is held')
     .argument('<command...>')
     .addOption(
-      durationOption('--ttl <duration>', 'how soon others get the lock when this machine is gone', '10s'),
+      durationOption('--ttl <duration>', 'how soon the lock is released if this machine fails', '10s'),
     )
-    .addOption(durationOption('--wait <duration>', 'give up when the lock is not free in time'))
+    .addOption(durationOption('--wait <duration>', 'give up if the lock is not acquired within this time'))
     .addHelpText(
       'after',
-      '\nThe command finds KVRAFT_FENCE in its environment: with --fence "$KVRAFT_FENCE", put, append, cas and delete are' +
-        '\nrefused once somebody else has the lock. When the lock is lost the command is ended, and the exit code is 1.',
+      '\nThe command receives a fencing token in KVRAFT_FENCE. Writes that pass\n--fence "$KVRAFT_FENCE" are rejected once another client holds the lock.' +
+        '\nIf the lock is lost, the command is terminated and the exit code is 1.',
     )
     .action((name: string, words: string[], { ttl, wait }: LockCommandOptions, command: Command) =>
       session.run(command, async (client, interrupted) => {
-        // Only as long as it waits: what runs under the lock ends in its own way, and then the lock is given back.
+        // A signal aborts only the wait for the lock. Once the command is running, it is terminated first and
+        // the lock is released afterwards.
         const waiting = new AbortController();
         const giveUp = (): void => waiting.abort();
         interrupted.addEventListener('abort', giveUp, { once: true });
@@ -71,14 +72,16 @@ export function registerLock(program: Command, session: ClientSession): void {
     );
 }
 
-/** Whether somebody else had the lock all the time: that is an answer, and no outage. */
+/** True if the wait timed out because another client held the lock. That is a negative result, not an outage. */
 const isTaken = (error: unknown): boolean =>
   error instanceof KvraftError &&
   error.code === 'TIMEOUT' &&
   error.cause instanceof KvraftError &&
   error.cause.code === 'TIMEOUT';
 
-/** Resolves with the exit code of the command, and if it had to be ended, not before all that it has started is gone. */
+/**
+ * Runs the command and resolves with its exit code. If it had to be terminated, also waits for its descendants to exit.
+ */
 function runUnder(
   lock: HeldLock,
   name: string,
@@ -89,7 +92,7 @@ function runUnder(
   const [file = '', ...args] = withIgnoredSignals(words);
   let ending: Promise<void> | null = null;
   const end = (): void => void (ending ??= endGently(child.pid));
-  // Whatever would end this process, also a second time, ends the command first: it must not go on without the lock.
+  // Every terminating signal, even a repeated one, stops the command first, so that it never runs without the lock.
   const stopListening = onSignals(ENDING_SIGNALS, end);
   const child = spawn(file, args, { stdio: 'inherit', env });
   if (lock.signal.aborted || interrupted.aborted) end();
@@ -107,14 +110,17 @@ function runUnder(
   }).finally(stopListening);
 }
 
-/** Node lets programs hear all signals again: what this process is to ignore, as under `nohup`, the command is, too. */
+/**
+ * Makes the command ignore the same signals as this process, for example under `nohup`. Node.js would reset
+ * them for a child.
+ */
 function withIgnoredSignals(words: readonly string[]): readonly string[] {
   if (ignoredSignals.length === 0) return words;
   const names = ignoredSignals.map((signal) => signal.slice('SIG'.length)).join(' ');
   return ['sh', '-c', `trap '' ${names}; exec "$@"`, 'sh', ...words];
 }
 
-/** Resolves when nothing is left of the process and all that it has started: that may be the one that does the work. */
+/** Terminates a process and its descendants, any of which may be doing the work, and resolves once they have exited. */
 async function endGently(pid: number | undefined): Promise<void> {
   if (pid === undefined) return;
   const begunMs = performance.now();

@@ -3,9 +3,9 @@ import { run } from '../run.ts';
 import { accessCommands, clientCommands } from './client-commands.ts';
 
 await run(process.argv, {
-  description: 'Works with the data of a kvraft cluster. (The package kvraft has the servers.)',
+  description: 'Client for a kvraft cluster. To run servers, install the kvraft package.',
   firstSteps: [
-    'export KVRAFT_SERVERS=localhost:8000   where the cluster is',
+    'export KVRAFT_SERVERS=localhost:8000   select the cluster',
     'kvraft put greeting hello              write a key',
     'kvraft get greeting                    read it',
   ],

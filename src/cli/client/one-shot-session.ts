@@ -14,21 +14,19 @@ interface ConnectionOptions extends ServerOptions {
   readonly timeout: number;
 }
 
-/** After this long without an answer people are told what is waited for. */
+/** After this time without a response, tell the user what the command is waiting for. */
 const SILENT_MS_MAX = 1_000;
 const isFile = fstatSync(process.stdout.fd).isFile();
 
-/** The options by which a command finds the cluster, and how long it may take. */
+/** Adds the options that locate the cluster and set the timeout. */
 export const addConnectionOptions = (command: Command): Command =>
   addClusterOptions(command).addOption(
-    durationOption(
-      '--timeout <duration>',
-      'how long a server is looked for, and how long a call may take',
-      '10s',
-    ).env('KVRAFT_TIMEOUT'),
+    durationOption('--timeout <duration>', 'timeout for connecting and for each request', '10s').env(
+      'KVRAFT_TIMEOUT',
+    ),
   );
 
-/** Connects as the options of the command say, but to one server of a cluster alone. */
+/** Connects to one specific server, using the command's options. */
 export async function connectTo(
   server: ServerAddress,
   command: Command,
@@ -40,7 +38,7 @@ export async function connectTo(
   return connect({ ...place, ...credentials, ...options, servers: [server], learnServers: false, timeout });
 }
 
-/** Connects as the options of the command say; to `only`, where that is given. */
+/** Connects using the command's options. If `only` is given, connects only to those servers. */
 export async function connectBy(
   command: Command,
   signal?: AbortSignal,
@@ -64,20 +62,20 @@ export async function connectBy(
     } catch (error) {
       if (!(error instanceof KvraftError && error.code === 'UNREACHABLE' && error.retryable)) throw error;
       connectTimeout -= SILENT_MS_MAX;
-      reportNotice(command, `waiting for up to ${connectTimeout / 1_000} s more: ${error.message}`);
+      reportNotice(command, `retrying for up to ${connectTimeout / 1_000} s: ${error.message}`);
     }
   }
   return connect({ ...given, connectTimeout });
 }
 
-/** Runs the action with a client of its own, which is closed then. */
+/** Runs the action with a new client and closes the client afterwards. */
 async function withClient(
   command: Command,
   interrupted: AbortSignal,
   action: ClientAction,
   { isLoginOptional = false }: RunOptions,
 ): Promise<number> {
-  // An abort of what `connect` is given would close the client later, too, under what is to be ended first.
+  // Use a separate signal for connecting. Aborting it later would close the client before the action could clean up.
   const connecting = new AbortController();
   const giveUp = (): void => connecting.abort();
   interrupted.addEventListener('abort', giveUp, { once: true });
@@ -103,28 +101,29 @@ async function withClient(
 const isUnauthenticated = (error: unknown): boolean =>
   error instanceof KvraftError && error.code === 'UNAUTHENTICATED';
 
-/** Says so where a command waits because no server leads. */
+/** Prints a notice if the command is waiting because there is no leader. */
 async function tellLeaderless(command: Command, client: Client): Promise<void> {
   const status = await client.status().catch(() => null);
   if (status?.leaderId === null)
-    reportNotice(command, 'waiting: no server leads, for which a majority of them must run');
+    reportNotice(command, 'waiting for a leader: a majority of the servers must be running');
 }
 
-/** A session of one command: its client lives as long as it. */
+/** A session that connects for a single command. */
 export const oneShotSession: ClientSession = {
   addOptions: addConnectionOptions,
-  // So that what comes next on a terminal begins on a line of its own; nothing is added for programs.
+  // On a terminal, add a newline so that the prompt starts on its own line. Piped output is left unchanged.
   endsLines: process.stdout.isTTY,
 
   async run(command: Command, action: ClientAction, options: RunOptions = {}) {
     const interrupted = new AbortController();
     const stopListening = onSignals(STOP_SIGNALS, (signal) => {
-      // The next one ends the process as it is.
+      // A second signal terminates the process immediately.
       stopListening();
       interrupted.abort(signal);
     });
     process.stdout.on('error', ({ code }: NodeJS.ErrnoException) => {
-      // Nobody reads on, as after `| head`: that needs no words, but not all was written. Of others `write` tells.
+      // The reader has closed the pipe, as `| head` does. Exit silently, but not with 0, since the output is
+      // incomplete. `write` reports all other errors.
       if (code === 'EPIPE') process.exit(exitCodes.failed);
     });
     try {
@@ -132,7 +131,7 @@ export const oneShotSession: ClientSession = {
     } catch (error) {
       if (!(error instanceof KvraftError && error.code === 'ABORTED' && error.outcome === 'not-applied'))
         throw error;
-      // Else a script would take an exit code for an answer, and go on.
+      // Die by the signal. A script would otherwise mistake the exit code for a result and continue.
       reportError(error, command.opts<{ readonly json?: true }>().json === true);
       endBy(interrupted.signal.reason as NodeJS.Signals);
     } finally {
@@ -149,7 +148,7 @@ export const oneShotSession: ClientSession = {
       if (bytes > bytesMax) {
         throw new KvraftError(
           'TOO_LARGE',
-          `standard input is longer than the ${bytesMax} bytes of the longest value`,
+          `standard input exceeds the maximum value size of ${bytesMax} bytes`,
         );
       }
     }
@@ -159,7 +158,7 @@ export const oneShotSession: ClientSession = {
   write: (bytes) =>
     new Promise((resolve, reject) => {
       if (isFile) {
-        // Node's own stream takes no notice where a disk that gets full takes a part only.
+        // Node.js's stdout stream ignores a short write to a full disk.
         writeFileSync(process.stdout.fd, bytes);
         return resolve();
       }

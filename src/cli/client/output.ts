@@ -2,7 +2,7 @@ import type { Entry } from '../../client/index.ts';
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The text that the bytes are in UTF-8; null when they are none. */
+/** Decodes UTF-8. Returns null if the bytes are invalid. */
 export function textOf(bytes: Uint8Array): string | null {
   try {
     return decoder.decode(bytes);
@@ -11,13 +11,16 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-/** A field of a JSON object: as text where it is text, else under a name of its own in base64. */
+/** Encodes bytes as a JSON field: `name` for valid UTF-8, otherwise `nameBase64`. */
 export function jsonBytes(name: string, bytes: Uint8Array): Record<string, string> {
   const text = textOf(bytes);
   return text === null ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
 }
 
-/** What programs get of an entry; without `ttl`, in milliseconds, if the key does not expire, and without `flags` if they are 0. */
+/**
+ * The JSON form of an entry. `ttl` is in milliseconds and is omitted if the key does not expire. `flags` is
+ * omitted if it is 0.
+ */
 export function entryJson({ keyBytes, value, version, ttl, flags }: Entry): object {
   return {
     ...jsonBytes('key', keyBytes),
@@ -31,8 +34,7 @@ export function entryJson({ keyBytes, value, version, ttl, flags }: Entry): obje
 const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '\t': '\\t', '\n': '\\n', '\r': '\\r' };
 
 /**
- * Bytes as a part of one line: text as it is, but for control characters and backslashes, which are escaped; bytes
- * that are no text as `\xNN`.
+ * Formats bytes for single-line output. Escapes control characters and backslashes, and prints invalid UTF-8 as `\xNN`.
  */
 export function lineText(bytes: Uint8Array): string {
   const text = textOf(bytes);
@@ -41,7 +43,7 @@ export function lineText(bytes: Uint8Array): string {
       .toString('latin1')
       .replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, escaped);
   }
-  // oxlint-disable-next-line no-control-regex -- these are what must not reach a terminal
+  // oxlint-disable-next-line no-control-regex -- control characters must not reach a terminal
   return text.replaceAll(/[\x00-\x1f\x7f-\x9f\\]/g, escaped);
 }
 

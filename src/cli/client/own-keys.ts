@@ -1,9 +1,9 @@
-/** Keys under it say how far loads that were interrupted have come (load-file.ts), and imports (import-notes.ts). */
+/** The prefix of the progress markers of loads (load-file.ts) and imports (import-notes.ts). */
 export const LOAD_PREFIX = '.kvraft/load/';
 
-/** Whether there may be hidden keys among those that begin so. */
+/** True if the keys with this prefix can include hidden keys. */
 export const mayHide = (prefix = ''): boolean => LOAD_PREFIX.startsWith(prefix);
 
-/** Whether a key is none of the user's: it is shown only to those who `asked` for keys that begin so. */
+/** True for an internal key, which is shown only if the requested prefix `asked` is itself internal. */
 export const isHidden = (key: string, asked = ''): boolean =>
   key.startsWith(LOAD_PREFIX) && !asked.startsWith(LOAD_PREFIX);

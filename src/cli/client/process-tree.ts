@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 /**
- * Those of the processes that still run, and all that they have started, directly or not. Where the system does not tell (no
- * `/proc`), only the processes themselves.
+ * Returns the given processes that are still running, and all their descendants. Without `/proc`, descendants
+ * are not included.
  */
 export function withDescendants(pids: Iterable<number>): Set<number> {
   const children = new Map<number, number[]>();
@@ -17,11 +17,11 @@ export function withDescendants(pids: Iterable<number>): Set<number> {
   return new Set([...found].filter((pid) => running.has(pid)));
 }
 
-/** All of the machine, but for those that have ended and wait for their parent to ask how. */
+/** Yields all processes on this machine except zombies. */
 function* processes(): Generator<{ readonly pid: number; readonly parent: number }, undefined> {
   for (const name of read(() => readdirSync('/proc')) ?? []) {
     if (!/^\d+$/.test(name)) continue;
-    // proc(5): the name in brackets may hold anything; state and parent are behind it.
+    // The name in parentheses can contain any character. The state and the parent ID follow it (see proc(5)).
     const stat = read(() => readFileSync(`/proc/${name}/stat`, 'latin1')) ?? '';
     const [state, parent] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     if (parent !== undefined && state !== 'Z') yield { pid: Number(name), parent: Number(parent) };
@@ -29,7 +29,7 @@ function* processes(): Generator<{ readonly pid: number; readonly parent: number
   return undefined;
 }
 
-/** Null where there is nothing to read, as of a process that has just ended. */
+/** Returns null if the read fails, for example because the process has just exited. */
 function read<T>(reading: () => T): T | null {
   try {
     return reading();
@@ -38,7 +38,7 @@ function read<T>(reading: () => T): T | null {
   }
 }
 
-/** Signals the process, if it is there; signal 0 only asks. */
+/** Sends a signal and returns whether that succeeded. Signal 0 only tests whether the process exists. */
 export function signal(pid: number, name: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(pid, name);

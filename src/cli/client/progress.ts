@@ -1,18 +1,18 @@
 import { SingleBar } from 'cli-progress';
 
-/** Shows how far something has come. */
+/** A progress indicator. */
 export interface Progress {
   update(done: number, total: number): void;
-  /** Nothing is shown any more. */
+  /** Removes the indicator. */
   end(): void;
 }
 
-/** For those who do not want to know. */
+/** A progress indicator that prints nothing, for `--quiet`. */
 export const noProgress: Progress = { update: () => undefined, end: () => undefined };
 
 const TENTHS = 10;
 
-/** A bar on standard error; where that is no terminal, a line at every tenth. */
+/** Shows a bar on standard error, or a line at every 10% if standard error is not a terminal. */
 export function createProgress(what: string, unit: string): Progress {
   return process.stderr.isTTY ? barProgress(what, unit) : lineProgress(what, unit);
 }

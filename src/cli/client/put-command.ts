@@ -16,18 +16,18 @@ interface PutOptions {
 export function registerPut(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('put').alias('set'))
-    .description('give a key a value')
+    .description('set the value of a key')
     .argument('<key>')
-    .argument('<value>', '- for standard input')
+    .argument('<value>', 'new value, or - for standard input')
     .addOption(ttlOption())
-    .option('--if-absent', 'only if the key is not there')
+    .option('--if-absent', 'only if the key does not exist')
     .addOption(ifVersionOption())
     .addOption(fenceOption())
     .addOption(jsonOption())
     .action(async (key: string, argument: string, options: PutOptions, command: Command) => {
       const { ttl, ifAbsent, ifVersion, fence, json } = options;
       if (ifAbsent && ifVersion !== undefined) {
-        throw new KvraftError('INVALID_ARGUMENT', '--if-absent and --if-version cannot both hold');
+        throw new KvraftError('INVALID_ARGUMENT', '--if-absent and --if-version cannot be used together');
       }
       const value = await readValue(session, argument);
       const condition = ifAbsent ? { ifAbsent } : ifVersion === undefined ? {} : { ifVersion };

@@ -13,10 +13,10 @@ export function registerPutHash(program: Command, session: ClientSession): void 
   session
     .addOptions(program.command('put-hash'))
     .description(
-      'make a value the hash of the old one and the given one, and print the old one: a lost or doubled call shows',
+      'set a key to the hash of its old value and the given value, and print the old value; this exposes lost or duplicated writes',
     )
     .argument('<key>')
-    .argument('<value>', '- for standard input')
+    .argument('<value>', 'value to hash, or - for standard input')
     .addOption(fenceOption())
     .addOption(jsonOption())
     .action(async (key: string, argument: string, { fence, json }: PutHashOptions, command: Command) => {

@@ -23,18 +23,18 @@ interface RangeCommandOptions {
 export function registerRange(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('range'))
-    .description('print keys and values of one state of the store, in the order of the keys')
-    .argument('[prefix]', 'only keys that begin so')
-    .option('--prefix <prefix>', 'the same')
-    .option('--start <key>', 'from this key on')
-    .option('--end <key>', 'up to before this key')
-    .option('--limit <count>', 'at most so many', parseCount)
-    .option('--reverse', 'from the last key to the first')
-    .option('--keys-only', 'without the values')
+    .description('print keys and values from a consistent snapshot, in key order')
+    .argument('[prefix]', 'print only keys with this prefix')
+    .option('--prefix <prefix>', 'same as the prefix argument')
+    .option('--start <key>', 'first key (inclusive)')
+    .option('--end <key>', 'end of the range (exclusive)')
+    .option('--limit <count>', 'maximum number of keys', parseCount)
+    .option('--reverse', 'print in descending key order')
+    .option('--keys-only', 'omit the values')
     .addOption(atOption())
     .addOption(staleOption())
     .addOption(jsonOption())
-    .addHelpText('after', '\nPrints a line of "key<TAB>value" for each, with control characters escaped.')
+    .addHelpText('after', '\nPrints one "key<TAB>value" line per key, with control characters escaped.')
     .action((begin: string | undefined, options: RangeCommandOptions, command: Command) => {
       const prefix = onePrefix(begin, options.prefix);
       const selected = selection(prefix, options);
@@ -43,7 +43,7 @@ export function registerRange(program: Command, session: ClientSession): void {
       return session.run(command, async (client, signal) => {
         const query = {
           ...selected,
-          // Where hidden keys may come between, nobody knows yet how many are needed.
+          // If the range can include hidden keys, apply the limit here after filtering them out.
           ...(limit === Infinity || mayHide(prefix) ? {} : { limit }),
           ...consistency(stale),
           ...(at === undefined ? {} : { at }),
@@ -69,9 +69,9 @@ export function registerRange(program: Command, session: ClientSession): void {
     });
 }
 
-const MORE = 'there may be more keys, which you may not read';
+const MORE = 'the result may be incomplete: you do not have permission to read the whole range';
 
-/** Each key, and what is printed of it. */
+/** Yields each key with its output line. */
 async function* linesOf<Item extends KeyEntry>(
   command: Command,
   range: Range<Item>,
@@ -86,7 +86,7 @@ function selection(prefix: string | undefined, { start, end }: RangeCommandOptio
     return { ...(start === undefined ? {} : { start }), ...(end === undefined ? {} : { end }) };
   }
   if (start !== undefined || end !== undefined) {
-    throw new KvraftError('INVALID_ARGUMENT', 'give either a prefix, or --start and --end');
+    throw new KvraftError('INVALID_ARGUMENT', 'a prefix cannot be combined with --start or --end');
   }
   return { prefix };
 }

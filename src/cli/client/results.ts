@@ -1,7 +1,7 @@
 import { exitCodes } from '../exit-codes.ts';
 import type { ClientSession } from './session.ts';
 
-/** What a write is answered with. */
+/** Prints the result of a write. */
 export function writeVersion(
   session: ClientSession,
   { version }: { readonly version: number },
@@ -10,9 +10,9 @@ export function writeVersion(
   return session.write(json ? `${JSON.stringify({ version })}\n` : `OK ${version}\n`);
 }
 
-/** A key that is not there is an answer of its own: nothing for people but a word on standard error. */
+/** Reports a missing key: `null` on standard output with `--json`, otherwise a message on standard error. */
 export async function notFound(session: ClientSession, key: string, json: true | undefined): Promise<number> {
   if (json) await session.write('null\n');
-  else console.error(`kvraft: there is no key ${JSON.stringify(key)}`);
+  else console.error(`kvraft: key ${JSON.stringify(key)} not found`);
   return exitCodes.failed;
 }

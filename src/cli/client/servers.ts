@@ -7,28 +7,28 @@ import { readConfig } from '../../server/config.ts';
 import type { TlsFiles } from '../../tls/tls-files.ts';
 import { DEFAULT_CONFIG } from '../options.ts';
 
-/** What the command line says about where the cluster is. */
+/** The command-line options that locate the cluster. */
 export interface ServerOptions extends TlsFiles {
   readonly servers?: string;
   readonly config?: string;
 }
 
-/** Where a cluster is, and how to talk to it. */
+/** The addresses and TLS settings of a cluster. */
 export interface ClusterLocation {
   readonly servers: readonly (string | ServerAddress)[];
-  /** Left out where nobody speaks TLS. */
+  /** Omitted if the cluster does not use TLS. */
   readonly tls?: TlsFiles;
 }
 
 /**
- * The servers to ask: `--servers`, else `--config`, else KVRAFT_SERVERS, else KVRAFT_CONFIG, else a config.json that is here. The files for
- * TLS are those of the command line, else what comes from where the servers do.
+ * Finds the servers in `--servers`, `--config`, KVRAFT_SERVERS, KVRAFT_CONFIG or ./config.json, in that
+ * order. The TLS files come from the command line, or else from the same source as the servers.
  */
 export function findCluster(options: ServerOptions, environment: Environment): ClusterLocation {
   return { ...findServers(options, environment), ...tlsOf(options) };
 }
 
-/** The configuration that a command goes by; null where it is to ask servers that are named elsewhere. */
+/** Returns the configuration file to use, or null if the servers are specified directly or there is no file. */
 export function findConfig({ servers, config }: ServerOptions, environment: Environment): string | null {
   if (servers !== undefined || config !== undefined) return config ?? null;
   const { KVRAFT_SERVERS = '', KVRAFT_CONFIG = '' } = environment;
@@ -50,13 +50,13 @@ function findServers(options: ServerOptions, environment: Environment): ClusterL
   if (KVRAFT_SERVERS !== '') return named(KVRAFT_SERVERS, 'KVRAFT_SERVERS');
   throw new KvraftError(
     'INVALID_CONFIG',
-    'which cluster? name its servers with --servers host:port, --config file or KVRAFT_SERVERS',
+    'no cluster specified: use --servers host:port, --config file or KVRAFT_SERVERS',
   );
 }
 
 function splitServers(text: string, where: string): string[] {
   const servers = text.split(/[,\s]+/).filter((server) => server !== '');
-  if (servers.length === 0) throw new KvraftError('INVALID_ARGUMENT', `${where} names no server`);
+  if (servers.length === 0) throw new KvraftError('INVALID_ARGUMENT', `${where} contains no server address`);
   return servers;
 }
 
@@ -69,7 +69,7 @@ function configuredServers(file: string, environment: Environment): ClusterLocat
   return { servers: addresses, ...(tls !== null && { tls: clientFiles(tls) }) };
 }
 
-/** The files that are named; nothing where none is. */
+/** Returns the specified TLS files, or an empty object if there are none. */
 export function tlsOf(named: { readonly [File in keyof TlsFiles]: string | undefined }): Pick<
   ClusterLocation,
   'tls'

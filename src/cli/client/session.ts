@@ -1,17 +1,17 @@
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 
-/** Where the commands that talk to a cluster get their client from, and where what they read and write goes. */
+/** Provides a client command with its connection, input and output. */
 export interface ClientSession {
-  /** Adds the options by which a command finds the cluster, where it has to. */
+  /** Adds the connection options to a command, if this session needs them. */
   addOptions(command: Command): Command;
-  /** Runs the action with a client; the exit code that it gives, 0 without one, is the command's. */
+  /** Runs the action with a client. The action's result is the command's exit code, and defaults to 0. */
   run(command: Command, action: ClientAction, options?: RunOptions): Promise<void>;
-  /** All of standard input. Throws a usage error where there is none to read. */
+  /** Reads all of standard input. Throws a usage error if standard input is unavailable. */
   readInput(bytesMax: number): Promise<Buffer>;
-  /** Resolves when more may be written; rejects where it cannot be, as on a full disk. */
+  /** Resolves when more can be written. Rejects if the write fails, for example on a full disk. */
   write(bytes: string | Uint8Array): Promise<void>;
-  /** Whether a value is followed by the end of a line, which is no part of it. */
+  /** Whether to print a newline after each value. */
   readonly endsLines: boolean;
 }
 

@@ -4,11 +4,11 @@ import { runShell } from './shell.ts';
 
 export function registerShell(program: Command): void {
   addConnectionOptions(program.command('shell'))
-    .description('type commands one after the other, with history and completion')
+    .description('start an interactive shell with history and tab completion')
     .addHelpText(
       'after',
-      '\nThe history is kept in ~/.kvraft_history, or where KVRAFT_HISTORY says. Without a terminal the shell runs the' +
-        '\nlines of standard input, up to the first that fails.',
+      '\nThe history is stored in KVRAFT_HISTORY or ~/.kvraft_history. Without a terminal,' +
+        '\nthe shell runs the lines of standard input and stops at the first failure.',
     )
     .action(async (_options: object, command: Command) => {
       const client = await connectBy(command);

@@ -12,7 +12,7 @@ const vocabulary: ShellVocabulary = {
   keys: (prefix) => Promise.resolve([`${prefix}1`, `${prefix} 2`]),
 };
 
-test('commands, options and keys are completed where they can stand', async () => {
+test('commands, options and keys are completed according to their position', async () => {
   const cases: [string, string[], string][] = [
     ['', ['get', 'getm', 'range'], ''],
     ['ge', ['get', 'getm'], 'ge'],

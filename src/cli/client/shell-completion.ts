@@ -1,16 +1,16 @@
 import { quoted } from './shell-words.ts';
 
-/** What can be typed in the shell. */
+/** The words that the shell can complete. */
 export interface ShellVocabulary {
-  /** The options of each command, by the command's name. */
+  /** The options of each command, by command name. */
   readonly commands: ReadonlyMap<string, readonly string[]>;
   /** Commands whose first argument is a key. */
   readonly keyCommands: ReadonlySet<string>;
-  /** Keys that begin so, a few of them. */
+  /** Returns a limited number of keys with this prefix. */
   keys(prefix: string): Promise<string[]>;
 }
 
-/** How the last word of a line may go on, and that word, as Node's readline wants them. */
+/** Returns the completions for the last word of a line and that word, in the form that Node.js's readline expects. */
 export async function complete(line: string, vocabulary: ShellVocabulary): Promise<[string[], string]> {
   const words = line.trimStart().split(/\s+/);
   const last = words.at(-1) ?? '';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { HISTORY_LINES_MAX, ShellHistory } from './shell-history.ts';
 
-test('lines are kept for the next shell, for their owner alone, and not without bound', (t) => {
+test('the history is persisted in a private file of bounded size', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, 'history');
@@ -19,7 +19,7 @@ test('lines are kept for the next shell, for their owner alone, and not without 
   assert.equal(readFileSync(file, 'utf8').split('\n').length, HISTORY_LINES_MAX + 1);
 });
 
-test('a history that cannot be kept stops nobody', () => {
+test('an unwritable history file is ignored', () => {
   const history = new ShellHistory({ KVRAFT_HISTORY: '/nowhere/at/all' });
   history.add('line');
   assert.deepEqual(history.load(), []);

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 
 export const HISTORY_LINES_MAX = 1_000;
 
-/** Only for its owner: lines hold keys and values. */
+/** The file is private because the history contains keys and values. */
 const MODE = 0o600;
 
-/** The lines that were typed in shells before, in a file; one that cannot be used is no reason to stop. */
+/** The shell's command history, stored in a file. File errors are ignored. */
 export class ShellHistory {
   readonly #file: string;
 
@@ -15,7 +15,7 @@ export class ShellHistory {
     this.#file = environment['KVRAFT_HISTORY'] ?? join(homedir(), '.kvraft_history');
   }
 
-  /** The newest first. Shortens the file when it has become long. */
+  /** Returns the history, newest first, and trims the file if it has grown too long. */
   load(): string[] {
     try {
       const lines = readFileSync(this.#file, 'utf8')
@@ -35,7 +35,7 @@ export class ShellHistory {
     try {
       appendFileSync(this.#file, `${line}\n`, { mode: MODE });
     } catch {
-      // A history that is not kept is no fault of the line's.
+      // A failure to save the history must not fail the command.
     }
   }
 }

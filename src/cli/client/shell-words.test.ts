@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { quoted, shellWords } from './shell-words.ts';
 
-test('words are parted by blanks and kept together by quotes and backslashes', () => {
+test('words are split at whitespace and joined by quotes and backslashes', () => {
   const cases: [string, string[]][] = [
     ['', []],
     ['  \t ', []],
@@ -18,13 +18,13 @@ test('words are parted by blanks and kept together by quotes and backslashes', (
   for (const [line, words] of cases) assert.deepEqual(shellWords(line), words, line);
 });
 
-test('an open quote is refused', () => {
+test('an unterminated quote is rejected', () => {
   for (const line of [`put 'a b`, `put "a`, `put "a\\"`, 'put a\\']) {
-    assert.throws(() => shellWords(line), { code: 'INVALID_ARGUMENT', message: /a quote is open/ }, line);
+    assert.throws(() => shellWords(line), { code: 'INVALID_ARGUMENT', message: /unterminated quote/ }, line);
   }
 });
 
-test('a quoted word is read as what it was', () => {
+test('quoting and then splitting returns the original words', () => {
   fc.assert(
     fc.property(fc.array(fc.string({ unit: 'binary', minLength: 1 })), (words) => {
       assert.deepEqual(shellWords(words.map(quoted).join(' ')), words);

@@ -2,13 +2,13 @@ import { KvraftError } from '../../base/errors.ts';
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '0': '\0' };
 
-/** A part of a word: in single quotes as it is, in double quotes with escapes, else up to a blank. */
+/** Matches one part of a word: single-quoted (literal), double-quoted (with escapes), or unquoted up to whitespace. */
 const PART = /'([^']*)'|"((?:[^"\\]|\\.)*)"|((?:[^\s'"\\]|\\.)+)/gsy;
 const BLANKS = /\s*/gy;
 
 /**
- * The words of a line, as a shell has them: blanks part them, quotes and backslashes keep them together. `\n`, `\r`,
- * `\t`, `\0` and `\u{…}` stand for characters, any other escaped character for itself.
+ * Splits a line into words as a shell does, honouring quotes and backslashes. The escapes for newline,
+ * carriage return, tab and NUL, and `\u{…}`, are decoded. Any other escaped character is taken literally.
  */
 export function shellWords(line: string): string[] {
   const words: string[] = [];
@@ -19,7 +19,8 @@ export function shellWords(line: string): string[] {
     while (at < line.length && !/\s/.test(line.charAt(at))) {
       PART.lastIndex = at;
       const part = PART.exec(line);
-      if (part === null) throw new KvraftError('INVALID_ARGUMENT', `a quote is open: ${line.slice(start)}`);
+      if (part === null)
+        throw new KvraftError('INVALID_ARGUMENT', `unterminated quote: ${line.slice(start)}`);
       const [all, single, double, bare] = part;
       word += single ?? unescaped(double ?? bare ?? '');
       at += all.length;
@@ -30,7 +31,7 @@ export function shellWords(line: string): string[] {
   return words;
 }
 
-/** A word as it can be typed. */
+/** Quotes a word if necessary, so that `shellWords` parses it back unchanged. */
 export function quoted(word: string): string {
   if (/^[\w./:@%+=,-]+$/.test(word)) return word;
   return `"${word.replaceAll(/["\\]/g, String.raw`\$&`).replaceAll('\n', String.raw`\n`)}"`;

@@ -12,12 +12,12 @@ import { complete, type ShellVocabulary } from './shell-completion.ts';
 import { HISTORY_LINES_MAX, ShellHistory } from './shell-history.ts';
 import { shellWords } from './shell-words.ts';
 
-/** Keys that are offered when one is completed, and how long they may take to find. */
+/** The maximum number of keys offered for completion, and the timeout for finding them. */
 const COMPLETIONS_MAX = 50;
 const COMPLETION_MS_MAX = 1_000;
 const LEAVE = ['exit', 'quit'];
 
-/** Runs lines until there are no more; resolves with the exit code. */
+/** Runs commands until the input ends, and resolves with the exit code. */
 export function runShell(client: Client): Promise<number> {
   return new Shell(client).run();
 }
@@ -26,7 +26,7 @@ class Shell {
   readonly #client: Client;
   readonly #history = new ShellHistory(process.env);
   readonly #isInteractive = process.stdin.isTTY;
-  /** Aborts the command that runs. */
+  /** Aborts the running command. */
   #running: AbortController | null = null;
   #exitCode: number = exitCodes.done;
 
@@ -69,7 +69,7 @@ class Shell {
         );
       },
     });
-    // Ctrl-C ends the command that runs, else it clears the line.
+    // Ctrl-C aborts the running command, or clears the line if no command is running.
     lines.on('SIGINT', () => {
       if (this.#running !== null) return this.#running.abort();
       lines.write(null, { ctrl: true, name: 'e' });
@@ -96,16 +96,18 @@ class Shell {
   }
 
   async #program(): Promise<Command> {
-    const program = new Command('kvraft').exitOverride().helpCommand('help [command]', 'show what there is');
+    const program = new Command('kvraft')
+      .exitOverride()
+      .helpCommand('help [command]', 'show the help for a command');
     const session = this.#session();
     for (const load of Object.values(dataCommands)) (await load())(program, session);
     program
       .command('status')
-      .description('show how the cluster is doing, as the server sees it that this shell talks to')
+      .description('show the cluster status as seen by the connected server')
       .action(async () => {
         console.log(JSON.stringify(await this.#client.status(), null, 2));
       });
-    program.command('exit').alias('quit').description('leave the shell');
+    program.command('exit').alias('quit').description('exit the shell');
     return program;
   }
 
@@ -113,7 +115,7 @@ class Shell {
     return {
       ...oneShotSession,
       addOptions: (command) => command,
-      // Each answer ends its line, wherever it goes: those of several commands follow one another.
+      // Always end values with a newline, to separate the output of consecutive commands.
       endsLines: true,
       run: async (_command, action) => {
         this.#running = new AbortController();
@@ -124,7 +126,7 @@ class Shell {
         }
       },
       readInput: () => {
-        const message = 'standard input is what the shell reads its lines from: give the value itself';
+        const message = 'the shell reads its commands from standard input: pass the value as an argument';
         return Promise.reject(new KvraftError('INVALID_ARGUMENT', message));
       },
     };

@@ -4,15 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 
-/** A file that can be read any number of times, and what messages call it. */
+/** A file that can be read repeatedly, and its name for messages. */
 export interface SourceFile {
   readonly path: string;
   readonly name: string;
 }
 
 /**
- * Runs `use` with a file that was named on the command line. What gives its bytes only once, as standard input (`-`) or a
- * pipe does, is copied first, for its owner alone.
+ * Calls `use` with a file from the command line. Input that can be read only once, such as standard input
+ * (`-`) or a pipe, is first copied to a private temporary file.
  */
 export async function withSourceFile<T>(
   file: string,

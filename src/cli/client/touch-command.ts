@@ -12,9 +12,9 @@ interface TouchOptions {
 export function registerTouch(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('touch'))
-    .description('give a key another time to live, and keep its value; exit code 1 when it is not there')
+    .description('change the TTL of a key without changing its value; exit code 1 if the key does not exist')
     .argument('<key>')
-    .argument('<ttl>', 'from now on: 30s, 5m, 1h30m, …, or never for a key that is to stay', parseLastingTtl)
+    .argument('<ttl>', 'new TTL, such as 30s, 5m or 1h30m, or "never"', parseLastingTtl)
     .addOption(fenceOption())
     .addOption(jsonOption())
     .action((key: string, ttl: number | null, { fence, json }: TouchOptions, command: Command) =>

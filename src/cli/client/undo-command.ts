@@ -16,9 +16,9 @@ interface UndoOptions {
 export function registerUndo(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('undo'))
-    .description('take back the last change of a key, by a new one; fails if somebody changes it meanwhile')
+    .description('revert the last change to a key with a new write; fails if the key is changed concurrently')
     .argument('[key]')
-    .option('--prefix <prefix>', 'instead of one key, all that begin so; needs --to')
+    .option('--prefix <prefix>', 'revert all keys with this prefix; requires --to')
     .addOption(atOption('--to'))
     .addOption(jsonOption())
     .action((key: string | undefined, { prefix, to, json }: UndoOptions, command: Command) =>
@@ -26,7 +26,7 @@ export function registerUndo(program: Command, session: ClientSession): void {
         if (key !== undefined && prefix === undefined)
           return undoKey(session, client, { key, to, json, signal });
         if (key !== undefined || prefix === undefined || to === undefined)
-          throw new KvraftError('INVALID_ARGUMENT', 'give either a key, or --prefix and --to');
+          throw new KvraftError('INVALID_ARGUMENT', 'specify either a key, or both --prefix and --to');
         const undone = await undoPrefix(client, prefix, to, signal);
         const { restored, deleted, version } = undone;
         const text = `OK ${restored} brought back, ${deleted} deleted; before that was version ${version}`;
@@ -55,9 +55,9 @@ async function undoKey(
   return writeVersion(session, written, json);
 }
 
-/** What the key had before its last change; null: it was not there. */
+/** Returns the key's value before its last change, or null if the key did not exist. */
 async function previous(client: Client, key: string, signal: AbortSignal): Promise<StoredValue | null> {
   const [last] = await client.history(key, { signal, limit: 1 });
   if (last !== undefined) return last.previous;
-  throw new KvraftError('COMPACTED', `no change of ${JSON.stringify(key)} is remembered`);
+  throw new KvraftError('COMPACTED', `the history contains no change to ${JSON.stringify(key)}`);
 }

@@ -3,21 +3,21 @@ import type { Client, Entry, Moment, Range } from '../../client/index.ts';
 import { bringBack } from './bring-back.ts';
 import { isHidden } from './own-keys.ts';
 
-/** Writes that are under way at a time. */
+/** The maximum number of writes in flight. */
 const WRITES_MAX = 100;
-/** Keys that a message names. */
+/** The maximum number of keys listed in an error message. */
 const NAMED_MAX = 3;
 
 export interface Undone {
   readonly restored: number;
   readonly deleted: number;
-  /** What the store was at before: to take it all back. */
+  /** The store's version before the undo, which can be used to revert the undo. */
   readonly version: number;
 }
 
 /**
- * Gives all keys that begin so what they had at a moment, and deletes those that were not there. Throws `VERSION_MISMATCH` in the end if
- * somebody changed some of them meanwhile: these stay as they are.
+ * Reverts all keys with a prefix to their values at an earlier point, and deletes keys that did not exist
+ * then. Keys that change concurrently are skipped, and cause a `VERSION_MISMATCH` at the end.
  */
 export async function undoPrefix(
   client: Client,
@@ -47,14 +47,14 @@ export async function undoPrefix(
   await Promise.all(writes);
   if (lost.length === 0) return { ...counts, version };
   const names = `${lost.slice(0, NAMED_MAX).join(', ')}${lost.length > NAMED_MAX ? ', …' : ''}`;
-  const message = `somebody changed ${lost.length} of the keys meanwhile, and they stay as they are: ${names}`;
+  const message = `another client changed ${lost.length} of the keys during the undo, so these were not reverted: ${names}`;
   throw new KvraftError('VERSION_MISMATCH', message);
 }
 
 const isConflict = (error: unknown): boolean =>
   error instanceof KvraftError && ['VERSION_MISMATCH', 'EXISTS', 'NOT_FOUND'].includes(error.code);
 
-/** The entries of both ranges in the order of their keys, those of the same key together. */
+/** Merges two ranges in key order, pairing the entries that have the same key. */
 async function* pairs(
   before: Range,
   now: Range,

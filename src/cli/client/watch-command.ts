@@ -20,27 +20,26 @@ interface WatchCommandOptions {
 export function registerWatch(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('watch'))
-    .description('print every change as it happens, each once, until Ctrl-C')
-    .argument('[prefix]', 'only keys that begin so')
-    .option('--prefix <prefix>', 'the same')
-    .option('--from-version <version>', 'also the changes from this version on', parseVersion)
-    .option('--count <count>', 'end after so many changes', parseCount)
-    .option('--previous', 'also print what the key had before')
+    .description('print each change exactly once as it happens, until Ctrl-C')
+    .argument('[prefix]', 'watch only keys with this prefix')
+    .option('--prefix <prefix>', 'same as the prefix argument')
+    .option('--from-version <version>', 'start with the past changes from this version', parseVersion)
+    .option('--count <count>', 'exit after this many changes', parseCount)
+    .option('--previous', 'also print the previous value')
     .addOption(
-      new Option(
-        '--exec <command>',
-        'run a command of the shell for each change, instead of printing it',
-      ).conflicts('json'),
+      new Option('--exec <command>', 'run a shell command for each change instead of printing it').conflicts(
+        'json',
+      ),
     )
     .addOption(jsonOption())
     .addHelpText(
       'after',
-      '\nPrints a line of "put<TAB>version<TAB>key<TAB>value" or "delete|expire<TAB>version<TAB>key" for each;' +
-        '\n"flush<TAB>version" when somebody removed all keys. With --previous, what a key had before stands last in its line;' +
-        '\nnothing does if the key was not there.' +
-        '\n\nCommands of --exec run one after the other. They find the change in KVRAFT_EVENT (put, delete, expire or flush),' +
-        '\nKVRAFT_EVENT_KEY, KVRAFT_EVENT_VALUE and KVRAFT_EVENT_VERSION, and the value on standard input, too; with --previous,' +
-        '\nwhat the key had before in KVRAFT_EVENT_PREVIOUS.',
+      '\nPrints one line per change:\n  put<TAB>version<TAB>key<TAB>value\n  delete|expire<TAB>version<TAB>key' +
+        '\n  flush<TAB>version                    (all keys were removed)' +
+        '\nWith --previous, the previous value is the last field, if the key existed.' +
+        '\n\n--exec runs one command at a time, with the value on standard input and the\nchange in KVRAFT_EVENT (put, delete, expire or flush), KVRAFT_EVENT_KEY,' +
+        '\nKVRAFT_EVENT_VALUE and KVRAFT_EVENT_VERSION. With --previous,' +
+        '\nKVRAFT_EVENT_PREVIOUS holds the previous value.',
     )
     .action((begin: string | undefined, options: WatchCommandOptions, command: Command) => {
       const prefix = onePrefix(begin, options.prefix);
@@ -63,7 +62,7 @@ export function registerWatch(program: Command, session: ClientSession): void {
             if (seen >= count) return exitCode;
           }
         } catch (error) {
-          // Ctrl-C is how a watch ends.
+          // Ctrl-C is the normal way to stop watching.
           if (!signal.aborted) throw error;
         }
         return exitCode;
@@ -71,11 +70,11 @@ export function registerWatch(program: Command, session: ClientSession): void {
     });
 }
 
-/** Runs the command; the watch goes on when it fails. */
+/** Runs the `--exec` command. A failure is reported but does not stop the watch. */
 async function succeeds(exec: string, event: WatchEvent): Promise<boolean> {
   const exitCode = await runFor(exec, event);
   if (exitCode === exitCodes.done) return true;
-  console.error(`kvraft: the command ended with exit code ${exitCode} for version ${event.version}`);
+  console.error(`kvraft: the command exited with code ${exitCode} for version ${event.version}`);
   return false;
 }
 

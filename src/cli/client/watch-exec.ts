@@ -4,12 +4,12 @@ import type { WatchEvent } from '../../client/index.ts';
 import { foreignEnvironment } from '../node-flags.ts';
 import { textOf } from './output.ts';
 
-/** Linux takes no longer text in a variable (execve(2), MAX_ARG_STRLEN), its name included. */
+/** Linux limits the size of an environment variable, including its name (MAX_ARG_STRLEN in execve(2)). */
 const VARIABLE_BYTES_MAX = 128 * 1_024 - 64;
 
 /**
- * Runs a command of the shell for a change, and resolves with its exit code. What was changed is in the environment, and the
- * value on standard input as well, byte by byte: none of it becomes a part of the command.
+ * Runs a shell command for a change and resolves with its exit code. The change is passed in the environment,
+ * and the raw value also on standard input. Nothing is interpolated into the command.
  */
 export function runFor(command: string, event: WatchEvent): Promise<number> {
   const value = event.type === 'put' ? event.value : null;
@@ -32,13 +32,16 @@ export function runFor(command: string, event: WatchEvent): Promise<number> {
       reject(new KvraftError('INTERNAL', `cannot run a shell: ${messageOf(error)}`, { cause: error })),
     );
     child.on('exit', (code) => resolve(code ?? 1));
-    // A command need not read it.
+    // Ignore EPIPE, since the command does not have to read its input.
     child.stdin.on('error', () => undefined);
     child.stdin.end(value ?? undefined);
   });
 }
 
-/** A variable with these bytes; one of another name holds them in base64 if they are no text that a variable can have. */
+/**
+ * Encodes bytes as an environment variable. Uses `<name>_BASE64` if they contain NUL or invalid UTF-8, and
+ * omits the variable if it is too large.
+ */
 function variable(name: string, bytes: Uint8Array): Record<string, string> {
   const text = textOf(bytes);
   const [fullName, content] =

@@ -1,14 +1,14 @@
 import { messageOf } from '../../base/errors.ts';
 import type { EtcdClient } from './etcd-client.ts';
 
-/** How many users and roles there were, and which of them kvraft had already. */
+/** The users and roles found in etcd. `kept` lists those that already existed in kvraft. */
 export interface CopiedAccess {
   readonly users: readonly string[];
   readonly roles: readonly string[];
   readonly kept: readonly string[];
 }
 
-/** Copies the names of users, their roles, and what these may do. Nobody can tell a password: who had one gets none, and a new one later. */
+/** Copies users, roles and permissions. etcd does not reveal passwords, so users are created without one. */
 export async function copyAccess(source: EtcdClient, target: EtcdClient): Promise<CopiedAccess> {
   const auth = 'etcdserverpb.Auth';
   const { roles } = await source.ask(auth, 'RoleList', {});
@@ -27,7 +27,7 @@ export async function copyAccess(source: EtcdClient, target: EtcdClient): Promis
   for (const name of roles) {
     if (!(await isNew(`role ${name}`, target.ask(auth, 'RoleAdd', { name })))) continue;
     const { perm } = await source.ask(auth, 'RoleGet', { role: name });
-    // It may do everything, here and there.
+    // The root role has full access in both systems and needs no grants.
     if (name !== 'root')
       for (const each of perm) await target.ask(auth, 'RoleGrantPermission', { name, perm: each });
   }

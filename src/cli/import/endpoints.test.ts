@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { endpointsOf } from './endpoints.ts';
 
-test('a server of etcd is found however it is named', () => {
+test('etcd endpoints are accepted with or without a scheme and port', () => {
   for (const [text, hasTls, expected] of [
     ['127.0.0.1', false, 'http://127.0.0.1:2379'],
     ['etcd-0:80, etcd-1', true, 'https://etcd-0:80 https://etcd-1:2379'],

@@ -2,19 +2,24 @@ import { KvraftError } from '../../base/errors.ts';
 
 const ETCD_PORT = 2379;
 
-/** The servers of a list such as `host:2379,https://host`, as URLs with a port. */
+/** Parses a list such as `host:2379,https://host` into URLs with a port. */
 export function endpointsOf(text: string, hasTls: boolean): string[] {
   const endpoints = text
     .split(',')
     .map((each) => each.trim())
     .filter((each) => each !== '');
-  if (endpoints.length === 0) throw new KvraftError('INVALID_ARGUMENT', 'name a server, as host:2379');
+  if (endpoints.length === 0)
+    throw new KvraftError('INVALID_ARGUMENT', 'specify at least one endpoint, such as host:2379');
   return endpoints.map((each) => {
     const url = (/^https?:\/\//.test(each) ? each : `${hasTls ? 'https' : 'http'}://${each}`).replace(
       /\/$/,
       '',
     );
-    if (!URL.canParse(url)) throw new KvraftError('INVALID_ARGUMENT', `${each} is no server: say host:2379`);
+    if (!URL.canParse(url))
+      throw new KvraftError(
+        'INVALID_ARGUMENT',
+        `invalid endpoint ${each}: expected an address such as host:2379`,
+      );
     return /:\d+$/.test(url) ? url : `${url}:${ETCD_PORT}`;
   });
 }

@@ -13,10 +13,10 @@ import { tlsFault } from '../../tls/tls-faults.ts';
 import { services, type Services, type Unary } from '../../protocols/etcd/wire/services.ts';
 
 export interface EtcdPlace {
-  /** As `http://host:2379`, at least one. */
+  /** One or more URLs, such as `http://host:2379`. */
   readonly endpoints: readonly string[];
   readonly tls: SecureClientSessionOptions;
-  /** Null: nobody. */
+  /** The credentials, or null to connect anonymously. */
   readonly login: { readonly token: string } | { readonly name: string; readonly password: string } | null;
 }
 
@@ -26,12 +26,12 @@ type ResponseOf<M> = M extends Row<infer _, infer Response> ? Response : never;
 type Row<Request, Response> = Pick<Unary<Request, Response>, 'request' | 'response'>;
 
 const ANSWER_BYTES_MAX = 2 ** 31 - 1;
-/** How often a request is tried again, at one server after the other, and what lies between. */
+/** The maximum number of attempts per request, which rotate through the endpoints, and the delay between them. */
 const ATTEMPTS = 30;
 const RETRY_MS = 500;
 const SILENT_MS_MAX = 30_000;
 
-/** What a server has said instead of an answer. */
+/** A gRPC error status from a server. */
 export class EtcdRefusal extends Error {
   readonly code: number;
 
@@ -40,20 +40,20 @@ export class EtcdRefusal extends Error {
     this.code = code;
   }
 
-  /** Another server, or this one later, may answer. */
+  /** True if a retry may succeed, on this server or another. */
   get isPassing(): boolean {
     return this.code === grpcCode.unavailable || this.code === grpcCode.deadlineExceeded;
   }
 }
 
-/** Speaks etcd's protocol, to etcd as to kvraft. A request goes to another server when one is lost. */
+/** A client for the etcd protocol, used for both etcd and kvraft. Requests fail over to the next endpoint. */
 export class EtcdClient {
   readonly #place: EtcdPlace;
-  /** Which server is asked: it counts how often another one was chosen. */
+  /** The number of failovers so far, which selects the current endpoint. */
   choice = 0;
   #session: ClientHttp2Session | null = null;
   #token: string | null;
-  /** What went wrong last, and where; null: nothing yet. */
+  /** The most recent failure and its endpoint, or null if there has been none. */
   fault: string | null = null;
 
   constructor(place: EtcdPlace) {
@@ -77,7 +77,7 @@ export class EtcdClient {
         call.send(request);
         call.end();
         for await (const response of call.responses()) return response;
-        throw new EtcdRefusal(grpcCode.internal, 'it has sent no answer');
+        throw new EtcdRefusal(grpcCode.internal, 'the server sent no response');
       } catch (error) {
         if (!(error instanceof EtcdRefusal)) throw error;
         if (error.code === grpcCode.unauthenticated && attempt === 1) this.#forgetToken();
@@ -109,7 +109,10 @@ export class EtcdClient {
     this.#session = null;
   }
 
-  /** A request that began at this choice has failed: the next one goes to the next server, after a moment. Many that fail together count once. */
+  /**
+   * Fails over to the next endpoint and waits briefly. Concurrent failures with the same `choice` cause only
+   * one failover.
+   */
   async goOn(choice: number, { message }: EtcdRefusal): Promise<void> {
     if (choice === this.choice) {
       this.fault = `${this.endpoint}: ${message}`;
@@ -122,7 +125,7 @@ export class EtcdClient {
   #open(): ClientHttp2Session {
     if (this.#session !== null && !this.#session.closed && !this.#session.destroyed) return this.#session;
     const session = connect(this.endpoint, this.#place.tls);
-    // What it was asked tells of it.
+    // Session errors are reported through the affected requests.
     session.on('error', () => undefined);
     session.setTimeout(SILENT_MS_MAX, () => session.ping(() => undefined));
     this.#session = session;
@@ -140,7 +143,7 @@ export class EtcdClient {
       const { token } = await this.ask('etcdserverpb.Auth', 'Authenticate', login);
       this.#token = token;
     } catch (error) {
-      // Nobody is asked who he is.
+      // Without authentication, no token is needed.
       if (!messageOf(error).includes('authentication is not enabled')) throw error;
       this.#token = '';
     }
@@ -152,11 +155,11 @@ export class EtcdClient {
   }
 }
 
-/** One request, or many on one stream, and what comes back. */
+/** A unary or streaming gRPC call. */
 export class EtcdCall<Request, Response> {
   readonly #row: Row<Request, Response>;
   readonly #stream: ClientHttp2Stream;
-  /** Null: the server has said that all is well. A stream that ends without a status has lost its connection. */
+  /** The call's error status, or null for OK. A stream that ends without a status has lost its connection. */
   #status: EtcdRefusal | null = new EtcdRefusal(grpcCode.unavailable, 'the connection was lost');
 
   constructor(row: Row<Request, Response>, stream: ClientHttp2Stream) {
@@ -177,7 +180,7 @@ export class EtcdCall<Request, Response> {
     this.#stream.write(framed);
   }
 
-  /** There are no more requests. */
+  /** Signals the end of the request stream. */
   end(): void {
     this.#stream.end();
   }
@@ -186,14 +189,14 @@ export class EtcdCall<Request, Response> {
     this.#stream.close();
   }
 
-  /** Throws an `EtcdRefusal` where the server has refused it, or is lost. */
+  /** Yields the responses. Throws an `EtcdRefusal` if the server returns an error or the connection fails. */
   async *responses(): AsyncGenerator<Response, undefined> {
     const reader = new GrpcMessageReader(ANSWER_BYTES_MAX);
     try {
       for await (const bytes of this.#stream as AsyncIterable<Buffer>) {
         for (const message of reader.read(bytes)) {
           const response = decodeMessage(this.#row.response, message);
-          if (response === null) throw new EtcdRefusal(grpcCode.internal, 'its answer cannot be read');
+          if (response === null) throw new EtcdRefusal(grpcCode.internal, 'cannot decode the response');
           yield response;
         }
       }
@@ -206,10 +209,10 @@ export class EtcdCall<Request, Response> {
   }
 }
 
-/** Why a stream ended. Node.js tells of it what became of the connection, if that is the reason. */
+/** Describes why a stream failed. Node.js reports a connection error as the `cause`. */
 function lossOf(error: unknown): string {
   const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
   if (cause instanceof Error && 'code' in cause && cause.code === 'ERR_HTTP2_ERROR')
-    return `${cause.message}: if it speaks TLS, name it with https://`;
+    return `${cause.message}: if the server uses TLS, specify the endpoint with https://`;
   return tlsFault(cause) ?? messageOf(cause);
 }

@@ -1,4 +1,7 @@
-/** Copies what an etcd holds to kvraft, which is asked by the same protocol: so leases keep their ids, and clients find them there. */
+/**
+ * Copies data from etcd to kvraft. Both sides use the etcd protocol, so leases keep their IDs and clients can
+ * continue to use them.
+ */
 import { bufferOf } from '../../base/buffer-of.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { prefixEnd } from '../../kv/range.ts';
@@ -18,46 +21,51 @@ import { OtherKeys } from './other-keys.ts';
 type Kv = ValueOf<typeof KeyValue>;
 
 export interface CopyOptions {
-  /** Of the keys that are copied; empty: all. One character for each byte. */
+  /** The prefix of the keys to copy, as a latin1 string. Empty for all keys. */
   readonly prefix: string;
-  /** Of keys that kvraft has with another value: keep it, or replace it. */
+  /** Whether to keep or replace a different value that kvraft already has. */
   readonly existing: 'keep' | 'replace';
-  /** Whether keys are deleted that etcd does not have. */
+  /** Whether to delete keys that etcd does not have. */
   readonly deletesOthers: boolean;
-  /** How far an earlier import has come; null: there was none. */
+  /** The progress of an earlier import, or null if there was none. */
   readonly before: Note | null;
 }
 
-/** What has become of keys. */
+/** The number of keys by outcome. */
 export interface CopyCounts {
   copied: number;
-  /** Of which kvraft has another value, or had one when etcd changed it. */
+  /** Keys that were skipped because kvraft had a different value. */
   kept: number;
-  /** Of those that were copied: kvraft had them already. */
+  /** Keys counted in `copied` that already had the same value in kvraft. */
   same: number;
 }
 
 const PAGE_KEYS = 500;
-/** Requests of one transaction, and of transactions at once. */
+/** The maximum number of operations in one transaction. */
 const OPS_MAX = 100;
 
 const NOTHING_THERE =
-  'etcd has no such key, and --delete-others would delete all that are here: is it the right etcd, and the right prefix?';
+  'etcd has no matching keys, so --delete-others would delete all matching keys in kvraft: check the endpoints and the prefix';
 
 export class EtcdCopy {
   readonly counts: CopyCounts = { copied: 0, kept: 0, same: 0 };
-  /** What an earlier import had brought, and clients of kvraft have deleted. It is written anew where existing keys are replaced. */
+  /**
+   * Keys from an earlier import that kvraft clients have since deleted. They are restored only with
+   * `existing: replace`.
+   */
   readonly deletedHere = new KeyNames();
-  /** What had another value here during the first copy, and has kept it. */
+  /** Keys that had a different value in kvraft during the initial copy and kept it. */
   readonly kept = new KeyNames();
-  /** etcd no longer knows what some of these keys were: they may have been brought by an earlier import. */
+  /**
+   * True if etcd has compacted the history of some kept keys, whose values may therefore come from an earlier import.
+   */
   isCompacted = false;
-  /** About how many keys there are. */
+  /** The approximate number of keys to copy. */
   total = 0;
   #revision = 0;
   #isWhole = false;
   readonly #landmarks = new Landmarks();
-  /** Milliseconds since 1970; 0: there was none. */
+  /** The Unix time in milliseconds of the last change in etcd, or 0 if there has been none. */
   lastChangeMs = 0;
   readonly leases: LeaseCopies;
   readonly others: OtherKeys;
@@ -73,12 +81,12 @@ export class EtcdCopy {
     this.others = new OtherKeys(target, { prefix: options.prefix, deletes: options.deletesOthers });
   }
 
-  /** How far it has come. */
+  /** The progress of this import. */
   get note(): Note {
     return { revision: this.#revision, isWhole: this.#isWhole, landmarks: this.#landmarks.all };
   }
 
-  /** Copies all keys as they are at one revision. `onBegin` is awaited before the first one is written. */
+  /** Copies all keys at a single revision. `onBegin` is awaited before the first write. */
   async copyAll(signal: AbortSignal, onBegin: () => Promise<void>, onProgress: () => void): Promise<void> {
     const { prefix, deletesOthers } = this.#options;
     const range_end = bytesOf(prefixEnd(prefix) ?? '\0');
@@ -105,7 +113,7 @@ export class EtcdCopy {
     this.#isWhole = true;
   }
 
-  /** Repeats every change after that, until it is aborted. */
+  /** Replays all later changes until aborted. */
   async follow(signal: AbortSignal): Promise<void> {
     const { prefix } = this.#options;
     while (!signal.aborted) {
@@ -133,14 +141,14 @@ export class EtcdCopy {
     }
   }
 
-  /** Goes on by one revision. */
+  /** Replays the changes of one revision. */
   async #pass(changes: readonly Change[]): Promise<void> {
     await this.#repeat(changes);
     for (const { kv } of changes) this.#mark(kv as Kv);
     this.#revision = changes[0]?.kv?.mod_revision ?? this.#revision;
   }
 
-  /** Of a key that was deleted, etcd says that it was created at 0. */
+  /** Updates the landmarks. etcd reports a `create_revision` of 0 for a deleted key. */
   #mark({ key, lease, create_revision }: Kv): void {
     this.#landmarks.note(key, lease === 0n ? create_revision : 0);
   }
@@ -150,7 +158,7 @@ export class EtcdCopy {
     const { existing, before } = this.#options;
     const put = { request_put: { key, value, lease: await this.leases.copyOf(lease) } };
     const isAbsent = { target: 'CREATE', result: 'EQUAL', key } as const;
-    // A key with a lease may have ended because no import kept the lease alive.
+    // A leased key may be missing only because its lease expired while no import was renewing it.
     const wasHere = before?.isWhole === true && create_revision <= before.revision && lease === 0n;
     if (existing === 'replace') {
       const isNew = await this.#txn({ compare: [isAbsent], success: [put], failure: [put] });
@@ -167,7 +175,7 @@ export class EtcdCopy {
     this.counts.copied++;
   }
 
-  /** Writes what etcd has now if kvraft has a value that an earlier import has brought. */
+  /** Updates a key to etcd's current value if kvraft still has a value from an earlier import. */
   async #catchUp(kv: Kv, here: Buffer | null, put: Repeat['op']): Promise<boolean> {
     if (here === null || !(await this.#hadValue(kv, here))) return false;
     return this.#txn({
@@ -176,7 +184,10 @@ export class EtcdCopy {
     });
   }
 
-  /** Whether etcd had this value at the revision of the note, or later: an import goes on after it has written its last note. */
+  /**
+   * True if the key had this value in etcd at or after the recorded revision. An import may have copied
+   * changes after its last progress record.
+   */
   async #hadValue({ key, mod_revision }: Kv, value: Buffer): Promise<boolean> {
     const since = this.#options.before?.revision ?? Infinity;
     try {
@@ -184,7 +195,7 @@ export class EtcdCopy {
         const [earlier] = (await this.#source.ask('etcdserverpb.KV', 'Range', { key, revision: changed - 1 }))
           .kvs;
         if (earlier !== undefined && value.equals(earlier.value)) return true;
-        // Of a key that was deleted in between, only what it was at the note can be asked for.
+        // If the key was deleted in between, only its value at the recorded revision can be looked up.
         changed = earlier?.mod_revision ?? Math.min(changed - 1, since + 1);
       }
     } catch (error) {
@@ -196,8 +207,8 @@ export class EtcdCopy {
   }
 
   /**
-   * Does to kvraft what one transaction has done to etcd. A key that kvraft does not have as etcd had it belongs to a client that has moved
-   * already, and stays.
+   * Replays one etcd transaction in kvraft. A key that differs from etcd's previous value is skipped, because
+   * a client that has already migrated wrote it.
    */
   async #repeat(events: readonly Change[]): Promise<void> {
     const requests = await Promise.all(events.map((event) => this.#requestOf(event)));
@@ -210,7 +221,7 @@ export class EtcdCopy {
     for (const { unchanged, op } of requests) {
       const isDone =
         (await this.#txn({ compare: [unchanged], success: [op] })) ||
-        // It was repeated before the connection was lost.
+        // The write may have been applied before the connection was lost.
         (op.request_put !== undefined &&
           (await this.#valueOf(op.request_put.key))?.equals(op.request_put.value) === true);
       if (isDone) this.counts.copied++;
@@ -228,7 +239,7 @@ export class EtcdCopy {
     return { unchanged, op: { request_put: { key, value, lease: await this.leases.copyOf(lease) } } };
   }
 
-  /** What kvraft has under a key; null: it is not there. */
+  /** Returns a key's value in kvraft, or null if the key does not exist. */
   async #valueOf(key: Uint8Array): Promise<Buffer | null> {
     const { kvs } = await this.#target.ask('etcdserverpb.KV', 'Range', { key });
     return kvs[0] === undefined ? null : bufferOf(kvs[0].value);
@@ -253,7 +264,7 @@ interface Repeat {
   };
 }
 
-/** Changes that were made together. */
+/** Groups changes by revision, that is, by transaction. */
 function byRevision(events: readonly Change[]): Change[][] {
   const groups: Change[][] = [];
   for (const event of events) {
@@ -266,5 +277,5 @@ function byRevision(events: readonly Change[]): Change[][] {
 
 const lostChanges = (compactRevision: number, reason: string): string =>
   compactRevision > 0
-    ? 'etcd has dropped changes that were not copied yet: begin anew, with --existing replace'
-    : `etcd has ended the watch: ${reason}`;
+    ? 'etcd has compacted changes that were not yet copied: run the import again with --existing replace'
+    : `etcd cancelled the watch: ${reason}`;

@@ -36,34 +36,34 @@ interface ImportOptions {
   readonly key?: string;
 }
 
-/** How often it is told how far the copy is. */
+/** The interval between progress reports. */
 const TELL_MS = 10_000;
-/** After this long, it is told who does not answer. */
+/** After this time, report that an endpoint is not responding. */
 const PATIENCE_MS = 1_500;
 
 export function registerImport(program: Command): void {
-  const parent = program.command('import').description('copy what another store holds');
+  const parent = program.command('import').description('import data from another store');
   addClusterOptions(parent.command('etcd'))
-    .description('copy a running etcd, and every change until its clients have moved')
-    .argument('<endpoints>', 'its servers, as host:2379,host:2379')
-    .option('--to <host:port,…>', 'EtcdPorts of this cluster (default: those of the configuration)')
-    .option('--prefix <prefix>', 'only keys that begin so', '')
+    .description('copy a running etcd, then keep copying its changes while its clients migrate')
+    .argument('<endpoints>', 'etcd endpoints, such as host:2379,host:2379')
+    .option('--to <host:port,…>', 'EtcdPorts of this cluster (default: from the configuration)')
+    .option('--prefix <prefix>', 'copy only keys with this prefix', '')
     .addOption(
-      new Option('--existing <what>', 'of keys that have another value here')
+      new Option('--existing <what>', 'whether to keep or replace different values that kvraft already has')
         .choices(['keep', 'replace'])
         .default('keep'),
     )
-    .option('--delete-others', 'delete keys here that etcd does not have; with --prefix, only such keys')
-    .option('--once', 'copy what there is, and do not wait for changes')
-    .option('--no-users', 'copy no users and roles')
-    .option('--etcd-user <name>', 'a user of etcd; its password is in KVRAFT_ETCD_PASSWORD, or asked for')
-    .option('--etcd-ca <file>', 'for an etcd that speaks TLS: the certificate of its CA')
-    .option('--etcd-cert <file>', 'a certificate that it accepts')
-    .option('--etcd-key <file>', 'its private key')
+    .option('--delete-others', 'delete keys that etcd does not have, within --prefix if given')
+    .option('--once', 'copy the current data and exit')
+    .option('--no-users', 'do not copy users and roles')
+    .option('--etcd-user <name>', 'etcd user; the password is read from KVRAFT_ETCD_PASSWORD or prompted for')
+    .option('--etcd-ca <file>', 'CA certificate for TLS connections to etcd')
+    .option('--etcd-cert <file>', 'client certificate for etcd')
+    .option('--etcd-key <file>', 'private key of the etcd client certificate')
     .addHelpText(
       'after',
-      '\nStart it, wait until it says that it follows, then let one client after the other use kvraft. Ctrl-C ends it.' +
-        '\nUsers get no passwords: kvraft user password <name> sets one.',
+      '\nWait for the message "following etcd", switch the clients to kvraft one at a\ntime, then stop the import with Ctrl-C.' +
+        '\nUsers are copied without passwords. Set them with kvraft user password <name>.',
     )
     .action(async (endpoints: string, options: ImportOptions) => {
       const source = new EtcdClient(await etcdPlace(endpoints, options));
@@ -79,19 +79,19 @@ export function registerImport(program: Command): void {
     });
 }
 
-/** Gives the id of the cluster that is copied. */
+/** Fails if the source and the target are the same cluster. Returns the source's cluster ID. */
 async function refuseItself(source: EtcdClient, target: EtcdClient): Promise<number> {
   const from = await clusterAt(source);
   const to = await clusterAt(target);
   if (from !== to || from === 0) return from;
-  const message = `${source.endpoint} and ${target.endpoint} are the same store: name the etcd first, and this cluster with --to`;
+  const message = `${source.endpoint} and ${target.endpoint} are the same cluster: pass the etcd endpoints as the argument, and kvraft's with --to`;
   throw new KvraftError('INVALID_ARGUMENT', message);
 }
 
-/** The id of the cluster; 0: it has none yet. */
+/** Returns the cluster ID, or 0 if the cluster has none yet. */
 async function clusterAt(client: EtcdClient): Promise<number> {
   const telling = setTimeout(
-    () => console.error(`${client.endpoint} does not answer yet: trying again${because(client.fault)}`),
+    () => console.error(`${client.endpoint} is not responding: retrying${because(client.fault)}`),
     PATIENCE_MS,
   );
   try {
@@ -120,7 +120,7 @@ async function copyUntilStopped(ends: Ends, options: ImportOptions): Promise<voi
     await copy(ends, options, interrupted.signal);
   } catch (error) {
     if (!interrupted.signal.aborted) throw error;
-    console.error('interrupted before everything was copied: start it again');
+    console.error('interrupted before everything was copied: run the import again');
     endBy(interrupted.signal.reason as NodeJS.Signals);
   } finally {
     stopListening();
@@ -137,7 +137,7 @@ async function copy(
   const copy = new EtcdCopy(source, target, { prefix: keys, existing, deletesOthers, before });
   const { counts, leases } = copy;
   let isOver = false;
-  // Leases must not end while the keys are being copied.
+  // Keep the leases alive while the keys are being copied.
   const renewing = (async () => {
     while (!isOver) {
       await leases.renew();
@@ -147,15 +147,14 @@ async function copy(
   renewing.catch(() => undefined);
   const progress = createProgress('copying', 'keys');
   try {
-    // An earlier note tells more.
+    // Do not overwrite the progress record of an earlier import, which has more information.
     const begin = (): Promise<void> => (before === null ? notes.write(copy.note) : Promise.resolve());
     await copy.copyAll(signal, begin, () =>
       progress.update(counts.copied + counts.kept, Math.max(copy.total, counts.copied + counts.kept)),
     );
     progress.end();
-    const same = counts.same === 0 ? '' : `; ${counted(counts.same, 'key')} had the same value here before`;
-    const kept =
-      counts.kept === 0 ? '' : `; ${counted(counts.kept, 'key')} had another value here, and kept it`;
+    const same = counts.same === 0 ? '' : `; ${counted(counts.same, 'key')} already had the same value`;
+    const kept = counts.kept === 0 ? '' : `; ${counted(counts.kept, 'key')} kept a different existing value`;
     console.error(
       `copied ${counted(counts.copied, 'key')} and ${counted(leases.count, 'lease')}${same}${kept}`,
     );
@@ -164,15 +163,17 @@ async function copy(
     tellOthers(copy.others, deletesOthers);
     await notes.write(copy.note);
     if (notes.refusal !== null)
-      console.error(`a later import will bring back keys that are deleted here: ${notes.refusal}`);
+      console.error(
+        `cannot record the import's progress, so a later import will restore keys that are deleted in kvraft: ${notes.refusal}`,
+      );
     if (wantsUsers) tellAccess(await copyAccess(source, target));
     if (once) return;
-    console.error('following etcd: let its clients use kvraft now, one after the other; Ctrl-C ends this');
-    // From now on, changes are counted.
+    console.error('following etcd: switch its clients to kvraft one at a time, then press Ctrl-C');
+    // From here on, count changes instead of keys.
     Object.assign(counts, { copied: 0, kept: 0 });
     const telling = setInterval(() => {
       tellStanding(copy);
-      // What cannot be noted now is noted the next time.
+      // A failed progress write is retried at the next interval.
       notes.write(copy.note).catch(() => undefined);
     }, TELL_MS);
     try {
@@ -189,25 +190,23 @@ async function copy(
   }
 }
 
-/** Of the import of this etcd that came furthest. */
+/** Returns the progress record of the most advanced earlier import from this etcd. */
 async function noteBefore(source: EtcdClient, notes: ImportNotes): Promise<Note | null> {
   const earlier = (await notes.read()).filter(({ landmarks }) => landmarks.length > 0);
   for (const note of earlier) if (await isSameEtcd(source, note.revision, note.landmarks)) return note;
   if (earlier.length > 0)
-    console.error(
-      'this etcd has other keys than the one of the import before: all that are missing here are copied',
-    );
+    console.error('this etcd does not match the one from the previous import: copying all missing keys');
   return null;
 }
 
 function tellKept({ kept, isCompacted }: EtcdCopy): void {
   if (kept.count === 0) return;
   console.error(
-    `not copied, now or later: ${kept.text}; --existing replace gives such keys the values of etcd`,
+    `not copied, now or later: ${kept.text}; use --existing replace to overwrite these keys with etcd's values`,
   );
   if (isCompacted)
     console.error(
-      'etcd has compacted its history since the import before: some of them may only be out of date here',
+      'etcd has compacted its history since the previous import: some of these keys may just be out of date in kvraft',
     );
 }
 
@@ -216,8 +215,8 @@ function tellDeletedHere(names: KeyNames, existing: ImportOptions['existing']): 
   const keys = counted(names.count, 'key');
   console.error(
     existing === 'replace'
-      ? `wrote ${keys} anew that had been deleted here since the import before: ${names.text}`
-      : `left out ${keys} deleted here since the import before: ${names.text}; --existing replace writes such keys anew`,
+      ? `restored ${keys} deleted in kvraft since the previous import: ${names.text}`
+      : `skipped ${keys} deleted in kvraft since the previous import: ${names.text}; use --existing replace to restore them`,
   );
 }
 
@@ -227,21 +226,23 @@ function tellOthers({ names }: OtherKeys, areDeleted: boolean): void {
     areDeleted
       ? `deleted ${counted(names.count, 'key')} that etcd does not have: ${names.text}`
       : `etcd does not have ${counted(names.count, 'key')} of this cluster: ${names.text}\n` +
-          'If it has deleted them since an earlier import, --delete-others deletes them here, too',
+          'If they were deleted in etcd after an earlier import, use --delete-others to delete them in kvraft too',
   );
 }
 
 function tellStanding({ counts, lastChangeMs }: EtcdCopy): void {
   const quietS = Math.round((Date.now() - lastChangeMs) / 1_000);
-  const last = lastChangeMs === 0 ? 'no change at etcd yet' : `last change at etcd ${quietS} s ago`;
+  const last = lastChangeMs === 0 ? 'no change in etcd yet' : `last change in etcd ${quietS} s ago`;
   const kept =
-    counts.kept === 0 ? '' : `, ${counted(counts.kept, 'change')} left out, as kvraft had another value`;
+    counts.kept === 0
+      ? ''
+      : `, ${counted(counts.kept, 'change')} skipped because kvraft had a different value`;
   console.error(`${counted(counts.copied, 'change')} copied, ${last}${kept}`);
 }
 
 function tellAccess({ users, roles, kept }: Awaited<ReturnType<typeof copyAccess>>): void {
   if (users.length + roles.length === 0) return;
-  const known = kept.length === 0 ? '' : `; these were there already: ${kept.join(', ')}`;
+  const known = kept.length === 0 ? '' : `; these already existed: ${kept.join(', ')}`;
   console.error(
     `copied ${counted(users.length, 'user')} without passwords, and ${counted(roles.length, 'role')}${known}`,
   );
@@ -257,7 +258,7 @@ async function etcdPlace(endpoints: string, options: ImportOptions): Promise<Etc
     login:
       name === undefined
         ? null
-        : { name, password: password ?? (await askSecret(`Password of ${name} at etcd: `)) },
+        : { name, password: password ?? (await askSecret(`etcd password for ${name}: `)) },
   };
 }
 
@@ -271,7 +272,7 @@ async function ownPlace(options: ImportOptions): Promise<EtcdPlace> {
   );
   if (to === undefined && ports.length === 0) {
     const message =
-      'no server has an EtcdPort: give them one in the configuration, or name it with --to host:port';
+      'no server has an EtcdPort: add one to the configuration, or specify it with --to host:port';
     throw new KvraftError('INVALID_CONFIG', message);
   }
   const endpoints = endpointsOf(to ?? ports.join(','), hasTls);

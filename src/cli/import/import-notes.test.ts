@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { EtcdClient } from './etcd-client.ts';
 import { ImportNotes } from './import-notes.ts';
 
-test('the time of a note begins anew as long as the import runs, also while etcd changes nothing', async (t) => {
+test('the TTL of the progress record is renewed while the import runs, even if etcd is idle', async (t) => {
   t.mock.timers.enable({ apis: ['Date'] });
   const leases: bigint[] = [];
   let granted = 0n;

@@ -6,43 +6,45 @@ import { LOAD_PREFIX } from '../client/own-keys.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import type { Landmark } from './landmarks.ts';
 
-/** How long it is remembered that there was an import. */
+/** How long the progress record of an import is kept. */
 const NOTE_TTL_S = 7 * 86_400;
-/** That time begins anew so often while the import runs. */
+/** How often a running import renews the record's TTL. */
 const RENEW_MS = 3_600_000;
 
-/** How far an import has come. It is stored as JSON. */
+/** The progress record of an import, stored as JSON. */
 export interface Note {
-  /** Of etcd: nothing that the import has brought is older. */
+  /** An etcd revision. All imported data is at least this recent. */
   readonly revision: number;
-  /** kvraft has had all that was there at that revision; else the first copy has only begun. */
+  /** True if all keys at that revision were copied, and false if the initial copy is incomplete. */
   readonly isWhole: boolean;
-  /** As they were then. */
+  /** The landmarks at that revision. */
   readonly landmarks: readonly Landmark[];
 }
 
 /**
- * Notes in kvraft how far it has repeated what happened in an etcd, one for each prefix that was copied. A later import tells by them what
- * clients that have moved deleted here from what is new in etcd.
+ * Stores an import's progress in kvraft, with one record per imported prefix. A later import uses the records
+ * to distinguish keys that migrated clients deleted in kvraft from keys that are new in etcd.
  */
 export class ImportNotes {
   readonly #target: Pick<EtcdClient, 'ask'>;
-  /** What all notes on this etcd begin with; behind it comes the prefix. */
+  /** The key prefix of all records for this etcd. The imported prefix is appended to it. */
   readonly #begin: string;
   readonly #prefix: string;
   #lease = { id: 0n, sinceMs: -Infinity };
   #noted = '';
-  /** Why nothing can be noted: whoever copies a part may have no right to write anything else. */
+  /**
+   * Why progress cannot be recorded, or null. A user who imports one prefix may lack permission to write other keys.
+   */
   refusal: string | null = null;
 
-  /** `source`: the id of the etcd's cluster. `prefix`: one character for each byte. */
+  /** `source` is the etcd cluster ID. `prefix` is a latin1 string. */
   constructor(target: Pick<EtcdClient, 'ask'>, source: number, prefix: string) {
     this.#target = target;
     this.#begin = `${LOAD_PREFIX}etcd-${source}/`;
     this.#prefix = prefix;
   }
 
-  /** Of imports that were about all of the prefix, the one that came furthest first. */
+  /** Returns the records of imports that covered the whole prefix, most advanced first. */
   async read(): Promise<Note[]> {
     const range = { key: bytesOf(this.#begin), range_end: bytesOf(prefixEnd(this.#begin) ?? '\0') };
     const kvs = await this.#allowed(
@@ -81,7 +83,7 @@ export class ImportNotes {
   }
 }
 
-/** Null: somebody else has written that. */
+/** Returns null if the value is not a valid progress record. */
 function parseNote(value: Uint8Array): Note | null {
   try {
     const note = JSON.parse(bufferOf(value).toString()) as Note;

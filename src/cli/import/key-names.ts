@@ -1,9 +1,9 @@
 import { lineText } from '../client/output.ts';
 
-/** How many are named. */
+/** The maximum number of keys listed by name. */
 const NAMES_MAX = 5;
 
-/** Keys that somebody is to be told of: how many there are, and the first ones. */
+/** Collects keys for a message: their count and the first few names. */
 export class KeyNames {
   count = 0;
   readonly #first: Uint8Array[] = [];

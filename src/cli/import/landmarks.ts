@@ -3,25 +3,25 @@ import { KvraftError } from '../../base/errors.ts';
 import { bytesOf, textOf } from '../../protocols/etcd/kv/key-ranges.ts';
 import type { EtcdClient } from './etcd-client.ts';
 
-/** A key, one character for each byte, and the revision at which etcd created it. */
+/** A key, as a latin1 string, and the revision at which etcd created it. */
 export type Landmark = readonly [key: string, created: number];
 
-/** Enough that not all of them are deleted between two imports. */
+/** Enough landmarks that some are likely to survive between two imports. */
 const LANDMARKS_MAX = 16;
 
 /**
- * Some keys of an etcd by which it is known again. The id of its cluster is not enough: it comes from addresses and names, so an etcd that was
- * built anew has the same one, with revisions that mean something else.
+ * A sample of keys that identifies an etcd cluster. The cluster ID is not enough: it is derived from
+ * addresses and names, so a recreated cluster has the same ID but unrelated revisions.
  */
 export class Landmarks {
-  /** Those with the lowest checksums are kept, wherever they stand among all keys. */
+  /** Keeps the keys with the lowest checksums, which spreads the sample over the key space. */
   readonly #marks = new Map<string, { readonly created: number; readonly rank: number }>();
 
   get all(): Landmark[] {
     return [...this.#marks].map(([key, { created }]) => [key, created]);
   }
 
-  /** `created`: 0 where the key is gone, or will go with a lease. */
+  /** Records a key. Pass 0 for `created` if the key was deleted or has a lease. */
   note(key: Uint8Array, created: number): void {
     const marks = this.#marks;
     if (created === 0) return void marks.delete(textOf(key));
@@ -32,7 +32,10 @@ export class Landmarks {
   }
 }
 
-/** Whether this is the etcd that had these keys at that revision: one of them is still there, and none is of another past. */
+/**
+ * True if the source is the etcd that had these landmarks at that revision: at least one still exists, and
+ * none has a conflicting history.
+ */
 export async function isSameEtcd(
   source: Pick<EtcdClient, 'ask'>,
   revision: number,
@@ -49,7 +52,7 @@ export async function isSameEtcd(
       if ((header?.revision ?? 0) < revision || (found !== created && found <= revision)) return false;
       isKnown ||= found === created;
     } catch (error) {
-      // Whoever copies a part may have no right to read the others.
+      // A user who imports one prefix may lack permission to read the other landmarks.
       if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
     }
   }

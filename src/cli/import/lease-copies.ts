@@ -1,25 +1,25 @@
 import { EtcdRefusal, type EtcdCall, type EtcdClient } from './etcd-client.ts';
 
-/** How often it is looked which copies are to be kept alive: etcd makes no lease that lives less than two seconds. */
+/** How often to check for leases that need renewal. etcd's minimum lease TTL is two seconds. */
 export const RENEW_MS = 500;
 
 type KeepAlive = EtcdCall<{ readonly ID: bigint }, unknown>;
 
 interface Copy {
-  /** Its id in kvraft; 0: the lease has ended. */
+  /** The lease's ID in kvraft, or 0 if the lease has expired. */
   readonly id: Promise<bigint>;
   ttlMs: number;
   renewedMs: number;
 }
 
 /**
- * Leases of etcd that kvraft has under the same ids. Each is kept alive there as long as it lives in etcd: its client may come any time, and
- * goes on with it.
+ * Copies etcd leases to kvraft under the same IDs. Each copy is kept alive while the original exists, so that
+ * its client can migrate at any time and continue to use it.
  */
 export class LeaseCopies {
   readonly #source: EtcdClient;
   readonly #target: EtcdClient;
-  /** What is being copied, or was. */
+  /** The leases that have been copied or are being copied, by ID. */
   readonly #copies = new Map<bigint, Copy>();
   #call: Promise<KeepAlive> | null = null;
   #isClosed = false;
@@ -33,7 +33,7 @@ export class LeaseCopies {
     return this.#copies.size;
   }
 
-  /** The id of the lease in kvraft, which has it from now on; 0: it has ended, or is none. */
+  /** Copies a lease if necessary and returns its ID in kvraft. Returns 0 for no lease or an expired one. */
   copyOf(id: bigint): Promise<bigint> {
     if (id === 0n) return Promise.resolve(0n);
     const known = this.#copies.get(id);
@@ -43,7 +43,7 @@ export class LeaseCopies {
     return copy.id;
   }
 
-  /** Copies those, too, that no key hangs on yet, and keeps all alive that live in etcd. */
+  /** Renews the copies of all live etcd leases, and also copies leases that have no keys yet. */
   async renew(): Promise<void> {
     const { leases } = await this.#source.ask('etcdserverpb.Lease', 'LeaseLeases', {});
     const living = new Set(leases.map(({ ID }) => ID));
@@ -79,7 +79,7 @@ export class LeaseCopies {
     } catch (error) {
       if (error instanceof EtcdRefusal && !this.#isClosed) await this.#target.goOn(choice, error);
     }
-    // The next round opens another one, and says again what may have been lost.
+    // The next `renew` opens a new stream and resends the keep-alives that may have been lost.
     for (const copy of this.#copies.values()) copy.renewedMs = -Infinity;
     this.#call = null;
   }

@@ -11,11 +11,11 @@ type Kv = ValueOf<typeof KeyValue>;
 const PAGE_KEYS = 500;
 
 /**
- * Keys that kvraft has and etcd has not. Nothing tells those that etcd has deleted since an earlier import from those that others have written
- * here: so they are only deleted where somebody asks for it.
+ * Finds keys that exist in kvraft but not in etcd. Keys that etcd deleted after an earlier import look the
+ * same as keys written by kvraft clients, so they are deleted only on request.
  */
 export class OtherKeys {
-  /** Without those that have changed before they could be deleted. */
+  /** The keys found, excluding those that changed before they could be deleted. */
   readonly names = new KeyNames();
   readonly #target: EtcdClient;
   readonly #prefix: string;
@@ -30,7 +30,7 @@ export class OtherKeys {
     this.#deletes = deletes;
   }
 
-  /** `known`: all that etcd has from `key` up to `range_end`. */
+  /** Checks one range. `known` holds all of etcd's keys from `key` up to `range_end`. */
   async look(key: Uint8Array, range_end: Uint8Array, known: readonly Kv[]): Promise<void> {
     const names = new Set(known.map((kv) => textOf(kv.key)));
     let start = key;
@@ -50,7 +50,7 @@ export class OtherKeys {
     }
   }
 
-  /** Deletes it where that is asked for; false: it has changed meanwhile, and stays. */
+  /** Deletes the key if deletion was requested. Returns false if the key was kept because it changed concurrently. */
   async #settle({ key, mod_revision }: Kv): Promise<boolean> {
     if (!this.#deletes) return true;
     const isSame = { target: 'MOD', result: 'EQUAL', key, mod_revision } as const;

@@ -1,4 +1,4 @@
-/** A worker for tests: dies with seed 3, comes to no end with seed 5, and reports all others. */
+/** A test worker that exits on seed 3, hangs on seed 5, and reports all other seeds. */
 process.on('message', (seed: number) => {
   if (seed === 3) process.exit(7);
   if (seed !== 5) process.send?.({ seed, world: null, scenario: null, failures: [`pid ${process.pid}`] });

@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { runPool } from './pool.ts';
 
-test('seeds whose process dies or comes to no end are told, and the others go on in a new one', async () => {
+test('a seed whose worker dies or hangs is reported, and a new worker runs the remaining seeds', async () => {
   const reported: number[] = [];
   const pids = new Set<string>();
   const lost = new Map<number, string>();
   let seed = 0;
   await runPool({
     worker: join(import.meta.dirname, 'pool.test-support.js'),
-    // With one at a time it is known who gets which seed.
+    // With a single worker, the assignment of seeds to processes is deterministic.
     workers: 1,
     seedMsMax: 2_000,
     next: () => (seed < 8 ? ++seed : null),
@@ -21,8 +21,8 @@ test('seeds whose process dies or comes to no end are told, and the others go on
     onLost: (which, reason) => lost.set(which, reason),
   });
   assert.deepEqual(reported, [1, 2, 4, 6, 7, 8]);
-  assert.equal(lost.get(3), 'its process ended with exit code 7');
-  assert.equal(lost.get(5), 'it came to no end within 2 s');
+  assert.equal(lost.get(3), 'the worker exited with code 7');
+  assert.equal(lost.get(5), 'timed out after 2 s');
   assert.equal(pids.size, 3, 'a lost process is replaced');
 });
 

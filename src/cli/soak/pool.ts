@@ -1,28 +1,28 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import type { SeedReport } from './worker.ts';
 
-/** Runs allocate much that dies young: fewer collections with more room for it. */
+/** Simulations allocate many short-lived objects, so a larger young generation saves collections. */
 const WORKER_ARGS = ['--max-semi-space-size=64', '--enable-source-maps'];
 
 export interface PoolOptions {
   /** The module that runs seeds. */
   readonly worker: string;
-  /** How many processes run it. */
+  /** The number of worker processes. */
   readonly workers: number;
-  /** The next seed; null when there are no more. */
+  /** Returns the next seed, or null if there are no more. */
   readonly next: () => number | null;
   readonly onReport: (report: SeedReport) => void;
-  /** A seed came to no end: its process died, or was killed because it took longer than this. */
+  /** Called if a seed did not finish, because its worker died or was killed after `seedMsMax`. */
   readonly onLost: (seed: number, reason: string) => void;
   readonly seedMsMax: number;
 }
 
-/** Runs seeds in processes of their own; resolves when there are none left and the last one is over. */
+/** Runs seeds in worker processes. Resolves when the last seed has finished. */
 export async function runPool(options: PoolOptions): Promise<void> {
   await Promise.all(Array.from({ length: options.workers }, () => work(options)));
 }
 
-/** One after the other, in a new process when one was lost. */
+/** Runs seeds one at a time in one worker, and replaces the worker if it dies. */
 async function work(options: PoolOptions): Promise<void> {
   let child: ChildProcess | null = null;
   for (let seed = options.next(); seed !== null; seed = options.next()) {
@@ -38,7 +38,7 @@ async function work(options: PoolOptions): Promise<void> {
   child?.disconnect();
 }
 
-/** What the worker reports, or why it does not. */
+/** Resolves with the worker's report, or with the reason why there is none. */
 function runIn(child: ChildProcess, seed: number, msMax: number): Promise<SeedReport | string> {
   return new Promise((resolve) => {
     const finish = (outcome: SeedReport | string): void => {
@@ -48,11 +48,11 @@ function runIn(child: ChildProcess, seed: number, msMax: number): Promise<SeedRe
     };
     const timer = setTimeout(() => {
       child.kill('SIGKILL');
-      finish(`it came to no end within ${msMax / 1_000} s`);
+      finish(`timed out after ${msMax / 1_000} s`);
     }, msMax);
     child.on('message', (report) => finish(report as SeedReport));
     child.on('error', (error) => finish(error.message));
-    child.on('exit', (code, signal) => finish(`its process ended with ${signal ?? `exit code ${code}`}`));
+    child.on('exit', (code, signal) => finish(`the worker exited with ${signal ?? `code ${code}`}`));
     child.send(seed);
   });
 }

@@ -3,12 +3,12 @@ const LINE_EVERY_MS = 10_000;
 const REDRAW_EVERY_MS = 200;
 
 export interface Progress {
-  /** From 0 to 1. */
+  /** The completed fraction, from 0 to 1. */
   readonly done: number;
   readonly words: string;
 }
 
-/** Shows how far something is: as a bar that is drawn anew on a terminal, else as a plain line now and then. */
+/** Shows progress as a bar on a terminal, and otherwise as an occasional line of text. */
 export class ProgressDisplay {
   readonly #out: NodeJS.WriteStream;
   #shownMs = -Infinity;
@@ -33,7 +33,7 @@ export class ProgressDisplay {
     this.#barIsDrawn = true;
   }
 
-  /** Says something that stays; the bar comes back below it. */
+  /** Prints a permanent line. The bar is redrawn below it. */
   say(text: string): void {
     this.clear();
     this.#out.write(`${text}\n`);

@@ -3,6 +3,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { Totals } from '../../verification/sim/totals.ts';
+import { counted } from '../counted.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { parseCount, parsePositive } from '../options.ts';
 import { onSignals } from '../signals.ts';
@@ -19,30 +20,27 @@ interface SoakOptions {
 const WORKER = join(import.meta.dirname, 'worker.js');
 const MINUTES = 5;
 const RANDOM_SEED_MAX = 2 ** 31;
-/** A world takes a tenth of a second. */
+/** The timeout for one seed. A simulation normally takes a tenth of a second. */
 const SEED_MS_MAX = 300_000;
-/** Failures that are told in full; of more there is only the count. */
+/** The number of failures to print in detail. Further failures are only counted. */
 const FAILURES_TOLD = 10;
 
 export function registerSoak(program: Command): void {
   program
     .command('soak')
-    .description(
-      'run simulated worlds and scenarios with many seeds, on all cores, and add up what they went through',
-    )
+    .description('run simulations and scenarios with many seeds on all cores, and summarize the results')
     .option(
       '--minutes <number>',
-      `how long (default: ${MINUTES}, or as long as --seeds takes)`,
+      `how long to run (default: ${MINUTES}, or until --seeds is reached)`,
       parsePositive,
     )
-    .option('--seeds <count>', 'how many seeds', parseCount)
-    .option(
-      '--first-seed <number>',
-      'the first one; the others follow it (default: a random one)',
-      parseCount,
+    .option('--seeds <count>', 'number of seeds to run', parseCount)
+    .option('--first-seed <number>', 'first of the consecutive seeds (default: random)', parseCount)
+    .option('--workers <count>', 'number of worker processes', parseCount, availableParallelism())
+    .addHelpText(
+      'after',
+      '\nIf an invariant is violated, prints how to reproduce the failure and exits\nwith code 1.',
     )
-    .option('--workers <count>', 'processes that run them', parseCount, availableParallelism())
-    .addHelpText('after', '\nExit code 1 if a promise was broken: then it is told how to see it again.')
     .action(soak);
 }
 
@@ -75,7 +73,7 @@ async function soak(options: SoakOptions): Promise<void> {
     });
   };
 
-  display.say(`seeds from ${firstSeed} on, ${options.workers} workers`);
+  display.say(`starting at seed ${firstSeed}, ${options.workers} workers`);
   await runPool({
     workers: Math.max(1, options.workers),
     worker: WORKER,
@@ -92,7 +90,7 @@ async function soak(options: SoakOptions): Promise<void> {
       show();
     },
     onLost: (seed, reason) =>
-      fail(`seed ${seed} failed: ${reason}\n  again: kvraft sim --seed ${seed} --trace`),
+      fail(`seed ${seed} failed: ${reason}\n  reproduce: kvraft sim --seed ${seed} --trace`),
   });
   display.clear();
 
@@ -103,7 +101,7 @@ async function soak(options: SoakOptions): Promise<void> {
     `${given.toLocaleString('en-US')} seeds (${firstSeed} to ${last}) in ${took} minutes, ${failures} failures`,
   );
   console.log(
-    `${played.toLocaleString('en-US')} plays of ${scenarios.size} scenarios, with one of the seeds each`,
+    `${counted(played, 'run', played.toLocaleString('en-US'))} of ${counted(scenarios.size, 'scenario')}, each with a different seed`,
   );
   for (const line of totals.describe()) console.log(line);
   if (failures > 0) process.exitCode = exitCodes.failed;

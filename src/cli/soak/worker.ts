@@ -1,23 +1,23 @@
-/** A process of its own that runs one seed after the other, as it is told. */
+/** A worker process that runs the seeds that its parent sends, one at a time. */
 import { runScenario, scenarios } from '../../verification/sim/scenarios/index.ts';
 import type { RunSummary } from '../../verification/sim/totals.ts';
 import { runWorld } from '../../verification/sim/world.ts';
 import { describeFailure, describeScenarioFailure } from '../sim-failure.ts';
 
-/** What a worker says of a seed. */
+/** A worker's result for one seed. */
 export interface SeedReport {
   readonly seed: number;
   readonly world: RunSummary;
-  /** Null where none was played. */
+  /** The name of the scenario that ran with this seed, or null if none did. */
   readonly scenario: string | null;
-  /** Everything that somebody needs who wants to see it again, of each failure. */
+  /** A description of each failure, with instructions to reproduce it. */
   readonly failures: readonly string[];
 }
 
-/** Scenarios are directed: they gain less by many seeds. */
+/** Only every fifth seed runs a scenario, because scripted scenarios gain less from additional seeds. */
 const SCENARIO_EVERY = 5;
 
-/** The world of a seed, and with some seeds one of the scenarios: together they play all. */
+/** Runs the random simulation for a seed. Some seeds also run a scenario, cycling through all scenarios. */
 function runSeed(seed: number): SeedReport {
   const failures: string[] = [];
   const result = runWorld(seed);
@@ -36,7 +36,8 @@ function runSeed(seed: number): SeedReport {
 process.on('message', (seed: number) => {
   process.send?.(runSeed(seed));
 });
-// The one that gives out seeds is gone.
+// Exit when the parent process does.
 process.on('disconnect', () => process.exit());
-// Ctrl-C goes to all processes of the terminal: the seed that is under way is finished, then nothing more comes.
+// Ctrl-C reaches every process in the foreground group. Ignore it and finish the current seed; the parent
+// sends no more.
 process.on('SIGINT', () => undefined);
