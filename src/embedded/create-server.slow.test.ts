@@ -274,7 +274,7 @@ describe('an embedded server', () => {
       [
         { id: 0, config, dataDir: file },
         'INVALID_CONFIG',
-        /cannot be written to: ENOTDIR: .*, mkdir '.*a-file\/server-0'$/,
+        /is not writable: ENOTDIR: .*, mkdir '.*a-file\/server-0'$/,
       ],
     ];
     for (const [options, code, message] of cases) {

@@ -17,7 +17,7 @@ test('invalid options are rejected with the option name and the reason', async (
     [{ servers: [...servers, { id: 1, port: 7_003 }] }, /servers: duplicate id 1$/],
     [{ rebuild: 'false' }, /rebuild: "false" is neither true nor false$/],
     [{ dataDir: '' }, /dataDir: must be a directory path$/],
-    [{ dataDir: import.meta.filename }, /the data folder cannot be written to: EEXIST/],
+    [{ dataDir: import.meta.filename }, /the data directory is not writable: EEXIST/],
     [{ electionTimeOutMs: 500, electionTimeoutMs: 500 }, /electionTimeoutMs: stands here twice$/],
     [{ electionTimeout: 500 }, /electionTimeout: is not a known name; did you mean electionTimeoutMs\?$/],
     [{ electionTimeoutMs: 100 }, /electionTimeoutMs: 100 is not from 200 to 600000$/],

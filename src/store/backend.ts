@@ -3,83 +3,86 @@ import type { StateFiles } from '../base/state-files.ts';
 import type { Generation } from './generation.ts';
 import type { Position, RangeOptions, SavedState, StateKey } from './store.ts';
 
-/** Stands for a long value that a walk did not read, as it may be hidden: `get` has it. */
+/** Placeholder for a large value that a scan skipped because it may be hidden. Use `get` to read the value. */
 export const UNREAD = new Uint8Array(0);
 
-/** One state on disk, kept open for the whole time that the handle lives: whatever is written meanwhile does not show. */
+/** A view of the on-disk state at one moment. Writes made while the snapshot is open are not visible in it. */
 export interface BackendSnapshot extends SavedState {
   readonly position: Position;
-  /** If not, the write under way is durable, and a part of the position, but not all of it stands among the entries. */
+  /** False if `position` includes a journaled write that is durable but whose entries are not all in place yet. */
   readonly isWhole: boolean;
-  /** Idempotent; nothing may be read afterwards. */
+  /** Idempotent. The snapshot must not be read afterwards. */
   close(): void;
 }
 
-/** A batch on its way to the disk. */
+/** A batch that is being written to disk. */
 export interface BackendWrite {
-  /** Takes encoded entries (batch-format.ts), in any order and each key once; their buffer belongs to the backend then. */
+  /**
+   * Adds encoded entries (batch-format.ts) in any order, each key at most once. The backend takes ownership
+   * of the buffer.
+   */
   add(records: Uint8Array<SharedArrayBuffer>): void;
   /**
-   * Writes what was added, and the position. When `done` is called with null they are durable and reads show them. With
-   * an error of code `NO_SPACE` nothing has changed and the same can be tried again, from the beginning.
+   * Writes the added entries and the position. Once `done` is called with null, they are durable and visible
+   * to reads. After a `NO_SPACE` error nothing has changed, and the whole write can be retried.
    */
   commit(position: Position, done: Done): void;
 }
 
-/** A state that is staged on disk beside the current one. One call is under way at a time. */
+/** A state that is staged on disk next to the current one. Only one call may be in progress at a time. */
 export interface BackendInstall {
-  /** Takes encoded entries (batch-format.ts) in the order of their keys; their buffer belongs to the backend then. */
+  /** Stages encoded entries (batch-format.ts) in key order. The backend takes ownership of the buffer. */
   write(records: Uint8Array<ArrayBuffer>, done: Done): void;
   /** Makes the staged state durable, with its position. */
   finish(done: Done): void;
   /**
-   * Switches to it durably. No snapshot of the old state is open; a write of it under way is void, its `done` is
-   * not called, and nothing is added to it any more. Throws when the disk fails; which state a restart finds is then unknown.
+   * Durably switches to the staged state. No snapshot of the old state may be open. A write in progress on
+   * the old state is discarded: its `done` is not called, and nothing more may be added to it. Throws on a
+   * disk failure, after which a restart may find either state.
    */
   commit(): void;
-  /** Removes what was staged; no `done` is called any more. */
+  /** Removes the staged state. Pending `done` callbacks are not called. */
   abort(): void;
 }
 
 export type Done = (error: Error | null) => void;
 
 /**
- * What the overlay lies over: a sorted map of bytes on disk that changes by whole batches only. Each batch goes
- * with the position that the state has after it; both become durable together or not at all. No callback is
- * called inside the call that it was given to.
+ * The layer below the overlay: a sorted map of bytes on disk that changes only by whole batches. Each batch
+ * is committed atomically with the log position that it leads to. Callbacks are never called synchronously.
  */
 export interface StoreBackend {
-  /** What a restart would find. */
+  /** The position that a restart would recover. */
   readonly position: Position;
-  /** As `Store.installedIndex`. */
+  /** See `Store.installedIndex`. */
   readonly installedIndex: number;
-  /** What the state takes there. */
   readonly bytesOnDisk: number;
-  /** Null if files are to be entries like all others. What was appended to them is durable with the next write. */
-  readonly files: (StateFiles & { /** What is not written yet. */ readonly waitingBytes: number }) | null;
-  /** The backend is broken for good. */
+  /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
+  readonly files: (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number }) | null;
+  /** Called when the backend has failed permanently. */
   onFatal: (error: Error) => void;
   /**
-   * What a write that was cut short has still to bring, null mostly: the position speaks of it, reads do not show all of it.
-   * To be asked for once, laid over, and written again under the same position.
+   * Returns the entries of an interrupted write, or null (the usual case). The position includes that write,
+   * but reads do not see all of it. The caller fetches the entries once, overlays them, and writes them again
+   * at the same position.
    */
   unwritten(): Generation | null;
-  /** The bytes are the caller's to keep. */
+  /** The caller may keep the returned bytes. */
   get(key: StateKey): Uint8Array | undefined;
   has(key: StateKey): boolean;
-  /** A lazy walk; `limit` is the caller's. Values may be `UNREAD`. */
+  /** A lazy scan. The caller enforces `limit`. Values may be `UNREAD`. */
   range(options: RangeOptions): Generator<[StateKey, Uint8Array], undefined>;
-  /** One write is under way at a time; one that was given up is void. */
+  /** Only one write may be in progress at a time. An abandoned write has no effect. */
   beginWrite(): BackendWrite;
   openSnapshot(): BackendSnapshot;
   beginInstall(position: Position): BackendInstall;
-  /** No snapshot is open and no install is under way. Calls back when everything is released. */
+  /** Requires that no snapshot is open and no install is in progress. Calls back once all resources are released. */
   close(done: Done): void;
 }
 
 /**
- * Names and numbers of what may pass: no space, no right to write, no file that this process or system may open any more. LMDB reports
- * a full disk as EIO when a write of a page falls short.
+ * Error names and numbers of conditions that may be temporary: no space, no write permission, or too many
+ * open files. LMDB reports a full disk as EIO when a page write is short.
  */
 const TRANSIENT_CODES: ReadonlySet<unknown> = new Set([
   ...['ENOSPC', 'EDQUOT', 'EFBIG', 'EIO', 'EROFS', 'EACCES', 'EMFILE', 'ENFILE'],
@@ -87,7 +90,7 @@ const TRANSIENT_CODES: ReadonlySet<unknown> = new Set([
   -30792, // MDB_MAP_FULL
 ]);
 
-/** Turns what a disk reported into an error of code `NO_SPACE` where waiting may help, else `STORE_DAMAGED`. */
+/** Converts a disk error to `NO_SPACE` if a later retry may succeed, and to `STORE_DAMAGED` otherwise. */
 export function diskError(error: unknown, what: string): KvraftError {
   const code: unknown = error instanceof Error && 'code' in error ? error.code : undefined;
   const isTransient = TRANSIENT_CODES.has(code);

@@ -36,10 +36,10 @@ const stepArbitrary = fc.oneof(
 );
 
 for (const [name, hash] of Object.entries<Hash>({
-  'the hash of keys': hashKey,
-  'a hash that puts all keys into four places at the end of the table': (key) => (key.length & 3) - 2,
+  'the real key hash': hashKey,
+  'a hash that sends all keys to four slots at the end of the table': (key) => (key.length & 3) - 2,
 })) {
-  test(`whatever is written, removed and moved, it holds what a plain map does, by ${name}`, () => {
+  test(`a ByteMap matches a plain Map under random puts, removals and compactions, with ${name}`, () => {
     const run = fc.property(fc.array(stepArbitrary, { size: 'large', maxLength: 300 }), (steps) => {
       const map = new ByteMap(new Slabs());
       const model = new Map<string, string | null>();
@@ -61,20 +61,20 @@ for (const [name, hash] of Object.entries<Hash>({
       }
       for (const [key, value] of model) assert.equal(get(map, key, hash), value);
       const entries = [...map.all()];
-      assert.equal(entries.length, model.size, 'a walk comes to every entry once');
+      assert.equal(entries.length, model.size, 'a scan visits every entry once');
       for (const entry of entries) {
         const key = keyOf(entry);
         const value = valueOf(entry);
         assert.equal(entry.hash, hash(key));
         assert.equal(value === null ? null : text(value), model.get(key));
       }
-      for (const [view, value] of views) assert.equal(text(view), value, 'views stay as they were');
+      for (const [view, value] of views) assert.equal(text(view), value, 'returned views never change');
     });
     fc.assert(run, { numRuns: 50, seed: 1 });
   });
 }
 
-test('a value of the same size takes the place of one that nobody keeps, and of no other', () => {
+test('a value is overwritten in place only if the size matches and no caller holds a view of it', () => {
   const map = new ByteMap(new Slabs());
   for (const length of [0, 10, 3_000, 300_000]) {
     const key = `key ${length}`;
@@ -91,7 +91,7 @@ test('a value of the same size takes the place of one that nobody keeps, and of 
   }
 });
 
-test('what was replaced takes no room once its chunk was retired, and what is valid stays', () => {
+test('retiring a chunk frees replaced values and keeps live ones', () => {
   const map = new ByteMap(new Slabs());
   for (let round = 0; round < 20; round++) {
     for (let i = 0; i < 5_000; i++) {
@@ -105,10 +105,10 @@ test('what was replaced takes no room once its chunk was retired, and what is va
   for (let i = 0; i < 5_000; i++) map.remove(`key ${i}`, hashKey(`key ${i}`));
   while (map.retireOldest(true));
   assert.equal(map.liveBytes, 0);
-  assert.ok(map.usedBytes <= 256 * 1024, 'but for the chunk that is being filled');
+  assert.ok(map.usedBytes <= 256 * 1024, 'only the current chunk remains');
 });
 
-test('retired without keeping it, the oldest chunk takes what it held with it', () => {
+test('retiring the oldest chunk without `keep` drops its entries', () => {
   const map = new ByteMap(new Slabs());
   for (let i = 0; i < 100_000; i++) put(map, `key ${i}`, `value ${i}`);
   const { size } = map;
@@ -121,7 +121,7 @@ test('retired without keeping it, the oldest chunk takes what it held with it', 
   assert.equal(there, map.size);
 });
 
-test('a reference leads back to its place and start, up to the last of them', () => {
+test('a reference decodes to its chunk index and offset, up to the largest values', () => {
   for (const place of [1, 1_023, 1_024, 65_535, 65_536, 131_071]) {
     for (const at of [0, 8, 262_136]) {
       const reference = new Int32Array([referenceTo(place, at)])[0] ?? 0;
@@ -131,7 +131,7 @@ test('a reference leads back to its place and start, up to the last of them', ()
   }
 });
 
-test('a large entry that was replaced gives its room back, and one that is valid stays', () => {
+test('a replaced large entry frees its memory, and a live one is kept', () => {
   const map = new ByteMap(new Slabs());
   put(map, 'large', 'v'.repeat(300_000));
   put(map, 'small', 'v');

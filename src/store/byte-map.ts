@@ -3,47 +3,47 @@ import { bufferOf } from '../base/buffer-of.ts';
 import type { Slabs } from '../base/slabs.ts';
 import type { StateKey } from './store.ts';
 
-/** A value, or null: deleted, whatever lies below. */
+/** A value, or null for a tombstone that hides the key in all lower layers. */
 export type Layered = Uint8Array | null;
 
-/** An entry as it lies in memory. */
+/** An entry in its in-memory layout. */
 export interface Entry {
   readonly hash: number;
-  /** A view of the key's bytes and, behind them, the value's. */
+  /** A view of the key's bytes followed by the value's bytes. */
   readonly bytes: Uint8Array;
   readonly keyBytes: number;
-  /** Its value is null. */
+  /** True for a tombstone. */
   readonly isDeleted: boolean;
 }
 
-/** Places in a chunk are counted in units of 8 bytes, and stand in the low bits of a reference to an entry. */
+/** Offsets in a chunk are counted in units of 8 bytes and stored in the low bits of an entry reference. */
 const UNIT_BITS = 3;
 const UNITS_BITS = 15;
 const UNITS_MASK = 2 ** UNITS_BITS - 1;
 const CHUNK_BYTES = 2 ** (UNITS_BITS + UNIT_BITS);
-/** Some gigabytes of large entries. */
+/** The number of chunks that a reference can address: enough for several gigabytes of large entries. */
 const PLACES = 2 ** (32 - UNITS_BITS);
 const CHUNK_BYTES_MIN = 4 * 1024;
-/** A larger entry has a chunk of its own. */
+/** Entries above this size get a chunk of their own. */
 const SHARED_ENTRY_BYTES_MAX = CHUNK_BYTES / 8;
 
-/** The head of an entry, in words of 32 bits: hash, length of the value, length of the key; then key and value. */
+/** An entry header is three 32-bit words: hash, value length and key length. The key and the value follow. */
 const HEAD_BYTES = 12;
-/** In place of the value's length: the value is null. */
+/** Stored as the value length of a tombstone. */
 const DELETED = -1;
-/** Bits beside the key's length. Another entry took the place of this one, or none. */
+/** Flag in the key length word: the entry has been replaced or removed. */
 const REPLACED = 2 ** 16;
-/** Somebody may keep a view of the value. */
+/** Flag in the key length word: a caller may hold a view of the value. */
 const GIVEN_OUT = 2 ** 17;
 
-/** What was replaced may take as much room as what is valid, and this much more. */
+/** Replaced entries may use as much memory as live entries, plus this many bytes. */
 const GARBAGE_BYTES = 4 * 1024;
 
 const SLOTS_AT_START = 64;
 
 interface Chunk {
   readonly buffer: ArrayBufferLike;
-  /** Where it begins in its buffer. */
+  /** The offset of the chunk in `buffer`. */
   readonly start: number;
   readonly bytes: Uint8Array;
   readonly words: Int32Array;
@@ -51,29 +51,30 @@ interface Chunk {
 }
 
 /**
- * A hash map from keys to bytes that keeps both outside of the JavaScript heap: nothing of it is ever marked or moved by
- * the garbage collector, and a look takes two or three misses of the processor's caches. Entries are appended to
- * chunks; a table with open addressing and linear probing finds them by the hash of their keys.
+ * A hash map from keys to bytes that stores both outside the JavaScript heap. The garbage collector never
+ * marks or moves the data, and a lookup costs two or three CPU cache misses. Entries are appended to chunks
+ * and indexed by a hash table with open addressing and linear probing.
  *
- * Views that were given out remain valid as long as somebody keeps them. So a value that was replaced takes room until the
- * chunk that it lies in is retired; a large one goes at once. A value that was never given out is written over by the next one
- * of its size: that saves fresh memory, which costs more than the rest of a write.
+ * Returned views stay valid for as long as the caller holds them, so a replaced value occupies memory until
+ * its chunk is retired (a large value is released immediately). A value that was never returned is
+ * overwritten in place by the next value of the same size. This avoids touching fresh memory, which costs
+ * more than the rest of a write.
  */
 export class ByteMap {
-  /** Two words a slot: the hash and the reference, 0 where the slot is free. */
+  /** Two words per slot: the hash and the reference. The reference of a free slot is 0. */
   #table = new Int32Array(2 * SLOTS_AT_START);
   #mask = SLOTS_AT_START - 1;
-  /** By the high bits of references; the first place is never used, so that no reference is 0. */
+  /** Indexed by the high bits of a reference. Index 0 is unused, so that no reference is 0. */
   readonly #chunks: (Chunk | null)[] = [null];
   readonly #freePlaces: number[] = [];
-  /** Places of chunks, oldest first; the last one is being filled. */
+  /** Chunk indexes, oldest first. The last chunk is the one being filled. */
   readonly #order: number[] = [];
-  /** Where its chunks come from. */
+  /** The allocator for chunks. */
   readonly slabs: Slabs;
   #size = 0;
   #usedBytes = 0;
   #liveBytes = 0;
-  /** The slot that was found last: what is read and then written is looked for once. */
+  /** Caches the last lookup, so that a read followed by a write of the same key probes the table once. */
   #lastKey: StateKey | null = null;
   #lastSlot = -1;
 
@@ -85,19 +86,19 @@ export class ByteMap {
     return this.#size;
   }
 
-  /** Bytes of all entries, of those that were replaced, too, as long as they take room. */
+  /** Bytes of all entries, including replaced entries that have not been freed yet. */
   get usedBytes(): number {
     return this.#usedBytes;
   }
 
-  /** Bytes of the entries that are there. */
+  /** Bytes of the live entries. */
   get liveBytes(): number {
     return this.#liveBytes;
   }
 
   /**
-   * A view of the value; undefined where nothing is said of the key. `hash` is the key's. With `isToGo` the view is valid until the next `put` of
-   * the key only.
+   * Returns a view of the value, or undefined if the map has no entry for the key. With `forUpdate`, the view
+   * is valid only until the next `put` of the key.
    */
   get(key: StateKey, hash: number, isToGo = false): Layered | undefined {
     const slot = this.#find(key, hash);
@@ -111,7 +112,7 @@ export class ByteMap {
     return new Uint8Array(chunk.buffer, chunk.start + at + HEAD_BYTES + key.length, length);
   }
 
-  /** Says of the key that it has a copy of this value, or that it is deleted. Returns whether it is new here. */
+  /** Stores a copy of the value, or a tombstone for null. Returns true if the key is new to the map. */
   put(key: StateKey, hash: number, value: Layered): boolean {
     const found = this.#find(key, hash);
     if (found >= 0 && value !== null && this.#writeOver(this.#table[found + 1] as number, value))
@@ -128,7 +129,7 @@ export class ByteMap {
     return true;
   }
 
-  /** Says nothing of the key any more. Returns whether something was said. */
+  /** Removes the key's entry without leaving a tombstone. Returns true if there was one. */
   remove(key: StateKey, hash: number): boolean {
     const slot = this.#find(key, hash);
     if (slot < 0) return false;
@@ -138,8 +139,8 @@ export class ByteMap {
   }
 
   /**
-   * Gives up the room of the oldest chunk. What is still valid of it is forgotten or, with `keep`, appended anew; large
-   * entries then stay where they are. False where there is only the chunk that is being filled.
+   * Frees the oldest chunk. Its live entries are dropped or, with `keep`, appended again (large entries then
+   * stay in place). Returns false if only the current chunk is left.
    */
   retireOldest(keep: boolean): boolean {
     const place = this.#order.find((each) => !keep || this.#isShared(each));
@@ -159,12 +160,12 @@ export class ByteMap {
     return true;
   }
 
-  /** Gives up the room of what was replaced, bit by bit: to be called after each `put`. */
+  /** Incrementally frees the memory of replaced entries. Call after each `put`. */
   tidy(): void {
     if (this.#usedBytes > 2 * this.#liveBytes + GARBAGE_BYTES) this.retireOldest(true);
   }
 
-  /** All entries, in the order in which they lie in memory. They are valid until something is written. */
+  /** All entries in memory order. They are valid until the next write. */
   *all(): Generator<Entry, undefined> {
     for (const place of this.#order) {
       const chunk = this.#chunks[place] as Chunk;
@@ -185,7 +186,7 @@ export class ByteMap {
     return undefined;
   }
 
-  /** The keys whose first characters have one of these codes, in no order. */
+  /** Returns the keys whose first character has one of these codes, unsorted. */
   keys(firstCodes: ReadonlySet<number>): StateKey[] {
     const keys: StateKey[] = [];
     for (const place of this.#order) {
@@ -200,7 +201,7 @@ export class ByteMap {
     return keys;
   }
 
-  /** The place in the table where the key's slot begins, or -1. */
+  /** Returns the table offset of the key's slot, or -1. */
   #find(key: StateKey, hash: number): number {
     if (key === this.#lastKey) return this.#lastSlot;
     const table = this.#table;
@@ -231,7 +232,7 @@ export class ByteMap {
     return true;
   }
 
-  /** The slot of a valid entry. */
+  /** Returns the table offset of a live entry's slot. */
   #slotOf(hash: number, reference: number): number {
     let slot = hash & this.#mask;
     while (this.#table[2 * slot + 1] !== reference) slot = (slot + 1) & this.#mask;
@@ -247,7 +248,9 @@ export class ByteMap {
     return 2 * slot;
   }
 
-  /** Frees a slot, and moves up those behind it that would not be found any more (Knuth, volume 3, 6.4, algorithm R). */
+  /**
+   * Frees a slot and moves back the later entries that would become unreachable (Knuth, volume 3, 6.4, algorithm R).
+   */
   #free(place: number): void {
     const table = this.#table;
     const mask = this.#mask;
@@ -256,7 +259,7 @@ export class ByteMap {
     let hole = place >> 1;
     for (let slot = (hole + 1) & mask; table[2 * slot + 1] !== 0; slot = (slot + 1) & mask) {
       const home = (table[2 * slot] as number) & mask;
-      // It stays where its home lies behind the hole.
+      // An entry whose home slot comes after the hole stays where it is.
       if (((slot - home) & mask) < ((slot - hole) & mask)) continue;
       table[2 * hole] = table[2 * slot] as number;
       table[2 * hole + 1] = table[2 * slot + 1] as number;
@@ -279,7 +282,7 @@ export class ByteMap {
     this.#lastSlot = -1;
   }
 
-  /** Returns whether the entry has this value now. */
+  /** Overwrites the entry's value in place if possible, and returns true if it did. */
   #writeOver(reference: number, value: Uint8Array): boolean {
     const chunk = this.#chunkOf(reference);
     const at = startOf(reference);
@@ -322,20 +325,20 @@ export class ByteMap {
     return reference;
   }
 
-  /** The place of a chunk that has room for so many bytes. */
+  /** Returns the index of a chunk with at least `bytes` free. */
   #reserve(bytes: number): number {
     if (bytes > SHARED_ENTRY_BYTES_MAX) {
-      // It may go before all others, and then its memory does.
+      // A large entry gets its own allocation, so that its memory can be freed independently.
       const place = this.#addChunk(Buffer.allocUnsafeSlow(bytes));
-      // Before the one that is being filled, which goes on being filled.
+      // Insert it before the current chunk, which must stay last.
       this.#order.splice(-1, 0, place);
       return place;
     }
     const last = this.#order.at(-1);
     const chunk = last === undefined ? null : (this.#chunks[last] as Chunk | null);
     if (last !== undefined && chunk !== null && chunk.used + bytes <= chunk.bytes.length) return last;
-    // Small maps have small chunks, so that what they hold for nothing is a part of what they hold. Two such entries fit
-    // into each: so who retires a chunk with every write gets ahead of what is replaced.
+    // Small maps get small chunks, which keeps unused memory proportional to the contents. Each chunk fits
+    // two entries of this size, so retiring one chunk per write frees memory faster than writes replace it.
     const share = Math.max(CHUNK_BYTES_MIN, Math.min(CHUNK_BYTES, this.#liveBytes / 4) & ~7);
     const place = this.#addChunk(this.slabs.allocate(Math.max(2 * bytes, share)));
     this.#order.push(place);
@@ -344,7 +347,7 @@ export class ByteMap {
 
   #addChunk(memory: Buffer): number {
     const place = this.#freePlaces.pop() ?? this.#chunks.length;
-    assert(place < PLACES, 'references reach all chunks');
+    assert(place < PLACES, 'the chunk index fits in a reference');
     this.#chunks[place] = chunkOf(memory);
     return place;
   }
@@ -366,7 +369,7 @@ export class ByteMap {
     return entryBytesAt(this.#chunks[place] as Chunk, 0) <= SHARED_ENTRY_BYTES_MAX;
   }
 
-  /** Lets go of a chunk, which stays in memory for as long as somebody keeps a view of it. */
+  /** Drops a chunk. Its memory stays allocated for as long as a caller holds a view of it. */
   #release(place: number): void {
     this.#usedBytes -= (this.#chunks[place] as Chunk).used;
     this.#chunks[place] = null;
@@ -386,7 +389,7 @@ function chunkOf({ buffer, byteOffset: start, length }: Buffer): Chunk {
   return { buffer, start, bytes: new Uint8Array(buffer, start, length), words, used: 0 };
 }
 
-/** Exported for tests: a map with as many chunks takes gigabytes. */
+/** Exported for tests, because a map with the maximum number of chunks would need gigabytes. */
 export const referenceTo = (place: number, at: number): number => (place << UNITS_BITS) | (at >> UNIT_BITS);
 
 export const placeOf = (reference: number): number => reference >>> UNITS_BITS;
@@ -408,6 +411,6 @@ const keyBytesAt = ({ words }: Chunk, at: number): number =>
 const entryBytesAt = (chunk: Chunk, at: number): number =>
   entryBytes(keyBytesAt(chunk, at), chunk.words[(at >> 2) + 1] as number);
 
-/** Bytes of an entry, up to where the next one may begin. */
+/** The size of an entry, including alignment padding. */
 const entryBytes = (keyBytes: number, valueBytes: number): number =>
   (HEAD_BYTES + keyBytes + Math.max(0, valueBytes) + 7) & ~7;

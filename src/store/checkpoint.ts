@@ -6,42 +6,42 @@ import type { Generation } from './generation.ts';
 import type { Position } from './store.ts';
 
 /**
- * Work on the event loop at a time, a fraction of a millisecond, and the rest after it: requests have the loop for most
- * of the time. But what is written meanwhile must not come faster than what is encoded here.
+ * The amount of work per slice (a fraction of a millisecond) and the pause after it, which leave most of the
+ * event loop to requests. Slices grow under load, so that encoding stays ahead of new writes.
  */
 const SLICE_COST = 96 * 1024;
 const SLICE_REST_MS = 1;
 const ENCODED_PER_WRITTEN = 2;
-/** What an entry costs beside its bytes, in the time that so many bytes take. */
+/** The fixed cost of encoding an entry, expressed as the number of bytes that take as long. */
 const ENTRY_COST_BYTES = 128;
 const BUFFER_BYTES = 1024 * 1024;
 const RETRY_AFTER_MS = 1_000;
 
-/** What it costs to encode so many entries whose keys and values have so many bytes, in bytes. */
+/** The cost, in bytes, of encoding `entries` entries whose keys and values total `bytes`. */
 export const checkpointCost = (entries: number, bytes: number): number => ENTRY_COST_BYTES * entries + bytes;
 
 export interface CheckpointOptions {
   readonly backend: StoreBackend;
   readonly clock: Clock;
   readonly generation: Generation;
-  /** The cost of all that was ever written to the store. */
+  /** The cumulative cost of all writes to the store. */
   readonly writtenCost: () => number;
-  /** What the state speaks of once the generation is in it. */
+  /** The position of the on-disk state once the generation has been written. */
   readonly position: Position;
-  /** Called for every entry on its way to the backend, again if it is tried again. */
+  /** Called for each entry as it is encoded, and again on each retry. */
   readonly onEntry: (entry: Entry) => void;
   readonly onCheckpoint: () => void;
-  /** The disk is full, or something else was for which waiting may help: the checkpoint is tried again by itself. */
+  /** Called on a full disk or another transient error. The checkpoint retries automatically. */
   readonly onFull: (error: Error) => void;
   readonly onFatal: (error: Error) => void;
 }
 
 /**
- * Brings one frozen generation to the backend: waits until the log has its last entry, encodes it slice by slice,
- * has it written, and tries again while the disk is full.
+ * Writes one frozen generation to the backend. It waits until the generation's last entry is durable in the
+ * log, encodes the generation in slices, commits it, and retries while the disk is full.
  *
- * Entries are taken as they lie in memory, without a look for each, and what is encoded is handed on at once: many
- * megabytes that wait here would have the garbage collector run for nothing.
+ * Entries are read in memory order, without a lookup for each. Encoded buffers go to the backend immediately,
+ * because holding many megabytes here would trigger needless garbage collections.
  */
 export class Checkpoint {
   readonly #options: CheckpointOptions;
@@ -51,7 +51,7 @@ export class Checkpoint {
   #batch: BackendWrite | null = null;
   #buffer: Buffer<SharedArrayBuffer> = NO_BUFFER;
   #used = 0;
-  /** `writtenCost` when the last slice began. */
+  /** The value of `writtenCost` at the start of the last slice. */
   #writtenBefore = 0;
   #isAlone = false;
   #retry: Timer | null = null;
@@ -64,17 +64,17 @@ export class Checkpoint {
     return this.#options.generation;
   }
 
-  /** Whether it ends by itself soon: neither the log nor the disk holds it up. */
+  /** True if the checkpoint is encoding or writing, and is not waiting for the log or for disk space. */
   get isInFlight(): boolean {
     return this.#state === 'encoding' || this.#state === 'writing';
   }
 
-  /** Tells how far the local log is durable: the state on disk must never run ahead of it. */
+  /** Reports how far the local log is durable. The state on disk must never get ahead of the log. */
   setLogDurable(index: number): void {
     if (this.#state === 'waiting for the log' && this.#options.position.index <= index) this.#begin();
   }
 
-  /** Nothing is called back any more. What the backend is writing is not stopped. */
+  /** Suppresses all further callbacks. A backend write that has already started continues. */
   cancel(): void {
     this.#state = 'ended';
     this.#retry?.cancel();
@@ -88,7 +88,7 @@ export class Checkpoint {
     this.#options.clock.defer(() => this.#encodeSlice());
   }
 
-  /** Nothing else wants the event loop: there is no rest any more. */
+  /** Stops pausing between slices. Call when nothing else needs the event loop. */
   finish(): void {
     this.#isAlone = true;
   }

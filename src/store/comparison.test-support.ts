@@ -14,7 +14,9 @@ function modelRange(
     .sort(([a], [b]) => (a < b ? -1 : 1));
   return (reverse ? entries.reverse() : entries).slice(0, limit);
 }
-/** Keys on both sides of the store's own, prefixes of each other, with the lowest and highest bytes. */
+/**
+ * Keys on both sides of the store's own namespace, including keys that prefix each other and the extreme byte values.
+ */
 const keyArbitrary = fc
   .tuple(
     fc.constantFrom('c', 'k', 'l', 'n', 'x'),
@@ -22,7 +24,7 @@ const keyArbitrary = fc
   )
   .map(([namespace, rest]) => namespace + rest.join(''));
 
-/** Clients may ask for what is longer than any key. */
+/** Clients may look up strings that are longer than any stored key. */
 const askedArbitrary = fc.oneof(
   { weight: 9, arbitrary: keyArbitrary },
   { weight: 1, arbitrary: keyArbitrary.map((key) => key.padEnd(5_000, 'a')) },
@@ -64,11 +66,11 @@ export const stepArbitrary: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ do: 'crash' as const }) },
 );
 
-/** So little that checkpoints come often, and that the cache forgets; the smaller one takes most generations whole. */
+/** Small enough that checkpoints and evictions are frequent. The smaller cache adopts most generations whole. */
 const CHECKPOINT_BYTES = 1_000;
 export const CACHE_BYTES: readonly number[] = [1_500, 6_000];
 
-/** Takes the steps on a store and on a plain map, and compares after each. */
+/** Runs each step on a store and on a plain map, and compares the results. */
 export class Comparison {
   readonly #harness: Harness;
   readonly #options: { readonly checkpointBytes: number; readonly cacheBytes: number };
@@ -76,7 +78,7 @@ export class Comparison {
   #model: Model = new Map();
   #index = 0;
   #steps = 0;
-  /** The state at each position since the last that is known to be on disk. */
+  /** The expected state at each position since the last one known to be durable. */
   #states = new Map<number, Model>([[0, new Map()]]);
 
   constructor(harness: Harness, cacheBytes: number) {
@@ -110,7 +112,7 @@ export class Comparison {
     } else {
       await this.crash();
     }
-    // Walks put keys in order: so much may happen before the first.
+    // A scan sorts the keys, so check only occasionally to let unsorted writes accumulate.
     if (++this.#steps % 16 === 0 || step.do === 'crash') this.check();
   }
 
@@ -136,7 +138,7 @@ export class Comparison {
     assert.ok(index >= durable && index <= this.#index);
     assert.deepEqual(this.#store.position, index === 0 ? { index: 0, term: 0, stampMs: 0 } : at(index));
     const state = this.#states.get(index);
-    assert.ok(state !== undefined, `index ${index} is one that the store stood at`);
+    assert.ok(state !== undefined, `the store recovers to index ${index}, which it had reached before`);
     this.#index = index;
     this.#model = new Map(state);
   }

@@ -23,7 +23,7 @@ function simHarness(): Harness {
     },
     open: (options) => openSimStore('server/state', { ...options, vfs, clock, prng: createPrng(6) }),
     until: async (condition) => {
-      if (!scheduler.runUntil(condition, Infinity)) throw new Error('nothing is under way any more');
+      if (!scheduler.runUntil(condition, Infinity)) throw new Error('the simulation ran out of events');
     },
     crash: async () => {
       disk.losePower();
@@ -35,8 +35,8 @@ function simHarness(): Harness {
 }
 
 /**
- * A crash is a copy of the files at one moment, which the store that was open then knows nothing of. Without the
- * lock file: that belongs to the process.
+ * Simulates a crash by copying the files while the store is open. The lock file is left out because it
+ * belongs to the process.
  */
 function lmdbHarness(): Harness {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-store-'));
@@ -80,7 +80,7 @@ function copyFolder(from: string, to: string): void {
     try {
       fs.cpSync(path.join(from, name), path.join(to, name), { recursive: true, filter });
     } catch (error) {
-      // The old state after an install is being removed by another thread.
+      // After an install, another thread may be removing the old state.
       if ((error as { code?: string }).code !== 'ENOENT') throw error;
     }
   }

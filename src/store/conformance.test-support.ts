@@ -17,7 +17,7 @@ import {
 } from './store.test-support.ts';
 import type { Store } from './store.ts';
 
-/** The behaviour that every backend shows under the overlay. */
+/** Tests the behaviour that the overlay store must have on every backend. */
 export function testConformance(name: string, makeHarness: () => Harness, randomRuns: number): void {
   const harnesses: Harness[] = [];
   const makeOne = (): Harness => {
@@ -30,7 +30,7 @@ export function testConformance(name: string, makeHarness: () => Harness, random
   });
 
   const stepsArbitrary = fc.array(stepArbitrary, { minLength: 20, maxLength: 80 });
-  test(`${name}: behaves as a plain map does, over all layers and over crashes`, async () => {
+  test(`${name}: the store behaves like a plain map across all layers and across crashes`, async () => {
     await fc.assert(
       fc.asyncProperty(stepsArbitrary, fc.constantFrom(...CACHE_BYTES), async (steps, cacheBytes) => {
         const harness = makeOne();
@@ -50,7 +50,7 @@ export function testConformance(name: string, makeHarness: () => Harness, random
 }
 
 function testCheckpoints(name: string, makeOne: () => Harness): void {
-  test(`${name}: a new store is empty and stands at zero`, () => {
+  test(`${name}: a new store is empty and at position zero`, () => {
     const store = makeOne().open({});
     assert.deepEqual(store.position, { index: 0, term: 0, stampMs: 0 });
     assert.deepEqual(store.durablePosition, store.position);
@@ -60,7 +60,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     assert.equal(store.checkpointError, null);
   });
 
-  test(`${name}: a crash loses what was applied after the last checkpoint, and nothing else`, async () => {
+  test(`${name}: a crash loses only what was applied after the last checkpoint`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     await checkpointAt(harness, store, 7, { kb: 'two', ka: 'one', kc: 'three' });
@@ -83,14 +83,14 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     ]);
   });
 
-  test(`${name}: a position alone is checkpointAt, too`, async () => {
+  test(`${name}: a checkpoint without writes still saves the position`, async () => {
     const harness = makeOne();
     await checkpointAt(harness, harness.open({}), 3, {});
     await harness.crash();
     assert.deepEqual(harness.open({}).position, at(3));
   });
 
-  test(`${name}: close waits for the checkpoint under way and starts none`, async () => {
+  test(`${name}: close waits for the checkpoint in progress and does not start another`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     store.put('ka', bytes('on disk'));
@@ -108,7 +108,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     assert.equal(text(reopened.get('ka')), 'on disk');
   });
 
-  test(`${name}: values of all sizes come back from disk`, async () => {
+  test(`${name}: values of all sizes are read back from disk`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     const sizes = [0, 1, 4_000, 16_384, 16_385, 40_000, 3_000_000];
@@ -124,7 +124,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     }
   });
 
-  test(`${name}: ranges on disk include their start and exclude their end, both ways`, async () => {
+  test(`${name}: ranges on disk include the start and exclude the end, in both directions`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     const keys = ['ka', 'kb', 'kb\0', 'kc', 'ke'];
@@ -132,7 +132,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     checkRanges(store, keys, ['', 'k', ...keys, 'kd', 'l', '\u0100']);
   });
 
-  test(`${name}: what is asked for may be longer than any key`, async () => {
+  test(`${name}: lookups and range bounds may be longer than the longest key`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     const longest = 'k'.padEnd(1_900, 'p');
@@ -143,7 +143,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     checkRanges(store, keys, [...keys, ...asked]);
   });
 
-  test(`${name}: keys of all lengths come back from disk in byte order`, async () => {
+  test(`${name}: keys of all lengths are read back from disk in byte order`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     const keys = [1, 2, 511, 512, 1_899, 1_900].flatMap((length) =>
@@ -161,7 +161,7 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
   });
 }
 
-/** Holds the ranges between all of these bounds, both ways, against the keys that are there, in their order. */
+/** Checks the range between every pair of bounds, in both directions, against the sorted `keys`. */
 function checkRanges(store: Store, keys: readonly string[], bounds: readonly string[]): void {
   for (const start of bounds) {
     for (const end of bounds) {
@@ -177,7 +177,7 @@ function checkRanges(store: Store, keys: readonly string[], bounds: readonly str
 }
 
 function testSnapshots(name: string, makeOne: () => Harness): void {
-  test(`${name}: a snapshot shows one state, whatever is written meanwhile`, async () => {
+  test(`${name}: a snapshot is isolated from later writes`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     const writes = Object.fromEntries(
@@ -204,7 +204,7 @@ function testSnapshots(name: string, makeOne: () => Harness): void {
     assert.deepEqual(contents(copy), expected);
   });
 
-  test(`${name}: snapshots end: when closed, when nobody reads on, when the state goes`, async () => {
+  test(`${name}: a snapshot expires when it is closed, left idle, or its state is replaced`, async () => {
     const harness = makeOne();
     const store = harness.open({ snapshotIdleMsMax: 20 });
     await checkpointAt(harness, store, 1, { ka: '1' });
@@ -219,7 +219,7 @@ function testSnapshots(name: string, makeOne: () => Harness): void {
     await harness.until(() => passed);
     assert.throws(() => second?.next(), {
       code: 'SNAPSHOT_EXPIRED',
-      message: /nothing of it was read for 20 ms/,
+      message: /it was not read for 20 ms/,
     });
     const last = store.openSnapshot();
     await installed(harness, store, at(2), snapshotOf(at(2), {}));

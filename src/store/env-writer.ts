@@ -8,36 +8,41 @@ import { writeJournal } from './lmdb-journal.ts';
 import { decodePosition, encodePosition, type PositionRecord } from './position-record.ts';
 import { sealedBytes, sealValue } from './sealed-value.ts';
 
-/** Of so many attempts on a disk that has not got more space since, one is made. */
+/** While a full disk has gained no free space, only one in this many attempts reaches LMDB. */
 const TRIES_PER_QUESTION = 30;
 
 /**
- * So much memory for the values of a transaction is used again and again: fresh one costs more than what is written to it. It is enough
- * for the fewest keys of a transaction with values of 4 KiB.
+ * The maximum size of the reusable buffer for a transaction's values. Fresh memory would cost more than
+ * filling it. This fits the smallest transaction with 4 KiB values.
  */
 const ROOM_BYTES = 8 * 1024 * 1024;
 
-/** Keys of a transaction, at least; more while it takes less than this time, milliseconds. */
+/** The minimum number of keys per transaction. Transactions grow while they take less than `TRANSACTION_MS`. */
 const TRANSACTION_KEYS = 1_000;
 const TRANSACTION_MS = 8;
 
 /**
- * Writes batches into one environment.
+ * Writes batches to one LMDB environment.
  *
- * A large one goes in many transactions, each of which holds the disk and memory for little: its pages are as many as its keys
- * when these are spread over a large state. Until the last one has come, a journal has what is missing.
+ * A large batch is split into many transactions, so that each occupies the disk briefly and needs little
+ * memory: in a large state, a transaction can dirty one page per key. A journal covers the missing entries
+ * until the last transaction commits.
  *
- * Each transaction is queued as a whole and then written by native code (`env.batch`), not by `transactionSync`: that
- * holds a lock while JavaScript runs, and a process that exits, or a program that terminates its worker threads,
- * in that moment would wait for the lock for ever. Both ways make the same system calls: data, fdatasync, and the
- * meta page through a file opened with O_DSYNC; only then is the batch visible, and the promise resolved.
+ * Each transaction is queued whole and then written by native code (`env.batch`). `transactionSync` would
+ * hold a lock while JavaScript runs, and a process that exits or terminates its worker threads at that moment
+ * would wait for the lock forever. Both methods make the same system calls: write the data, fdatasync, then
+ * write the meta page through a descriptor opened with O_DSYNC. Only then does the batch become visible and
+ * the promise resolve.
  */
 export class EnvWriter {
   readonly #folder: string;
   readonly #env: Env;
-  /** The last write failed: the environment may be broken for good. */
+  /** True if the last write failed, which may have broken the environment permanently. */
   #suspect = false;
-  /** What was free when a write found no room, which is tried again every second; null if the last one did. */
+  /**
+   * The free space when a write last failed on a full disk, and the retries since (one per second). Null
+   * after a success.
+   */
   #lack: { readonly freeBytes: number; tries: number } | null = null;
   #room: Buffer<ArrayBuffer> = Buffer.alloc(0);
 
@@ -50,7 +55,10 @@ export class EnvWriter {
     return this.#env.close();
   }
 
-  /** Writes encoded entries (batch-format.ts), each key once, and the position. Durable when it resolves, and at once or not at all. */
+  /**
+   * Atomically writes encoded entries (batch-format.ts), each key at most once, and the position. Resolves
+   * once they are durable.
+   */
   async write(pieces: readonly Uint8Array[], position: Uint8Array | null): Promise<void> {
     const records = sortedRecords(pieces);
     if (position === null || records.length <= TRANSACTION_KEYS) return this.#transact(records, position);
@@ -58,9 +66,9 @@ export class EnvWriter {
     const record = decodePosition(position, this.#folder);
     const before = this.#positionRecord();
     if (before?.hasJournal === true) {
-      // An earlier attempt at this write came so far, or a crash cut it short: the journal has the same entries.
+      // An earlier attempt, or one interrupted by a crash, has already journaled the same entries.
       const isSame = before.position.index === record.position.index;
-      assert(isSame, 'a write that was begun is ended before the next');
+      assert(isSame, 'an interrupted write finishes before the next one starts');
     } else {
       writeJournal(this.#folder, pieces);
       await this.#transact([], encodePosition({ ...record, hasJournal: true }));
@@ -68,16 +76,16 @@ export class EnvWriter {
     await this.#transactInParts(records, position);
   }
 
-  /** What the environment says of itself; null for one that is being staged. */
+  /** Reads the environment's position record. Returns null while the environment is being staged. */
   #positionRecord(): PositionRecord | null {
     this.#env.resetReadTxn();
     const record = this.#env.get(POSITION_KEY);
-    // Else the transaction that it was read in would hold pages for as long as this thread waits.
+    // Otherwise the read transaction would pin pages for as long as this thread is idle.
     this.#env.resetReadTxn();
     return record === undefined ? null : decodePosition(record, this.#folder);
   }
 
-  /** The position goes with the last part. */
+  /** Writes the records in several transactions. The last one includes the position. */
   async #transactInParts(records: readonly StoredRecord[], position: Uint8Array): Promise<void> {
     let size = TRANSACTION_KEYS;
     for (let from = 0; from < records.length;) {
@@ -90,7 +98,7 @@ export class EnvWriter {
     }
   }
 
-  /** Entries come in the order of their keys: so a page is looked for once and written once, and a disk is read in one direction. */
+  /** The records are sorted by key, so each page is located and written once and the disk is read in one direction. */
   async #transact(records: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
     this.#assertRoom();
     this.#assertUsable();
@@ -99,7 +107,7 @@ export class EnvWriter {
     const room = this.#roomFor(records);
     await env
       .batch(() => {
-        // Within a batch these promises say nothing: the batch as a whole resolves or fails.
+        // Inside a batch, the individual promises carry no information: the whole batch succeeds or fails.
         let at = 0;
         for (const { key, value } of records) {
           if (value === null) {
@@ -126,14 +134,14 @@ export class EnvWriter {
     throw error;
   }
 
-  /** A failed write of the meta page breaks an environment; the next batch would wait for ever, this throws. */
+  /** A failed meta page write breaks the environment. The next batch would hang forever, whereas this call throws. */
   #assertUsable(): void {
     if (this.#suspect) this.#env.transactionSync(() => undefined);
   }
 
   /**
-   * Throws where a write has found no room and there is no more of it now: LMDB would only print so again. Now and then it is asked all the
-   * same, for it may have pages to use again.
+   * Throws if the last write hit a full disk and no space has been freed since, because LMDB would only print
+   * the same error again. An occasional attempt is let through, since LMDB may have pages to reuse.
    */
   #assertRoom(): void {
     const lack = this.#lack;
@@ -143,7 +151,10 @@ export class EnvWriter {
     throw Object.assign(new Error('the disk is full'), { code: 'ENOSPC' });
   }
 
-  /** Memory for their values with their seals; the library takes none that is shared. What it held before is void. */
+  /**
+   * Returns a buffer for the records' checksummed values (the library rejects shared memory). Invalidates its
+   * previous contents.
+   */
   #roomFor(records: readonly StoredRecord[]): Buffer<ArrayBuffer> {
     const bytes = records.reduce((sum, { value }) => sum + (value === null ? 0 : sealedBytes(value)), 0);
     if (bytes > ROOM_BYTES) return Buffer.allocUnsafeSlow(bytes);

@@ -15,34 +15,34 @@ import type { Position, RangeOptions, StateKey } from './store.ts';
 interface PendingWrite {
   readonly keys: readonly StateKey[];
   readonly position: Position;
-  /** Ends the write; with an error, nothing was written. */
+  /** Completes the write. If `error` is set, nothing is written. */
   finish(error: Error | null): void;
 }
 
 export const diskFull = (): Error =>
   diskError(Object.assign(new Error('no space left'), { code: 'ENOSPC' }), 'cannot write');
 
-/** A backend whose writes end when and how the test says. */
+/** A backend that lets the test decide when and how each write completes. */
 export class FakeBackend implements StoreBackend {
   position: Position = ZERO_POSITION;
   installedIndex = 0;
   bytesOnDisk = 0;
   readonly files = null;
   onFatal: (error: Error) => void = () => undefined;
-  /** The write under way. */
+  /** The write in progress. */
   pending: PendingWrite | null = null;
-  /** Entries that walks have touched. */
+  /** The number of entries visited by scans. */
   visited = 0;
-  /** Keys that were asked for. */
+  /** The number of `get` calls. */
   gets = 0;
   installs: string[] = [];
   commitError: Error | null = null;
   closed = false;
-  /** What a write that was cut short has still to bring. */
+  /** The entries of an interrupted write, returned by `unwritten`. */
   leftover: Generation | null = null;
   readonly #state = new Generation();
 
-  /** What lies there from before. */
+  /** Seeds the backend with existing data. */
   put(key: StateKey, value: Uint8Array): void {
     this.#state.put(key, value);
   }

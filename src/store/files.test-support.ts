@@ -12,13 +12,13 @@ function opened(store: Store, name: string, bytes: number): StateFile {
   return file;
 }
 
-/** How files belong to a state. */
+/** Tests the files that are part of a state. */
 export function testFiles(name: string, makeOne: () => Harness): void {
   const first = part(70_000, 'first');
   const second = part(200_000, 'second');
   const whole = Buffer.concat([first, second]);
 
-  test(`${name}: what was appended to a file is durable with the next checkpoint, and may be cut`, async () => {
+  test(`${name}: data appended to a file is durable after the next checkpoint, and can be truncated on open`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     const file = opened(store, 'one', 0);
@@ -49,7 +49,7 @@ export function testFiles(name: string, makeOne: () => Harness): void {
     assert.equal(reopened.files.open('one', 1), null);
   });
 
-  test(`${name}: a snapshot has the files, those that are removed meanwhile, too`, async () => {
+  test(`${name}: a snapshot includes the files, even those removed while it is read`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     opened(store, 'one', 0).append(whole);

@@ -23,7 +23,7 @@ const entryArbitrary: fc.Arbitrary<Entry> = fc.tuple(
   fc.option(fc.uint8Array({ maxLength: 50 })),
 );
 
-test('entries come back from their bytes, cut ends never do', () => {
+test('entries round-trip, and truncated entries are rejected', () => {
   fc.assert(
     fc.property(fc.array(entryArbitrary, { maxLength: 5 }), (entries) => {
       const bytes = encoded(entries);
@@ -39,7 +39,7 @@ test('entries come back from their bytes, cut ends never do', () => {
   );
 });
 
-test('entries with keys of impossible lengths are refused', () => {
+test('entries with an invalid key length are rejected', () => {
   for (const length of [0, 1_901]) {
     const bytes = Buffer.alloc(6 + length + 10);
     bytes.writeUInt16LE(length, 0);
@@ -47,7 +47,7 @@ test('entries with keys of impossible lengths are refused', () => {
   }
 });
 
-test('a position record comes back as it was, and no changed one does', () => {
+test('a position record round-trips, and any flipped bit is detected', () => {
   for (const hasJournal of [false, true]) {
     const record = { position: { ...at(2 ** 40), stampMs: 12.375 }, installedIndex: 77, hasJournal };
     const bytes = encodePosition(record);
@@ -63,15 +63,15 @@ test('a position record comes back as it was, and no changed one does', () => {
   assert.throws(() => decodePosition(new Uint8Array(2), 'here'), { code: 'STORE_DAMAGED' });
 });
 
-test('a state of a later format says which version can read it', () => {
+test('the error for an unsupported state format names both formats', () => {
   const bytes = encodePosition({ position: at(1), installedIndex: 0, hasJournal: false });
   bytes[0] = 9;
-  assert.throws(() => decodePosition(bytes, 'here'), { message: /here is of format 9.*reads format 3/ });
+  assert.throws(() => decodePosition(bytes, 'here'), { message: /here has format 9.*reads format 3/ });
   const pointer = pointerText('state-3').replace('3', '2');
-  assert.throws(() => parsePointer(Buffer.from(pointer), 'there'), { message: /there is of format 2/ });
+  assert.throws(() => parsePointer(Buffer.from(pointer), 'there'), { message: /there has format 2/ });
 });
 
-test('a pointer names a state, and nothing else is one', () => {
+test('a valid pointer file yields the state name, and malformed ones are rejected', () => {
   assert.equal(parsePointer(Buffer.from(pointerText('state-12')), 'p'), 'state-12');
   for (const text of [
     '',

@@ -22,7 +22,7 @@ const stepArbitrary = fc.oneof(
   }),
 );
 
-/** What the layers of a store say of each key, null where it was deleted, and the gaps that walks have found there. */
+/** A model of a store's merged layers (null for a deleted key), with the gaps that scans have found in them. */
 class Keys {
   readonly #gaps = new Gaps();
   readonly #values = new Map<StateKey, Layered>(Array.from({ length: KEYS }, (_, i) => [keyOf(i), VALUE]));
@@ -36,7 +36,7 @@ class Keys {
     this.#values.set(key, null);
   }
 
-  /** Checks what comes, and returns how many living keys came and how many deletions were passed over. */
+  /** Checks the result of a scan, and returns the number of live keys returned and tombstones skipped. */
   walk(from: number, to: number, reverse: boolean, limit = Infinity): { living: number; deletions: number } {
     const found: StateKey[] = [];
     let deletions = 0;
@@ -61,7 +61,7 @@ class Keys {
   }
 }
 
-test('a walk misses no key that lives, and the next one passes over few others, whatever comes and goes', () => {
+test('a scan misses no live key, and a repeated scan skips few tombstones, under random puts and deletes', () => {
   const property = fc.property(fc.array(stepArbitrary, { size: 'max', maxLength: 100 }), (steps) => {
     const keys = new Keys();
     for (const step of steps) {
@@ -74,14 +74,14 @@ test('a walk misses no key that lives, and the next one passes over few others, 
     for (const reverse of [false, true]) {
       keys.walk(0, KEYS, reverse);
       const { living, deletions } = keys.walk(0, KEYS, reverse);
-      // A few beside each living key, on both sides.
-      assert.ok(deletions <= 16 * (living + 1), `${deletions} deletions beside ${living} keys`);
+      // Allow a few tombstones on each side of every live key.
+      assert.ok(deletions <= 16 * (living + 1), `${deletions} tombstones for ${living} keys`);
     }
   });
   fc.assert(property, { seed: 1, numRuns: 200 });
 });
 
-test('gaps are forgotten when very many keys have come between them', () => {
+test('all gaps are discarded once new keys have split them too often', () => {
   const gaps = new Gaps();
   const deleted = Array.from({ length: 8 }, (_, i): [StateKey, null] => [`k${i}`, null]);
   const layers = (start: StateKey, end: StateKey) => deleted.filter(([key]) => key >= start && key < end);

@@ -2,28 +2,29 @@ import { lowerBound } from '../base/sorted-keys.ts';
 import type { Layered } from './byte-map.ts';
 import type { StateKey } from './store.ts';
 
-/** To pass over so many deletions takes about as long as to begin a walk anew behind them. */
+/** Skipping this many tombstones takes about as long as restarting the scan after them. */
 const DELETIONS_MIN = 8;
-/** With more than that, most gaps lie between keys that have come since: all are forgotten. */
+/** Above this many edges, most gaps have been fragmented by new keys, so all gaps are discarded. */
 const EDGES_MAX = 20_000;
 
 type Entry = [key: StateKey, value: Layered];
 
 /**
- * Remembers gaps: stretches of keys in which nothing lives. What was deleted still lies, hidden, in the layers of the
- * store until it is on disk. Who takes the first key of a queue again and again, or walks where very many keys were
- * removed, so need not pass over all of them each time: with 6,000 keys taken from a queue, the next one would take 4 ms.
+ * Tracks gaps: key ranges that contain no live key. Tombstones stay in the store's layers until they reach
+ * the disk. Without gaps, a client that repeatedly takes the first key of a queue, or scans a range after a
+ * bulk delete, would skip all the tombstones each time: after 6,000 keys were taken from a queue, the next
+ * would take 4 ms.
  */
 export class Gaps {
-  /** Where a gap begins, where it ends (exclusive), where the next one begins, and so on, ascending. */
+  /** The gap boundaries in ascending order: start, end (exclusive), next start, and so on. */
   readonly #edges: StateKey[] = [];
 
-  /** Whether none is known, as mostly. */
+  /** True if no gap is known, which is the usual case. */
   get isEmpty(): boolean {
     return this.#edges.length === 0;
   }
 
-  /** The key lives from now on. */
+  /** Records that the key is now live, splitting the gap that contains it. */
   put(key: StateKey): void {
     if (this.#edgesUpTo(key) % 2 === 1) this.#mark(key, `${key}\0`, false);
   }
@@ -33,8 +34,8 @@ export class Gaps {
   }
 
   /**
-   * Walks over what `layers` has from `start`, inclusive, to `end`, exclusive, deletions included, but for those in gaps
-   * that are known, and learns of others on the way. Nothing may be written while the walk is under way.
+   * Scans `layers` from `start` (inclusive) to `end` (exclusive). Yields tombstones too, but skips known gaps
+   * and records new ones. Nothing may be written during the scan.
    */
   *walk(
     start: StateKey,
@@ -50,13 +51,16 @@ export class Gaps {
     return undefined;
   }
 
-  /** Returns the place in the next gap that the walk came to; null if it came to the end. */
+  /**
+   * Yields entries until the scan enters a known gap, and returns the key at which it did. Returns null at
+   * the end of the range.
+   */
   *#walkToGap(
     entries: Iterable<Entry>,
     start: StateKey,
     reverse: boolean,
   ): Generator<Entry, StateKey | null> {
-    /** Nothing lives between here and where the walk stands. */
+    /** There is no live key between this key and the scan's current position. */
     let since = start;
     let deletions = 0;
     for (const entry of entries) {
@@ -75,25 +79,27 @@ export class Gaps {
     return null;
   }
 
-  /** Where a walk goes on that stands at `key`: upwards the first that may come, downwards the last that came. */
+  /**
+   * Returns the bound at which a scan at `key` resumes, past any gap: inclusive going forward, exclusive in reverse.
+   */
   #behindGap(key: StateKey, reverse: boolean): StateKey {
     const edges = reverse ? lowerBound(this.#edges, key) : this.#edgesUpTo(key);
     return edges % 2 === 0 ? key : (this.#edges[reverse ? edges - 1 : edges] as StateKey);
   }
 
-  /** From `start` to `end` there is a gap from now on, or none. */
+  /** Marks the range from `start` to `end` as a gap, or as not a gap. */
   #mark(start: StateKey, end: StateKey, isGap: boolean): void {
     const first = lowerBound(this.#edges, start);
     const behind = this.#edgesUpTo(end);
     const edges: StateKey[] = [];
-    // There is no edge where it is the same on both sides.
+    // An edge is needed only where the two sides differ.
     if ((first % 2 === 0) === isGap) edges.push(start);
     if ((behind % 2 === 0) === isGap) edges.push(end);
     this.#edges.splice(first, behind - first, ...edges);
     if (this.#edges.length > EDGES_MAX) this.clear();
   }
 
-  /** How many edges lie at or below the key, which is in a gap if they are odd. */
+  /** Counts the edges at or below the key. An odd count means that the key is in a gap. */
   #edgesUpTo(key: StateKey): number {
     const at = lowerBound(this.#edges, key);
     return this.#edges[at] === key ? at + 1 : at;

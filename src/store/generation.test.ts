@@ -17,10 +17,10 @@ function heapBytes(): number {
   return heapUsed + arrayBuffers;
 }
 
-/** What was measured stays: freed while another one is measured, it would count against that. */
+/** Keeps measured generations alive, because freeing one would distort the next measurement. */
 const measured: Generation[] = [];
 
-/** What so many entries count as, as a share of the bytes that they take. */
+/** Returns the ratio of a generation's estimated size to its measured size. */
 function measure(entries: number, make: (i: number) => Uint8Array | null): number {
   const generation = new Generation();
   const before = heapBytes();
@@ -30,7 +30,7 @@ function measure(entries: number, make: (i: number) => Uint8Array | null): numbe
   return generation.bytes / taken;
 }
 
-test('entries count as what they take on the heap, whatever their size', () => {
+test('the size estimate of a generation is close to its real memory use, for all value sizes', () => {
   const record = (bytes: number) => (version: number) =>
     encodeRecord({ version, flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array(bytes) });
   const shares = [
@@ -40,22 +40,22 @@ test('entries count as what they take on the heap, whatever their size', () => {
     measure(1_000, record(20_000)),
     measure(30_000, () => null),
   ];
-  // A fifth of the memory may lie in a slab that is not full yet.
+  // A fifth of the memory may be in a partly filled slab.
   for (const share of shares)
     assert(share > 0.55 && share < 1.4, shares.map((each) => each.toFixed(2)).join(' '));
 });
 
-test('what was replaced takes no more room than what is there, be it small or large', () => {
+test('replaced values use no more memory than live ones, whether small or large', () => {
   const generation = new Generation();
   const sizes = [10, 1_000, 40_000, 300_000];
   for (let i = 0; i < 2_000; i++) generation.put(`k${i % 40}`, new Uint8Array(sizes[i % 4] ?? 0));
   const bytes = 10 * sizes.reduce((sum, size) => sum + size, 0);
-  // Between two writes one chunk may be more than that.
+  // Between two writes, usage may exceed the limit by one chunk.
   assert(generation.usedBytes < 2 * bytes + 600_000, `${generation.usedBytes} of ${bytes}`);
   for (let i = 0; i < 40; i++) assert.equal(generation.get(`k${i}`)?.length, sizes[i % 4]);
 });
 
-test('one value that is written again and again leaves nothing behind that grows, whatever lies beside it', () => {
+test('memory stays bounded when one key is overwritten repeatedly among other keys', () => {
   for (const size of [1_000, 5_000, 20_000, 40_000]) {
     for (const others of [3, 10]) {
       const generation = new Generation();
@@ -90,7 +90,7 @@ const stepArbitrary = fc.oneof(
   },
 );
 
-test('whichever namespaces are walked, when, and after which generation, a walk finds what is there in order', () => {
+test('a scan returns the entries in order, for any sequence of writes, scans and new generations', () => {
   const run = fc.property(fc.array(stepArbitrary, { size: 'large', maxLength: 200 }), (steps) => {
     let generation = new Generation();
     let model = new Map<string, string | null>();
@@ -120,7 +120,7 @@ test('whichever namespaces are walked, when, and after which generation, a walk 
   fc.assert(run, { numRuns: 300, seed: 1 });
 });
 
-test('keys are kept in order only where somebody walks, and in the next generations, until nobody did for long', () => {
+test('only scanned namespaces are kept sorted, and only for a few generations after the last scan', () => {
   const fill = (generation: Generation): number => {
     for (let i = 0; i < 1_000; i++) generation.put(`k${i}`, bytes('value'));
     generation.put('x', bytes('value'));
@@ -129,20 +129,20 @@ test('keys are kept in order only where somebody walks, and in the next generati
   const first = new Generation();
   const bytesUnordered = fill(first);
   assert.equal([...first.range('x', 'y', false)].length, 1);
-  assert.ok(first.bytes < bytesUnordered + 100, 'the walk was over another namespace');
+  assert.ok(first.bytes < bytesUnordered + 100, 'the scan covered another namespace');
   assert.equal([...first.range('k', 'l', false)].length, 1_000);
   assert.ok(first.bytes > bytesUnordered + 40_000);
   let last = first;
   let kept = 0;
   for (; kept < 100; kept++) {
     last = new Generation(last);
-    assert.deepEqual([...last.range('k', 'l', false)], [], 'who walks over nothing keeps nothing in order');
+    assert.deepEqual([...last.range('k', 'l', false)], [], 'an empty scan does not keep a namespace sorted');
     if (fill(last) === bytesUnordered) break;
   }
   assert.ok(kept > 1 && kept < 20, `${kept} generations`);
 });
 
-test('what tells when keys expire is in order before the first walk, which so has nothing to sort', () => {
+test('the expiry indexes are sorted before their first scan', () => {
   for (const namespace of ['x', 'y', 'L']) {
     const generation = new Generation(new Generation());
     for (let i = 0; i < 1_000; i++) generation.put(`${namespace}${i}`, bytes('value'));
@@ -152,7 +152,7 @@ test('what tells when keys expire is in order before the first walk, which so ha
   }
 });
 
-test('walks over two namespaces do not disturb each other, though one of them is put in order on the way', () => {
+test('sorting one namespace does not disturb a scan in progress over another', () => {
   const generation = new Generation();
   for (let i = 0; i < 600; i++) for (const name of ['a', 'k']) generation.put(`${name}${i}`, bytes('value'));
   const outer = generation.range('k', 'l', false);

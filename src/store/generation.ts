@@ -4,44 +4,45 @@ import { ByteMap, type Layered } from './byte-map.ts';
 import { hashKey } from '../base/key-hash.ts';
 import { namespaces, type StateKey } from './store.ts';
 
-/** What an entry costs beyond its bytes in the map: its slot there. */
+/** The memory overhead of an entry's hash table slot. */
 const SLOT_BYTES = 24;
-/** What a key costs that is kept in order, beside its characters: its string, its place among the others. */
+/** The memory overhead of a key that is kept sorted: its string header and its slot in the sorted list. */
 const ORDERED_KEY_BYTES = 48;
 
 /**
- * Kept in order from the start: they are there to be walked, perhaps for the first time when very many keys expire at one
- * moment, and to sort them then would hold up everything.
+ * Namespaces that are always kept sorted. They exist to be scanned, and the first scan may come when many
+ * keys expire at once. Sorting them at that point would block the event loop.
  */
 const INDEXES = [namespaces.expiry, namespaces.leaseKey, namespaces.leaseExpiry];
 
-/** How many further generations keep a namespace in order after one in which it was walked. */
+/** The number of generations for which a namespace stays sorted after a scan. */
 const KEPT_GENERATIONS = 8;
 
-/** The keys that begin with one character. */
+/** The keys that share a first character. */
 interface Namespace {
   count: number;
-  /** Null as long as nobody walks over them. */
+  /** The sorted keys, or null until the namespace is scanned. */
   keys: SortedKeys | null;
-  /** For so many generations, with this one, they are kept in order. */
+  /** The number of generations, including this one, for which the keys stay sorted. */
   keptFor: number;
 }
 
 /**
- * Writes over whatever lies below. Values are copied on their way in, and those given out stay as they are, unless they are to go.
+ * An in-memory layer of writes that hides the layers below it. Values are copied on write, and returned
+ * values never change unless they were read with `forUpdate`.
  *
- * Keys are put in order only in namespaces that are walked: a server whose records nobody ranges over would keep a
- * string of every key for nothing, and those strings are what a garbage collector has most work with.
+ * Keys are sorted only in namespaces that are scanned. Otherwise a server that serves no range reads would
+ * keep a string for every key, and those strings dominate the garbage collector's work.
  */
 export class Generation {
   readonly #entries: ByteMap;
-  /** By the codes of the first characters. */
+  /** Indexed by the character code of the namespace. */
   readonly #namespaces: (Namespace | undefined)[] = [];
   #orderedBytes = 0;
 
-  /** The one that follows `before` keeps those namespaces in order from the start that were walked not long ago. */
+  /** Namespaces that were recently scanned in the previous generation, `before`, are kept sorted from the start. */
   constructor(before?: Generation) {
-    // One ends before the next, so they may share memory.
+    // Generations are freed in order, so consecutive ones can share slabs.
     this.#entries = new ByteMap(before === undefined ? new Slabs() : before.#entries.slabs);
     for (const index of INDEXES) {
       this.#namespaces[index.charCodeAt(0)] = { count: 0, keys: new SortedKeys(), keptFor: 0 };
@@ -53,12 +54,12 @@ export class Generation {
     });
   }
 
-  /** About what the entries take in memory; what was replaced may take as much again for a while. */
+  /** The approximate memory use of the live entries. Replaced entries may temporarily use as much again. */
   get bytes(): number {
     return this.#entries.liveBytes + this.#entries.size * SLOT_BYTES + this.#orderedBytes;
   }
 
-  /** Bytes of the entries, with those that were replaced and still take room. */
+  /** Bytes of all entries, including replaced entries that have not been freed yet. */
   get usedBytes(): number {
     return this.#entries.usedBytes;
   }
@@ -67,18 +68,18 @@ export class Generation {
     return this.#entries.size === 0;
   }
 
-  /** Entries of keys that begin with this character, deletions included. */
+  /** The number of entries in a namespace, including tombstones. */
   countOf(namespace: StateKey): number {
     return this.#namespaces[namespace.charCodeAt(0)]?.count ?? 0;
   }
 
-  /** Has the next generations keep these keys in order from the start, as if they had been walked over. */
+  /** Makes the next generations keep this namespace sorted from the start, as if it had been scanned. */
   keepInOrder(namespace: StateKey): void {
     const kept = this.#namespaces[namespace.charCodeAt(0)];
     if (kept !== undefined) kept.keptFor = KEPT_GENERATIONS;
   }
 
-  /** Undefined where nothing is said of the key here. `hash` is the key's, where it is known; `isToGo` is as in a `StateStorage`. */
+  /** Returns undefined if this generation has no entry for the key. See `StateStorage.get` for `forUpdate`. */
   get(key: StateKey, hash = hashKey(key), isToGo = false): Layered | undefined {
     return this.#entries.get(key, hash, isToGo);
   }
@@ -89,7 +90,7 @@ export class Generation {
     entries.tidy();
   }
 
-  /** Forgets a key: what lies below shows again. */
+  /** Removes the key's entry without leaving a tombstone, so that lower layers become visible again. */
   remove(key: StateKey, hash = hashKey(key)): void {
     if (!this.#entries.remove(key, hash)) return;
     const namespace = this.#namespaces[key.charCodeAt(0)] as Namespace;
@@ -99,7 +100,7 @@ export class Generation {
     this.#orderedBytes -= ORDERED_KEY_BYTES + key.length;
   }
 
-  /** Entries from `start`, inclusive, to `end`, exclusive. Nothing may be written while the walk is under way. */
+  /** Yields the entries from `start` (inclusive) to `end` (exclusive). Nothing may be written during the scan. */
   *range(start: StateKey, end: StateKey, reverse: boolean): Generator<[StateKey, Layered], undefined> {
     if (start >= end) return undefined;
     const ordered = this.#inOrder(start.charCodeAt(0) || 0, lastNamespace(end));
@@ -112,7 +113,7 @@ export class Generation {
     return undefined;
   }
 
-  /** All entries, in no order. Not to be written to. */
+  /** All entries, unsorted. Callers must not modify the map. */
   get entries(): ByteMap {
     return this.#entries;
   }
@@ -126,7 +127,7 @@ export class Generation {
     this.#orderedBytes += ORDERED_KEY_BYTES + key.length;
   }
 
-  /** The keys of the namespaces from `first` to `last` that have any. */
+  /** Returns the sorted keys of each non-empty namespace from `first` to `last`. */
   #inOrder(first: number, last: number): SortedKeys[] {
     const walked: [code: number, namespace: Namespace][] = [];
     for (let code = first; code <= last; code++) {
@@ -151,6 +152,6 @@ export class Generation {
   }
 }
 
-/** The code of the highest first character that a key below `end` may have. */
+/** Returns the highest first character code that a key below `end` can have. */
 const lastNamespace = (end: StateKey): number =>
   Math.min(255, end.charCodeAt(0) - (end.length === 1 ? 1 : 0));

@@ -11,7 +11,7 @@ import {
   type Harness,
 } from './store.test-support.ts';
 
-/** Lets so many turns of the event loop pass. */
+/** Waits for `count` event-loop iterations. */
 async function turns(harness: Harness, count: number): Promise<void> {
   let passed = 0;
   const turn = (): void => {
@@ -22,11 +22,11 @@ async function turns(harness: Harness, count: number): Promise<void> {
   await harness.until(() => passed >= count);
 }
 
-/** How a snapshot takes the place of a state. */
+/** Tests replacing the state with a snapshot. */
 export function testInstalls(name: string, makeOne: () => Harness): void {
   const whole = { ka: 'new', kx: 'new', xa: 'new' };
 
-  test(`${name}: an installed snapshot takes the place of everything, in memory and on disk`, async () => {
+  test(`${name}: an installed snapshot replaces the whole state, in memory and on disk`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     const deleted = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5', 'k6', 'ka', 'kaa'];
@@ -41,7 +41,7 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
     assert.deepEqual(contents(store, first), [['kb', 'old']]);
     const install = store.beginInstall(at(9));
     assert.equal(await stage(harness, install, snapshotOf(at(9), whole)), null);
-    assert.equal(store.get('ka'), undefined, 'before the switch nothing shows');
+    assert.equal(store.get('ka'), undefined, 'the staged state is invisible before the commit');
     install.commit();
     for (const opened of [() => store, () => harness.open({})]) {
       const now = opened();
@@ -56,7 +56,7 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
     }
   });
 
-  test(`${name}: writing goes on after an install, and the first checkpoint ends its mark`, async () => {
+  test(`${name}: writes continue after an install, and the next checkpoint clears installedIndex`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     await checkpointAt(harness, store, 3, { ka: 'old' });
@@ -75,8 +75,8 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
     ]);
   });
 
-  test(`${name}: a checkpoint under way does not outlive an install`, async () => {
-    // So many turns after its begin the checkpoint is being encoded, or written, or about to end.
+  test(`${name}: an install cancels the checkpoint in progress`, async () => {
+    // Depending on the number of iterations, the checkpoint is encoding, writing or about to finish.
     for (const turnsMax of [0, 1, 2, 4, 8]) {
       const harness = makeOne();
       const store = harness.open({});
@@ -91,7 +91,7 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
       store.onCheckpoint = () => assert.equal(store.durablePosition.index, 10);
       install.commit();
       assert.equal(store.dirtyBytes, 0);
-      // Whoever writes has answered what it was asked before.
+      // Staging another snapshot ensures that the writer has answered all earlier requests.
       const next = store.beginInstall(at(20));
       assert.equal(await stage(harness, next, snapshotOf(at(20), {})), null);
       next.abort();
@@ -116,14 +116,14 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
       install.abort();
     }
     const install = store.beginInstall(at(9));
-    install.write(chunks[0] ?? bytes(''), () => assert.fail('nothing calls back after an abort'));
+    install.write(chunks[0] ?? bytes(''), () => assert.fail('no callback runs after an abort'));
     install.abort();
     assert.deepEqual(contents(store), [['ka', 'old']]);
     await installed(harness, store, at(9), chunks);
     assert.deepEqual(contents(store), Object.entries(whole));
   });
 
-  test(`${name}: a snapshot that is cut short, changed or of another position is refused`, async () => {
+  test(`${name}: a snapshot that is truncated, corrupted or for another position is rejected`, async () => {
     const harness = makeOne();
     const store = harness.open({});
     await checkpointAt(harness, store, 3, { ka: 'old' });
@@ -149,7 +149,7 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
     assert.deepEqual(contents(store), [['ka', 'old']]);
   });
 
-  test(`${name}: a crash during an install leaves the old state before the switch, the new one after it`, async () => {
+  test(`${name}: a crash during an install leaves the old state before the commit and the new state after it`, async () => {
     const chunks = snapshotOf(at(9), whole);
     for (const steps of [0, 1, 2, 3, 4]) {
       const harness = makeOne();
@@ -164,7 +164,7 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
       const reopened = harness.open({});
       assert.deepEqual(contents(reopened), steps > 3 ? Object.entries(whole) : [['ka', 'old']]);
       assert.deepEqual(reopened.position, steps > 3 ? at(9) : at(3));
-      await checkpointAt(harness, reopened, 20, { kb: 'goes on' });
+      await checkpointAt(harness, reopened, 20, { kb: 'still writable' });
     }
   });
 }

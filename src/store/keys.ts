@@ -1,23 +1,23 @@
 import { assert } from '../base/assert.ts';
 import { namespaces, type StateKey } from './store.ts';
 
-/** Longest key, namespace included. LMDB's pages of 4,096 bytes hold keys of up to 1,978. */
+/** The maximum key length, including the namespace. LMDB's 4,096-byte pages allow keys of up to 1,978 bytes. */
 export const KEY_BYTES_MAX = 1_900;
 
-/** Above every key: no character of a key is above U+00FF. */
+/** Sorts after every key, because keys contain no character above U+00FF. */
 export const LAST_KEY: StateKey = '\u0100';
 
-/** A bound that parts the keys as the given one does, and is never longer than LMDB takes: no key lies between the two. */
+/** Shortens a range bound to a length that LMDB accepts. No key sorts between the original bound and the result. */
 export const storableBound = (bound: StateKey): StateKey =>
   bound.length <= KEY_BYTES_MAX ? bound : `${bound.slice(0, KEY_BYTES_MAX)}\0`;
 
-/** Where the backends keep the position; hidden from everybody else. */
+/** The key under which backends store the position. It is hidden from users of the store. */
 export const POSITION_KEY: StateKey = `${namespaces.store}position`;
 
-/** Callers check what clients send; a key that comes so far and does not fit is a bug. */
+/** Callers validate client input, so an invalid key here is a bug. */
 export function assertKey(key: StateKey): void {
   assert(
     key.length > 0 && key.length <= KEY_BYTES_MAX && key[0] !== namespaces.store,
-    'a key of the state is of 1 to 1,900 bytes and not in the namespace of the store',
+    "a state key has 1 to 1,900 bytes and is outside the store's own namespace",
   );
 }

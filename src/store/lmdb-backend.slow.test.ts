@@ -39,7 +39,7 @@ const until: Harness['until'] = async (condition) => {
 const checkpoint = (store: Store, index: number, writes: Record<string, string>): Promise<void> =>
   checkpointAt({ until }, store, index, writes);
 
-/** A folder with a state at index 3, closed. */
+/** Creates a directory that holds a closed state at index 3. */
 async function madeFolder(): Promise<string> {
   const folder = newFolder();
   const store = open(folder);
@@ -48,7 +48,7 @@ async function madeFolder(): Promise<string> {
   return folder;
 }
 
-test('a value stays as it is while the disk under it changes', async () => {
+test('a returned value is unaffected by later writes to disk', async () => {
   const store = open(await madeFolder());
   const small = store.get('ka');
   await checkpoint(store, 4, { ka: 'A'.repeat(50_000) });
@@ -61,7 +61,7 @@ test('a value stays as it is while the disk under it changes', async () => {
   assert.equal(text(large), 'A'.repeat(50_000));
 });
 
-/** Some long values, with short ones before, between and behind them. */
+/** Runs of large values, with small values before, between and after them. */
 const mixed = Object.fromEntries(
   Array.from({ length: 400 }, (_, i) => [
     `k${String(i).padStart(3, '0')}`,
@@ -69,7 +69,7 @@ const mixed = Object.fromEntries(
   ]),
 );
 
-test('a walk shows long values among short ones, written over or not', async () => {
+test('a scan returns a mix of large and small values, including overwritten and deleted keys', async () => {
   const store = open(newFolder());
   await checkpoint(store, 1, mixed);
   const now = new Map(Object.entries(mixed));
@@ -85,7 +85,7 @@ test('a walk shows long values among short ones, written over or not', async () 
   await close(store);
 });
 
-test('a walk reads few of the long values that may be hidden', async () => {
+test('a scan reads few of the large values that may be hidden', async () => {
   const folder = newFolder();
   const store = open(folder);
   const long = Array.from({ length: 400 }, (_, i) => [`k${i}`, 'x'.repeat(100_000)]);
@@ -109,7 +109,7 @@ test('a walk reads few of the long values that may be hidden', async () => {
   await close(store);
 });
 
-test('no thread is started to write before there is something to write: a process that ends then is aborted', async () => {
+test('the writer thread starts only on the first write, because exiting during its startup aborts the process', async () => {
   const folder = await madeFolder();
   let threads = 0;
   const count = (): void => void threads++;
@@ -124,12 +124,12 @@ test('no thread is started to write before there is something to write: a proces
   await close(store);
 });
 
-test('a read that follows the end of a checkpoint in the same turn shows what was written', async () => {
+test('a read in the event-loop iteration in which a checkpoint completes sees its writes', async () => {
   const folder = await madeFolder();
   const deferred: (() => void)[] = [];
   const clock = { ...realClock, defer: (callback: () => void) => void deferred.push(callback) };
   const store = openLmdbStore(folder, { clock, prng: createPrng(1) });
-  // Two answers come in one turn. Before the first, the main thread reads, and then waits until the second is there.
+  // Force two replies into one iteration: before the first, read on the main thread and block until the second arrives.
   process.once('worker', (worker) => {
     worker.prependOnceListener('message', () => {
       assert.equal(text(store.get('xb')), 'b');
@@ -154,7 +154,7 @@ test('a read that follows the end of a checkpoint in the same turn shows what wa
   await close(store);
 });
 
-test('a stopped state can be read by others, and only read', async () => {
+test('a closed state can be opened read-only, and rejects writes', async () => {
   const folder = await madeFolder();
   const state = openReadOnly(folder);
   assert.deepEqual(state.position, at(3));
@@ -168,25 +168,25 @@ test('a stopped state can be read by others, and only read', async () => {
   assert.throws(() => state.storage.put('ka', bytes('x')), { code: 'INVALID_ARGUMENT' });
   assert.throws(() => state.storage.delete('ka'), { code: 'INVALID_ARGUMENT' });
   state.close();
-  assert.throws(() => openReadOnly(newFolder()), { code: 'STORE_DAMAGED', message: /no state of kvraft/ });
+  assert.throws(() => openReadOnly(newFolder()), { code: 'STORE_DAMAGED', message: /no kvraft state found/ });
 });
 
-test('a state of another version, without its pointer or its data, is refused with its name', async () => {
+test('a state with an unsupported format, a bad pointer or missing data is rejected, naming the file', async () => {
   const cases: [(folder: string) => void, RegExp][] = [
     [
       (folder) => fs.writeFileSync(`${folder}/CURRENT`, 'kvraft-state 7\nx'),
-      /CURRENT is of format 7.*reads format 3/,
+      /CURRENT has format 7.*reads format 3/,
     ],
-    [(folder) => fs.writeFileSync(`${folder}/CURRENT`, 'something'), /CURRENT is no pointer/],
+    [(folder) => fs.writeFileSync(`${folder}/CURRENT`, 'something'), /CURRENT is not a kvraft state pointer/],
     [
       (folder) => fs.writeFileSync(`${folder}/CURRENT`, pointerText('state-9')),
       /state-9\/data.mdb.* is missing/,
     ],
     [(folder) => fs.rmSync(`${folder}/state-1/data.mdb`), /state-1\/data.mdb.* is missing/],
-    [(folder) => fs.rmSync(`${folder}/CURRENT`), /CURRENT is missing beside .*state-1/],
+    [(folder) => fs.rmSync(`${folder}/CURRENT`), /CURRENT is missing, but .*state-1 exists/],
     [
       (folder) => fs.writeFileSync(`${folder}/state-1/data.mdb`, 'x'.repeat(10_000)),
-      /data.mdb, byte 0: this is no page of a state/,
+      /data.mdb, byte 0: not a valid LMDB meta page/,
     ],
   ];
   for (const [damage, message] of cases) {
@@ -198,7 +198,7 @@ test('a state of another version, without its pointer or its data, is refused wi
   }
 });
 
-test('a data file that was cut anywhere is refused, and does not end the process', async () => {
+test('a truncated data file is rejected without crashing the process', async () => {
   const folder = newFolder();
   const store = open(folder);
   const writes = Array.from({ length: 3_000 }, (_, i) => [`k${i}`, 'x'.repeat(200)]);
@@ -225,7 +225,7 @@ test('a data file that was cut anywhere is refused, and does not end the process
   await close(reopened);
 });
 
-test('a value that the disk has changed is given to nobody, and is fatal', async () => {
+test('a value corrupted on disk is never returned, and causes a fatal error', async () => {
   const folder = newFolder();
   const made = open(folder);
   await checkpoint(made, 3, { ka: 'fine', kb: 'precious' });
@@ -253,7 +253,7 @@ test('a value that the disk has changed is given to nobody, and is fatal', async
   assert.throws(() => contents(openReadOnly(folder).storage), damaged);
 });
 
-test('a crash while a state is being created is no damage', async () => {
+test('a crash while a state is being created is not treated as corruption', async () => {
   const folder = await madeFolder();
   for (const dataBytes of [null, 0, 100, 8_192]) {
     const begun = newFolder();
@@ -267,7 +267,7 @@ test('a crash while a state is being created is no damage', async () => {
   }
 });
 
-test('after an install the files of the old state and of aborted ones are gone', async () => {
+test('an install removes the files of the old state and of aborted installs', async () => {
   const folder = await madeFolder();
   const store = open(folder);
   store.beginInstall(at(7)).abort();
@@ -286,12 +286,12 @@ test('after an install the files of the old state and of aborted ones are gone',
   for (const name of ['state-5', 'state-12']) fs.mkdirSync(`${folder}/${name}`);
   fs.writeFileSync(`${folder}/CURRENT.state-5`, pointerText('state-5'));
   const reopened = open(folder);
-  assert.deepEqual(fs.readdirSync(folder).sort(), ['CURRENT', 'state-4'], 'leftovers go at the opening');
+  assert.deepEqual(fs.readdirSync(folder).sort(), ['CURRENT', 'state-4'], 'leftovers are removed on open');
   assert.deepEqual(contents(reopened), [['ka', 'new']]);
   await close(reopened);
 });
 
-test('no buffer is detached from the thread that serves requests, which would slow it down for good', async (context) => {
+test('no buffer is detached from the main thread, because that would slow it down permanently', async (context) => {
   const folder = await madeFolder();
   const { mock } = context.mock.method(Worker.prototype, 'postMessage');
   const store = open(folder);
@@ -299,12 +299,12 @@ test('no buffer is detached from the thread that serves requests, which would sl
   await installed({ until }, store, at(9), snapshotOf(at(9), { ka: 'new' }));
   assert.equal(await close(store), null);
   assert.ok(mock.callCount() > 4);
-  for (const { arguments: posted } of mock.calls) assert.equal(posted.length, 1, 'nothing is handed over');
+  for (const { arguments: posted } of mock.calls) assert.equal(posted.length, 1, 'no buffer is transferred');
 });
 
-test('the death of the thread that writes is fatal, and the store can be closed', async () => {
+test('the death of the writer thread is fatal, and the store can still be closed', async () => {
   for (const busy of [false, true]) {
-    // Stores of other tests may start theirs now, too.
+    // The stores of other tests may also start their threads now.
     const workers: Worker[] = [];
     const note = (worker: Worker): number => workers.push(worker);
     process.on('worker', note);
@@ -313,7 +313,7 @@ test('the death of the thread that writes is fatal, and the store can be closed'
     process.off('worker', note);
     const fatal: Error[] = [];
     store.onFatal = (error) => fatal.push(error);
-    store.onCheckpoint = () => assert.fail('nothing is written by a dead thread');
+    store.onCheckpoint = () => assert.fail('a dead thread writes nothing');
     if (busy) {
       store.advance(at(2));
       store.setLogDurable(2);
@@ -322,7 +322,7 @@ test('the death of the thread that writes is fatal, and the store can be closed'
     await Promise.all(workers.map((worker) => worker.terminate()));
     await until(() => fatal.length > 0);
     assert.equal(fatal.length, 1);
-    assert.match(fatal[0]?.message ?? '', /thread that writes the state died/);
+    assert.match(fatal[0]?.message ?? '', /state writer thread died/);
     assert.equal(await close(store), null);
   }
 });

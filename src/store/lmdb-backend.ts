@@ -22,14 +22,14 @@ import { encodePosition, ZERO_POSITION, type PositionRecord } from './position-r
 import type { Position, RangeOptions, StateKey, Store } from './store.ts';
 import { filesIn, type VfsFiles, withFiles } from './vfs-files.ts';
 
-/** Opens, or creates, the state in a folder. Throws `STORE_DAMAGED`. One process at a time may have it open. */
+/** Opens or creates the state in a directory. Throws `STORE_DAMAGED`. Only one process may have it open at a time. */
 export function openLmdbStore(folder: string, options: StoreOptions, startThread = startWriterThread): Store {
   return new OverlayStore(new LmdbBackend(folder, startThread), options);
 }
 
 /**
- * A state in LMDB. The main thread reads, through transactions that are renewed every turn of the event loop and
- * after every write; a thread of its own writes.
+ * Stores the state in LMDB. The main thread reads, using transactions that are renewed in every event-loop
+ * iteration and after every write. A dedicated thread writes.
  */
 class LmdbBackend implements StoreBackend {
   onFatal: (error: Error) => void = () => undefined;
@@ -40,7 +40,7 @@ class LmdbBackend implements StoreBackend {
   #reader: EnvReader;
   #record: PositionRecord;
   files: VfsFiles;
-  /** The write under way. */
+  /** The request id of the write in progress. */
   #writeId: number | null = null;
   /** Replaced and aborted states that are being closed and removed. */
   readonly #cleanups = new InFlight();
@@ -109,7 +109,7 @@ class LmdbBackend implements StoreBackend {
     const reader = this.#readerOf(this.#env, transaction);
     const files = this.files.hold();
     let open = true;
-    // It may be ahead of what this thread was told of, never behind, so it is read where the data is.
+    // The transaction may be newer than the last write reported to this thread, so read the position from it.
     const { position, hasJournal } = reader.positionRecord(this.#path);
     return {
       position,
@@ -143,7 +143,7 @@ class LmdbBackend implements StoreBackend {
     this.#writeId = this.#writer.request(request, 'cannot write the state', (error) => {
       this.#writeId = null;
       if (error === null) {
-        // Else reads of this turn would go on in the transaction from before the write.
+        // Otherwise reads in this event-loop iteration would still use the transaction from before the write.
         this.#env.resetReadTxn();
         this.#record = record;
       }
@@ -159,7 +159,9 @@ class LmdbBackend implements StoreBackend {
     return new EnvReader(env, (error) => this.onFatal(error), transaction);
   }
 
-  /** Gives a new environment its first position. One that has more already has lost its pointer. */
+  /**
+   * Writes the initial position to a new environment. An environment already past position 0 has lost its pointer file.
+   */
   #initialize(): void {
     const record = { position: ZERO_POSITION, installedIndex: 0, hasJournal: false };
     if (!this.#env.doesExist(POSITION_KEY)) {

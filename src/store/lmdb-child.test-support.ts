@@ -5,14 +5,14 @@ import { openLmdbStore } from './lmdb-backend.ts';
 import { at, realClock } from './store.test-support.ts';
 import type { StateKey } from './store.ts';
 
-/** Checkpoints of few keys take one transaction of the database each, those of many take many. */
+/** Workloads: a checkpoint of `few` keys takes one LMDB transaction, and a checkpoint of `many` takes several. */
 export const shapes = {
   few: { writes: 5, keys: 500, valueBytes: 2_000, checkpointBytes: 100_000 },
   many: { writes: 500, keys: 20_000, valueBytes: 60, checkpointBytes: 1_000_000 },
 } as const;
 export type Shape = keyof typeof shapes;
 
-/** What the entry at an index writes: puts and deletions of so few keys that most are overwritten later. */
+/** The writes of the entry at `index`: puts and deletes on a key set small enough that most are overwritten later. */
 export function writesAt(index: number, shape: Shape): [StateKey, Uint8Array | null][] {
   const { writes, keys, valueBytes } = shapes[shape];
   const prng = createPrng(index);
@@ -22,7 +22,7 @@ export function writesAt(index: number, shape: Shape): [StateKey, Uint8Array | n
   });
 }
 
-/** Writes and makes checkpoints for ever, and reports each position that is durable. */
+/** Writes and checkpoints forever, and reports each durable position. */
 function checkpointForEver(folder: string, shape: Shape, report: (index: number) => void): void {
   const { checkpointBytes } = shapes[shape];
   const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1), checkpointBytes });
@@ -43,7 +43,7 @@ function checkpointForEver(folder: string, shape: Shape, report: (index: number)
   turn();
 }
 
-/** Makes one checkpoint, then closes the store, or leaves it as it is. */
+/** Starts one checkpoint, then either closes the store or leaves it open. */
 function checkpointOnce(folder: string, closes: boolean): void {
   const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
   store.advance(at(1));
@@ -52,7 +52,7 @@ function checkpointOnce(folder: string, closes: boolean): void {
   if (closes) store.close(() => undefined);
 }
 
-/** Writes ever new keys until the disk is full, checks that nothing is lost, and reports the position on disk. */
+/** Writes new keys until the disk is full, checks that nothing is lost, and reports the durable position. */
 function fillDisk(folder: string, report: (index: number) => void): void {
   const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1), checkpointBytes: 50_000 });
   store.setLogDurable(Infinity);
@@ -72,10 +72,12 @@ function fillDisk(folder: string, report: (index: number) => void): void {
   turn();
 }
 
-/** Keys and bytes of an entry of `fillDiskWithMany`: a checkpoint of it takes many transactions. */
+/** The keys and value size of each entry in `fillDiskWithMany`. Its checkpoint needs several transactions. */
 export const many = { keys: 4_000, valueBytes: 100 };
 
-/** The same in checkpoints of many small keys, of which the disk takes the journal and then not all of the pages. */
+/**
+ * Like `fillDisk`, but with many small keys per checkpoint, so that the journal fits on the disk and the pages do not.
+ */
 function fillDiskWithMany(folder: string, report: (index: number) => void): void {
   const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
   store.setLogDurable(Infinity);
@@ -95,7 +97,7 @@ function fillDiskWithMany(folder: string, report: (index: number) => void): void
   turn();
 }
 
-/** Runs as a process of its own (folder and mode as arguments), or as a worker thread. */
+/** Runs as a child process (with the directory and mode as arguments) or as a worker thread. */
 function run([folder, mode]: readonly string[], report: (index: number) => void): void {
   if (folder === undefined) return;
   if (mode === 'idle') openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });

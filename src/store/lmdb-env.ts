@@ -12,32 +12,32 @@ export type ReadTransaction = ReturnType<Env['useReadTransaction']>;
 type Walk = NonNullable<Parameters<Env['getRange']>[0]>;
 
 /**
- * Address space for one environment, not disk or memory. Far above any state, so that the map never moves while
- * somebody reads; small enough that two fit into 39 bits, which is all that some ARM kernels give.
+ * The address space reserved for one environment (not disk space or memory). It far exceeds any state, so the
+ * map never moves during a read, yet two maps fit in the 39 bits that some ARM kernels provide.
  */
 const MAP_BYTES = 2 ** 37;
 
-/** Entries and bytes that a walk reads ahead before it lets go of its cursor. */
+/** The maximum number of entries and bytes that a scan reads ahead before it releases its cursor. */
 const READ_AHEAD_ENTRIES_MAX = 256;
 const READ_AHEAD_BYTES_MAX = 256 * 1024;
 
-/** Behind a value of this length a walk reads keys alone for a while, so many at first. */
+/** After a value of this size, a scan reads only keys for a while, starting with `KEYS_ALONE_MIN` keys. */
 const LONG_VALUE_BYTES = 64 * 1024;
 const KEYS_ALONE_MIN = 16;
 
-/** Keys as bytes, one a character, so that LMDB's order is that of the strings. */
+/** Encodes keys with one byte per character, so that LMDB's order matches string order. */
 const keyEncoder = {
   writeKey(key: StateKey, target: Buffer, start: number): number {
-    // The library asks again with a larger buffer after a RangeError; `write` alone would cut the key off.
-    if (start + key.length > target.length) throw new RangeError('no room for the key');
+    // The library retries with a larger buffer after a RangeError. `write` alone would truncate the key.
+    if (start + key.length > target.length) throw new RangeError('the key does not fit in the buffer');
     return start + target.write(key, start, 'latin1');
   },
   readKey: (source: Buffer, start: number, end: number): StateKey => source.toString('latin1', start, end),
 };
 
 /**
- * Two of them, and the `commitError` of its errors, the library does not document: package.json names its exact version. The tests of
- * the store and of full disks show whether they still do the same in another one.
+ * These two options and the `commitError` property of errors are undocumented, so package.json pins the
+ * library's exact version. The store and full-disk tests show whether another version still behaves the same.
  */
 type EnvOptions = Parameters<typeof open>[0] & {
   readonly permissionsMode: number;
@@ -52,14 +52,14 @@ const ENV_OPTIONS = {
   compression: false,
   noMemInit: true,
   permissionsMode: PRIVATE_FILE,
-  // Synced before it is visible: with overlapping sync a killed process may come back without what was read.
+  // Sync before a write becomes visible. With overlapping sync, a killed process could lose data that was already read.
   overlappingSync: false,
-  // A batch is not begun before it is whole: once begun, it would wait for the rest from a thread that may end.
+  // Start a batch only once it is complete. A started batch would wait for the rest from a thread that may exit.
   eventTurnBatching: false,
   batchStartThreshold: Number.MAX_SAFE_INTEGER,
 } as const;
 
-/** Opens the environment in a folder. All openers of one process share it. */
+/** Opens the environment in a directory. All callers in one process share the environment. */
 export function openEnv(folder: string, readOnly: boolean): Env {
   const options: EnvOptions = { ...ENV_OPTIONS, path: folder, readOnly };
   const isNew = !checkDataFile(folder);
@@ -75,16 +75,16 @@ export function openEnv(folder: string, readOnly: boolean): Env {
 }
 
 /**
- * Reads of one environment: of its newest state, or of the one that a transaction holds. Every value is a copy in
- * memory of its own, and no cursor stays open between two calls, whoever abandons a walk half-way. What is asked for may be
- * longer than any key: clients choose it, and the library throws.
+ * Reads one environment, either at its latest state or through a given transaction. Every value is a copy. No
+ * cursor stays open between calls, even if the caller abandons a scan. Client-supplied keys and bounds may
+ * exceed the maximum key length, which the library would reject, so they are handled here.
  */
 export class EnvReader {
   readonly #env: Env;
   readonly #onDamage: (error: Error) => void;
   readonly #options: { readonly transaction?: ReadTransaction };
 
-  /** A failed read is reported before it is thrown, because the guard of a connection may catch it. */
+  /** A failed read is reported to `onDamage` before it is thrown, because a connection's error handler may catch it. */
   constructor(env: Env, onDamage: (error: Error) => void, transaction?: ReadTransaction) {
     this.#env = env;
     this.#onDamage = onDamage;
@@ -105,8 +105,8 @@ export class EnvReader {
   }
 
   /**
-   * With `mayLeaveOut`, most long values are `UNREAD`. Whether the next one is long cannot be known without reading it: one is read
-   * after each stretch of keys.
+   * With `mayLeaveOut`, most large values are returned as `UNREAD`. A value's size is unknown until it is
+   * read, so the scan samples one value after each run of keys.
    */
   *range(options: RangeOptions, mayLeaveOut = false): Generator<[StateKey, Uint8Array], undefined> {
     const { reverse = false } = options;
@@ -138,7 +138,9 @@ export class EnvReader {
     return undefined;
   }
 
-  /** To the next entries; `from` is the last one before, null at the beginning. */
+  /**
+   * Returns the cursor options for the next batch. `from` is the last key of the previous batch, or null at the start.
+   */
   #walk(start: StateKey, end: StateKey, reverse: boolean, from: StateKey | null, limit: number): Walk {
     const first = reverse ? (from ?? end) : (from ?? start);
     const last = reverse ? start : end;
@@ -146,7 +148,7 @@ export class EnvReader {
       ...this.#options,
       ...bound('start', first),
       ...bound('end', last),
-      // Downwards, the given end is where the walk begins and does not count, and the given start does.
+      // A reverse scan begins at `end`, which is exclusive, and stops at `start`, which is inclusive.
       exclusiveStart: reverse || from !== null,
       inclusiveEnd: reverse,
       reverse,
@@ -183,7 +185,7 @@ export class EnvReader {
   }
 }
 
-/** The library takes no empty key, and has no bytes for a key above all others. */
+/** The library rejects an empty key and cannot encode a key above all others. */
 function bound(name: 'start' | 'end', key: StateKey): { start?: StateKey; end?: StateKey } {
   if (key >= LAST_KEY) return {};
   return { [name]: key === '' ? '\0' : key };

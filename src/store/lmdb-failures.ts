@@ -5,10 +5,13 @@ import { freeBytes } from '../wal/free-space.ts';
 import { diskError } from './backend.ts';
 import type { WriterFailure } from './lmdb-messages.ts';
 
-/** A disk with less than this is full. */
+/** A disk with less free space than this counts as full. */
 const FULL_BYTES_MAX = 64 * 1024;
 
-/** LMDB says of a full disk which page it had come to, and calls it an I/O error when a part of that has found place. */
+/**
+ * Recognizes a full disk. LMDB reports it in terms of the failed page, and as an I/O error if the page was
+ * partly written.
+ */
 export function failureOf(error: unknown, folder: string): WriterFailure {
   const code = codeOf(error);
   const { EIO, ENOSPC } = constants.errno;
@@ -16,7 +19,7 @@ export function failureOf(error: unknown, folder: string): WriterFailure {
   return noSpace ? { message: 'the disk is full', code: 'ENOSPC' } : { message: messageOf(error), code };
 }
 
-/** What is told of a failure, by whoever was writing what. */
+/** Converts a writer failure to an error. `what` describes the operation that failed. */
 export const errorOf = ({ message, code }: WriterFailure, what: string): KvraftError =>
   diskError(Object.assign(new Error(message), { code }), what);
 
@@ -24,19 +27,19 @@ const isFull = (folder: string): boolean => fs.existsSync(folder) && freeIn(fold
 
 export const freeIn = (folder: string): number => freeBytes(folder, fs.statfsSync(folder));
 
-/** LMDB prints that a write has failed, without the end of the line: what is logged next would stand behind it. */
+/** LMDB prints write failures without a newline. Add one, so that the next log message starts on its own line. */
 export function endPrintedLine(error: unknown, folder: string): void {
   const code = codeOf(error);
-  // Its own errors are negative, and of a write that was cut short it prints nothing.
+  // LMDB prints nothing for its own (negative) error codes or for a short write.
   if (typeof code !== 'number' || code <= 0 || (code === constants.errno.EIO && isFull(folder))) return;
   try {
     fs.writeSync(2, '\n');
   } catch {
-    // Nobody reads it.
+    // Ignore the error: stderr has no reader.
   }
 }
 
-/** The library says that a commit failed, and why in a promise beside it. */
+/** Throws the real cause of a failed commit, which the library provides in the `commitError` promise. */
 export async function throwCause(error: unknown): Promise<never> {
   if (error instanceof Error && 'commitError' in error) await error.commitError;
   throw error;

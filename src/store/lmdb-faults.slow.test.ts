@@ -11,7 +11,7 @@ const before: State = { index: 1, entries: { k0: 'old' }, files: { kept: 'old' }
 const after: State = { index: 2, entries: many, files: { kept: 'old and new', added: 'new' } };
 const snapshot: State = { index: 9, entries: { ks: 'snapshot' }, files: {} };
 
-/** The death of the thread, and a failed sync of file data, which a second sync would not repair. */
+/** The fatal faults: the death of the thread, and a failed sync of file data, which a second sync would not repair. */
 const FATAL = /^thread |^fdatasync store\/state-1\/files\//;
 /** Cleanup can wait until the next start. A file is written ahead of the checkpoint, which retries before it reports anything. */
 const MAY_BE_SILENT = /^rmSync|\/files\//;

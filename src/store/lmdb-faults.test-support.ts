@@ -75,14 +75,14 @@ class LocalWriterThread extends EventEmitter {
   }
 }
 
-/** A state as the tests describe it. */
+/** The expected contents of a store. */
 export interface State {
   readonly index: number;
   readonly entries: Readonly<Record<string, string>>;
   readonly files: Readonly<Record<string, string>>;
 }
 
-/** An LMDB store in a trial, and what it has reported. */
+/** An LMDB store in a fault trial, with the errors that it has reported. */
 export class StoreUnderTest {
   readonly store: Store;
   readonly fatalErrors: Error[] = [];
@@ -101,7 +101,7 @@ export class StoreUnderTest {
       this.#threads.push(thread);
       return thread;
     });
-    // As an embedded server does.
+    // Close the store on a fatal error, as an embedded server does.
     this.store.onFatal = (error) => {
       this.fatalErrors.push(error);
       this.close();

@@ -3,14 +3,14 @@ import { KvraftError } from '../base/errors.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 
 /*
- * LMDB trusts its files: what it maps into memory and then cannot read ends the process by a signal. What can be
- * seen from outside is checked, and made, before it opens them.
+ * LMDB trusts its files: if a mapped page cannot be read, a signal kills the process. These functions check
+ * and prepare the files as far as possible before LMDB opens them.
  */
 
 export const DATA_FILE = 'data.mdb';
 const LOCK_FILE = 'lock.mdb';
 
-/** Where the parts of a meta page stand (LMDB's `MDB_meta` behind the head of a page). */
+/** Field offsets in a meta page (LMDB's `MDB_meta`, after the page header). */
 const MAGIC_AT = 24;
 const VERSION_AT = 28;
 const PAGE_SIZE_AT = 48;
@@ -18,13 +18,13 @@ const LAST_PAGE_AT = 144;
 const META_BYTES = 168;
 const MAGIC = 0xbeefc0de;
 
-/** More than a new environment takes before its first entry. */
+/** An upper bound on the size of a new, empty environment. */
 const FIRST_BYTES = 64 * 1024;
 
-/** A lock file for 126 readers. */
+/** The size of a lock file for 126 readers. */
 const LOCK_BYTES = 8_272;
 
-/** Whether an environment has a data file yet. Throws `STORE_DAMAGED` where that is none. */
+/** Returns true if the environment has a data file. Throws `STORE_DAMAGED` if the file is invalid. */
 export function checkDataFile(folder: string): boolean {
   const path = `${folder}/${DATA_FILE}`;
   if (!fs.existsSync(path)) return false;
@@ -40,31 +40,31 @@ export function checkDataFile(folder: string): boolean {
   }
 }
 
-/** Of an environment that is there. */
+/** The size of an existing environment's data file. */
 export const dataFileBytes = (folder: string): number => fs.statSync(`${folder}/${DATA_FILE}`).size;
 
-/** There are two meta pages, of which the newer one counts. Returns the size of a page. */
+/** Checks one of the two meta pages (LMDB uses the newer one). Returns the page size. */
 function checkMeta(file: number, path: string, offset: number, size: number): number {
   const meta = Buffer.alloc(META_BYTES);
   const isWhole = fs.readSync(file, meta, 0, META_BYTES, offset) === META_BYTES;
   const pageSize = meta.readUInt32LE(PAGE_SIZE_AT);
   if (!isWhole || meta.readUInt32LE(MAGIC_AT) !== MAGIC || pageSize < 256 || pageSize > 65_536) {
-    throw new KvraftError('STORE_DAMAGED', `${path}, byte ${offset}: this is no page of a state`);
+    throw new KvraftError('STORE_DAMAGED', `${path}, byte ${offset}: not a valid LMDB meta page`);
   }
   const version = meta.readUInt32LE(VERSION_AT);
   if (version !== 2) {
-    throw new KvraftError('STORE_DAMAGED', `${path}, byte ${offset}: LMDB's format ${version} is not known`);
+    throw new KvraftError('STORE_DAMAGED', `${path}, byte ${offset}: unsupported LMDB format ${version}`);
   }
-  // Every page up to this one was written before the meta page that names it.
+  // All pages up to the last one were written before the meta page that refers to it.
   const bytes = (meta.readBigUInt64LE(LAST_PAGE_AT) + 1n) * BigInt(pageSize);
   if (bytes > BigInt(size)) {
-    const message = `${path} was cut off: it has only ${size} of ${bytes} bytes`;
+    const message = `${path} is truncated: it has only ${size} of ${bytes} bytes`;
     throw new KvraftError('STORE_DAMAGED', `${message}; rebuild this server from the others`);
   }
   return pageSize;
 }
 
-/** Throws the system's error where a new environment would not find place: LMDB itself would end the process by a signal. */
+/** Throws the system error if a new environment would not fit on the disk. LMDB itself would crash with a signal. */
 export function checkRoom(folder: string): void {
   const path = `${folder}/room`;
   try {
@@ -75,8 +75,8 @@ export function checkRoom(folder: string): void {
 }
 
 /**
- * Gives a lock file its blocks by writing it, which a full disk answers with an error. LMDB itself would leave it
- * to the first access in memory, and a full disk then ends the process.
+ * Allocates the lock file's blocks by writing them, so that a full disk causes an error. LMDB would allocate
+ * them on the first memory access, where a full disk kills the process.
  */
 export function reserveLockFile(folder: string): void {
   const file = fs.openSync(

@@ -6,8 +6,8 @@ import { checkDataFile, DATA_FILE } from './lmdb-file.ts';
 import { parsePointer, POINTER, pointerText } from './pointer.ts';
 
 /**
- * The folder of a state: one environment a subfolder, of which the pointer names the current one. The others are
- * what a crash left, or a snapshot that is being received.
+ * The directory of a state. Each subdirectory holds one LMDB environment, and the pointer file names the
+ * current one. Any others are crash leftovers or a snapshot that is being received.
  */
 export class LmdbFolder {
   readonly #folder: string;
@@ -17,7 +17,7 @@ export class LmdbFolder {
     this.#folder = folder;
   }
 
-  /** The name of the current environment, null in a new folder. Throws `STORE_DAMAGED`. */
+  /** Returns the name of the current environment, or null in a new directory. Throws `STORE_DAMAGED`. */
   current(): string | null {
     const pointer = this.path(POINTER);
     if (!fs.existsSync(pointer)) {
@@ -33,20 +33,23 @@ export class LmdbFolder {
     return name;
   }
 
-  /** Creates the folder. A crash before its pointer was written may have left the first environment in it. */
+  /**
+   * Creates the directory for the first environment, which may already exist after a crash before the pointer
+   * was written.
+   */
   createFirst(): string {
     const path = this.path(FIRST_STATE);
     fs.mkdirSync(path, { recursive: true, mode: PRIVATE_DIRECTORY });
     try {
       checkDataFile(path);
     } catch {
-      // Power failed while it was created: nobody was told of anything in it.
+      // Power failed while the file was being created, so it holds nothing that was acknowledged.
       fs.rmSync(`${path}/${DATA_FILE}`);
     }
     return FIRST_STATE;
   }
 
-  /** Removes all but the named environment and the pointer. */
+  /** Removes all other environments and any prepared pointers. */
   removeLeftovers(current: string): void {
     this.#lastNumber = Number(current.slice(STATE_PREFIX.length));
     for (const name of fs.readdirSync(this.#folder)) {
@@ -66,8 +69,8 @@ export class LmdbFolder {
   }
 
   /**
-   * Makes the files of an environment durable in their folders, and writes the pointer that is to name it under a
-   * name of its own. The pointer takes space now, so that the switch needs none.
+   * Syncs the environment's directory entries and writes its pointer file under a temporary name. Allocating
+   * the pointer now means that the switch needs no disk space.
    */
   preparePointer(name: string): void {
     nodeVfs.syncFolder(this.path(name));
@@ -81,7 +84,7 @@ export class LmdbFolder {
     nodeVfs.syncFolder(this.#folder);
   }
 
-  /** Makes the prepared pointer the one that counts, durably. */
+  /** Durably makes the prepared pointer the current one. */
   switchPointer(name: string): void {
     fs.renameSync(this.path(`${POINTER}.${name}`), this.path(POINTER));
     nodeVfs.syncFolder(this.#folder);
@@ -96,11 +99,11 @@ export class LmdbFolder {
     }
   }
 
-  /** There is a state but no pointer: nothing is deleted on a guess. */
+  /** The error for a state without a pointer file. The store refuses to guess which data it may delete. */
   missingPointer(name: string): KvraftError {
     return new KvraftError(
       'STORE_DAMAGED',
-      `${this.path(POINTER)} is missing beside ${this.path(name)}: ` +
+      `${this.path(POINTER)} is missing, but ${this.path(name)} exists: ` +
         `restore it from a backup, or rebuild this server from the others`,
     );
   }

@@ -17,7 +17,7 @@ export interface LmdbInstallEvents {
   onAbort(name: string, files: VfsFiles): void;
 }
 
-/** A state that is written into an environment of its own, beside the current one. */
+/** Stages a received state in a new environment next to the current one. */
 export class LmdbInstall implements BackendInstall {
   readonly #folder: LmdbFolder;
   readonly #writer: LmdbWriter;
@@ -25,9 +25,9 @@ export class LmdbInstall implements BackendInstall {
   readonly #events: LmdbInstallEvents;
   readonly #name: string;
   readonly #files: VfsFiles;
-  /** Of the file whose pieces come. */
+  /** The file whose chunks are being received. */
   #file: { readonly name: string; readonly file: StateFile } | null = null;
-  /** The newest request: what must not call back once the install was aborted. */
+  /** The id of the latest request, whose callback must be suppressed on abort. */
   #requestId = 0;
 
   constructor(folder: LmdbFolder, writer: LmdbWriter, record: PositionRecord, events: LmdbInstallEvents) {
@@ -73,7 +73,7 @@ export class LmdbInstall implements BackendInstall {
     this.#events.onAbort(this.#name, this.#files);
   }
 
-  /** Puts pieces of files where they belong, and returns the other entries. All come in the order of their keys. */
+  /** Appends file chunks to their files and returns the remaining entries. The records are sorted by key. */
   #takeFiles(records: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
     if (!mayHoldPieces(records)) return records;
     const others: [StateKey, Uint8Array][] = [];
@@ -83,7 +83,7 @@ export class LmdbInstall implements BackendInstall {
       const name = nameOfChunk(key);
       if (this.#file?.name !== name) {
         const file = this.#files.open(name, 0);
-        assert(file !== null, 'a new file is made');
+        assert(file !== null, 'opening a new file succeeds');
         this.#file = { name, file };
       }
       this.#file.file.append(value);

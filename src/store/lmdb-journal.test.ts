@@ -31,7 +31,7 @@ const until = async (condition: () => boolean): Promise<void> => {
 const encodedValues = (entries: Record<string, string | null>): Buffer =>
   encoded(Object.entries(entries).map(([key, value]) => [key, value === null ? null : bytes(value)]));
 
-/** What a snapshot says, sorted, with its position. */
+/** Returns the index and the sorted entries of a snapshot of the store. */
 function shown(store: Store): { index: number; entries: [string, string][] } {
   const snapshot = store.openSnapshot();
   const decoder = new SnapshotDecoder(snapshot.position);
@@ -45,7 +45,10 @@ function shown(store: Store): { index: number; entries: [string, string][] } {
   return { index: snapshot.position.index, entries };
 }
 
-/** A state at index 3, and a write to index 5 of which the crash left its journal and one of three entries. */
+/**
+ * Creates a state at index 3 with an interrupted write to index 5: the journal and one of its three entries
+ * are on disk.
+ */
 async function cutShort(): Promise<{ folder: string; journal: string }> {
   const folder = newFolder();
   const store = open(folder);
@@ -66,7 +69,7 @@ const WHOLE = [
   ['kd', 'd'],
 ];
 
-test('a write that a crash cut short is whole for whoever opens the state, and is then ended', async () => {
+test('a write interrupted by a crash is fully visible after reopening, and is then completed', async () => {
   const { folder, journal } = await cutShort();
   const looked = openReadOnly(folder);
   assert.deepEqual(looked.position, at(5));
@@ -80,7 +83,7 @@ test('a write that a crash cut short is whole for whoever opens the state, and i
   assert.deepEqual(store.durablePosition, at(5));
   assert.deepEqual(contents(store), WHOLE);
   assert.deepEqual(shown(store), { index: 5, entries: WHOLE });
-  // Further writes go over it, and its own come first.
+  // New writes are layered on top, and the interrupted write is checkpointed first.
   store.put('kc', bytes('later'));
   store.advance(at(6));
   let checkpoints = 0;
@@ -101,7 +104,7 @@ test('a write that a crash cut short is whole for whoever opens the state, and i
   ended.close();
 });
 
-test('a journal that counts and is missing or changed is damage, and says where', async () => {
+test('a required journal that is missing or corrupted is reported as damage, with its path', async () => {
   const { folder, journal } = await cutShort();
   const intact = fs.readFileSync(journal);
   for (let offset = 0; offset < intact.length; offset++) {
@@ -114,13 +117,13 @@ test('a journal that counts and is missing or changed is damage, and says where'
   }
   assert.throws(() => open(folder), {
     code: 'STORE_DAMAGED',
-    message: /journal holds a part of the state/,
+    message: /journal holds part of the state/,
   });
   fs.rmSync(journal);
   assert.throws(() => openReadOnly(folder), { code: 'STORE_DAMAGED', message: /journal .* it is missing/ });
 });
 
-test('a journal that is written over a longer one ends where it ends', () => {
+test('a journal written over a longer one ignores the leftover bytes', () => {
   const folder = newFolder();
   fs.mkdirSync(folder, { recursive: true });
   writeJournal(folder, [encodedValues({ ka: 'x'.repeat(500) }), encodedValues({ kb: 'b' })]);
@@ -130,13 +133,13 @@ test('a journal that is written over a longer one ends where it ends', () => {
 
 const ROUNDS_MAX = 200;
 
-test('snapshots that are taken while a large write goes on each show one position', async () => {
+test('each snapshot taken during a large write shows the state at exactly one position', async () => {
   const store = open(newFolder());
   const states = new Map<number, [string, string][]>();
-  // A write that is quick may end between two looks: there are more, until one was seen before it had ended.
+  // A fast write may finish between two snapshots, so repeat until one is observed in progress.
   let wasSeen = false;
   for (let index = 1; index <= 3 || !wasSeen; index++) {
-    assert.ok(index <= ROUNDS_MAX, 'a write is seen before it has ended');
+    assert.ok(index <= ROUNDS_MAX, 'a write is observed in progress');
     for (let key = 0; key < 6_000; key++) {
       const name = `k${String((key * 7 + index) % 10_000).padStart(5, '0')}`;
       if (key % 10 === 0) store.delete(name);

@@ -7,12 +7,13 @@ import { readRecords } from './batch-format.ts';
 import { Generation } from './generation.ts';
 
 /*
- * With a journal a large write can go in many small transactions and is whole after a crash all the same: in one transaction, 100,000 keys take
- * 200 MB more memory.
+ * The journal keeps a large write atomic across crashes even though it is split into many small transactions.
+ * A single transaction of 100,000 keys would need 200 MB more memory.
  *
- * What a large write brings into an environment, in a file beside it, as long as not all of it is there: the position
- * record says so. Pieces one after the other, each with its length (u32), the CRC-32 of its bytes (u32), and entries
- * (batch-format.ts), up to one of no bytes; what lies behind it is of an earlier journal. Numbers are little-endian.
+ * The journal is a file next to the environment that holds all entries of the write. It is valid only while
+ * the position record says that the write is incomplete. It is a sequence of chunks, each with its length
+ * (u32), the CRC-32 of its bytes (u32), and entries (batch-format.ts). An empty chunk ends the journal, and
+ * any bytes after it are left over from an earlier one. Numbers are little-endian.
  */
 
 const HEADER_BYTES = 8;
@@ -20,8 +21,9 @@ const HEADER_BYTES = 8;
 const pathOf = (folder: string): string => `${folder}/journal`;
 
 /**
- * Writes the journal, durably piece by piece, as others wait for the disk, too; over the one before, which must not count any more, as new
- * files cost a disk more. One that fails is removed: on a full disk it would hold what is left.
+ * Writes the journal, syncing after each chunk so that other writers do not wait long for the disk. It
+ * overwrites the previous journal, which must no longer be needed, because a new file costs more I/O. On
+ * failure the file is removed, so that it does not hold the last free space.
  */
 export function writeJournal(folder: string, pieces: readonly Uint8Array[]): void {
   const file = fs.openSync(pathOf(folder), fs.constants.O_WRONLY | fs.constants.O_CREAT, PRIVATE_FILE);
@@ -43,7 +45,7 @@ export function writeJournal(folder: string, pieces: readonly Uint8Array[]): voi
   }
 }
 
-/** What the journal says. Throws `STORE_DAMAGED`. */
+/** Returns the entries in the journal. Throws `STORE_DAMAGED`. */
 export function readJournal(folder: string): Generation {
   const path = pathOf(folder);
   if (!fs.existsSync(path)) throw damaged(path, 'it is missing');
@@ -54,7 +56,7 @@ export function readJournal(folder: string): Generation {
     const end = start > bytes.length ? Infinity : start + bytes.readUInt32LE(at);
     const piece = bytes.subarray(start, end);
     if (end > bytes.length || crc32(piece) !== bytes.readUInt32LE(at + 4))
-      throw damaged(path, `byte ${at} begins no piece`);
+      throw damaged(path, `it has no valid chunk at byte ${at}`);
     if (piece.length === 0) return generation;
     readRecords(piece, (key, value) => generation.put(key, value));
     at = end;
@@ -64,7 +66,7 @@ export function readJournal(folder: string): Generation {
 const damaged = (path: string, what: string): KvraftError =>
   new KvraftError(
     'STORE_DAMAGED',
-    `${path} holds a part of the state, and ${what}: rebuild this server from the others`,
+    `${path} holds part of the state, but ${what}: rebuild this server from the others`,
   );
 
 const NOTHING = new Uint8Array(0);
@@ -76,7 +78,7 @@ function headerOf(piece: Uint8Array): Uint8Array {
   return header;
 }
 
-/** Returns the position behind it. */
+/** Writes all of `bytes` and returns the file offset after them. */
 function writeWhole(file: number, bytes: Uint8Array, position: number): number {
   for (let done = 0; done < bytes.length;) {
     done += fs.writeSync(file, bytes, done, bytes.length - done, position + done);

@@ -19,10 +19,10 @@ after(() => fs.rmSync(root, { recursive: true }));
 
 const CHILD = fileURLToPath(new URL('lmdb-child.test-support.js', import.meta.url));
 const prng = createPrng(1);
-/** How often each test kills. */
+/** The number of kills in each test. */
 const LIVES = process.env['KVRAFT_TEST_FULL'] === '1' ? 10 : 2;
 
-/** Resolves with the index of the last message once `count` of them have come. */
+/** Resolves with the index in the last message once `count` messages have arrived. */
 function messages(from: ChildProcess | Worker, count: number): Promise<number> {
   let seen = 0;
   return new Promise((resolve) => {
@@ -35,7 +35,7 @@ function messages(from: ChildProcess | Worker, count: number): Promise<number> {
   });
 }
 
-/** The state at an index, worked out anew. */
+/** Recomputes the expected state at an index. */
 function stateAt(index: number, shape: Shape): [StateKey, string][] {
   const state = new Map<StateKey, string>();
   for (let i = 1; i <= index; i++) {
@@ -50,21 +50,21 @@ function stateAt(index: number, shape: Shape): [StateKey, string][] {
 function checkState(folder: string, durableIndex: number, shape: Shape): void {
   const state = openReadOnly(folder);
   const { index } = state.position;
-  assert.ok(index >= durableIndex, `${index} is at least ${durableIndex}, which was reported`);
+  assert.ok(index >= durableIndex, `${index} is at least the reported durable index ${durableIndex}`);
   assert.deepEqual(state.position, at(index));
   assert.deepEqual(contents(state.storage), stateAt(index, shape));
   state.close();
 }
 
 for (const shape of Object.keys(shapes) as Shape[]) {
-  test(`a process that is killed while it checkpoints ${shape} keys leaves the state of exactly one position`, async () => {
+  test(`a process killed while checkpointing ${shape} keys leaves the state of exactly one position`, async () => {
     const folder = path.join(root, `killed-${shape}`);
     let durableIndex = 0;
     for (let life = 0; life < LIVES; life++) {
       const child = fork(CHILD, [folder, shape]);
       child.on('message', (index) => (durableIndex = index as number));
       await messages(child, 2);
-      // Anywhere within the next checkpoints.
+      // Kill at a random point during the next checkpoints.
       await new Promise((resolve) => setTimeout(resolve, prng.below(150)));
       child.kill('SIGKILL');
       await once(child, 'exit');
@@ -73,7 +73,7 @@ for (const shape of Object.keys(shapes) as Shape[]) {
   });
 }
 
-test('a process that exits while it checkpoints does not wait for anything', async () => {
+test('a process that exits during a checkpoint does not hang', async () => {
   for (let life = 0; life < 3; life++) {
     const folder = path.join(root, `exit-${life}`);
     const child = fork(CHILD, [folder, 'exit']);
@@ -82,7 +82,7 @@ test('a process that exits while it checkpoints does not wait for anything', asy
   }
 });
 
-test('the store works in a worker thread, and the thread can be terminated while it checkpoints', async () => {
+test('the store works in a worker thread, which can be terminated during a checkpoint', async () => {
   const folder = path.join(root, 'thread');
   let durableIndex = 0;
   for (let life = 0; life < LIVES; life++) {
@@ -112,9 +112,9 @@ test('neither a closed store nor an idle one keeps a process alive', async () =>
   }
 });
 
-test('a disk that is full in earnest holds the checkpoint up, and what was on it before stays', async () => {
+test('a real out-of-space error stalls the checkpoint and preserves the data on disk', async () => {
   const folder = path.join(root, 'full');
-  // A limit on the size of files, in blocks of 512 or 1,024 bytes, stands for the end of the disk.
+  // A file size limit (in blocks of 512 or 1,024 bytes) simulates a full disk.
   const shell = spawn(
     'sh',
     ['-c', 'ulimit -f 2000; exec "$0" "$@"', process.execPath, CHILD, folder, 'full'],
@@ -129,7 +129,7 @@ test('a disk that is full in earnest holds the checkpoint up, and what was on it
   checkPosition(folder, durableIndex);
 });
 
-test('a disk that gets full in the middle of a large checkpoint loses nothing, and the checkpoint ends when there is room', async () => {
+test('a disk that fills up during a large checkpoint loses nothing, and the checkpoint completes once there is space', async () => {
   const folder = path.join(root, 'full of many');
   const command = 'ulimit -f 2000; exec "$0" "$@"';
   const shell = spawn('sh', ['-c', command, process.execPath, CHILD, folder, 'full of many'], {
@@ -139,7 +139,7 @@ test('a disk that gets full in the middle of a large checkpoint loses nothing, a
   shell.kill('SIGKILL');
   await once(shell, 'exit');
   const whole = (storage: Parameters<typeof contents>[0], { index }: Position): void => {
-    assert.equal(index, durableIndex + 1, 'from the journal on, the checkpoint has happened');
+    assert.equal(index, durableIndex + 1, 'the checkpoint is durable once its journal is written');
     assert.equal(contents(storage).length, index * many.keys);
   };
   const state = openReadOnly(folder);

@@ -1,4 +1,4 @@
-/** What the main thread tells the thread that writes, which takes it in at once. */
+/** A message to the writer thread that is handled immediately and gets no reply. */
 export interface WriterNotice {
   /** Encoded entries for the next `write` (batch-format.ts), in any order and each key once. */
   readonly type: 'collect';
@@ -6,17 +6,17 @@ export interface WriterNotice {
   readonly records: Uint8Array<SharedArrayBuffer>;
 }
 
-/** What it asks of that thread, done one after the other. Each request that has an id has one answer. */
+/** A request to the writer thread. Requests run one at a time, and each request with an id gets one reply. */
 export type WriterRequest =
   | {
-      /** One transaction: what was collected or staged and not written yet, then the position record. */
+      /** Atomically writes the collected or staged entries that are still pending, followed by the position record. */
       readonly type: 'write';
       readonly id: number;
       readonly folder: string;
       readonly position: Uint8Array<ArrayBuffer>;
     }
   | {
-      /** Entries of a state that is being staged; durable only after the `write` that ends it. */
+      /** Entries of a state that is being staged. They are durable only after the final `write`. */
       readonly type: 'stage';
       readonly id: number;
       readonly folder: string;
@@ -29,7 +29,7 @@ export type WriterRequest =
       readonly folder: string;
     }
   | {
-      /** Closes the environment, so that the main thread is the last to let go of it. */
+      /** Closes the writer's handle on the environment, so that the main thread closes it last. */
       readonly type: 'release';
       readonly id: number;
       readonly folder: string;
@@ -41,7 +41,7 @@ export type WriterRequest =
     }
   | { readonly type: 'stop' };
 
-/** A failure with the code of the operating system or of LMDB: errors lose theirs on the way between threads. */
+/** A failure with its operating system or LMDB code. An `Error` would lose its code when sent between threads. */
 export interface WriterFailure {
   readonly message: string;
   readonly code: string | number | null;
@@ -52,7 +52,7 @@ export interface WriterAnswer {
   readonly failure: WriterFailure | null;
 }
 
-/** The thread has had nothing to do for long, since the last of so many messages. */
+/** Reports that the writer thread has been idle for a long time, with the number of messages that it has received. */
 export interface WriterRest {
   readonly restsSince: number;
 }

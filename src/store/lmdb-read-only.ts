@@ -9,16 +9,16 @@ import type { Position, RangeOptions, StateKey, StateStorage } from './store.ts'
 
 export interface ReadOnlyState {
   readonly position: Position;
-  /** Writing to it throws. */
+  /** Throws on any write. */
   readonly storage: StateStorage;
   close(): void;
 }
 
-/** Opens the state of a server that does not run, to look at it. Throws `STORE_DAMAGED`. */
+/** Opens the state of a stopped server for inspection. Throws `STORE_DAMAGED`. */
 export function openReadOnly(folder: string): ReadOnlyState {
   const states = new LmdbFolder(folder);
   const name = states.current();
-  if (name === null) throw new KvraftError('STORE_DAMAGED', `there is no state of kvraft in ${folder}`);
+  if (name === null) throw new KvraftError('STORE_DAMAGED', `no kvraft state found in ${folder}`);
   const env = openEnv(states.path(name), true);
   const reader = new EnvReader(env, () => undefined);
   const { position, hasJournal } = reader.positionRecord(states.path(name));
@@ -28,7 +28,7 @@ export function openReadOnly(folder: string): ReadOnlyState {
       mergeLayers([unwritten.range(start, end, reverse), reader.range({ start, end, reverse })], reverse),
     );
   const refuse = (): never => {
-    throw new KvraftError('INVALID_ARGUMENT', `the state in ${folder} is open for reading only`);
+    throw new KvraftError('INVALID_ARGUMENT', `the state in ${folder} is open read-only`);
   };
   return {
     position,

@@ -9,9 +9,9 @@ import type { WriterAnswer, WriterNotice, WriterRequest, WriterRest } from './lm
 
 /** A staged state is written in transactions of about this size, not in one per chunk. */
 const STAGE_BYTES = 8 * 1024 * 1024;
-/** A batch of this size is garbage that is worth a collection. */
+/** A batch of this size leaves enough garbage to justify a collection. */
 const LARGE_BATCH_BYTES = 4 * 1024 * 1024;
-/** After this long without work, the thread is not worth its memory. */
+/** After this much idle time, the thread asks to be stopped to free its memory. */
 const REST_MS = 60_000;
 
 /** The writer thread's connection to the main thread. */
@@ -24,9 +24,9 @@ export interface WriterPort {
 export class LmdbWriteQueue {
   readonly #port: WriterPort;
   readonly #openEnv: (folder: string) => Env;
-  /** By the directory of their environment. */
+  /** Keyed by the directory of the environment. */
   readonly #writers = new Map<string, EnvWriter>();
-  /** Encoded entries (batch-format.ts) for the next write, by the directory of their environment. */
+  /** Encoded entries (batch-format.ts) for the next write, keyed by the directory of the environment. */
   readonly #batches = new Map<string, Uint8Array[]>();
   #lastRequest = Promise.resolve();
   #receivedMessages = 0;
@@ -51,7 +51,7 @@ export class LmdbWriteQueue {
       case 'write': {
         const bytes = this.#bytesOf(request.folder);
         await this.#answer(request, this.#write(request.folder, request.position));
-        // Nothing else in this thread would have it collected before the next one.
+        // Nothing else in this thread would trigger a collection before the next batch.
         if (bytes >= LARGE_BATCH_BYTES) beginCollection();
         return;
       }

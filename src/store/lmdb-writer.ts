@@ -17,25 +17,27 @@ interface Pending {
   readonly done: Done;
 }
 
-/** A request that is answered. */
+/** A request that gets a reply, without its id. */
 type Request<R extends WriterRequest = WriterRequest> = R extends { readonly id: number }
   ? Omit<R, 'id'>
   : never;
 
 /**
- * The main thread's end of the thread that writes. Keeps the process alive only while something is to be done.
+ * The main thread's handle on the writer thread. It keeps the process alive only while work is pending.
  *
- * The thread starts when there is something to write, and ends after a while without. A process that ends while a thread loads LMDB is aborted, with a stack
- * trace instead of its exit code, and a server that refuses its data ends at once.
+ * The thread starts on the first write and stops after an idle period. It must not start earlier: a server
+ * that rejects its data exits immediately, and a process that exits while a thread is loading LMDB aborts
+ * with a stack trace instead of its exit code.
  *
- * Bytes are shared with that thread or copied, never handed over: a buffer that is, is detached from this thread, and the first
- * one that ever is makes V8 throw away all optimized code that reads bytes, and put a check in front of every such read from then on.
+ * Buffers are shared with the thread or copied, never transferred. A transfer detaches the buffer, and the
+ * first detached buffer makes V8 discard all optimized code that reads bytes and add a check to every such
+ * read from then on.
  */
 export class LmdbWriter {
   #worker: WriterThread | null = null;
-  /** The one before, which had nothing to do any more and is ending. */
+  /** The previous thread, which went idle and is exiting. */
   #former: WriterThread | null = null;
-  /** To the present one. */
+  /** The number of messages sent to the current thread. */
   #messages = 0;
   readonly #startThread: () => WriterThread;
   readonly #onDeath: (error: Error) => void;
@@ -45,13 +47,13 @@ export class LmdbWriter {
   /** Why the thread died. No other thread is started after that. */
   #death: Error | null = null;
 
-  /** `onDeath` is called once, when the thread ends without being told to. */
+  /** `onDeath` is called once if the thread exits unexpectedly. */
   constructor(startThread: () => WriterThread, onDeath: (error: Error) => void) {
     this.#startThread = startThread;
     this.#onDeath = onDeath;
   }
 
-  /** Sends a request; `what` begins the message of an error. If the thread dies, `done` is called after `onDeath`. */
+  /** Sends a request. `what` prefixes any error message. If the thread dies, `done` is called after `onDeath`. */
   request(request: Request, what: string, done: Done): number {
     this.#lastId++;
     const id = this.#lastId;
@@ -65,20 +67,20 @@ export class LmdbWriter {
     return id;
   }
 
-  /** Sends what has no answer. */
+  /** Sends a message that gets no reply. */
   notify(notice: WriterNotice): void {
     if (this.#death !== null) return;
     this.#started();
     this.#post(notice);
   }
 
-  /** The request is done all the same, but nobody waits for it. */
+  /** Drops the callback of a request. The request itself still runs. */
   forget(id: number): void {
     const pending = this.#pending.get(id);
     if (pending !== undefined) this.#pending.set(id, { ...pending, done: () => undefined });
   }
 
-  /** Lets the thread finish what it was asked, and end. */
+  /** Lets the thread finish its pending requests, then stops it. */
   stop(stopped: () => void): void {
     if (this.#death !== null || (this.#worker ?? this.#former) === null) return queueMicrotask(stopped);
     this.#stopped = stopped;
@@ -101,14 +103,14 @@ export class LmdbWriter {
     });
     worker.on('error', (error: Error) => this.#died(messageOf(error)));
     worker.on('exit', (code: number) => this.#exited(worker, code));
-    // Last: to listen for messages is to wait for them.
+    // Unref last, because adding a message listener refs the worker again.
     worker.unref();
     this.#worker = worker;
     this.#messages = 0;
     return worker;
   }
 
-  /** Unless there is work on its way, or the one before has not ended yet. */
+  /** Stops an idle thread, unless a message is in flight to it or the previous thread has not exited yet. */
   #dismiss(worker: WriterThread, { restsSince }: WriterRest): void {
     if (restsSince !== this.#messages || this.#stopped !== null || this.#former !== null) return;
     this.#post({ type: 'stop' });
@@ -125,7 +127,7 @@ export class LmdbWriter {
 
   #exited(worker: WriterThread, code: number): void {
     if (worker === this.#former) this.#former = null;
-    else if (this.#stopped === null) return this.#died(`it ended with code ${code}`);
+    else if (this.#stopped === null) return this.#died(`it exited with code ${code}`);
     else this.#worker = null;
     if (this.#stopped === null || (this.#worker ?? this.#former) !== null) return;
     this.#stopped();
@@ -133,7 +135,7 @@ export class LmdbWriter {
 
   #died(reason: string): void {
     if (this.#death !== null) return;
-    this.#death = new KvraftError('INTERNAL', `the thread that writes the state died: ${reason}`);
+    this.#death = new KvraftError('INTERNAL', `the state writer thread died: ${reason}`);
     this.#onDeath(this.#death);
     this.#failPending();
   }

@@ -6,7 +6,7 @@ import { makeStore } from './overlay-store.test-support.ts';
 import { OverlayStore } from './overlay-store.ts';
 import { at, bytes, contents, snapshotOf, text, virtualTime } from './store.test-support.ts';
 
-test('what was applied is frozen once it is larger than the threshold, at the end of an entry', () => {
+test('a generation that exceeds the size threshold is frozen at the next entry boundary', () => {
   const { backend, scheduler, store, fill, finish, checkpoints } = makeStore();
   store.setLogDurable(100);
   fill(0, 50);
@@ -15,7 +15,7 @@ test('what was applied is frozen once it is larger than the threshold, at the en
   assert.equal(backend.pending, null);
   fill(50, 150);
   scheduler.runFor(10);
-  assert.equal(backend.pending, null, 'in the midst of an entry nothing is frozen');
+  assert.equal(backend.pending, null, 'nothing is frozen in the middle of an entry');
   store.advance(at(2));
   fill(150, 160);
   finish();
@@ -25,7 +25,7 @@ test('what was applied is frozen once it is larger than the threshold, at the en
   assert.equal(contents(store).length, 160);
 });
 
-test('what is little goes to the disk once nothing came after it for a second', () => {
+test('a small generation is checkpointed after one second without writes', () => {
   const { backend, scheduler, store, fill, finish } = makeStore();
   store.setLogDurable(100);
   fill(0, 1);
@@ -39,10 +39,10 @@ test('what is little goes to the disk once nothing came after it for a second', 
   finish();
   assert.deepEqual(backend.position, at(2));
   scheduler.runFor(60_000);
-  assert.equal(backend.pending, null, 'where nothing is new, nothing is written');
+  assert.equal(backend.pending, null, 'nothing is written without new changes');
 });
 
-test('what is little goes to the disk within thirty seconds, though more comes all the time, and at another moment each time', () => {
+test('under a steady trickle of writes, checkpoints occur at random intervals of at most thirty seconds', () => {
   const { backend, scheduler, store, fill, checkpoints } = makeStore();
   store.setLogDurable(10_000);
   let sinceMs = 0;
@@ -65,7 +65,7 @@ test('what is little goes to the disk within thirty seconds, though more comes a
   assert.ok(new Set(waits).size > 10);
 });
 
-test('a store that is to wait until it is asked makes no checkpoint by time', () => {
+test('a store with an infinite checkpoint interval makes no timed checkpoints', () => {
   const { backend, scheduler, store, finish } = makeStore(10_000, Infinity);
   store.setLogDurable(100);
   for (let index = 1; index <= 100; index++) {
@@ -79,7 +79,7 @@ test('a store that is to wait until it is asked makes no checkpoint by time', ()
   assert.equal(store.durablePosition.index, 100);
 });
 
-test('servers that apply the same checkpoint at other moments, of their bytes as of their time', () => {
+test('servers that apply the same writes checkpoint at different points', () => {
   const filledAt = [1, 2, 3, 4, 5, 6].map((seed) => {
     const backend = new FakeBackend();
     const { scheduler, startIncarnation } = virtualTime();
@@ -100,7 +100,7 @@ test('servers that apply the same checkpoint at other moments, of their bytes as
   assert.ok(new Set(filledAt).size >= 5, filledAt.join(' '));
 });
 
-test('state that is kept in memory is put into the storage before a generation is frozen', () => {
+test('in-memory state is saved to the store before a generation is frozen', () => {
   const { backend, store, finish } = makeStore();
   store.beforeFreeze = () => {
     store.put('s', bytes(`at ${store.position.index}`));
@@ -115,7 +115,7 @@ test('state that is kept in memory is put into the storage before a generation i
   assert.equal(text(backend.get('s')), 'at 4');
 });
 
-test('much state that is kept in memory is put into the storage piece by piece, and frozen as of the last piece', () => {
+test('large in-memory state is saved in chunks, and the generation is frozen after the last one', () => {
   const { backend, scheduler, store, finish } = makeStore(8_000);
   const limits = new Set<number>();
   let calls = 0;
@@ -130,7 +130,7 @@ test('much state that is kept in memory is put into the storage piece by piece, 
   store.advance(at(4));
   store.checkpoint();
   store.checkpoint();
-  assert.equal(calls, 1, 'one piece at a time');
+  assert.equal(calls, 1, 'one chunk at a time');
   for (let index = 5; calls < 4; index++) {
     store.put('k', bytes(`${index}`));
     store.advance(at(index));
@@ -147,7 +147,7 @@ test('much state that is kept in memory is put into the storage piece by piece, 
   assert.deepEqual([...limits], [1_000]);
 });
 
-test('a snapshot that is installed while a generation is being frozen takes its place', async () => {
+test('installing a snapshot cancels a freeze in progress', async () => {
   const { backend, scheduler, store } = makeStore();
   let calls = 0;
   store.beforeFreeze = () => ++calls > 3;
@@ -166,10 +166,10 @@ test('a snapshot that is installed while a generation is being frozen takes its 
   assert.equal(backend.pending, null);
 });
 
-test('however much is written in a turn, it is saved, frozen and written to disk as fast', () => {
+test('saving, freezing and checkpointing keep up with any write rate', () => {
   for (const valueBytes of [20, 300, 16_000]) {
     const { backend, scheduler, store, checkpoints } = makeStore(1_000_000);
-    // What was written and not saved, like the changes that watches resume from.
+    // Bytes of in-memory state that are not saved yet, such as the changes that watches resume from.
     let unsaved = 0;
     store.beforeFreeze = (bytesMax) => {
       const piece = Math.min(unsaved, bytesMax);
@@ -193,7 +193,7 @@ test('however much is written in a turn, it is saved, frozen and written to disk
   }
 });
 
-test('a store that is closed while a generation is being frozen has it on disk before', () => {
+test('closing a store during a freeze first writes the generation to disk', () => {
   const { backend, scheduler, store } = makeStore();
   const limits: number[] = [];
   store.beforeFreeze = (bytesMax) => {

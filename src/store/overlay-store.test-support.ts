@@ -4,7 +4,7 @@ import { FakeBackend } from './fake-backend.test-support.ts';
 import { OverlayStore } from './overlay-store.ts';
 import { bytes, virtualTime } from './store.test-support.ts';
 
-/** A store over a backend whose writes end when the test says, in virtual time. */
+/** Creates a store in virtual time, on a backend whose writes the test completes. */
 export function makeStore(checkpointBytes = 10_000, checkpointIntervalMs = 30_000) {
   const backend = new FakeBackend();
   const { scheduler, startIncarnation } = virtualTime();
@@ -14,10 +14,10 @@ export function makeStore(checkpointBytes = 10_000, checkpointIntervalMs = 30_00
   const checkpoints: number[] = [];
   store.onFatal = (error) => fatal.push(error);
   store.onCheckpoint = () => checkpoints.push(store.durablePosition.index);
-  /** Lets a checkpoint get to the backend, and ends it. */
+  /** Waits until a checkpoint reaches the backend, then completes it. */
   const finish = (error: Error | null = null): void => {
     for (let ms = 0; ms < 200 && backend.pending === null; ms++) scheduler.runFor(1);
-    assert.ok(backend.pending !== null, 'a write is under way');
+    assert.ok(backend.pending !== null, 'a write is in progress');
     backend.pending.finish(error);
   };
   const fill = (from: number, to: number): void => {

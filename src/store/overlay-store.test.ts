@@ -5,7 +5,7 @@ import { diskFull } from './fake-backend.test-support.ts';
 import { makeStore } from './overlay-store.test-support.ts';
 import { at, bytes, contents, snapshotOf, text } from './store.test-support.ts';
 
-test('a generation is not written before the log has its last entry', () => {
+test('a generation is not written until its last entry is durable in the log', () => {
   const { backend, scheduler, store, finish } = makeStore();
   store.put('ka', bytes('1'));
   store.advance(at(8));
@@ -18,7 +18,7 @@ test('a generation is not written before the log has its last entry', () => {
   assert.deepEqual(store.durablePosition, at(8));
 });
 
-test('a log that was cut back counts from where it was cut', () => {
+test('a checkpoint waits when a log truncation has lowered the durable index', () => {
   const { backend, scheduler, store } = makeStore();
   store.setLogDurable(10);
   store.setLogDurable(7);
@@ -29,7 +29,7 @@ test('a log that was cut back counts from where it was cut', () => {
   assert.equal(backend.pending, null);
 });
 
-test('while a checkpoint is under way the next generation grows, and follows at once if it is large', () => {
+test('a generation that fills up during a checkpoint is checkpointed right after it', () => {
   const { backend, scheduler, store, fill, finish, checkpoints } = makeStore();
   store.setLogDurable(100);
   fill(0, 10);
@@ -59,7 +59,7 @@ test('a checkpoint does nothing when everything is on disk', () => {
   assert.equal(backend.pending, null);
 });
 
-test('a full disk loses nothing, is retried every second, and shows in checkpointError meanwhile', () => {
+test('a checkpoint on a full disk loses nothing, retries every second, and sets checkpointError', () => {
   const { backend, scheduler, store, fatal, checkpoints, finish } = makeStore();
   store.setLogDurable(100);
   store.put('ka', bytes('1'));
@@ -88,7 +88,7 @@ test('a full disk loses nothing, is retried every second, and shows in checkpoin
   assert.deepEqual(fatal, []);
 });
 
-test('any other failure of the disk is fatal, and is not retried', () => {
+test('a disk failure other than a full disk is fatal and is not retried', () => {
   const { backend, scheduler, store, fatal, finish } = makeStore();
   store.setLogDurable(100);
   store.advance(at(1));
@@ -103,13 +103,13 @@ test('any other failure of the disk is fatal, and is not retried', () => {
   assert.equal(store.checkpointError, null);
 });
 
-test('a failure of the backend by itself is fatal', () => {
+test('a failure reported by the backend outside a write is fatal', () => {
   const { backend, fatal } = makeStore();
   backend.onFatal(new Error('the writer died'));
   assert.equal(fatal.length, 1);
 });
 
-test('dirty bytes count every key once, and end at zero', () => {
+test('dirtyBytes counts each key once and returns to zero after a checkpoint', () => {
   const { store, finish } = makeStore();
   store.setLogDurable(100);
   assert.equal(store.dirtyBytes, 0);
@@ -122,14 +122,14 @@ test('dirty bytes count every key once, and end at zero', () => {
   assert.equal(store.dirtyBytes, 2 * (one + 8));
   store.advance(at(1));
   store.checkpoint();
-  assert.equal(store.dirtyBytes, 2 * (one + 8), 'what is on its way to the disk counts');
+  assert.equal(store.dirtyBytes, 2 * (one + 8), 'the frozen generation counts until it is on disk');
   finish();
   assert.equal(store.dirtyBytes, 0);
   store.delete('ka');
   assert.ok(store.dirtyBytes > 0, 'a deletion counts until it is on disk');
 });
 
-test('what was read before is forgotten where it changes, whatever becomes of the checkpoint', () => {
+test('the cache never returns a stale value, whether a checkpoint succeeds or fails', () => {
   const { backend, scheduler, store, finish } = makeStore();
   const get = (): string | undefined => text(store.get('k'));
   const write = (value: string | null, index: number): void => {
@@ -157,7 +157,7 @@ test('what was read before is forgotten where it changes, whatever becomes of th
   assert.equal(backend.get('k'), undefined);
 });
 
-test('what lies on the disk is read there once', () => {
+test('a value on disk is read from the backend only once', () => {
   const { backend, store, finish, fill } = makeStore();
   store.setLogDurable(100);
   backend.put('kdisk', bytes('old'));
@@ -168,13 +168,13 @@ test('what lies on the disk is read there once', () => {
   finish();
   const { gets } = backend;
   assert.equal(text(store.get('kdisk')), 'old');
-  assert.equal(text(store.get('k000003')), 'x'.repeat(30), 'what went to the disk is still at hand');
+  assert.equal(text(store.get('k000003')), 'x'.repeat(30), 'checkpointed values stay cached');
   assert.equal(backend.gets, gets);
   store.delete('k000003');
   assert.equal(store.get('k000003'), undefined);
 });
 
-test('a key that comes and goes between two checkpoints is never written', () => {
+test('a key created and deleted between two checkpoints is never written to disk', () => {
   const { backend, scheduler, store, finish } = makeStore();
   store.setLogDurable(100);
   store.put('kold', bytes('1'));
@@ -190,7 +190,7 @@ test('a key that comes and goes between two checkpoints is never written', () =>
   scheduler.runFor(10);
   assert.deepEqual(backend.pending?.keys, ['kold']);
   const deletion = store.dirtyBytes;
-  // The same again, over a generation that is on its way to the disk: the deletion in it has done all that is needed.
+  // Repeat while a generation is being written. Its tombstone already hides the key, so no new one is needed.
   store.put('kold', bytes('3'));
   store.delete('kold');
   assert.equal(store.dirtyBytes, deletion);
@@ -199,7 +199,7 @@ test('a key that comes and goes between two checkpoints is never written', () =>
   assert.deepEqual(contents(backend), []);
 });
 
-test('who takes the first key of a queue, or the last, does not pass over all that were taken before', () => {
+test('taking the first or last key of a queue does not rescan the keys taken before', () => {
   for (const reverse of [false, true]) {
     const { backend, store, finish } = makeStore(Infinity);
     const key = (i: number): string => `kqueue/${String(i).padStart(6, '0')}`;
@@ -219,11 +219,11 @@ test('who takes the first key of a queue, or the last, does not pass over all th
     assert.ok(backend.visited < 8 * 2_000, `${backend.visited} entries were touched`);
     const again = key(reverse ? 2_500 : 500);
     store.put(again, bytes(''));
-    assert.equal(next(), again, 'one that is put back shows at once');
+    assert.equal(next(), again, 'a reinserted key is visible immediately');
   }
 });
 
-test('a large generation is encoded in slices, one a turn', () => {
+test('a large generation is encoded in slices, one per event-loop iteration', () => {
   const { backend, scheduler, store, fill } = makeStore(Infinity);
   store.setLogDurable(100);
   fill(0, 20_000);
@@ -239,7 +239,7 @@ test('a large generation is encoded in slices, one a turn', () => {
   assert.deepEqual(backend.pending.keys, backend.pending.keys.toSorted(), 'sorted');
 });
 
-test('a walk that the storage is written under says so', () => {
+test('writing to the store during a scan fails an assertion', () => {
   const { store } = makeStore();
   store.put('ka', bytes('1'));
   store.put('kb', bytes('2'));
@@ -249,7 +249,7 @@ test('a walk that the storage is written under says so', () => {
   assert.deepEqual(contents(store), [['kb', '2']]);
 });
 
-test('keys that cannot be stored are bugs of the caller', () => {
+test('writing an invalid key fails an assertion', () => {
   const { store } = makeStore();
   for (const key of ['', 'mine', `k${'x'.repeat(1_900)}`]) {
     assert.throws(() => store.put(key, bytes('')), AssertionError);
@@ -258,7 +258,7 @@ test('keys that cannot be stored are bugs of the caller', () => {
   store.put(`k${'x'.repeat(1_899)}`, bytes(''));
 });
 
-test('closing does not wait for the log, nor for room on the disk', () => {
+test('closing waits neither for the log nor for disk space', () => {
   for (const durable of [0, 1]) {
     const { backend, store, finish } = makeStore();
     store.setLogDurable(durable);
@@ -271,7 +271,7 @@ test('closing does not wait for the log, nor for room on the disk', () => {
   }
 });
 
-test('closing ends also when the checkpoint that it waits for fails', () => {
+test('closing completes even if the checkpoint that it waits for fails', () => {
   for (const error of [diskFull(), new Error('broken')]) {
     const { backend, store, finish } = makeStore();
     store.setLogDurable(1);
@@ -291,7 +291,7 @@ test('closing aborts an install', () => {
   assert.deepEqual(backend.installs, ['abort']);
 });
 
-test('a switch to a snapshot that fails is fatal, and nobody goes on as if it had worked', () => {
+test('a failed switch to a snapshot is fatal and leaves the position unchanged', () => {
   const { backend, scheduler, store, fatal } = makeStore();
   backend.commitError = new Error('rename failed');
   const install = store.beginInstall(at(9));
@@ -305,7 +305,7 @@ test('a switch to a snapshot that fails is fatal, and nobody goes on as if it ha
   assert.equal(store.position.index, 0);
 });
 
-test('after an install nothing goes to the disk before the new log has it, whatever the old log had', () => {
+test('after an install, a checkpoint waits for the new log regardless of how long the old log was', () => {
   const { backend, scheduler, store, finish } = makeStore();
   store.setLogDurable(50);
   const install = store.beginInstall(at(9));
@@ -325,7 +325,7 @@ test('after an install nothing goes to the disk before the new log has it, whate
   assert.deepEqual(store.durablePosition, at(10));
 });
 
-test('an install is committed only when it is finished, and takes no piece before the last is taken', () => {
+test('an install rejects an early commit, overlapping writes and a second install', () => {
   const { store } = makeStore();
   const install = store.beginInstall(at(9));
   const [header] = snapshotOf(at(9), {});

@@ -26,33 +26,33 @@ import { ScanDelay } from './scan-delay.ts';
 
 const MIB = 1024 * 1024;
 /**
- * Large and rare checkpoints write a key that changes often once for many changes, and a page once for many keys. What a restart replays
- * is bounded by the length of the log, too (`replica/log-compaction.ts`): under full load, that comes first.
+ * Large, infrequent checkpoints write a hot key once for many changes, and a page once for many keys. Replay
+ * after a restart is also bounded by the log length (`replica/log-compaction.ts`), which is the tighter limit
+ * under full load.
  */
 const CHECKPOINT_BYTES = 52 * MIB;
 const CHECKPOINT_INTERVAL_MS = 60_000;
 /**
- * State that is kept in memory is put here in pieces of this size, or of this share of a checkpoint, with a rest after
- * each; in larger ones where more than half as much is written meanwhile, so that it comes to an end.
+ * In-memory state is saved in chunks of this size or this share of a checkpoint, with a pause after each.
+ * Chunks grow to twice what was written during the pause, so that saving always finishes.
  */
 const SAVE_BYTES = MIB / 4;
 const SAVE_SHARE = 1 / 8;
 const SAVE_REST_MS = 1;
 const SAVED_PER_WRITTEN = 2;
 /**
- * So many entries in memory are put in order, and walked over where they are deletions, within some milliseconds. With half a million
- * it takes a second, in which a leader would lose its place.
+ * Sorting this many in-memory entries, or skipping this many tombstones, takes a few milliseconds. Half a
+ * million take a second, long enough to lose leadership.
  */
 const WALKED_AT_ONCE_MAX = 10_000;
-/** Longer than a sender waits for a follower that does not answer. */
+/** Longer than a snapshot sender waits for an unresponsive follower. */
 const SNAPSHOT_IDLE_MS_MAX = 60_000;
-/** Nothing applied for so long: a checkpoint disturbs few now, and a restart finds little to replay. */
+/** Checkpoint after this much idle time: it disturbs few requests and leaves little to replay. */
 const QUIET_MS = 1_000;
 
 /**
- * A checkpoint comes when this share at least of the bytes or of the time for it is there: at another one each time, and on
- * every server. Servers that apply the same writes would otherwise all checkpoint at the same moment, and none of them be quick
- * then; so a majority is.
+ * A checkpoint starts at a random fraction of its size or time limit, at least this one. Otherwise servers
+ * that apply the same writes would all checkpoint at once. With jitter, a majority stays fast.
  */
 const CHECKPOINT_SHARE_MIN = 0.6;
 
@@ -60,29 +60,29 @@ export interface StoreOptions {
   readonly clock: Clock;
   readonly prng: Prng;
   /**
-   * Bytes in memory past which what was applied is frozen and written to disk, at the latest; the overlay holds about twice that
-   * while a checkpoint runs.
+   * The size at which the active generation is frozen and written to disk, at the latest. The overlay holds
+   * about twice as much during a checkpoint.
    */
   readonly checkpointBytes?: number;
   /**
-   * How long applied writes wait for a checkpoint at most, milliseconds; in quiet times they do not wait. Infinity: until
-   * `checkpoint` is called, for a state that is kept in memory and written anew each time.
+   * The longest that applied writes wait for a checkpoint; an idle store checkpoints sooner. Infinity means
+   * only when `checkpoint` is called, for in-memory state that is rewritten in full each time.
    */
   readonly checkpointIntervalMs?: number;
-  /** Bytes of what was written to disk or read that are kept in memory; by default as many as `checkpointBytes`. */
+  /** The size of the read cache. Defaults to `checkpointBytes`. */
   readonly cacheBytes?: number;
-  /** How long a snapshot is held of which nothing is read. */
+  /** How long a snapshot stays open without being read. */
   readonly snapshotIdleMsMax?: number;
 }
 
 /**
- * State under a write overlay. Writes go into the active generation, in memory; when that is large enough it is
- * frozen, and a checkpoint writes it to disk while a new one takes the writes. A read looks in the active generation,
- * in the frozen one, in the cache of what the backend holds, then there.
+ * The state under a write overlay. Writes go to the active generation in memory. When it is large enough, it
+ * is frozen and a checkpoint writes it to disk while a new generation takes the writes. A read checks the
+ * active generation, the frozen one, the read cache, and then the backend.
  *
- * Values are copied on their way in. Those that `get` and `range` give out may be views of what the overlay holds: they
- * are not to be written to, and stay valid for as long as somebody keeps them (and keep a chunk of memory with them), unless they
- * were asked for as `isToGo`.
+ * Values are copied on write. `get` and `range` may return views of the overlay, which must not be modified.
+ * A view stays valid, and pins its chunk of memory, for as long as it is held, unless it was read with
+ * `forUpdate`.
  */
 export class OverlayStore implements Store {
   beforeFreeze: (bytesMax: number) => boolean = () => true;
@@ -105,12 +105,12 @@ export class OverlayStore implements Store {
   #frozenPosition: Position;
   #active = new Generation();
   #checkpoint: Checkpoint | null = null;
-  /** State that is kept in memory is being put here, so that the generation can be frozen. */
+  /** True while in-memory state is being saved ahead of a freeze. */
   #isFreezing = false;
   #freezeTimer: Timer | null = null;
   /**
-   * What a checkpoint brings to the backend is here before it is there: until then the checkpoint's generation hides it. So the
-   * cache never has an older value than the backend.
+   * A checkpoint updates the cache before the backend, and its generation hides both until it completes. The
+   * cache therefore never has an older value than the backend.
    */
   #cache: ReadCache;
   readonly #cacheBytes: number;
@@ -122,9 +122,9 @@ export class OverlayStore implements Store {
   #logDurableIndex = 0;
   #checkpointError: Error | null = null;
   #failed = false;
-  /** Counts the writes: a walk must not see any. */
+  /** Counts writes, to detect a write during a scan. */
   #writes = 0;
-  /** Of the keys and values of all writes. */
+  /** The total size of all keys and values written. */
   #writtenBytes = 0;
   #closing: ((error: Error | null) => void) | null = null;
   #isBackendClosed = false;
@@ -210,7 +210,7 @@ export class OverlayStore implements Store {
     if (active === null) return;
     this.#writes++;
     this.#writtenBytes += key.length;
-    // A key that came and went within one generation leaves no trace on disk; to know costs a look there.
+    // A key created and deleted within one generation needs no tombstone, but checking costs a disk lookup.
     const hidden = active === undefined ? this.#mayLieBelow(key) : this.#liesBelow(key);
     if (hidden) this.#active.put(key, null, hash);
     else this.#active.remove(key, hash);
@@ -233,7 +233,7 @@ export class OverlayStore implements Store {
       if (found === null && !withDeleted) continue;
       const value = found === UNREAD && !isHidden(key) ? this.#unread(key) : found;
       yield [key, value ?? NOTHING];
-      assert(this.#writes === writes, 'nothing is written while a range is being walked');
+      assert(this.#writes === writes, 'nothing is written during a range scan');
       if (++count >= limit) return undefined;
     }
     return undefined;
@@ -243,18 +243,18 @@ export class OverlayStore implements Store {
     const frozen = this.#checkpoint?.generation.countOf(namespace) ?? 0;
     if (this.#active.countOf(namespace) + frozen <= WALKED_AT_ONCE_MAX) return;
     this.#active.keepInOrder(namespace);
-    // With the entry that is being applied.
+    // Include the entry that is being applied.
     this.#scanDelay.begin(this.#position.index + 1);
     this.#clock.defer(() => this.checkpoint());
   }
 
   get isPrepared(): boolean {
-    // A full disk takes no checkpoint, and what is walked over may be what is to make room.
+    // A full disk blocks checkpoints, and the scan may be what frees space.
     return this.#scanDelay.isOver || this.#checkpointError !== null;
   }
 
   advance(position: Position): void {
-    assert(position.index >= this.#position.index, `position ${position.index} does not go back`);
+    assert(position.index >= this.#position.index, `position ${position.index} does not move backwards`);
     const { index, term, stampMs } = position;
     this.#position = { index, term, stampMs };
     this.#freezeWhenFull();
@@ -292,7 +292,7 @@ export class OverlayStore implements Store {
   }
 
   close(done: (error: Error | null) => void): void {
-    assert(this.#closing === null, 'closed once');
+    assert(this.#closing === null, 'the store is closed only once');
     if (this.#isFreezing && this.#mayFreeze() && this.beforeFreeze(Infinity)) this.#freeze();
     this.#endFreezing();
     this.#checkpoint?.finish();
@@ -303,7 +303,7 @@ export class OverlayStore implements Store {
     if (this.#checkpoint?.isInFlight !== true) this.#closeBackend();
   }
 
-  /** What all writes cost a checkpoint. */
+  /** The cumulative checkpoint cost of all writes. */
   readonly #writtenCost = (): number => checkpointCost(this.#writes, this.#writtenBytes);
 
   readonly #openInBackend = (): BackendSnapshot => {
@@ -311,10 +311,10 @@ export class OverlayStore implements Store {
     return snapshot.isWhole ? snapshot : this.#completed(snapshot);
   };
 
-  /** What a walk over the backend left out. */
+  /** Reads a value that a backend scan skipped. */
   #unread(key: StateKey): Uint8Array {
     const value = this.#backend.get(key);
-    assert(value !== undefined, 'a key that a walk came to is there');
+    assert(value !== undefined, 'a key returned by a scan exists');
     return value;
   }
 
@@ -325,10 +325,10 @@ export class OverlayStore implements Store {
     return layers;
   }
 
-  /** With the write under way, of which the backend has a part only. */
+  /** Overlays a snapshot with the write in progress, which the backend has only partly applied. */
   #completed(snapshot: BackendSnapshot): BackendSnapshot {
     const generation = this.#checkpoint?.generation;
-    assert(generation !== undefined, 'a write that is under way is kept until all of it is there');
+    assert(generation !== undefined, 'a write in progress stays in memory until it completes');
     return {
       position: snapshot.position,
       isWhole: true,
@@ -361,7 +361,7 @@ export class OverlayStore implements Store {
     return this.#checkpoint === null && !this.#failed && this.#closing === null;
   }
 
-  /** What is applied now goes to the disk when nothing comes after it, or when it has waited for long. */
+  /** Schedules a checkpoint for when the store goes idle or `waitMs` has passed. */
   #checkpointInTime(waitMs = this.#checkpointShare * this.#checkpointIntervalMs): void {
     if (this.#checkpointTimer !== null || waitMs === Infinity) return;
     const stepMs = Math.min(waitMs, QUIET_MS);
@@ -384,7 +384,7 @@ export class OverlayStore implements Store {
     this.#goOnFreezing(0);
   }
 
-  /** So much was written since the last piece was saved. */
+  /** `written` is the cost of the writes since the previous chunk was saved. */
   #goOnFreezing(written: number): void {
     this.#isFreezing = this.#mayFreeze();
     if (!this.#isFreezing) return;
@@ -411,7 +411,7 @@ export class OverlayStore implements Store {
     checkpoint.setLogDurable(this.#logDurableIndex);
   }
 
-  /** Of a generation that ends at the current position. */
+  /** Creates the checkpoint for a generation that ends at the current position. */
   #checkpointOf(generation: Generation): Checkpoint {
     const becomesCache = this.#cache.takesWhole(generation);
     const checkpoint = new Checkpoint({
@@ -450,7 +450,7 @@ export class OverlayStore implements Store {
     if (!this.#active.isEmpty) this.#checkpointInTime();
   }
 
-  /** Reported once. Nothing is written any more, and nothing is waited for. */
+  /** Reports a fatal error once. After that, the store writes nothing and waits for nothing. */
   #fail(error: Error): void {
     if (this.#failed) return;
     this.#failed = true;
@@ -459,7 +459,7 @@ export class OverlayStore implements Store {
     if (this.#closing !== null) this.#closeBackend();
   }
 
-  /** A snapshot takes the place of everything, of what is in memory, too. */
+  /** Replaces the whole state, including the overlay, with an installed snapshot. */
   #switchTo(install: BackendInstall, position: Position): void {
     this.#checkpoint?.cancel();
     this.#checkpoint = null;
@@ -480,7 +480,7 @@ export class OverlayStore implements Store {
     this.#durable = position;
     this.#scanDelay.durable(position.index);
     this.#frozenPosition = position;
-    // What the log held durably was another one: the new one begins behind the snapshot, and holds nothing yet.
+    // The old log's durable index no longer applies: the new log starts empty after the snapshot.
     this.#logDurableIndex = position.index;
   }
 

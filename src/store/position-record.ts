@@ -2,26 +2,29 @@ import { crc32 } from 'node:zlib';
 import { KvraftError } from '../base/errors.ts';
 import type { Position } from './store.ts';
 
-/** Raised when the layout of what is on disk changes in a way that older versions cannot read. */
+/** Incremented when the on-disk layout changes in a way that older versions cannot read. */
 export const STATE_FORMAT = 3;
 
-/** Of a record with a journal: older versions must not take what lies there for the whole state. */
+/** The format of a record with a journal. It stops older versions from mistaking a partial state for a complete one. */
 const JOURNAL_FORMAT = 4;
 
 const RECORD_BYTES = 40;
 
-/** What the state on disk speaks of; written in the same transaction as the data. */
+/** The log position of the state on disk, written in the same transaction as the data. */
 export interface PositionRecord {
   readonly position: Position;
-  /** As `Store.installedIndex`. */
+  /** See `Store.installedIndex`. */
   readonly installedIndex: number;
-  /** Not all of the state is in place yet: the journal (lmdb-journal.ts) has the newest entries. */
+  /** True if the state is incomplete without the newest entries in the journal (lmdb-journal.ts). */
   readonly hasJournal: boolean;
 }
 
 export const ZERO_POSITION: Position = { index: 0, term: 0, stampMs: 0 };
 
-/** Format (u32), index, term, stamp, installed index (f64 each), CRC-32 of all before. Little-endian. */
+/**
+ * Layout (little-endian): format (u32); index, term, timestamp, installed index (f64 each); CRC-32 of the
+ * preceding bytes.
+ */
 export function encodePosition({
   position,
   installedIndex,
@@ -38,14 +41,14 @@ export function encodePosition({
   return bytes;
 }
 
-/** Throws `STORE_DAMAGED` when the bytes are no such record; `where` says in the message where they lie. */
+/** Throws `STORE_DAMAGED` if the bytes are not a valid position record. `where` names their location in the message. */
 export function decodePosition(bytes: Uint8Array | undefined, where: string): PositionRecord {
-  if (bytes === undefined) throw new KvraftError('STORE_DAMAGED', `${where} does not say what it holds`);
+  if (bytes === undefined) throw new KvraftError('STORE_DAMAGED', `${where} has no position record`);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const format = bytes.length < 4 ? 0 : view.getUint32(0, true);
   if (format > JOURNAL_FORMAT) throw foreignFormat(where, format);
   if (bytes.length !== RECORD_BYTES || view.getUint32(36, true) !== crc32(bytes.subarray(0, 36))) {
-    throw new KvraftError('STORE_DAMAGED', `${where} holds a damaged position`);
+    throw new KvraftError('STORE_DAMAGED', `${where} has a damaged position record`);
   }
   return {
     position: {
@@ -61,6 +64,6 @@ export function decodePosition(bytes: Uint8Array | undefined, where: string): Po
 export const foreignFormat = (where: string, format: number | string): KvraftError =>
   new KvraftError(
     'STORE_DAMAGED',
-    `${where} is of format ${format}, this version of kvraft reads format ${STATE_FORMAT}: ` +
+    `${where} has format ${format}, but this version of kvraft reads format ${STATE_FORMAT}: ` +
       `start the version that wrote it, or rebuild this server from the others`,
   );

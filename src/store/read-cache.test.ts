@@ -10,7 +10,7 @@ const BYTES_MAX = 100_000;
 const shown = (cache: ReadCache, key: string): string | undefined =>
   text(cache.get(key, hashKey(key)) ?? undefined);
 
-test('it forgets what came first, and never holds more than its limit', () => {
+test('the cache evicts its oldest entries and stays within its limit', () => {
   const cache = new ReadCache(BYTES_MAX);
   for (let i = 0; i < 10_000; i++) {
     cache.put(`k${i}`, hashKey(`k${i}`), bytes(`${i}`.padStart(100)));
@@ -21,7 +21,7 @@ test('it forgets what came first, and never holds more than its limit', () => {
   assert.ok(cache.bytes > BYTES_MAX / 2);
 });
 
-test('a few keys that change all the time take little, and drive out no others', () => {
+test('a few frequently changed keys use little memory and evict no other keys', () => {
   const cache = new ReadCache(BYTES_MAX);
   cache.put('still', hashKey('still'), bytes('there'));
   for (let i = 0; i < 10_000; i++) {
@@ -32,7 +32,7 @@ test('a few keys that change all the time take little, and drive out no others',
   assert.deepEqual([shown(cache, 'still'), shown(cache, 'k9')?.trim()], ['there', '9999']);
 });
 
-test('a value that would drive out a good part of the others is not kept, nor is what it replaces', () => {
+test('an oversized value is not cached, and evicts the value that it replaces', () => {
   const cache = new ReadCache(BYTES_MAX);
   const hash = hashKey('k');
   cache.put('k', hash, bytes('small'));
@@ -40,7 +40,7 @@ test('a value that would drive out a good part of the others is not kept, nor is
   assert.equal(cache.get('k', hash), undefined);
 });
 
-test('a large generation is taken whole, beneath what comes later', () => {
+test('a large generation is adopted whole, and later entries take precedence over it', () => {
   const cache = new ReadCache(BYTES_MAX);
   const generation = new Generation();
   for (let i = 0; i < 500; i++) generation.put(`k${i}`, bytes(`${i}`.padStart(100)));
@@ -56,7 +56,7 @@ test('a large generation is taken whole, beneath what comes later', () => {
   assert.equal(cache.get('k2', hashKey('k2')), null);
 });
 
-test('what is forgotten does not show as it was in a generation before', () => {
+test('evicting an entry does not expose its older value in the adopted generation', () => {
   const taken = (): ReadCache => {
     const cache = new ReadCache(BYTES_MAX);
     const generation = new Generation();
@@ -75,7 +75,7 @@ test('what is forgotten does not show as it was in a generation before', () => {
   assert.equal(shown(replaced, 'k'), undefined);
 });
 
-test('a small generation is not taken whole, nor one that takes more than twice the limit', () => {
+test('a generation is not adopted if it is small or exceeds twice the limit', () => {
   const cache = new ReadCache(BYTES_MAX);
   const small = new Generation();
   small.put('k', bytes('x'.repeat(1_000)));

@@ -4,8 +4,8 @@ import type { Generation } from './generation.ts';
 import type { StateKey } from './store.ts';
 
 /**
- * What was read of the disk or brought there, up to so many bytes: what came in first goes first. A large generation that a
- * checkpoint wrote is taken as it is, beneath all that comes after it, and goes before that.
+ * A size-limited FIFO cache of values read from or written to disk. A large checkpointed generation is
+ * adopted without copying. Later entries take precedence over it, and it is evicted before them.
  */
 export class ReadCache {
   #entries = new ByteMap(new Slabs());
@@ -20,7 +20,7 @@ export class ReadCache {
     return this.#entries.usedBytes + (this.#generation?.usedBytes ?? 0);
   }
 
-  /** A view, which stays as it is; null where the key is known to be deleted. */
+  /** Returns a view that never changes, or null if the key is known to be deleted. */
   get(key: StateKey, hash: number): Layered | undefined {
     const value = this.#entries.get(key, hash);
     return value === undefined ? this.#generation?.get(key, hash) : value;
@@ -29,25 +29,27 @@ export class ReadCache {
   put(key: StateKey, hash: number, value: Layered): void {
     const entries = this.#entries;
     if (value !== null && value.length > this.#bytesMax / 16) {
-      // It would drive out a good part of all others.
+      // Caching this value would evict too many others.
       entries.remove(key, hash);
       if (this.#generation?.get(key, hash) !== undefined) this.#generation = null;
       return;
     }
     entries.put(key, hash, value);
-    // A few keys that change all the time would else fill the cache with what they were.
+    // Otherwise a few frequently changed keys would fill the cache with their old values.
     entries.tidy();
     if (this.bytes > 2 * this.#bytesMax) this.#generation = null;
-    // What is forgotten here must not show there as it was before.
+    // Drop the generation on eviction, or it would expose older values of the evicted keys.
     while (entries.usedBytes > this.#bytesMax && entries.retireOldest(false)) this.#generation = null;
   }
 
-  /** Whether a generation is taken whole: it would drive out most of what is here, and takes no more than twice the limit. */
+  /**
+   * True if a generation should be adopted whole: it would evict most of the cache anyway, and fits in twice the limit.
+   */
   takesWhole({ bytes, usedBytes }: Generation): boolean {
     return 2 * bytes >= this.#bytesMax && usedBytes <= 2 * this.#bytesMax;
   }
 
-  /** Takes a generation that is not written to any more. All that was here before is older, or on the disk. */
+  /** Adopts a frozen generation. The previous contents are dropped, because they are either older or on disk. */
   takeWhole({ entries }: Generation): void {
     this.#entries = new ByteMap(new Slabs());
     this.#generation = entries;

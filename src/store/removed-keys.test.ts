@@ -10,7 +10,7 @@ import { at } from './store.test-support.ts';
 const KEYS = 10_000;
 const sessions = Array.from({ length: KEYS }, (_, i) => `sessions/${String(i).padStart(6, '0')}`);
 
-/** A state machine with very many keys, all of them on the disk, and one below them. */
+/** Creates a state machine with many `sessions/` keys and one key that sorts before them, all on disk. */
 function open(options: Partial<KvOptions> = {}) {
   const { backend, store, finish, scheduler } = makeStore(Infinity);
   const machine = new KvStateMachine(store, options);
@@ -26,7 +26,7 @@ function open(options: Partial<KvOptions> = {}) {
   return { backend, store, machine, client, finish, scheduler };
 }
 
-test('a page of a list passes over a bounded number of keys that were just deleted', () => {
+test('one page of a list skips a bounded number of recently deleted keys', () => {
   const { backend, machine, client } = open();
   client.batch(
     0,
@@ -43,13 +43,13 @@ test('a page of a list passes over a bounded number of keys that were just delet
       next = page.next;
       pages++;
     }
-    assert.equal(pages, reverse ? 1 : 3, 'who comes later need not look again');
+    assert.equal(pages, reverse ? 1 : 3, 'a later scan skips the known gap');
   }
 });
 
 const flush: Op = { op: 'flush' };
 
-/** Has everything removed that is due, a piece with each command. Returns how many that took. */
+/** Applies expire commands until the purge is complete, and returns how many were needed. */
 function purge({ backend, machine }: ReturnType<typeof open>): number {
   for (let commands = 0; ; commands++) {
     const due = machine.nextDeadlineMs() ?? Infinity;
@@ -60,7 +60,7 @@ function purge({ backend, machine }: ReturnType<typeof open>): number {
   }
 }
 
-test('a second flush of all keys does not walk over everything that the first one left', () => {
+test('a second flush does not scan all the tombstones of the first', () => {
   const opened = open({ purgedRecordsMax: 500 });
   const { machine, client } = opened;
   client.do(0, flush);
@@ -70,15 +70,15 @@ test('a second flush of all keys does not walk over everything that the first on
   assert.equal(machine.keyCount, 0);
 });
 
-test('a flush after very many deletions is purged when these are on disk, so that no command walks over them', () => {
+test('the purge after a flush waits until a bulk delete is on disk, so that no command scans its tombstones', () => {
   const opened = open({ purgedRecordsMax: 500 });
   const { store, machine, client, finish, scheduler } = opened;
   const others = Array.from({ length: 600 }, (_, i) => set(`later/${i}`, 'x'));
   client.batch(0, [...sessions.map((key) => remove(key)), ...others, flush]);
-  assert.equal(purge(opened), 0, 'it waits');
+  assert.equal(purge(opened), 0, 'the purge waits');
   opened.backend.visited = 0;
   machine.apply(machine.deadlineCommand(), 0);
-  assert.equal(opened.backend.visited, 0, 'also when something else is due');
+  assert.equal(opened.backend.visited, 0, 'the purge also waits when another deadline triggers a command');
   store.setLogDurable(2);
   store.advance(at(2));
   scheduler.runFor(1_000);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { nodeClock } from '../base/node-clock.ts';
 import { ScanDelay } from './scan-delay.ts';
 
-test('walks get their time between flushes that come hardly slower than checkpoints', () => {
+test('scans are not starved by flushes that arrive almost as often as checkpoints', () => {
   let nowMs = 0;
   const wait = new ScanDelay({ ...nodeClock, monotonicMs: () => nowMs });
   const wasOver = [1, 2, 3, 4].map((index) => {

@@ -1,17 +1,18 @@
 import type { Clock } from '../base/clock.ts';
 
-/** A checkpoint that took longer had trouble of its own, such as a full disk. */
+/** Caps the extra wait for other servers. A slower checkpoint had a local cause, such as a full disk. */
 const OTHERS_MS_MAX = 30_000;
 
 /**
- * Long walks wait until the state is on disk: there, all is in order, and nothing of what was deleted is left. The other servers walk when
- * the leader does, and may be slower with their checkpoints: they get as much time again.
+ * Delays long scans until the state is on disk, where keys are sorted and there are no tombstones. Followers
+ * scan when the leader does and may checkpoint more slowly, so the delay continues for as long again as the
+ * local checkpoint took.
  */
 export class ScanDelay {
   readonly #clock: Clock;
-  /** Up to which the state is to be on disk; null: it is. */
+  /** The index that must reach the disk, or null if it already has. */
   #index: number | null = null;
-  /** On the monotonic clock. Null: the others get no time of their own. */
+  /** When the delay began, on the monotonic clock. Null if other servers get no extra time. */
   #sinceMs: number | null = null;
   #untilMs = -Infinity;
 
@@ -27,14 +28,14 @@ export class ScanDelay {
     return this.#index === null && this.#clock.monotonicMs() >= this.#untilMs;
   }
 
-  /** Walks wait for the state up to this index. */
+  /** Delays scans until the state is on disk up to this index. */
   begin(index: number): void {
-    // Where it begins anew in the time of the others, it might do so for ever.
+    // A delay that restarts during the extra time gets no extra time itself, or scans could starve.
     if (this.#index === null) this.#sinceMs = this.isOver ? this.#clock.monotonicMs() : null;
     this.#index = index;
   }
 
-  /** The state is on disk up to this index. */
+  /** Reports that the state is on disk up to this index. */
   durable(index: number): void {
     if (this.#index === null || index < this.#index) return;
     const nowMs = this.#clock.monotonicMs();

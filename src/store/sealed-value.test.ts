@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { openValue, sealValue } from './sealed-value.ts';
 import { bytes } from './store.test-support.ts';
 
-test('a sealed value comes back under its own key, unchanged, or not at all', () => {
+test('a sealed value opens only if it is intact and under its original key', () => {
   for (const text of ['', 'v', 'x'.repeat(300)]) {
     const sealed = sealValue('kä', bytes(text));
     assert.deepEqual(Buffer.from(openValue('kä', sealed)), Buffer.from(text));

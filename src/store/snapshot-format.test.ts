@@ -32,7 +32,7 @@ function decode(pieces: Iterable<Uint8Array>): { pairs: Pair[]; complete: boolea
 const pair = (key: StateKey, value: string): Pair => [key, Uint8Array.from(bytes(value))];
 const PAIRS = Array.from({ length: 20 }, (_, i) => pair(`k\xff${String(i).padStart(2, '0')}`, 'v'.repeat(i)));
 
-test('a snapshot comes back from its chunks, whole, cut in two anywhere, and byte by byte', () => {
+test('a snapshot decodes correctly however its bytes are split', () => {
   const whole = Buffer.concat(encode(PAIRS));
   assert.deepEqual(decode(encode(PAIRS)), { pairs: PAIRS, complete: true });
   assert.deepEqual(decode([whole]), { pairs: PAIRS, complete: true });
@@ -43,14 +43,14 @@ test('a snapshot comes back from its chunks, whole, cut in two anywhere, and byt
   assert.deepEqual(decode(single), { pairs: PAIRS, complete: true });
 });
 
-test('a snapshot without its end is never complete', () => {
+test('a truncated snapshot is never complete', () => {
   const whole = Buffer.concat(encode(PAIRS));
   for (let length = 0; length < whole.length; length++) {
     assert.equal(decode([whole.subarray(0, length)]).complete, false);
   }
 });
 
-test('a snapshot with any bit changed is refused', () => {
+test('a snapshot with any flipped bit is rejected', () => {
   const whole = Buffer.concat(encode(PAIRS.slice(0, 4)));
   for (let bit = 0; bit < whole.length * 8; bit++) {
     const changed = Uint8Array.from(whole);
@@ -65,7 +65,7 @@ test('a snapshot with any bit changed is refused', () => {
   }
 });
 
-test('a snapshot with chunks lost, doubled or in another order is refused', () => {
+test('a snapshot with lost, duplicated or reordered chunks is rejected', () => {
   const chunks = encode(PAIRS);
   assert.ok(chunks.length > 5);
   const refused = (order: Uint8Array[]): void => {
@@ -88,7 +88,7 @@ test('a snapshot with chunks lost, doubled or in another order is refused', () =
   }
 });
 
-test('a snapshot of another position, or with entries that are none, is refused', () => {
+test('a snapshot for another position, or with unsorted or reserved keys, is rejected', () => {
   assert.throws(() => new SnapshotDecoder(at(8)).push(encode([])[0] ?? assert.fail()), { code: 'PROTOCOL' });
   for (const pairs of [
     [pair('kb', ''), pair('ka', '')],
@@ -99,13 +99,13 @@ test('a snapshot of another position, or with entries that are none, is refused'
   }
 });
 
-test('a frame larger than any that is sent is refused before memory is taken for it', () => {
+test('an oversized frame is rejected before memory is allocated for it', () => {
   const header = Buffer.alloc(8);
   header.writeUInt32LE(limits.frameBytesMax + 1, 0);
   assert.throws(() => decode([header]), { code: 'PROTOCOL', message: /frame of \d+ bytes/ });
 });
 
-test('chunks are of about the size that was asked for, whatever the values', () => {
+test('snapshot chunks are close to the requested size for any values', () => {
   const pairs = fc.uniqueArray(
     fc.tuple(
       fc.string({ unit: fc.constantFrom('a', 'b', '\xff'), minLength: 1, maxLength: 20 }),

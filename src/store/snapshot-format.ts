@@ -6,14 +6,14 @@ import { POSITION_KEY } from './keys.ts';
 import type { Position, StateKey } from './store.ts';
 
 /*
- * A snapshot on its way to another server: a stream of frames, which may be cut anywhere. A frame is the length
- * of its payload (u32), the CRC-32 of the payload (u32), the payload; the payload's first byte is its kind:
+ * The format of a snapshot sent to another server: a stream of frames, which may be split at any byte. A frame
+ * is the payload length (u32), the CRC-32 of the payload (u32), and the payload, whose first byte is its kind:
  *
- *   1 header   magic "kvsn", format (u32), index, term, stamp (f64 each); the first frame, once
- *   2 entries  as in batch-format.ts, keys ascending over all frames
- *   3 end      number of entries (f64), CRC-32 over the payloads of all frames before (u32); the last, once
+ *   1 header   magic "kvsn", format (u32), index, term, timestamp (f64 each); only as the first frame
+ *   2 entries  as in batch-format.ts, with keys ascending across all frames
+ *   3 end      number of entries (f64), CRC-32 of all preceding payloads (u32); only as the last frame
  *
- * Numbers are little-endian. A stream that does not end with an end frame that fits is refused.
+ * Numbers are little-endian. A stream that does not finish with a matching end frame is rejected.
  */
 
 const HEADER = 1;
@@ -25,10 +25,10 @@ const FORMAT = 1;
 const FRAME_HEADER_BYTES = 8;
 const HEADER_PAYLOAD_BYTES = 33;
 const END_PAYLOAD_BYTES = 13;
-/** One entry of the largest size, beside a chunk of others. */
+/** Enough for one entry of the maximum size plus a chunk of others. */
 const PAYLOAD_BYTES_MAX = limits.frameBytesMax;
 
-/** Turns a state into the frames of a snapshot, one a call. */
+/** Encodes a state as snapshot frames, one per call. */
 export class SnapshotEncoder {
   readonly #position: Position;
   readonly #entries: Iterator<[StateKey, Uint8Array]>;
@@ -44,7 +44,7 @@ export class SnapshotEncoder {
     this.#chunkBytes = chunkBytes;
   }
 
-  /** The next frame of about `chunkBytes` (larger for a large value); null after the last. */
+  /** Returns the next frame of about `chunkBytes` (more for a large value), or null after the last. */
   next(): Uint8Array | null {
     if (this.#ended) return null;
     if (!this.#started) {
@@ -100,12 +100,12 @@ function newFrame(kind: number, payloadBytes: number): Buffer {
   return frame;
 }
 
-/** Takes the bytes of a snapshot as they come, cut anywhere, and checks them. */
+/** Decodes and validates a snapshot stream, which may be split at any byte. */
 export class SnapshotDecoder {
   readonly #position: Position;
   readonly #frameHeader = Buffer.alloc(FRAME_HEADER_BYTES);
   #frameHeaderBytes = 0;
-  /** The frame that is being received, in memory of its own. */
+  /** The payload of the frame being received, in its own buffer. */
   #payload: Buffer<ArrayBuffer> | null = null;
   #payloadBytes = 0;
   #started = false;
@@ -114,25 +114,25 @@ export class SnapshotDecoder {
   #crc = 0;
   #lastKey: StateKey = '';
 
-  /** The snapshot must be of this position. */
+  /** The snapshot must be for this position. */
   constructor(position: Position) {
     this.#position = position;
   }
 
-  /** Whether the end frame has come, and fitted. */
+  /** True once a valid end frame has arrived. */
   get complete(): boolean {
     return this.#complete;
   }
 
   /**
-   * Returns the entries, encoded as in batch-format.ts, of the frames that these bytes completed; each array has a
-   * buffer of its own. Throws `PROTOCOL` for anything that is not the next part of the snapshot.
+   * Returns the encoded entries (batch-format.ts) of the frames that these bytes complete, each in its own
+   * buffer. Throws `PROTOCOL` if the bytes are not the next part of the snapshot.
    */
   push(chunk: Uint8Array): Uint8Array<ArrayBuffer>[] {
     const ready: Uint8Array<ArrayBuffer>[] = [];
     let offset = 0;
     while (offset < chunk.length) {
-      if (this.#complete) throw damaged('bytes behind its end');
+      if (this.#complete) throw damaged('unexpected bytes after the end frame');
       if (this.#payload === null) offset += this.#takeFrameHeader(chunk.subarray(offset));
       else offset += this.#takePayload(this.#payload, chunk.subarray(offset));
       if (this.#payload === null || this.#payloadBytes < this.#payload.length) continue;
@@ -150,7 +150,7 @@ export class SnapshotDecoder {
     this.#frameHeaderBytes += taken;
     if (this.#frameHeaderBytes < FRAME_HEADER_BYTES) return taken;
     const length = this.#frameHeader.readUInt32LE(0);
-    if (length === 0 || length > PAYLOAD_BYTES_MAX) throw damaged(`a frame of ${length} bytes`);
+    if (length === 0 || length > PAYLOAD_BYTES_MAX) throw damaged(`invalid frame of ${length} bytes`);
     this.#payload = Buffer.from(new ArrayBuffer(length));
     this.#payloadBytes = 0;
     return taken;
@@ -164,35 +164,35 @@ export class SnapshotDecoder {
   }
 
   #takeFrame(payload: Buffer<ArrayBuffer>): Uint8Array<ArrayBuffer> | null {
-    if (crc32(payload) !== this.#frameHeader.readUInt32LE(4)) throw damaged('a wrong checksum');
+    if (crc32(payload) !== this.#frameHeader.readUInt32LE(4)) throw damaged('checksum mismatch');
     const kind = payload[0];
     if (kind === HEADER) this.#takeHeader(payload);
-    else if (!this.#started) throw damaged('no header');
+    else if (!this.#started) throw damaged('missing header');
     else if (kind === END) this.#takeEnd(payload);
     else if (kind === ENTRIES) this.#checkEntries(payload.subarray(1));
-    else throw damaged(`a frame of kind ${kind}`);
+    else throw damaged(`unknown frame kind ${kind}`);
     this.#crc = crc32(payload, this.#crc);
     return kind === ENTRIES ? payload.subarray(1) : null;
   }
 
   #takeHeader(payload: Buffer): void {
-    if (this.#started) throw damaged('a second header');
+    if (this.#started) throw damaged('duplicate header');
     if (payload.length !== HEADER_PAYLOAD_BYTES || payload.readUInt32LE(1) !== MAGIC)
-      throw damaged('no header');
+      throw damaged('invalid header');
     const format = payload.readUInt32LE(5);
-    if (format !== FORMAT) throw damaged(`format ${format}, and this version of kvraft reads ${FORMAT}`);
+    if (format !== FORMAT) throw damaged(`it has format ${format}, but this version of kvraft reads ${FORMAT}`);
     const { index, term, stampMs } = this.#position;
     const fits =
       payload.readDoubleLE(9) === index &&
       payload.readDoubleLE(17) === term &&
       payload.readDoubleLE(25) === stampMs;
-    if (!fits) throw damaged('another position than the one that was announced');
+    if (!fits) throw damaged('its position differs from the announced one');
     this.#started = true;
   }
 
   #checkEntries(records: Uint8Array): void {
     readRecords(records, (key, value) => {
-      if (value === null || key <= this.#lastKey || key === POSITION_KEY) throw damaged('misplaced entries');
+      if (value === null || key <= this.#lastKey || key === POSITION_KEY) throw damaged('invalid or unsorted entries');
       this.#lastKey = key;
       this.#count++;
     });
@@ -203,7 +203,7 @@ export class SnapshotDecoder {
       payload.length === END_PAYLOAD_BYTES &&
       payload.readDoubleLE(1) === this.#count &&
       payload.readUInt32LE(9) === this.#crc;
-    if (!fits) throw damaged('an end that does not fit what came before');
+    if (!fits) throw damaged('the end frame does not match the preceding frames');
     this.#complete = true;
   }
 }

@@ -8,11 +8,11 @@ import type { Position, StoreInstall } from './store.ts';
 export interface InstallEvents {
   /** Switches to the staged state. */
   onCommit(staged: BackendInstall): void;
-  /** Committed or aborted. */
+  /** Called when the install is committed or aborted. */
   onEnd(): void;
 }
 
-/** Checks the pieces of a snapshot and hands their entries on to where they are staged. */
+/** Validates the chunks of a snapshot and passes their entries to the backend for staging. */
 export class SnapshotInstall implements StoreInstall {
   readonly #staged: BackendInstall;
   readonly #clock: Clock;
@@ -28,17 +28,17 @@ export class SnapshotInstall implements StoreInstall {
   }
 
   write(chunk: Uint8Array, done: Done): void {
-    assert(this.#state === 'receiving', 'a piece comes after the one before is taken');
+    assert(this.#state === 'receiving', 'a chunk is written only after the previous one is done');
     this.#state = 'busy';
     const pieces = this.#decoder.push(chunk);
     this.#writeNext(pieces, 0, done);
   }
 
   finish(done: Done): void {
-    assert(this.#state === 'receiving', 'a snapshot is finished once, after its last piece is taken');
+    assert(this.#state === 'receiving', 'a snapshot is finished once, after its last chunk is done');
     this.#state = 'busy';
     if (!this.#decoder.complete) {
-      this.#later(done, new KvraftError('PROTOCOL', 'the snapshot ends too early', { retryable: true }));
+      this.#later(done, new KvraftError('PROTOCOL', 'the snapshot is incomplete', { retryable: true }));
       return;
     }
     this.#staged.finish((error) => {
@@ -49,7 +49,7 @@ export class SnapshotInstall implements StoreInstall {
   }
 
   commit(): void {
-    assert(this.#state === 'finished', 'only a complete snapshot takes the place of the state');
+    assert(this.#state === 'finished', 'only a complete snapshot replaces the state');
     this.#state = 'ended';
     this.#events.onEnd();
     this.#events.onCommit(this.#staged);

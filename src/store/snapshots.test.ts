@@ -8,7 +8,7 @@ function* endless(): Generator<[StateKey, Uint8Array]> {
   for (let i = 0; ; i++) yield [`k${String(i).padStart(9, '0')}`, bytes('x'.repeat(1_000))];
 }
 
-test('a snapshot stays for as long as somebody reads on, and goes soon after', () => {
+test('a snapshot stays open while it is being read, and expires soon after reading stops', () => {
   const { scheduler, startIncarnation } = virtualTime();
   let closed = 0;
   const snapshot = new OpenSnapshots(startIncarnation(), 1_000).open(() => ({
@@ -27,6 +27,6 @@ test('a snapshot stays for as long as somebody reads on, and goes soon after', (
   assert.equal(closed, 1);
   assert.throws(() => snapshot.next(), {
     code: 'SNAPSHOT_EXPIRED',
-    message: /nothing of it was read for 1000 ms/,
+    message: /it was not read for 1000 ms/,
   });
 });

@@ -6,18 +6,21 @@ import { LAST_KEY } from './keys.ts';
 import { SnapshotEncoder } from './snapshot-format.ts';
 import type { HeldState, Position, SavedState, StoreSnapshot } from './store.ts';
 
-/** One for every other server of a cluster. */
+/** Allows one snapshot for every other server in a cluster. */
 const SNAPSHOTS_MAX = limits.serversMax - 1;
-/** States that are held for others, so that these never keep a follower from its snapshot. */
+/** Held states have their own limit, so that they never prevent a follower from getting a snapshot. */
 const HELD_MAX = 2;
 
 /**
- * What is written while a state is held takes new pages of the disk. It may take so many bytes, or as many as the state itself: who
- * reads so slowly that more is written is sent away.
+ * While a state is held, writes need new disk pages. The hold expires once the store has grown by this many
+ * bytes or by its own size, whichever is larger.
  */
 const GROWTH_BYTES_MIN = 1024 * 1024 * 1024;
 
-/** The saved states that are being read. Each keeps the disk from reusing pages: few at once, and none that nobody reads on. */
+/**
+ * Tracks the saved states that are being read. Each one prevents page reuse, so their number is limited and
+ * idle ones expire.
+ */
 export class OpenSnapshots {
   readonly #clock: Clock;
   readonly #idleMsMax: number;
@@ -38,7 +41,7 @@ export class OpenSnapshots {
     return { position, next: () => hold.read(() => encoder.next()), close: () => hold.close() };
   }
 
-  /** The same for somebody who reads what he wants; `bytesOnDisk` tells what the states take there. */
+  /** Like `open`, for a caller that reads arbitrary keys. `bytesOnDisk` returns the current size of the store. */
   hold(openInBackend: () => BackendSnapshot, bytesOnDisk: () => number): HeldState {
     const hold = this.#open(this.#held, HELD_MAX, openInBackend);
     const bytesBefore = bytesOnDisk();
@@ -47,28 +50,28 @@ export class OpenSnapshots {
       position: hold.position,
       read(reading) {
         if (bytesOnDisk() - bytesBefore > growthMax)
-          hold.end('it was read too slowly: what was written meanwhile takes as much of the disk again');
+          hold.end('it was read too slowly, and concurrent writes have doubled the disk usage');
         return hold.read(reading);
       },
       close: () => hold.close(),
     };
   }
 
-  /** Ends all: their state is about to go. */
+  /** Expires all snapshots and holds, because their state is about to be closed or replaced. */
   closeAll(): void {
-    for (const hold of [...this.#snapshots, ...this.#held]) hold.end('the state that it showed was closed');
+    for (const hold of [...this.#snapshots, ...this.#held]) hold.end('its state was closed');
   }
 
   #open(open: Set<Hold>, countMax: number, openInBackend: () => BackendSnapshot): Hold {
     if (open.size >= countMax) {
-      throw new KvraftError('OVERLOADED', `${countMax} snapshots are being read already`, {
+      throw new KvraftError('OVERLOADED', `${countMax} snapshots are already being read`, {
         retryable: true,
       });
     }
     const hold: Hold = new Hold(openInBackend(), {
       startTimer: () =>
         this.#clock.setTimer(this.#idleMsMax, () =>
-          hold.end(`nothing of it was read for ${this.#idleMsMax} ms`),
+          hold.end(`it was not read for ${this.#idleMsMax} ms`),
         ),
       onEnd: () => open.delete(hold),
     });
@@ -78,7 +81,7 @@ export class OpenSnapshots {
 }
 
 interface Holder {
-  /** Ends the hold if nothing is read in time. */
+  /** Starts the idle timer that expires the hold. */
   startTimer(): Timer;
   onEnd(): void;
 }
@@ -99,11 +102,11 @@ class Hold implements HeldState {
 
   read<T>(reading: (state: SavedState) => T): T {
     if (this.#ended !== null) {
-      throw new KvraftError('SNAPSHOT_EXPIRED', `the snapshot cannot be read further: ${this.#ended}`, {
+      throw new KvraftError('SNAPSHOT_EXPIRED', `the snapshot can no longer be read: ${this.#ended}`, {
         retryable: true,
       });
     }
-    // However long the whole takes: a large state may have a slow line before it.
+    // Only idle time is limited, not the total: a large state may be sent over a slow link.
     this.#timer.cancel();
     this.#timer = this.#holder.startTimer();
     return reading(this.#backend);

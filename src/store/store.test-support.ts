@@ -7,7 +7,6 @@ import type { StoreOptions } from './overlay-store.ts';
 import { SnapshotEncoder } from './snapshot-format.ts';
 import type { Position, RangeOptions, StateKey, Store, StoreInstall, StoreSnapshot } from './store.ts';
 
-/** The machine's own time. */
 export const realClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
@@ -19,7 +18,7 @@ export const realClock: Clock = {
   nextTurn: (callback) => void setImmediate(callback),
 };
 
-/** Virtual time. `startIncarnation` gives a process its clock; what was set through an older one does not happen any more. */
+/** Virtual time. `startIncarnation` returns the clock of a new process, and cancels the timers of the previous one. */
 export function virtualTime(): { readonly scheduler: Scheduler; readonly startIncarnation: () => Clock } {
   const scheduler = new Scheduler();
   let life = 0;
@@ -39,17 +38,17 @@ export function virtualTime(): { readonly scheduler: Scheduler; readonly startIn
   return { scheduler, startIncarnation };
 }
 
-/** One backend, on one disk, over several lives of the process that uses it. */
+/** One backend on one disk, across several incarnations of the process that uses it. */
 export interface Harness {
   readonly clock: Clock;
   open(options: Omit<StoreOptions, 'clock' | 'prng'>): Store;
-  /** Lets what is under way go on until the condition holds. */
+  /** Runs pending work until the condition holds. */
   until(condition: () => boolean): Promise<void>;
-  /** The process dies: stores that are open do nothing more, and the next `open` finds what is on disk. */
+  /** Simulates a crash: open stores stop working, and the next `open` finds only what is on disk. */
   crash(): Promise<void>;
   dispose(): Promise<void>;
 }
-/** As in batch-format.ts. */
+/** Encodes entries as described in batch-format.ts. */
 export function encoded(entries: readonly [StateKey, Layered][]): Buffer {
   const target = Buffer.alloc(entries.reduce((sum, entry) => sum + recordBytes(...entry), 0));
   let offset = 0;
@@ -68,7 +67,7 @@ export const contents = (
   options: RangeOptions = everything,
 ): [string, string][] =>
   [...store.range(options)].map(([key, value]) => [key, Buffer.from(value).toString('latin1')]);
-/** Writes, moves to the position, and waits until it is on disk. */
+/** Applies the writes, advances to `index`, and waits for the checkpoint. */
 export async function checkpointAt(
   { until }: Pick<Harness, 'until'>,
   store: Store,
@@ -88,7 +87,7 @@ export const drain = (snapshot: StoreSnapshot): Uint8Array[] => {
   return chunks;
 };
 
-/** Stages the chunks; the error that refused them, or null. */
+/** Stages the chunks and returns the first error, or null. */
 export async function stage(
   { until }: Pick<Harness, 'until'>,
   install: StoreInstall,
@@ -97,7 +96,7 @@ export async function stage(
   const call = async (begin: (done: (error: Error | null) => void) => void): Promise<Error | null> => {
     let result: Error | null | undefined;
     begin((error) => (result = error));
-    assert.equal(result, undefined, 'no callback inside the call');
+    assert.equal(result, undefined, 'the callback is not called synchronously');
     await until(() => result !== undefined);
     return result ?? null;
   };

@@ -1,12 +1,12 @@
 import type { StateFiles } from '../base/state-files.ts';
 
 /**
- * A key of the replicated state: bytes, one per character ("latin1"), so that keys work in a Map and compare in
- * byte order. The first character is the namespace; each folder that writes state owns some (see `namespaces`).
+ * A key of the replicated state: one byte per character ("latin1"), so that keys work in a Map and compare in
+ * byte order. The first character is the namespace. Each component that writes state owns some `namespaces`.
  */
 export type StateKey = string;
 
-/** Who owns which first character of a key. */
+/** The first character of each kind of key, grouped by the component that owns it. */
 export const namespaces = {
   /** Written by the store itself: the position. */
   store: 'm',
@@ -23,7 +23,7 @@ export const namespaces = {
   user: 'u',
   role: 'g',
   quota: 'q',
-  /** Pieces of files (`StateFiles`), which no storage has among its other entries if it has a better place. */
+  /** File chunks (`StateFiles`). They are stored as ordinary entries only if the storage has no real files. */
   file: 'h',
   machine: 'v',
 } as const;
@@ -36,40 +36,43 @@ export interface RangeOptions {
   readonly reverse?: boolean;
   readonly limit?: number;
   /**
-   * Deleted keys that the storage has to pass over come, too, with empty values, so that who may not walk for long can leave
-   * off. Which ones these are is not the same on all servers.
+   * Also returns the tombstones that the scan passes, with empty values, so that the caller can bound its
+   * work. The set of tombstones differs between servers.
    */
   readonly withDeleted?: boolean;
-  /** Keys whose values do not matter: they may come with empty ones, which saves reading long ones from the disk. */
+  /**
+   * Selects keys whose values are not needed. They may be returned with empty values, which avoids reading
+   * large values from disk.
+   */
   readonly isHidden?: (key: StateKey) => boolean;
 }
 
 /**
- * The ordered map of bytes that a state machine keeps its state in. A value is copied on its way in; what is given out is
- * not to be changed.
+ * The ordered map of bytes in which a state machine keeps its state. Values are copied on write, and returned
+ * values must not be modified.
  */
 export interface StateStorage {
   /**
-   * `isToGo`: it will be replaced or removed next, so there is no use in keeping it at hand. The next `put` of the key may then write over
-   * what was given out.
+   * `forUpdate` means that the value is about to be replaced or removed, so it is not cached. The next `put`
+   * of the key may then overwrite the returned bytes.
    */
   get(key: StateKey, isToGo?: boolean): Uint8Array | undefined;
   put(key: StateKey, value: Uint8Array): void;
   delete(key: StateKey): void;
-  /** A lazy walk; the storage must not be written to while it is under way. */
+  /** A lazy scan. The storage must not be written to until the scan ends. */
   range(options: RangeOptions): IterableIterator<[StateKey, Uint8Array]>;
   /**
-   * All keys that begin with this character are going to be walked over, piece by piece. Where the storage would first have to put
-   * very many in order, or to pass over very many that were deleted, it makes that unnecessary by and by: `isPrepared` says when.
+   * Announces an incremental scan of a whole namespace. If the scan would have to sort many keys or skip many
+   * tombstones, the storage removes that work in the background. `isPrepared` becomes true when it is done.
    */
   prepareWalk?(namespace: StateKey): void;
-  /** Not the same on all servers. */
+  /** True once the work started by `prepareScan` is done. This differs between servers. */
   readonly isPrepared?: boolean;
-  /** For what is too much to be written with everything else. */
+  /** Append-only files, for data that is too large to write with each checkpoint. */
   readonly files: StateFiles;
 }
 
-/** The log position that a state speaks of. */
+/** The log position up to which a state has been applied. */
 export interface Position {
   readonly index: number;
   readonly term: number;
@@ -77,85 +80,96 @@ export interface Position {
   readonly stampMs: number;
 }
 
-/** A state as it was at one moment. Nothing of what is given out is to be changed. */
+/** A state at one point in time. Returned values must not be modified. */
 export interface SavedState {
   get(key: StateKey): Uint8Array | undefined;
-  /** A lazy walk from `start` up to `end`. */
+  /** A lazy scan from `start` (inclusive) to `end` (exclusive). */
   range(options: Pick<RangeOptions, 'start' | 'end'>): IterableIterator<[StateKey, Uint8Array]>;
 }
 
-/** A saved state that is held for somebody who reads it over many turns. It keeps old pages from being reused. */
+/** A saved state that is held open across many event-loop iterations. It prevents old pages from being reused. */
 export interface HeldState {
   readonly position: Position;
-  /** Everything is read in here, walks that go on later, too. Throws `SNAPSHOT_EXPIRED` when the state is not held any more. */
+  /**
+   * All reads, including each step of a scan, must run inside `reading`. Throws `SNAPSHOT_EXPIRED` once the
+   * hold has ended.
+   */
   read<T>(reading: (state: SavedState) => T): T;
   close(): void;
 }
 
-/** A consistent state to send to a follower. Held only as long as it is read: it keeps old pages from being reused. */
+/**
+ * A consistent state to send to a follower. It prevents old pages from being reused, so it expires when it is not read.
+ */
 export interface StoreSnapshot {
   readonly position: Position;
-  /** The next piece of at most about `snapshotChunkBytes`; null after the last. */
+  /** Returns the next chunk of up to about `snapshotChunkBytes`, or null after the last. */
   next(): Uint8Array | null;
   close(): void;
 }
 
-/** A state that is being received: staged beside the current one until `commit`. */
+/** A state that is being received. It is staged next to the current one until `commit`. */
 export interface StoreInstall {
-  /** Takes the next piece. Throws when it is not one. Slow disks are waited for through `done`. */
+  /** Stages the next chunk, and throws if it is invalid. `done` provides backpressure from a slow disk. */
   write(chunk: Uint8Array, done: (error: Error | null) => void): void;
   /** Makes the staged state durable and complete; the current state is still in place. */
   finish(done: (error: Error | null) => void): void;
-  /** Switches to it atomically and durably; the store then stands at `position`. */
+  /** Switches to the staged state atomically and durably. The store is then at the snapshot's position. */
   commit(): void;
   abort(): void;
 }
 
 /** State under a write overlay: applied at once in memory, written to disk by checkpoints in the background. */
 export interface Store extends StateStorage {
-  /** What the state in memory speaks of. */
+  /** The position of the state in memory. */
   readonly position: Position;
-  /** What a restart would find. */
+  /** The position that a restart would recover. */
   readonly durablePosition: Position;
   /**
-   * Index of the snapshot that the durable state came from, as long as no checkpoint came after it; else 0. Tells a
-   * crash between the switch to a snapshot and the new log from a log that lost entries.
+   * The index of the snapshot that the durable state came from, or 0 once a checkpoint has followed it. It
+   * distinguishes a crash between installing a snapshot and resetting the log from a log that lost entries.
    */
   readonly installedIndex: number;
-  /** Bytes applied that only the log has on disk. */
+  /** Applied bytes that are so far durable only in the log. */
   readonly dirtyBytes: number;
-  /** What is on disk and in memory, too. */
+  /** The size of the read cache. */
   readonly cachedBytes: number;
-  /** What the state takes on disk; what is being received beside it not counted. */
+  /** The size of the state on disk, excluding a snapshot that is being received. */
   readonly bytesOnDisk: number;
-  /** Why the last checkpoint failed, for want of space as a rule; it is retried. Null when it did not. */
+  /**
+   * The error of the last checkpoint attempt (usually a full disk), or null if it succeeded. The checkpoint is retried.
+   */
   readonly checkpointError: Error | null;
   /**
-   * Called before a generation is frozen, so that state kept in memory is put into the storage, about so many bytes of it.
-   * Where it returns false it is called again in a later turn; the generation is frozen right after it returned true.
+   * Called before a generation is frozen, to save about `bytesMax` of in-memory state to the storage. If it
+   * returns false, it is called again in a later event-loop iteration. The generation is frozen as soon as it
+   * returns true.
    */
   beforeFreeze: (bytesMax: number) => boolean;
   /** Called after a checkpoint changed `durablePosition`. */
   onCheckpoint: () => void;
-  /** Called for each key that is looked up, which may have to wait for the disk. Nothing may be done to the store in it. */
+  /** Called for each key lookup, since a lookup may block on the disk. The callback must not use the store. */
   onGet: () => void;
-  /** A damaged or failing disk below the store: the process must end. */
+  /** Called when the disk is damaged or failing. The process must exit. */
   onFatal: (error: Error) => void;
-  /** The state now speaks of this position: all writes up to here belong to it. */
+  /** Moves the state to this position, which covers all writes made so far. */
   advance(position: Position): void;
-  /** Tells how far the local log is durable: a generation that ends above is not written before. */
+  /** Reports how far the local log is durable. A generation that ends after this index is not written yet. */
   setLogDurable(index: number): void;
-  /** Freezes what was applied, now or soon and then with what came meanwhile, and writes it to disk, whatever its size. Nothing happens while one is under way. */
+  /**
+   * Starts a checkpoint regardless of size. The freeze may be delayed, and then includes later writes. Does
+   * nothing while a checkpoint is in progress.
+   */
   checkpoint(): void;
   /** A snapshot of `durablePosition`. */
   openSnapshot(): StoreSnapshot;
   /**
-   * Holds the state of `durablePosition` for somebody who reads it, until he stops reading or what is written meanwhile takes too
-   * much of the disk. Throws `OVERLOADED`.
+   * Holds the state at `durablePosition` open for reading. The hold expires when it is idle or when
+   * concurrent writes use too much disk space. Throws `OVERLOADED`.
    */
   holdState(): HeldState;
-  /** Stages a state for `position`, which the chunks carry, too. */
+  /** Starts staging a state for `position`, which must match the position in the chunks. */
   beginInstall(position: Position): StoreInstall;
-  /** Waits for a checkpoint under way or asked for; does not start one. */
+  /** Waits for a checkpoint that is in progress or requested, but does not start one. */
   close(done: (error: Error | null) => void): void;
 }

@@ -7,7 +7,7 @@ import { filesIn } from './vfs-files.ts';
 
 const piece = Buffer.alloc(1_000);
 
-test('what waits to be written counts until it is written, or nobody wants it any more', async () => {
+test('waitingBytes counts appended data until it is written, or its file is removed or closed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-files-'));
   try {
     const files = filesIn(folder);

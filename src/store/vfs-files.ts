@@ -6,15 +6,15 @@ import type { Vfs, VfsFile, VfsFolder } from '../wal/vfs.ts';
 import type { Done } from './backend.ts';
 import type { RangeOptions, StateKey } from './store.ts';
 
-/** A sync of more would keep the disk from the log's own for long: of 16 MiB, it takes 50 ms and more. */
+/** Sync after this many bytes. A larger sync would delay the log's syncs: 16 MiB takes 50 ms or more. */
 const SYNC_BYTES = 1024 * 1024;
 
 const FOLDER = 'files';
 
-/** Those of the state whose environment is in this folder. */
+/** Returns the files of the state whose environment is in this directory. */
 export const filesIn = (folder: string): VfsFiles => new VfsFiles(nodeVfs, `${folder}/${FOLDER}`);
 
-/** The same, to look at. A file is read whole when it is opened. */
+/** Like `filesIn`, but read-only. Each file is read in full when it is opened. */
 export function readOnlyFiles(folder: string, refuse: () => never): StateFiles {
   const path = `${folder}/${FOLDER}`;
   return {
@@ -30,7 +30,7 @@ export function readOnlyFiles(folder: string, refuse: () => never): StateFiles {
   };
 }
 
-/** A walk over a state in the order of its keys, with the pieces of its files among the other entries. */
+/** Scans a state in key order, with the chunks of its files merged in as entries. */
 export function* withFiles(
   { start, end }: Pick<RangeOptions, 'start' | 'end'>,
   range: (part: Pick<RangeOptions, 'start' | 'end'>) => Iterable<[StateKey, Uint8Array]>,
@@ -43,33 +43,33 @@ export function* withFiles(
   return undefined;
 }
 
-/** The files of a state as they were at one moment, to be sent to another server. */
+/** The files of a state at one point in time, for sending to another server. */
 export interface HeldFiles {
-  /** All pieces, as an `EntryFiles` has them. */
+  /** All file chunks, in the layout of `EntryFiles`. */
   entries(): Generator<[StateKey, Uint8Array], undefined>;
   /** Idempotent. */
   release(): void;
 }
 
 /**
- * The files of a state in a folder of the disk. Everything is written as soon as it comes, and synced now and then: so a checkpoint finds
- * little to wait for.
+ * Stores the files of a state in a directory. Data is written as it arrives and synced periodically, so that
+ * a checkpoint has little to wait for.
  */
 export class VfsFiles implements StateFiles {
   readonly #vfs: Vfs;
   readonly #path: string;
   #folder: VfsFolder | null = null;
   readonly #files = new Map<string, WrittenFile>();
-  /** Those that somebody still reads, perhaps. */
+  /** Removed files that a snapshot may still be reading. */
   readonly #removed = new Map<string, WrittenFile | undefined>();
   #holds = 0;
-  /** Whether names have changed that the folder does not have durably. */
+  /** True if the directory has new entries that are not durable yet. */
   #hasNewNames = false;
   /** The directory is missing, or its creation is not known to be durable. */
   #lacksFolder = false;
   #isClosed = false;
   readonly #operations = new InFlight();
-  /** What waits in memory to be written. */
+  /** Bytes in memory that are waiting to be written. */
   waitingBytes = 0;
 
   constructor(vfs: Vfs, path: string) {
@@ -77,7 +77,7 @@ export class VfsFiles implements StateFiles {
     this.#path = path;
   }
 
-  /** What the files that are open take on the disk. */
+  /** The total size of the open files. */
   get bytes(): number {
     let sum = 0;
     for (const file of this.#files.values()) sum += file.bytes;
@@ -125,7 +125,7 @@ export class VfsFiles implements StateFiles {
     }
   }
 
-  /** What is there now stays until it is released. */
+  /** Keeps the current files readable until the hold is released. */
   hold(): HeldFiles {
     this.#holds++;
     let isHeld = true;
@@ -135,7 +135,7 @@ export class VfsFiles implements StateFiles {
       *entries() {
         for (const [name, file, bytes] of files) {
           for (let place = 0; place < bytes; place += FILE_CHUNK_BYTES) {
-            assert(isHeld, 'what is read is held');
+            assert(isHeld, 'files are read only while they are held');
             yield [
               chunkKey(name, place / FILE_CHUNK_BYTES),
               file.read(place, Math.min(FILE_CHUNK_BYTES, bytes - place)),
@@ -181,7 +181,7 @@ export class VfsFiles implements StateFiles {
     return null;
   }
 
-  /** In the thread pool, for a folder that is kept open. */
+  /** Syncs the directory in the thread pool, through a handle that stays open. */
   #syncNames(done: Done): void {
     if (!this.#hasNewNames) return done(null);
     try {
@@ -237,12 +237,12 @@ class WrittenFile implements StateFile {
   /** A function while the file is still to be created. Like a failed write, a failed creation is retried. */
   #file: VfsFile | (() => VfsFile);
   bytes: number;
-  /** In their order; the first one is being written. */
+  /** Pending writes in order. The first one is in progress. */
   readonly #writes: Write[] = [];
   #isWriting = false;
   #isClosed = false;
   #unsyncedBytes = 0;
-  /** A system may forget what it could not write, and then call the next sync a success. */
+  /** A sync error is permanent, because the kernel may drop the unwritten pages and report success on the next sync. */
   #syncError: Error | null = null;
   #settling: Done[] = [];
 
@@ -289,7 +289,7 @@ class WrittenFile implements StateFile {
     this.#write();
   }
 
-  /** What waits is forgotten. */
+  /** Closes the file and drops pending writes. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -341,7 +341,7 @@ class WrittenFile implements StateFile {
 
   #synced(error: Error | null): void {
     if (error !== null) {
-      this.#syncError = new Error(`a file of the state could not be synced: ${error.message}`);
+      this.#syncError = new Error(`cannot sync a state file: ${error.message}`);
       return this.#settled(this.#syncError);
     }
     this.#unsyncedBytes = 0;

@@ -10,7 +10,7 @@ interface Run {
   finished: boolean;
 }
 
-/** Everything that a log does, one thing after the other: segments begin, older ones go, entries are replaced. */
+/** Starts a script that covers every log operation: new segments, compaction, overwritten entries and a reset. */
 function start(run: Run): void {
   const { bench, model } = run;
   const append = (back: number, count: number, term: number, bytes: number) => (): void => {
@@ -60,7 +60,7 @@ function start(run: Run): void {
   next();
 }
 
-/** The script, stopped after so many events. */
+/** Runs the script for the given number of events. */
 function runTo(events: number): Run {
   const bench = new WalBench({ seed: 2, segmentBytes: 2_048 });
   const run: Run = { bench, model: new LogModel(bench.life.recovered), finished: false };
@@ -80,7 +80,7 @@ const kept: CrashChoices = {
 const onlyNames: CrashChoices = { ...lost, keepsFolderOperation: () => true };
 const onlySectors: CrashChoices = { ...kept, keepsFolderOperation: () => false };
 
-test('a crash after any event of any step leaves a log that recovers, and then works on', () => {
+test('after a crash at any event, the log recovers and accepts new writes', () => {
   const { bench: whole, model } = runTo(Infinity);
   const events = whole.scheduler.steps;
   assert.ok(events > 60 && model.durable === model.states.length - 1);
@@ -106,7 +106,7 @@ const allTorn: CrashChoices = {
 
 class Crash extends Error {}
 
-test('a crash at any change that opening makes after a crash does no harm', () => {
+test('a second crash at any step of recovery loses no durable data', () => {
   const { bench: whole } = runTo(Infinity);
   let crashes = 0;
   for (let count = 0; count <= whole.scheduler.steps; count++) {

@@ -7,7 +7,7 @@ import { WalBench, batch, hardState } from './wal-bench.test-support.ts';
 
 const seeds = process.env['KVRAFT_TEST_FULL'] === '1' ? 3_000 : 300;
 
-test('whatever is called and whenever it crashes, the log recovers to a state that includes all that was durable', () => {
+test('after random operations and a random crash, the log recovers everything that was durable', () => {
   let crashes = 0;
   let segments = 0;
   const faults: Record<string, number> = {};

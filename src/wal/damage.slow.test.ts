@@ -20,7 +20,7 @@ type Image = ReadonlyMap<string, Uint8Array>;
 const SLOTS = `${FOLDER}/hard-state`;
 const path = (sequence: number): string => `${FOLDER}/000000000${sequence}.wal`;
 
-/** A log of three segments with records, all synced and marked, and one that waits. */
+/** Builds an intact log: three segments with records, all synced and marked, and one reserved segment. */
 function sound(seed = 1): Image {
   const bench = new WalBench({ seed, segmentBytes: 2_048 });
   bench.append([], hardState(1, 2));
@@ -36,7 +36,7 @@ const segmentsOf = (image: Image): string[] =>
   [...image.keys()].filter((name) => name.endsWith('.wal')).sort();
 const usedOf = (file: Uint8Array): number => file.findLastIndex((byte) => byte !== 0) + 1;
 
-/** What recovery makes of the image: the log, or the message of its refusal. */
+/** Recovers the image, and returns the log or the error message. */
 function open(image: Image): ReturnType<typeof summary> | string {
   try {
     return summary(readLog(imageVfs(image), FOLDER).recovered);
@@ -48,7 +48,7 @@ function open(image: Image): ReturnType<typeof summary> | string {
   }
 }
 
-/** The image with one file changed, or without it. */
+/** Returns a copy of the image with one file changed, or removed if `change` is null. */
 function changed(image: Image, name: string, change: ((file: Uint8Array) => Uint8Array) | null): Image {
   const result = new Map(image);
   const file = Uint8Array.from(image.get(name)!);
@@ -60,13 +60,13 @@ function changed(image: Image, name: string, change: ((file: Uint8Array) => Uint
 const IMAGE = sound();
 const WHOLE = open(IMAGE);
 
-test('the log that the tests here damage is sound', () => {
+test('the undamaged test log recovers', () => {
   assert.ok(typeof WHOLE !== 'string');
   assert.equal(WHOLE.entries.length, 29);
   assert.deepEqual(WHOLE.hardState, hardState(2, 1, 20));
 });
 
-test('any byte of a synced log that is wrong is refused with its file and place, or does not matter', () => {
+test('a corrupted byte in a synced log is either harmless or reported with its file and offset', () => {
   let refused = 0;
   for (const [name, file] of IMAGE) {
     for (let at = 0; at < file.length; at++) {
@@ -86,13 +86,13 @@ test('any byte of a synced log that is wrong is refused with its file and place,
       assert.ok(offset <= at && at - offset < 200, `byte ${at} was wrong: ${result}`);
     }
   }
-  // All that holds records: the segments' first 32 bytes, and all that follows on their first sector.
+  // The bytes that matter: the first 32 of each segment, and all used bytes after its first sector.
   const holding = segmentsOf(IMAGE).map((name) => 32 + Math.max(0, usedOf(IMAGE.get(name)!) - 512));
   const least = holding.reduce((sum, bytes) => sum + bytes, 0);
   assert.ok(refused >= least - 40 && refused <= least + 40, `${refused} of ${least} bytes`);
 });
 
-test('a synced log that ends at any byte before its end is refused', () => {
+test('a synced log that is zeroed from any byte onwards is rejected', () => {
   for (const name of segmentsOf(IMAGE)) {
     const used = usedOf(IMAGE.get(name)!);
     for (let end = 512; end < used; end += 1) {
@@ -102,16 +102,16 @@ test('a synced log that ends at any byte before its end is refused', () => {
   }
 });
 
-test('a file that became shorter or longer is refused with the place where it ends', () => {
+test('a segment whose size has changed is rejected, with the offset of the difference', () => {
   for (let length = 0; length < 2_048; length += 31) {
     const result = open(changed(IMAGE, path(2), (bytes) => bytes.slice(0, length)));
     assert.ok(typeof result === 'string' && result.startsWith(path(2)), `cut to ${length}`);
   }
   const longer = open(changed(IMAGE, path(2), (bytes) => Buffer.concat([bytes, Buffer.alloc(9)])));
-  assert.match(textOf(longer), /byte 2048: the file has 2057 bytes and was made with 2048/);
+  assert.match(textOf(longer), /byte 2048: the file has 2057 bytes but was created with 2048/);
 });
 
-test('a file that is gone is missed, whichever it is', () => {
+test('a missing segment or hard-state file is detected', () => {
   for (const name of [path(1), path(2), path(3), SLOTS]) {
     const result = open(changed(IMAGE, name, null));
     assert.ok(typeof result === 'string' && result.startsWith(`${name}, byte 0: the file is missing`), name);
@@ -121,9 +121,9 @@ test('a file that is gone is missed, whichever it is', () => {
   assert.deepEqual(open(changed(IMAGE, path(4), null)), WHOLE);
 });
 
-test('segments that changed places, or come from another log, are refused', () => {
+test('segments that were swapped or belong to another log are rejected', () => {
   const swapped = new Map(IMAGE).set(path(1), IMAGE.get(path(2))!).set(path(2), IMAGE.get(path(1))!);
-  assert.match(textOf(open(swapped)), /0000000001\.wal, byte 0: the file was made as 0000000002\.wal/);
+  assert.match(textOf(open(swapped)), /0000000001\.wal, byte 0: the file was created as 0000000002\.wal/);
   const other = new WalBench({ seed: 99, segmentBytes: 2_048 });
   other.append(entries(1, 30));
   other.rest();
@@ -133,12 +133,12 @@ test('segments that changed places, or come from another log, are refused', () =
   assert.match(textOf(open(alike)), /0000000002\.wal, byte 512: the segment does not continue/);
 });
 
-test('a file of another format version is not guessed at', () => {
+test('a segment with an unsupported format version is rejected', () => {
   const message = open(
     changed(IMAGE, path(1), (bytes) => {
       const header = Buffer.from(bytes.buffer);
       header.writeUInt32LE(9, 8);
-      // CRC-32 of the changed header, so that only the version is strange.
+      // Fix the header's CRC-32, so that only the version is wrong.
       header.writeUInt32LE(crcOf(header.subarray(0, 28)), 28);
       return bytes;
     }),
@@ -146,7 +146,7 @@ test('a file of another format version is not guessed at', () => {
   assert.match(textOf(message), /written in format 9 by another version of kvraft; this one reads format 1/);
 });
 
-test('one unreadable slot is the trace of a crash, two are damage', () => {
+test('one unreadable slot is tolerated as a torn write, but two are reported as damage', () => {
   const spoil = (bytes: Uint8Array, at: number): Uint8Array => bytes.fill(7, at, at + 64);
   assert.deepEqual(open(changed(IMAGE, SLOTS, (bytes) => spoil(bytes, 0))), WHOLE);
   assert.deepEqual(open(changed(IMAGE, SLOTS, (bytes) => spoil(bytes, 4_096))), WHOLE);
@@ -154,7 +154,7 @@ test('one unreadable slot is the trace of a crash, two are damage', () => {
   assert.match(textOf(open(both)), /hard-state, byte 0: both hard-state slots are unreadable/);
 });
 
-test('a segment that lost all its records is missed even when the slot that speaks of it is unreadable', () => {
+test('a segment that lost all its records is detected even if the slot that refers to it is unreadable', () => {
   const bench = new WalBench({ segmentBytes: 2_048 });
   for (let index = 1; index <= 16; index++) bench.append([entry(index)]);
   bench.until(() => bench.disk.image().has(path(3)));
@@ -165,15 +165,15 @@ test('a segment that lost all its records is missed even when the slot that spea
     open(changed(emptied, SLOTS, (bytes) => bytes.fill(7, at, at + 64))),
   );
   assert.ok(
-    unreadable.some((result) => /no records, though .+0000000003\.wal was made/.test(textOf(result))),
+    unreadable.some((result) => /no records, but .+0000000003\.wal exists/.test(textOf(result))),
   );
 });
 
 for (const [what, slot, message] of [
-  ['a newer term', hardState(6), /it speaks of term 6, but the log of term 5/],
-  ['another vote', hardState(5, 4), /two votes in term 5: 4 here and 3 in the log/],
+  ['a newer term', hardState(6), /the file has term 6, but the log has term 5/],
+  ['a different vote', hardState(5, 4), /two votes in term 5: 4 here and 3 in the log/],
 ] as const) {
-  test(`slots with ${what} than the log's belong to another log`, () => {
+  test(`a hard-state file with ${what} is rejected as belonging to another log`, () => {
     const bench = new WalBench();
     bench.append([], hardState(5, 3));
     bench.rest();
@@ -185,7 +185,7 @@ for (const [what, slot, message] of [
   });
 }
 
-test('damage to a batch that others follow is found although the log was never marked', () => {
+test('damage to any batch but the last is detected without a durability marker', () => {
   const bench = new WalBench();
   bench.append(entries(1, 3));
   bench.append([entry(4)]);
@@ -194,7 +194,7 @@ test('damage to a batch that others follow is found although the log was never m
   assert.match(textOf(result), /0000000001\.wal, byte \d+: .+a later record in data\/log\/0000000001\.wal/);
 });
 
-test('damage to the last batch, before it was marked, looks like a torn tail (the documented limit)', () => {
+test('damage to the last batch before its durability marker looks like a torn tail (a documented limit)', () => {
   const bench = new WalBench();
   bench.append(entries(1, 3));
   bench.rest();
@@ -211,7 +211,7 @@ test('damage to the last batch, before it was marked, looks like a torn tail (th
   );
 });
 
-test('damage that takes several of the last batches is found although the log never rested', () => {
+test('damage to several of the last batches is detected even if the log was never idle', () => {
   const bench = new WalBench({ segmentBytes: 2 ** 26 });
   for (let index = 1; bench.scheduler.nowMs < 1_000; index++) bench.append([entry(index)]);
   const image = bench.disk.image();
@@ -220,7 +220,7 @@ test('damage that takes several of the last batches is found although the log ne
   assert.match(textOf(open(half)), /hard-state says/);
 });
 
-test('a log that is refused is left as it was', () => {
+test('recovery does not modify a log that it rejects', () => {
   const broken = changed(IMAGE, path(2), (bytes) => bytes.fill(0, 600, 700));
   const disk = new SimDisk({ prng: createPrng(1), schedule: () => undefined });
   disk.load(new Map(broken).set(`${FOLDER}/0000000005.wal.tmp`, new Uint8Array(3)));

@@ -2,8 +2,8 @@ import { KvraftError } from '../base/errors.ts';
 import { REBUILD_OPTION } from '../base/rebuild-option.ts';
 
 /**
- * The log lost or changed what was durable once. Never skipped: a server that goes on with a part of its log
- * could vote twice in a term, or acknowledge what it no longer holds.
+ * The error for durable log data that is lost or changed. It is never ignored: a server that continued with a
+ * partial log could vote twice in a term, or acknowledge entries that it no longer has.
  */
 export function damaged(path: string, offset: number, what: string): KvraftError {
   return new KvraftError(

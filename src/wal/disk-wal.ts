@@ -22,23 +22,23 @@ import type { Wal, WalBatch, WalEvents } from './wal-types.ts';
 import { WriteQueue, type PendingWrite } from './write-queue.ts';
 
 /**
- * The end of every segment takes only records that let older segments go: on a full disk they are what makes
- * room for the next segment.
+ * The end of each segment is reserved for compaction records that free older segments. On a full disk, they
+ * make space for the next segment.
  */
 const CUT_ROOM_BYTES = 4 * BASE_RECORD_BYTES;
-/** A segment must hold its opening, an entry and that room. */
+/** The space in a segment that entries cannot use: the header, the opening record and the compaction reserve. */
 export const SEGMENT_OVERHEAD_BYTES = SEGMENT_HEADER_BYTES + BASE_RECORD_BYTES + CUT_ROOM_BYTES;
 
 /**
- * One write takes no more, unless a single record is larger. It is what a disk is given time for before it counts as stalled:
- * a slow one would need seconds for all that gathers under load.
+ * The maximum size of one write, unless a single record is larger. The stall timeout applies per write, and a
+ * slow disk would need seconds for everything that queues up under load.
  */
 const WRITE_BYTES_MAX = 8 * 1024 * 1024;
 
-/** The next segment is made once this share of the current one is written: a small log takes one file. */
+/** The next segment is created once this share of the current one is written, so a small log needs only one file. */
 const RESERVE_SHARE = 1 / 16;
 
-/** How far the log is durable is on record after that long. */
+/** The delay before the durability marker is written. */
 const MARK_DELAY_MS = 50;
 
 export interface DiskWalParts {
@@ -49,32 +49,32 @@ export interface DiskWalParts {
   readonly events: WalEvents;
   readonly slots: HardStateSlots;
   readonly segmentBytes: number;
-  /** Those with records, oldest first; the last one is `current`. */
+  /** The segments that hold records, oldest first. The last one is `current`. */
   readonly segments: Segment[];
   readonly current: OpenSegment | null;
-  /** The one that waits to be used, when an earlier process has made it. */
+  /** The next segment, if a previous process has already reserved it. */
   readonly reserved: OpenSegment | null;
-  /** Files of `segmentBytes` that can become segments. */
+  /** Files of `segmentBytes` that can be reused as segments. */
   readonly spares: readonly string[];
   readonly state: LogState;
   /** The end of the log, all of which is durable. */
   readonly durable: LogPosition;
 }
 
-/** What one write to one segment carries. */
+/** One write to one segment. */
 interface Cycle {
   readonly segment: OpenSegment;
   readonly buffers: readonly Uint8Array[];
   readonly bytes: number;
   readonly mustSync: boolean;
-  /** The calls that are complete with it. */
+  /** The calls that this write completes. */
   readonly finished: readonly PendingWrite[];
 }
 
 /**
- * The log of a running server. One write and one sync are under way at most; what is called meanwhile waits and
- * goes out as one write with one sync (group commit). A segment is synced to its end before the next one gets its
- * first record, so a torn tail can only stand in the last segment that has records.
+ * The log of a running server. At most one write and one sync are in flight. Appends that arrive meanwhile
+ * are queued and share the next write and sync (group commit). A segment is fully synced before the next one
+ * gets its first record, so only the last segment with records can have a torn tail.
  */
 export class DiskWal implements Wal {
   readonly #folder: VfsFolder;
@@ -85,15 +85,15 @@ export class DiskWal implements Wal {
   readonly segmentBytes: number;
   readonly #segments: Segment[];
   #current: OpenSegment | null;
-  /** Segments that nobody needs, to be removed one after the other. */
+  /** Segments that are no longer needed, to be removed one at a time. */
   readonly #obsolete: Segment[] = [];
   #removing = false;
-  /** After the last record that was encoded. */
+  /** The state after the last encoded record. */
   readonly #state: LogState;
   readonly #queue = new WriteQueue();
   /** The last index after everything that is queued. */
   #queuedIndex: number;
-  /** The compaction that was asked for last and is not on record yet. */
+  /** The latest requested compaction that has not been written yet. */
   #cut: { readonly index: number; readonly term: number } | null = null;
   #durable: LogPosition;
   #synced: { readonly hardState: HardState; readonly lastIndex: number };
@@ -160,7 +160,7 @@ export class DiskWal implements Wal {
 
   append({ hardState, entries, mustSync }: WalBatch, done: () => void): void {
     const records: LogRecord[] = [];
-    // First, so that no entry is ever found without the term that it was accepted in.
+    // Write the hard state first, so that recovery never finds an entry without the term in which it was accepted.
     if (hardState !== null) records.push({ type: 'hard-state', hardState });
     for (const entry of entries) {
       const record: LogRecord = { type: 'entry', entry };
@@ -211,7 +211,7 @@ export class DiskWal implements Wal {
     this.#pump();
   }
 
-  /** Starts the next write when none is under way and there is something to write and a place for it. */
+  /** Starts the next write if none is in flight, records are queued, and a segment has space for them. */
   #pump(): void {
     if (this.#busySinceMs !== null || this.#failed !== null) return;
     const current = this.#current;
@@ -224,15 +224,15 @@ export class DiskWal implements Wal {
       this.#start(syncOnly(current));
     } else if (this.#reserver.ready !== null) {
       const next = this.#gather(this.#startSegment());
-      assert(next !== null, 'a new segment takes its opening');
+      assert(next !== null, 'the opening record fits in a new segment');
       this.#start(next);
     } else {
-      // A record may be too large for what is left of a segment that was just begun.
+      // A record may be too large for the rest of a segment that was only just started.
       this.#reserveNext();
     }
   }
 
-  /** Encodes what one write takes, and the segment still does; null when that is nothing. */
+  /** Encodes as many records as fit in one write and in the segment. Returns null if there are none. */
   #gather(segment: OpenSegment): Cycle | null {
     const encoder = new RecordEncoder(segment.id, segment.lastCrc, this.#durable);
     const room = segment.size - CUT_ROOM_BYTES;
@@ -253,7 +253,7 @@ export class DiskWal implements Wal {
     return { segment, buffers, bytes, mustSync: mustSync || cutFrees, finished };
   }
 
-  /** Puts the compaction that waits on record, ahead of the queue; whether that lets a segment go. */
+  /** Adds the pending compaction record ahead of the queue. Returns true if it frees a segment. */
   #gatherCut(segment: OpenSegment, add: (record: LogRecord, limit: number) => boolean): boolean {
     const { baseIndex, lastIndex, hardState } = this.#state;
     if (this.#cut === null || this.#cut.index > lastIndex) return false;
@@ -287,7 +287,7 @@ export class DiskWal implements Wal {
     return segment;
   }
 
-  /** Long before it is needed: then a full disk is known while there is room. */
+  /** Reserves the next segment early, so that a full disk is detected while the current segment still has space. */
   #reserveInTime(): void {
     const current = this.#current;
     if (current === null || current.end >= current.size * RESERVE_SHARE) this.#reserveNext();
@@ -330,7 +330,7 @@ export class DiskWal implements Wal {
     this.#durable = { segment: sequence, offset: end };
     this.#synced = { hardState, lastIndex };
     this.#durableIndex = Math.min(lastIndex, this.#queue.keepsIndex);
-    // Here, where everything that was encoded is durable: a drop of entries that is not yet must not count.
+    // Find obsolete segments only here, where everything encoded is durable. An unsynced truncation must not free one.
     while (this.#segments[0] !== cycle.segment && (this.#segments[0]?.lastIndex ?? Infinity) <= baseIndex) {
       this.#obsolete.push(...this.#segments.splice(0, 1));
     }
@@ -358,7 +358,7 @@ export class DiskWal implements Wal {
     this.#closeIfDone();
   }
 
-  /** One removal at a time, each durable before the next: so a segment that is missing between others is damage. */
+  /** Removes one segment at a time, each durably before the next, so that a gap in the sequence always means damage. */
   #removeObsolete(): void {
     const segment = this.#obsolete[0];
     if (segment === undefined || this.#removing || this.#failed !== null) return;
@@ -386,8 +386,8 @@ export class DiskWal implements Wal {
   }
 
   /**
-   * Puts on record, by and by, how far the log is durable: its last batches are then as protected as those that others
-   * follow. Under load, too, as damage to the end of the log can take several of them.
+   * Schedules the durability marker, which lets recovery detect damage to the last batches. It is also
+   * written under load, because damage to the end of the log can destroy several batches.
    */
   #mark(): void {
     const isMarked = comparePlaces(this.#durable, this.#slots.last.durable) === 0;
@@ -449,7 +449,7 @@ export class DiskWal implements Wal {
     this.#closeIfDone();
   }
 
-  /** A callback that passes errors on to `#fail`, and does nothing once anything failed. */
+  /** Returns a callback that passes errors to `#fail`, and calls `next` only if nothing has failed. */
   #unlessFailed(next: () => void): Done {
     this.#operations.start();
     return (error) => {

@@ -17,7 +17,7 @@ function recorded(): WalBench {
   return bench;
 }
 
-test('a log is told record by record', () => {
+test('the dump lists every record of a log', () => {
   assert.deepEqual(dump(recorded().disk.image()), [
     'hard-state',
     '  slot 0: save 4, term 3, vote for server 2 (member 2), commit 0; durable to segment 1 byte 728',
@@ -34,7 +34,7 @@ test('a log is told record by record', () => {
   ]);
 });
 
-test('compaction and reset show', () => {
+test('the dump shows compaction and reset records', () => {
   const bench = recorded();
   bench.wal.compact(1, 1);
   bench.append([entry(3, 3)]);
@@ -44,7 +44,7 @@ test('compaction and reset show', () => {
   assert.ok(lines.some((line) => /reset to 90 of term 4, term 4, no vote, commit 90/.test(line)));
 });
 
-test('a torn tail is shown as what it is', () => {
+test('the dump identifies a torn tail', () => {
   const bench = recorded();
   bench.append(entries(3, 4, 3), null, false);
   const image = bench.disk.image();
@@ -60,7 +60,7 @@ test('a torn tail is shown as what it is', () => {
   );
 });
 
-test('damage is shown with what stands around it', () => {
+test('the dump shows damage together with the surrounding records', () => {
   const image = recorded().disk.image();
   image.get(PATH)![730]! ^= 1;
   const lines = dump(image);
@@ -68,7 +68,7 @@ test('damage is shown with what stands around it', () => {
   assert.match(lines.at(-1)!, /^not usable: data\/log\/0000000001\.wal, byte 728: .*hard-state says/);
 });
 
-test('whatever is broken in a log, there is a dump of it', () => {
+test('a log can be dumped however it is damaged', () => {
   const image = recorded().disk.image();
   for (const [name, file] of image) {
     for (let at = 0; at < file.length; at += 7) {
@@ -88,18 +88,18 @@ test('whatever is broken in a log, there is a dump of it', () => {
   ]);
 });
 
-test('a file that is removed while the log is read does no harm', () => {
+test('the dump tolerates a file that is removed while it runs', () => {
   const image = new Map(recorded().disk.image());
   const lines: string[] = [];
   for (const line of dumpWal(imageVfs(image), FOLDER)) {
     image.delete(`${FOLDER}/0000000002.wal`);
     lines.push(line);
   }
-  assert.ok(lines.includes('0000000002.wal: went away while the log was read'));
+  assert.ok(lines.includes('0000000002.wal: removed while the log was being read'));
   assert.match(lines.at(-1)!, /^sound: /);
 });
 
-test('the log of a running server can be dumped, whatever it is doing', () => {
+test('the log of a running server can be dumped at any moment', () => {
   const bench = recorded();
   bench.wal.append({ hardState: null, entries: entries(3, 60, 3), mustSync: true }, () => undefined);
   for (let steps = 0; steps < 30 && bench.scheduler.step(); steps++) {

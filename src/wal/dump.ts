@@ -9,12 +9,12 @@ import { sequenceOf } from './segment.ts';
 import type { Vfs } from './vfs.ts';
 
 const SOUND = 'sound';
-/** Begins the last line when recovery refuses the log. */
+/** The prefix of the last line if recovery would reject the log. */
 export const NOT_USABLE = 'not usable';
 
 /**
- * A log in lines for people: slots, segments, records, and what recovery would say to it. Only reads, so it may
- * look at the log of a running server (whose last record may be half-written then) and at a damaged one.
+ * Describes a log in human-readable lines: slots, segments, records, and the result of recovery. It only
+ * reads, so it is safe on a damaged log and on a running server (whose last record may be half-written).
  */
 export function* dumpWal(vfs: Vfs, folder: string): Generator<string> {
   const names = vfs.list(folder);
@@ -30,7 +30,7 @@ export function* dumpWal(vfs: Vfs, folder: string): Generator<string> {
     if (sequenceOf(name) !== null) yield* dumpSegment(vfs, folder, name);
     else if (name !== SLOTS_FILE) yield `${name}: not a part of the log`;
   }
-  // A running server may write on while its files are read one after the other; hardly so twice.
+  // A running server may write between the reads of two files, so check again after a failure.
   const first = verdict(vfs, folder);
   yield first.startsWith(SOUND) ? first : verdict(vfs, folder);
 }
@@ -38,7 +38,7 @@ export function* dumpWal(vfs: Vfs, folder: string): Generator<string> {
 function* dumpSegment(vfs: Vfs, folder: string, name: string): Generator<string> {
   const path = `${folder}/${name}`;
   if (!vfs.exists(path)) {
-    yield `${name}: went away while the log was read`;
+    yield `${name}: removed while the log was being read`;
     return;
   }
   const reader = vfs.openReader(path);

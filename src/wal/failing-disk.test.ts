@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FOLDER, WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
 
-test('a full disk is told of while the segment in use still has room, and once there is space again', () => {
+test('a full disk is reported while the current segment still has space, and again when it recovers', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.disk.capacityBytes = bench.disk.usedBytes;
@@ -20,7 +20,7 @@ test('a full disk is told of while the segment in use still has room, and once t
   assert.equal(summary(bench.powerLost()).entries.length, index);
 });
 
-test('appends that find no place wait, and are done when there is space', () => {
+test('appends wait on a full disk and complete once there is space', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.disk.capacityBytes = bench.disk.usedBytes;
@@ -38,7 +38,7 @@ test('appends that find no place wait, and are done when there is space', () => 
   assert.equal(summary(bench.powerLost()).entries.length, 150);
 });
 
-test('with no room left at all, compaction still makes some', () => {
+test('compaction frees space even on a completely full disk', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.disk.capacityBytes = 3 * 4_096 + bench.disk.usedBytes;
@@ -59,7 +59,7 @@ test('with no room left at all, compaction still makes some', () => {
   });
 });
 
-test('a compaction that frees space is followed by the next segment at once', () => {
+test('the next segment is reserved immediately after a compaction frees space', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.disk.capacityBytes = 2 * 4_096 + bench.disk.usedBytes;
@@ -72,7 +72,7 @@ test('a compaction that frees space is followed by the next segment at once', ()
   assert.deepEqual(bench.life.space.slice(0, 2), ['ENOSPC', null]);
 });
 
-test('a log on a disk that was full before the first entry begins when there is space', () => {
+test('a log created on a full disk accepts its first entry once there is space', () => {
   const bench = new WalBench({ capacityBytes: 10_000 });
   let done = false;
   bench.wal.append(batch([entry(1)]), () => (done = true));
@@ -87,7 +87,7 @@ test('a log that waits for space can be closed', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.disk.capacityBytes = bench.disk.usedBytes;
-  bench.wal.append(batch(entries(2, 200)), () => assert.fail('there is no room for it'));
+  bench.wal.append(batch(entries(2, 200)), () => assert.fail('the batch does not fit'));
   bench.scheduler.runFor(3_000);
   bench.close();
   const found = bench.restart();
@@ -95,22 +95,22 @@ test('a log that waits for space can be closed', () => {
 });
 
 for (const kind of ['write', 'sync'] as const) {
-  test(`after a ${kind} that failed nothing is done, written or synced any more`, () => {
+  test(`after a failed ${kind}, nothing more is acknowledged, written or synced`, () => {
     const bench = new WalBench();
     bench.append([entry(1)]);
     bench.rest();
     if (kind === 'write') bench.disk.faults.writeErrorChance = 1;
     else bench.disk.faults.syncErrorChance = 1;
-    bench.wal.append(batch([entry(2)]), () => assert.fail('it is not durable'));
-    bench.wal.append(batch([entry(3)]), () => assert.fail('it was not even written'));
+    bench.wal.append(batch([entry(2)]), () => assert.fail('the entry is not durable'));
+    bench.wal.append(batch([entry(3)]), () => assert.fail('the entry was not even written'));
     bench.rest();
     assert.equal(bench.life.fatal.length, 1);
     assert.equal((bench.life.fatal[0] as NodeJS.ErrnoException).code, 'EIO');
     bench.disk.faults.writeErrorChance = 0;
     bench.disk.faults.syncErrorChance = 0;
     const { writes, syncs, folderSyncs } = bench.disk.counts;
-    bench.wal.append(batch([entry(4)]), () => assert.fail('the log is dead'));
-    bench.wal.reset(9, 1, hardState(1), () => assert.fail('the log is dead'));
+    bench.wal.append(batch([entry(4)]), () => assert.fail('the log has failed'));
+    bench.wal.reset(9, 1, hardState(1), () => assert.fail('the log has failed'));
     bench.wal.compact(1, 1);
     bench.rest();
     assert.deepEqual(
@@ -130,24 +130,24 @@ for (const kind of ['write', 'sync'] as const) {
   });
 }
 
-test('a write that goes well after another operation failed is not done either', () => {
+test('a successful write is not acknowledged after another operation has failed', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.append([entry(2)]);
   bench.scheduler.runFor(40);
   const { writes } = bench.disk.counts;
-  // The mark is on its way to its slot when the next append comes.
+  // The next append arrives while the durability marker is being written.
   bench.until(() => bench.disk.counts.writes > writes);
   bench.disk.faults.syncErrorChance = 1;
   Object.assign(bench.disk.faults, { writeMsMin: 5, writeMsMax: 5 });
-  bench.wal.append(batch([entry(3)]), () => assert.fail('nothing is done after a failure'));
+  bench.wal.append(batch([entry(3)]), () => assert.fail('nothing is acknowledged after a failure'));
   bench.until(() => bench.life.fatal.length === 1);
   bench.disk.faults.syncErrorChance = 0;
   bench.rest();
   assert.equal(bench.life.fatal.length, 1);
 });
 
-test('the name of a segment is durable before it is used, also when another process reserved it', () => {
+test("a segment's directory entry is durable before use, even if a previous process reserved it", () => {
   const bench = new WalBench();
   const reserved = `${FOLDER}/0000000001.wal`;
   bench.until(() => bench.disk.image().has(reserved));
@@ -156,7 +156,7 @@ test('the name of a segment is durable before it is used, also when another proc
   assert.deepEqual(summary(bench.powerLost({ keepsFolderOperation: () => false })).entries, ['1/1']);
 });
 
-test('what a failed sync left in the page cache is made durable anew before anybody relies on it', () => {
+test('recovery rewrites and syncs the records that a failed sync left in the page cache', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.rest();
@@ -172,7 +172,7 @@ test('what a failed sync left in the page cache is made durable anew before anyb
   assert.deepEqual(summary(bench.powerLost()).entries, summary(found).entries);
 });
 
-test('a segment that could not be made for another reason is tried again, and is not fatal', () => {
+test('an I/O error while reserving a segment is retried and is not fatal', () => {
   const bench = new WalBench();
   bench.disk.faults.writeErrorChance = 1;
   bench.scheduler.runFor(3_000);
@@ -180,14 +180,14 @@ test('a segment that could not be made for another reason is tried again, and is
   assert.deepEqual(bench.life.space, ['EIO']);
   bench.disk.capacityBytes = 0;
   bench.scheduler.runFor(3_000);
-  assert.deepEqual(bench.life.space, ['EIO', 'ENOSPC'], 'it says what is in the way now');
+  assert.deepEqual(bench.life.space, ['EIO', 'ENOSPC'], 'the current cause is reported');
   bench.disk.capacityBytes = Infinity;
   bench.disk.faults.writeErrorChance = 0;
   bench.append([entry(1)]);
   assert.deepEqual(bench.life.space, ['EIO', 'ENOSPC', null]);
 });
 
-test('files of a segment that was never finished are removed at the next start', () => {
+test('the file of an unfinished segment is removed at the next start', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.rest();

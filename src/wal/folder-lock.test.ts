@@ -15,7 +15,7 @@ function folderOf(context: TestContext): string {
 
 interface Child {
   readonly process: ChildProcess;
-  /** What it came to: `locked`, or the error's message. */
+  /** The result: `locked`, or the error code and message. */
   readonly outcome: string;
 }
 
@@ -31,7 +31,7 @@ const SCRIPT = `
     clearInterval(keep);
   }`;
 
-/** A process that takes the lock and holds it until it is killed. */
+/** Starts a process that takes the lock and holds it until it is killed. */
 async function child(folder: string): Promise<Child> {
   const started = spawn(process.execPath, ['--input-type=module', '-e', SCRIPT, MODULE, folder]);
   const [line] = (await once(started.stdout, 'data')) as [Buffer];
@@ -44,7 +44,7 @@ async function kill({ process: started }: Child): Promise<void> {
   await ended;
 }
 
-test('a folder is locked once, and the error names the process that has it', async (context) => {
+test('a second lock on a directory fails with an error that names the holder', async (context) => {
   const folder = folderOf(context);
   const lock = await lockFolder(folder);
   await assert.rejects(lockFolder(folder), (error: Error & { code: string }) => {
@@ -56,7 +56,7 @@ test('a folder is locked once, and the error names the process that has it', asy
   (await lockFolder(folder)).release();
 });
 
-test('the lock of a process that was killed is free', async (context) => {
+test('the lock is released when its process is killed', async (context) => {
   const folder = folderOf(context);
   for (let round = 0; round < 3; round++) {
     const holder = await child(folder);
@@ -67,7 +67,7 @@ test('the lock of a process that was killed is free', async (context) => {
   (await lockFolder(folder)).release();
 });
 
-test('of processes that start at once on a dead lock, one gets it', async (context) => {
+test('exactly one of several concurrent processes takes over a stale lock', async (context) => {
   const folder = folderOf(context);
   await kill(await child(folder));
   const children = await Promise.all(Array.from({ length: 5 }, () => child(folder)));
@@ -78,7 +78,7 @@ test('of processes that start at once on a dead lock, one gets it', async (conte
   await Promise.all(won.map((winner) => kill(winner)));
 });
 
-test('of many starters in one process one gets it, round after round', async (context) => {
+test('exactly one of many concurrent attempts in one process gets the lock, in every round', async (context) => {
   const folder = folderOf(context);
   for (let round = 0; round < 20; round++) {
     const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockFolder(folder)));
@@ -92,7 +92,7 @@ test('of many starters in one process one gets it, round after round', async (co
   );
 });
 
-test('a plain file in place of the lock, as a copy of the folder leaves it, holds nobody', async (context) => {
+test('a regular file in place of the lock socket, as left by copying the directory, does not block locking', async (context) => {
   const folder = folderOf(context);
   writeFileSync(`${folder}/lock.7`, '');
   writeFileSync(`${folder}/lock.starting.1.2`, '');
@@ -101,7 +101,7 @@ test('a plain file in place of the lock, as a copy of the folder leaves it, hold
   lock.release();
 });
 
-test('the path of the folder may be longer than that of a socket', async (context) => {
+test('a directory whose path exceeds the socket path limit can be locked', async (context) => {
   const folder = `${folderOf(context)}/${'long'.repeat(40)}`;
   mkdirSync(folder);
   const lock = await lockFolder(folder);

@@ -7,44 +7,44 @@ import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { nodeVfs } from './node-vfs.ts';
 import { lockByPipe } from './pipe-lock.ts';
 
-/** The right of this process to a data folder. */
+/** This process's exclusive lock on a data directory. */
 export interface FolderLock {
-  /** Lets the folder go. The end of the process, however it comes, does the same. */
+  /** Releases the lock. It is also released when the process exits for any reason. */
   release(): void;
 }
 
-/** Who a lock file belongs to: `unclear` when its owner hung up without a word, or the file went away. */
+/** The owner of a lock file: `unclear` if it closed the connection without a reply or the file has disappeared. */
 type Owner = { readonly pid: string } | 'nobody' | 'unclear' | 'somebody';
 
 const LOCK = /^lock\.([0-9]+)$/;
 const STARTING = 'lock.starting.';
-/** The part of a mode that is not the owner's. */
+/** The group and other permission bits of a file mode. */
 const OTHERS = 0o077;
-/** A holder that does not say its process id in this time holds the lock all the same. */
+/** A holder that does not send its process id within this time is still assumed to hold the lock. */
 const PATIENCE_MS = 1_000;
-/** An owner that is unclear so often is taken for a living one. */
+/** After this many unclear results, the owner is assumed to be alive. */
 const ASKS_MAX = 5;
 
 /**
- * Takes the folder for this process, and makes it where it is missing. Fails with `DATA_LOCKED`, or with `INVALID_CONFIG` where nothing
- * can be written to it.
+ * Locks the directory for this process, creating it if needed. Fails with `DATA_LOCKED`, or with
+ * `INVALID_CONFIG` if the directory is not writable.
  *
- * The lock is a listening socket in the folder: the kernel closes it with the process and not before, so asking
- * it (by connecting) tells for sure whether its owner lives. A process id in a file cannot: ids are used again,
- * and a container sees others than its host. A socket in the abstract namespace would need no file, but two
- * containers that share a folder do not share that namespace; they do share sockets in files.
+ * The lock is a listening socket in the directory. The kernel closes it exactly when the process exits, so
+ * connecting to it shows reliably whether the owner is alive. A pid file cannot: ids are reused, and a
+ * container sees different ids than its host. An abstract socket would need no file, but containers that
+ * share a directory do not share the abstract namespace.
  *
- * The files are named `lock.<number>`, and a dead one is never removed to make place, because between the look
- * and the removal somebody else may have taken it. Instead the next number is taken by `link`, which one process
- * only can do; a socket listens before it gets that name, so it is never found dead while its process lives. The
- * one with the highest number holds the lock; that file is never removed, so who was slow and took a number that
- * others had passed sees it.
+ * Lock files are named `lock.<number>`. A stale one is never removed in order to reuse its name, because
+ * another process could take the lock between the check and the removal. Instead, a process claims the next
+ * number with `link`, which succeeds for only one of them. The socket listens before it gets that name, so it
+ * never appears stale while its process is alive. The highest number holds the lock. That file is never
+ * removed, so a slow process that claimed an outdated number will notice.
  */
 export async function lockFolder(folder: string): Promise<FolderLock> {
   makeWritable(folder);
   if (process.platform === 'win32') return { release: await lockByPipe(folder) };
   const descriptor = fs.openSync(folder, 'r');
-  // A socket's path has room for some hundred bytes; this one is short wherever the folder lies.
+  // Socket paths are limited to about 100 bytes. This path is short wherever the directory is.
   const short = `/proc/self/fd/${descriptor}`;
   const root = fs.existsSync(short) ? short : shorter(folder, relative(process.cwd(), folder) || '.');
   const own = `${STARTING}${process.pid}.${randomBytes(6).toString('hex')}`;
@@ -81,16 +81,18 @@ const shorter = (one: string, other: string): string => (other.length < one.leng
 function makeWritable(folder: string): void {
   try {
     nodeVfs.makeFolder(folder);
-    // Folders in it are somebody else's where the server was started by another user before.
+    // Subdirectories may belong to another user who ran the server before.
     const within = fs.readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory());
     for (const path of [folder, ...within.map(({ name }) => `${folder}/${name}`)])
       fs.accessSync(path, fs.constants.W_OK | fs.constants.X_OK);
   } catch (error) {
-    throw refusedBySystem(`the data folder cannot be written to: ${messageOf(error)}`, error);
+    throw refusedBySystem(`the data directory is not writable: ${messageOf(error)}`, error);
   }
 }
 
-/** Takes away what other users may do with the folder and with what earlier versions left in it. */
+/**
+ * Removes group and other permissions from the directory and its contents, which earlier versions may have left open.
+ */
 function closeToOthers(folder: string): void {
   const names = fs.readdirSync(folder, { recursive: true, encoding: 'utf8' });
   for (const path of [folder, ...names.map((name) => `${folder}/${name}`)]) {
@@ -98,7 +100,7 @@ function closeToOthers(folder: string): void {
       const { mode } = fs.statSync(path);
       if ((mode & OTHERS) !== 0) fs.chmodSync(path, mode & PRIVATE_DIRECTORY);
     } catch {
-      // It belongs to somebody else, or its file system knows no rights.
+      // The file belongs to another user, or the file system does not support permissions.
     }
   }
 }
@@ -126,7 +128,7 @@ function highestNumber(folder: string): number {
     .reduce((highest, name) => Math.max(highest, Number(LOCK.exec(name)?.[1] ?? 0)), 0);
 }
 
-/** False when the name is taken. */
+/** Returns false if the name already exists. */
 function tryLink(from: string, to: string): boolean {
   try {
     fs.linkSync(from, to);
@@ -137,7 +139,7 @@ function tryLink(from: string, to: string): boolean {
   }
 }
 
-/** Removes what nobody can hold any more: whoever still uses one of these names will find the lock held. */
+/** Removes outdated lock files. A process that still uses one of these names will find that the lock is held. */
 function tidy(folder: string, number: number): void {
   for (const name of fs.readdirSync(folder)) {
     const passed = Number(LOCK.exec(name)?.[1] ?? Infinity) < number;

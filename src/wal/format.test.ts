@@ -53,7 +53,7 @@ const records: fc.Arbitrary<LogRecord> = fc.oneof(
   fc.record({ type: fc.constant('reset' as const), index: whole, term: whole, hardState: hardStates }, plain),
 );
 
-/** A segment that holds the records, with `blank` bytes behind. */
+/** Builds a segment that holds the records, followed by `blank` zero bytes. */
 function segmentOf(list: readonly LogRecord[], blank = 64): Buffer {
   const encoder = new RecordEncoder(ID, 0, DURABLE);
   for (const record of list) encoder.add(record);
@@ -61,7 +61,7 @@ function segmentOf(list: readonly LogRecord[], blank = 64): Buffer {
   return Buffer.concat([Buffer.alloc(SEGMENT_HEADER_BYTES), ...encoder.buffers, Buffer.alloc(blank)]);
 }
 
-/** With the data of an entry, from where it was found. */
+/** Loads the data of a scanned entry from the segment. */
 function withData(record: LogRecord<FoundEntry>, segment: Buffer): LogRecord {
   if (record.type !== 'entry') return record;
   const { dataStart, dataEnd, ...entry } = record.entry;
@@ -71,7 +71,7 @@ function withData(record: LogRecord<FoundEntry>, segment: Buffer): LogRecord {
 const scanOf = (segment: Uint8Array, id: number): SegmentScan =>
   scanSegment(new SegmentBytes(readerOf(segment)), id);
 
-test('every record reads back as it was written, with its durable place', () => {
+test('every record round-trips with its durable position', () => {
   const property = fc.property(fc.array(records, { minLength: 1, maxLength: 8 }), (list) => {
     const segment = segmentOf(list);
     const scan = scanOf(segment, ID);
@@ -90,14 +90,14 @@ test('every record reads back as it was written, with its durable place', () => 
   fc.assert(property, { seed: 7, numRuns: 300 });
 });
 
-test('a segment with no byte to spare reads to its end', () => {
+test('a completely full segment is read to its end', () => {
   const entry = { index: 1, term: 1, type: 'normal' as const, stampMs: 0, data: Buffer.alloc(8) };
   const scan = scanOf(segmentOf([{ type: 'entry', entry }], 0), ID);
   assert.deepEqual(scan.strays, []);
   assert.equal(scan.records.length, 1);
 });
 
-test('the data of an entry is written from where it lies', () => {
+test('entry data is written without being copied', () => {
   const data = Buffer.from('some data');
   const encoder = new RecordEncoder(ID, 0, DURABLE);
   encoder.add({ type: 'entry', entry: { index: 1, term: 1, type: 'normal', stampMs: 0, data } });
@@ -110,7 +110,7 @@ test('the data of an entry is written from where it lies', () => {
   );
 });
 
-test('no changed bit of a record goes unnoticed', () => {
+test('every flipped bit in a record is detected', () => {
   const data = Buffer.from('nine bytes');
   const list: LogRecord[] = [
     { type: 'hard-state', hardState: { term: 5, votedFor: 2, commitIndex: 7 } },
@@ -128,7 +128,7 @@ test('no changed bit of a record goes unnoticed', () => {
   }
 });
 
-test('a record of another segment, or out of its row, is not taken', () => {
+test('a record from another segment or out of sequence is rejected', () => {
   const list: LogRecord[] = [1, 2, 3].map((index) => ({
     type: 'entry',
     entry: { index, term: 1, type: 'normal', stampMs: 0, data: Buffer.from([index]) },
@@ -143,7 +143,7 @@ test('a record of another segment, or out of its row, is not taken', () => {
   assert.equal(scan.problem, 'the record does not follow the one before it');
 });
 
-test('a record whose length reaches beyond the file is not read', () => {
+test('a record that extends past the end of the file is rejected', () => {
   const segment = segmentOf(
     [{ type: 'entry', entry: { index: 1, term: 1, type: 'normal', stampMs: 0, data: Buffer.alloc(100, 1) } }],
     0,
@@ -157,7 +157,7 @@ test('a record whose length reaches beyond the file is not read', () => {
   );
 });
 
-test('the records behind a broken one are found by their headers', () => {
+test('the scan finds the headers of the records after a corrupted one', () => {
   const list: LogRecord[] = Array.from({ length: 5 }, (_, at) => ({
     type: 'entry',
     entry: { index: at + 1, term: 1, type: 'normal', stampMs: 0, data: Buffer.alloc(10 * at, 9) },
@@ -173,7 +173,7 @@ test('the records behind a broken one are found by their headers', () => {
   );
 });
 
-test('a segment header that cannot be used says why', () => {
+test('an invalid segment header is rejected with the reason', () => {
   const header = encodeSegmentHeader({ id: ID, sequence: 12, size: 65_536 });
   assert.deepEqual(decodeSegmentHeader(header), { id: ID, sequence: 12, size: 65_536 });
   assert.match(textOf(decodeSegmentHeader(header.subarray(0, 100))), /too short for a segment: 100 bytes/);

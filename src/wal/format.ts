@@ -5,18 +5,19 @@ import { checksumOf } from '../base/checksum.ts';
 import type { Entry, EntryType, HardState } from '../raft/types.ts';
 
 /**
- * The bytes of the write-ahead log; `docs/internals/wal-format.md` is the specification. All numbers are little-endian.
- * Pure: nothing here reads or writes a file.
+ * The encoding of the write-ahead log, as specified in `docs/internals/wal-format.md`. All numbers are
+ * little-endian. This module does no I/O.
  */
 
-/** One thing that the log remembers. `E` is what is known of an entry. */
+/** A record in the log. `E` is the representation of an entry. */
 export type LogRecord<E = Entry> =
-  /** An entry; one at or below the last index replaces it and drops all behind it. */
+  /** A Raft entry. If its index already exists, it replaces that entry and truncates all later ones. */
   | { readonly type: 'entry'; readonly entry: E }
   | { readonly type: 'hard-state'; readonly hardState: HardState }
   /**
-   * The log begins behind (index, term); entries above that index stay. It stands first in every segment, and
-   * tells all that the segments before it told but for the entries, of which it tells the last index.
+   * The log starts after (index, term), and later entries are kept. Every segment begins with this record,
+   * which summarizes the earlier segments: it repeats everything but their entries, of which it gives the
+   * last index.
    */
   | {
       readonly type: 'base';
@@ -25,31 +26,31 @@ export type LogRecord<E = Entry> =
       readonly lastIndex: number;
       readonly hardState: HardState;
     }
-  /** The log begins anew behind a snapshot at (index, term): all entries are forgotten. */
+  /** The log restarts after a snapshot at (index, term), and all entries are discarded. */
   | { readonly type: 'reset'; readonly index: number; readonly term: number; readonly hardState: HardState };
 
 /** A position in the log over all its segments. Ordered by segment, then offset. */
 export interface LogPosition {
-  /** Sequence number of the segment, from 1; 0 where there is none. */
+  /** The sequence number of the segment, starting at 1, or 0 for none. */
   readonly segment: number;
-  /** Bytes from the start of its file. */
+  /** The byte offset in the segment file. */
   readonly offset: number;
 }
 
 export const NOWHERE: LogPosition = { segment: 0, offset: 0 };
 
-/** Negative, zero or positive, as `a` lies before, at or behind `b`. */
+/** Returns a negative number, zero or a positive number if `a` is before, at or after `b`. */
 export function comparePlaces(a: LogPosition, b: LogPosition): number {
   return a.segment === b.segment ? a.offset - b.offset : a.segment - b.segment;
 }
 
 export const FORMAT_VERSION = 1;
-/** A sector of its own, so that no write to a record ever touches the header. */
+/** The header fills a whole sector, so that writing a record never touches it. */
 export const SEGMENT_HEADER_BYTES = 512;
 export const RECORD_HEADER_BYTES = 56;
-/** Where the segment's id stands in the header of a record. */
+/** The offset of the segment id in a record header. */
 export const RECORD_ID_OFFSET = 16;
-/** Records start at multiples of this. */
+/** Records start at multiples of this many bytes. */
 export const RECORD_ALIGNMENT = 8;
 
 const SEGMENT_MAGIC = 'KVRAFTWL';
@@ -63,7 +64,9 @@ const ENTRY_TYPES = { normal: 1, 'conf-change': 2 } as const;
 const NO_BYTES = new Uint8Array(0);
 
 export interface SegmentHeader {
-  /** Random, so that bytes of another file or of another life of this one are never taken for its records. */
+  /**
+   * Random, so that bytes from another file, or from an earlier use of this file, are never mistaken for its records.
+   */
   readonly id: number;
   readonly sequence: number;
   /** Size of the file, in bytes. */
@@ -81,13 +84,13 @@ export function encodeSegmentHeader({ id, sequence, size }: SegmentHeader): Uint
   return bytes;
 }
 
-/** The header, or what is wrong with it. */
+/** Returns the header, or a description of the problem. */
 export function decodeSegmentHeader(file: Uint8Array): SegmentHeader | string {
   if (file.length < SEGMENT_HEADER_BYTES) {
     return `the file is too short for a segment: ${file.length} bytes, the header alone has ${SEGMENT_HEADER_BYTES}`;
   }
   const bytes = bufferOf(file).subarray(0, SEGMENT_HEADER_BYTES);
-  if (bytes.toString('latin1', 0, 8) !== SEGMENT_MAGIC) return 'this is no segment of a log (wrong magic)';
+  if (bytes.toString('latin1', 0, 8) !== SEGMENT_MAGIC) return 'not a log segment (wrong magic)';
   const crc = crc32(bytes.subarray(0, SEGMENT_HEADER_USED - 4));
   if (crc !== bytes.readUInt32LE(SEGMENT_HEADER_USED - 4)) return 'the segment header is damaged (checksum)';
   const version = bytes.readUInt32LE(8);
@@ -97,18 +100,18 @@ export function decodeSegmentHeader(file: Uint8Array): SegmentHeader | string {
   return { id: bytes.readUInt32LE(12), sequence: bytes.readUInt32LE(16), size: bytes.readUInt32LE(20) };
 }
 
-/** Bytes that a record takes in its segment, padding included. */
+/** The size of a record in its segment, including padding. */
 export function recordBytes(record: LogRecord): number {
   return RECORD_HEADER_BYTES + padded(dataLengthOf(record));
 }
 
-/** Bytes of the largest record without an entry. */
+/** The size of the largest record other than an entry. */
 export const BASE_RECORD_BYTES = RECORD_HEADER_BYTES + HARD_STATE_BYTES;
 
 /** Turns records into the buffers of one gathered write. Entry data is not copied. */
 export class RecordEncoder {
   readonly buffers: Uint8Array[] = [];
-  /** Of all buffers together once `finish` was called; the records' own before. */
+  /** The total size of the records. The buffers add up to this only after `finish`. */
   bytes = 0;
   /** Checksum of the last record, which the next one repeats. */
   lastCrc: number;
@@ -117,7 +120,7 @@ export class RecordEncoder {
   /** Padding that the last record still needs. */
   #padding = 0;
 
-  /** `durable` is the place up to which the log is known to be synced while these records are written. */
+  /** `durable` is the position up to which the log is known to be synced when these records are written. */
   constructor(segmentId: number, lastCrc: number, durable: LogPosition) {
     this.#segmentId = segmentId;
     this.lastCrc = lastCrc;
@@ -151,10 +154,10 @@ export class RecordEncoder {
   }
 }
 
-/** What the header of a record tells, once its own checksum and the segment's id were found right. */
+/** A record header whose checksum and segment id have been verified. */
 export interface RecordHeader {
   readonly offset: number;
-  /** Where the next record begins. */
+  /** The offset of the next record. */
   readonly end: number;
   readonly crc: number;
   readonly previousCrc: number;
@@ -162,7 +165,7 @@ export interface RecordHeader {
   readonly durable: LogPosition;
 }
 
-/** The header of the record at `offset`, or null when there is no intact one of this segment. */
+/** Returns the record header at `offset`, or null if it is corrupt or belongs to another segment. */
 export function decodeRecordHeader(
   segment: Uint8Array,
   offset: number,
@@ -182,7 +185,9 @@ export function decodeRecordHeader(
   };
 }
 
-/** The record that an intact header opens, or what is wrong with it. An entry's data is a view of `segment`. */
+/**
+ * Returns the record for a verified header, or a description of the problem. An entry's data is a view of `segment`.
+ */
 export function decodeRecord(segment: Uint8Array, { offset, end }: RecordHeader): LogRecord | string {
   const bytes = bufferOf(segment);
   const dataStart = offset + RECORD_HEADER_BYTES;
@@ -213,9 +218,9 @@ export function readHardState(bytes: Buffer, offset: number): HardState {
   };
 }
 
-/** Numbers here are safe integers; a BigInt for each would cost more than the rest of the header. */
+/** Writes a safe integer as a u64. Converting to a BigInt would cost more than the rest of the header. */
 export function writeUint64(bytes: Buffer, offset: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, `${value} is a whole number of 53 bits`);
+  assert(Number.isSafeInteger(value) && value >= 0, `${value} is a non-negative safe integer`);
   bytes.writeUInt32LE(value % TWO_TO_32, offset);
   bytes.writeUInt32LE(Math.floor(value / TWO_TO_32), offset + 4);
 }
@@ -241,7 +246,7 @@ function dataOf(record: LogRecord): Uint8Array {
   return data;
 }
 
-/** Bytes 21 and 32 to 56, whose meaning depends on the type. */
+/** Writes header bytes 21 and 32 to 56, whose meaning depends on the record type. */
 function writeFields(header: Buffer, record: LogRecord): void {
   switch (record.type) {
     case 'entry': {
@@ -276,19 +281,19 @@ function readFields(header: Buffer, data: Buffer): LogRecord | string {
   switch (type) {
     case RECORD_TYPES.entry: {
       const entryType = entryTypeOf(header.readUInt8(21));
-      if (entryType === null) return 'an entry of a type that this version of kvraft does not know';
+      if (entryType === null) return 'the entry has a type that this version of kvraft does not support';
       return { type: 'entry', entry: { index, term, type: entryType, stampMs: value, data } };
     }
     case RECORD_TYPES['hard-state']:
       return { type: 'hard-state', hardState: { term, votedFor: value, commitIndex: index } };
     case RECORD_TYPES.base:
-      if (data.length !== HARD_STATE_BYTES) return 'a base record without a hard state';
+      if (data.length !== HARD_STATE_BYTES) return 'the base record has no hard state';
       return { type: 'base', index, term, lastIndex: value, hardState: readHardState(data, 0) };
     case RECORD_TYPES.reset:
-      if (data.length !== HARD_STATE_BYTES) return 'a reset record without a hard state';
+      if (data.length !== HARD_STATE_BYTES) return 'the reset record has no hard state';
       return { type: 'reset', index, term, hardState: readHardState(data, 0) };
     default:
-      return `a record of type ${type}, which this version of kvraft does not know`;
+      return `the record has type ${type}, which this version of kvraft does not support`;
   }
 }
 

@@ -7,15 +7,15 @@ import { freeBytes } from './free-space.ts';
 
 const space = { type: 0, bsize: 1_048_576, blocks: 1_000, bfree: 200, bavail: 100, files: 0, ffree: 0 };
 
-test('free space is counted in blocks, and not in what the file system likes to transfer', () => {
+test('free space is computed from the block size, not from the preferred transfer size', () => {
   assert.equal(freeBytes('/', { ...space, frsize: 4_096 }), 100 * 4_096);
   assert.equal(freeBytes('/', { ...space, bsize: 4_096 }), 100 * 4_096);
   assert.equal(freeBytes('/', { ...space, bavail: 0 }), 0);
-  assert.equal(freeBytes('/', { ...space, blocks: 0, bavail: 0 }), Infinity, 'it does not tell');
+  assert.equal(freeBytes('/', { ...space, blocks: 0, bavail: 0 }), Infinity, 'a file system that reports no size counts as unlimited');
 });
 
 test(
-  'where Node does not know the size of a block, the system is asked',
+  'the block size comes from stat(1) if Node.js does not provide it',
   { skip: process.platform !== 'linux' },
   () => {
     const folder = tmpdir();

@@ -1,13 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import type { StatsFs } from 'node:fs';
 
-/** What disks count in, and then their file systems name it as their `bsize`, too. */
+/** The usual block size. A file system that reports it as `bsize` also counts free blocks in it. */
 const USUAL_BLOCK_BYTES = 4_096;
 
-/** Bytes of a block, by folder. */
+/** Caches the block size of each directory. */
 const blockBytes = new Map<string, number>();
 
-/** Bytes that a folder's file system has left for this process; infinite where it does not tell. */
+/** Returns the bytes available to this process in the directory's file system, or Infinity if that is unknown. */
 export function freeBytes(folder: string, space: StatsFs & { readonly frsize?: number }): number {
   const { blocks, bavail, bsize, frsize } = space;
   if (blocks === 0) return Infinity;
@@ -16,8 +16,8 @@ export function freeBytes(folder: string, space: StatsFs & { readonly frsize?: n
 }
 
 /**
- * Linux counts free blocks in `frsize`, which older versions of Node leave out. FUSE, virtiofs and ZFS have a `bsize` that is hundreds
- * of times as large.
+ * Gets the block size from stat(1). Linux counts free blocks in units of `frsize`, which older versions of
+ * Node.js omit. On FUSE, virtiofs and ZFS, `bsize` is hundreds of times larger.
  */
 function askedBlockBytes(folder: string): number {
   const known = blockBytes.get(folder);
@@ -27,7 +27,7 @@ function askedBlockBytes(folder: string): number {
     const answer = execFileSync('stat', ['-f', '-c', '%S', folder], { stdio: ['ignore', 'pipe', 'ignore'] });
     bytes = Number(answer) || Infinity;
   } catch {
-    // There is no such program here: whoever needs space finds out by trying.
+    // stat(1) is unavailable, so a full disk is detected only when a write fails.
   }
   blockBytes.set(folder, bytes);
   return bytes;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
 
-/** A log that has its first segments and rests. */
+/** Creates an idle log that already has its first segments. */
 function settled(segmentBytes = 65_536): WalBench {
   const bench = new WalBench({ segmentBytes });
   bench.append([entry(1)]);
@@ -10,14 +10,14 @@ function settled(segmentBytes = 65_536): WalBench {
   return bench;
 }
 
-test('the first append of a log that rests is written in the same turn', () => {
+test('the first append to an idle log starts its write immediately', () => {
   const bench = settled();
   const { writes } = bench.disk.counts;
   bench.wal.append(batch([entry(2)]), () => undefined);
   assert.equal(bench.disk.counts.writes, writes + 1);
 });
 
-test('appends that come while a sync is under way share one write and one sync', () => {
+test('appends that arrive during a sync share one write and one sync', () => {
   const bench = settled();
   const { writes, syncs } = bench.disk.counts;
   let done = 0;
@@ -29,10 +29,10 @@ test('appends that come while a sync is under way share one write and one sync',
   assert.equal(summary(bench.powerLost()).entries.length, 101);
 });
 
-test('what gathers behind a slow disk goes out in several writes, each synced before the next', () => {
+test('a large backlog is split into several writes, each synced before the next', () => {
   const bench = settled(2 ** 29);
   const text = 'x'.repeat(3 * 2 ** 20);
-  // The next segment is made now, and not while writes are counted.
+  // Reserve the next segment now, before writes are counted.
   bench.append([entry(2, 1, text)]);
   bench.rest();
   const { writes, syncs } = bench.disk.counts;
@@ -58,7 +58,7 @@ test('done is called in the order of the calls, after the sync that covers them'
   assert.deepEqual(order, [2, 3, 4, 5, 6]);
 });
 
-test('what need not be synced is done once it is written', () => {
+test('an append without mustSync completes as soon as it is written', () => {
   const bench = settled();
   const { syncs } = bench.disk.counts;
   bench.append([], hardState(0, -1, 1), false);
@@ -66,7 +66,7 @@ test('what need not be synced is done once it is written', () => {
   assert.equal(summary(bench.killed()).hardState.commitIndex, 1);
 });
 
-test('an append without content is done in its turn, and not inside the call', () => {
+test('an empty append completes asynchronously and in order', () => {
   const bench = settled();
   const order: string[] = [];
   bench.wal.append(batch([], null, true), () => order.push('empty'));
@@ -76,7 +76,7 @@ test('an append without content is done in its turn, and not inside the call', (
   assert.deepEqual(order, ['empty', 'entry']);
 });
 
-test('an append from within done goes out with the next write', () => {
+test('an append made from a done callback goes into the next write', () => {
   const bench = settled();
   let last = 0;
   const next = (index: number): void => {
@@ -90,7 +90,7 @@ test('an append from within done goes out with the next write', () => {
   assert.equal(bench.wal.durableIndex, 10);
 });
 
-test('an entry that replaces others takes back what was durable behind it, at once', () => {
+test('overwriting entries lowers durableIndex immediately', () => {
   const bench = settled();
   bench.append(entries(2, 9));
   assert.equal(bench.wal.durableIndex, 9);
@@ -102,7 +102,7 @@ test('an entry that replaces others takes back what was durable behind it, at on
   assert.deepEqual(summary(bench.powerLost()).entries, ['1/1', '2/1', '3/1', '4/2']);
 });
 
-test('a replacement that is queued is not called durable by the sync before it', () => {
+test('a sync does not report entries as durable if a queued append overwrites them', () => {
   const bench = settled();
   const seen: number[] = [];
   bench.wal.append(batch(entries(2, 5)), () => seen.push(bench.wal.durableIndex));
@@ -111,7 +111,7 @@ test('a replacement that is queued is not called durable by the sync before it',
   assert.deepEqual(seen, [2, 3]);
 });
 
-test('an operation that takes long shows in stalledMs', () => {
+test('a slow disk operation is reported in stalledMs', () => {
   const bench = settled();
   assert.equal(bench.wal.stalledMs, 0);
   bench.disk.faults.stallChance = 1;
@@ -124,7 +124,7 @@ test('an operation that takes long shows in stalledMs', () => {
   assert.equal(bench.wal.stalledMs, 0);
 });
 
-test('one idle period costs one sync, and leaves the last batch marked', () => {
+test('an idle period costs one extra sync, for the durability marker', () => {
   const bench = settled();
   const before = bench.disk.counts.syncs;
   bench.append([entry(2)]);
@@ -136,7 +136,7 @@ test('one idle period costs one sync, and leaves the last batch marked', () => {
   assert.equal(bench.disk.counts.syncs, before + 3);
 });
 
-test('a log that never rests is marked at most every 50 ms', () => {
+test('a continuously busy log writes a durability marker at most every 50 ms', () => {
   const bench = new WalBench({ segmentBytes: 2 ** 26 });
   bench.append([entry(1)]);
   bench.rest();
@@ -153,7 +153,7 @@ test('a log that never rests is marked at most every 50 ms', () => {
   assert.ok(marks > 20 && marks <= 40, `${marks} marks`);
 });
 
-test('a change of term or vote is in a slot before it is done', () => {
+test('a change of term or vote is saved in a slot before it is acknowledged', () => {
   const bench = settled();
   bench.append([], hardState(7, 3));
   const { hardState: state } = summary(bench.powerLost());

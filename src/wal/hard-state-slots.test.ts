@@ -4,7 +4,7 @@ import { NOWHERE } from './format.ts';
 import { decodeSlots, encodeSlot } from './hard-state-slots.ts';
 import { WalBench, entry, hardState } from './wal-bench.test-support.ts';
 
-test('each opening of a log has a number of its own, also on a full disk', () => {
+test('every open of a log increments its open count, even on a full disk', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.disk.capacityBytes = bench.disk.usedBytes;
@@ -16,7 +16,7 @@ test('each opening of a log has a number of its own, also on a full disk', () =>
   assert.deepEqual(openings, [1, 2, 3]);
 });
 
-test('where openings were not counted yet, they count on from the saves, of which each made one', () => {
+test('an older slot without an open count uses its save counter instead', () => {
   const older = encodeSlot({ counter: 40, openings: 0, hardState: hardState(1), durable: NOWHERE });
   const [slot] = decodeSlots(older);
   assert.ok(typeof slot === 'object');

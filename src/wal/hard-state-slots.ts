@@ -18,17 +18,17 @@ import type { Done, Vfs, VfsFile } from './vfs.ts';
 
 export const SLOTS_FILE = 'hard-state';
 const SLOTS_FILE_NEW = 'hard-state.tmp';
-/** Apart by more than any disk writes at once, so that a torn write of one slot leaves the other whole. */
+/** The slots are further apart than any disk's write unit, so that a torn write of one leaves the other intact. */
 const SLOT_DISTANCE = 4_096;
 const SLOTS = 2;
 const SLOT_BYTES = 64;
 const MAGIC = 'KVRAFTHS';
 
-/** What one slot says. */
+/** The contents of one slot. */
 export interface Slot {
-  /** Counts the saves from 1; the slot with the higher one is the newer. */
+  /** Counts the saves, starting at 1. The slot with the higher counter is newer. */
   readonly counter: number;
-  /** How often the log had been opened when this was written. */
+  /** The number of times that the log had been opened when the slot was written. */
   readonly openings: number;
   readonly hardState: HardState;
   /** The log was durable up to here when the slot was written. */
@@ -48,12 +48,12 @@ export function encodeSlot({ counter, openings, hardState, durable }: Slot): Uin
   return bytes;
 }
 
-/** The two slots of a file; in place of one, what is wrong with it. */
+/** Decodes the two slots of a file. An unreadable slot is returned as a description of the problem. */
 export function decodeSlots(file: Uint8Array): (Slot | string)[] {
   return [0, 1].map((number) => {
     const bytes = bufferOf(file).subarray(number * SLOT_DISTANCE, number * SLOT_DISTANCE + SLOT_BYTES);
-    if (bytes.length < SLOT_BYTES) return 'the file ends before it';
-    if (bytes.toString('latin1', 0, 8) !== MAGIC) return 'no hard state here (wrong magic)';
+    if (bytes.length < SLOT_BYTES) return 'the file is truncated';
+    if (bytes.toString('latin1', 0, 8) !== MAGIC) return 'not a hard-state slot (wrong magic)';
     if (crc32(bytes.subarray(0, SLOT_BYTES - 4)) !== bytes.readUInt32LE(SLOT_BYTES - 4)) {
       return 'damaged (checksum)';
     }
@@ -64,7 +64,7 @@ export function decodeSlots(file: Uint8Array): (Slot | string)[] {
     const counter = readUint64(bytes, 16);
     return {
       counter,
-      // Older slots do not say it: no more often than they were saved.
+      // Older slots have no open count. The save counter is an upper bound for it.
       openings: bytes.readUInt32LE(12) || counter,
       hardState: readHardState(bytes, 24),
       durable: { segment: bytes.readUInt32LE(48), offset: bytes.readUInt32LE(52) },
@@ -73,8 +73,8 @@ export function decodeSlots(file: Uint8Array): (Slot | string)[] {
 }
 
 /**
- * The newest slot of a folder's file; null when there is no file. One unreadable slot is the trace of a crash
- * while it was written, and what it was to say stands in the log; two are damage.
+ * Returns the newest slot, or null if the file does not exist. One unreadable slot is a torn write, and its
+ * contents are also in the log. Two unreadable slots mean damage.
  */
 export function readSlots(vfs: Vfs, folder: string): Slot | null {
   const path = `${folder}/${SLOTS_FILE}`;
@@ -93,19 +93,19 @@ export function readSlots(vfs: Vfs, folder: string): Slot | null {
 }
 
 /**
- * The file with the two slots, which are written in turns. Beside the hard state a slot tells how far the log is
- * durable, so it is also the log's marker: it lies in a file of its own because damage to the last sectors of
- * the log would take a marker there along with what it guards, and because appends need not wait for it.
+ * The file with the two hard-state slots, which are written alternately. A slot also records how far the log
+ * is durable, which makes it the log's durability marker. It is a separate file because damage to the end of
+ * the log would also destroy a marker stored there, and because appends need not wait for it.
  */
 export class HardStateSlots {
   readonly #file: VfsFile;
   readonly #clock: Clock;
   readonly #queue: { readonly slot: Slot; readonly done: Done }[] = [];
-  /** What was saved last, or is being saved. */
+  /** The slot that was saved last or is being saved. */
   last: Slot;
   #busySinceMs: number | null = null;
 
-  /** Opens the file; makes it, durably, where there is none. Blocks; throws on error. */
+  /** Opens the file, creating it durably if needed. Blocks, and throws on error. */
   constructor(vfs: Vfs, folder: string, clock: Clock, newest: Slot | null) {
     this.#clock = clock;
     const path = `${folder}/${SLOTS_FILE}`;
@@ -120,7 +120,7 @@ export class HardStateSlots {
       vfs.syncFolder(folder);
     } else {
       this.#file = vfs.open(path, false);
-      // The slot that was read may not be durable; it must be before the other one is written over.
+      // The slot that was read may not be durable yet. Sync it before the other slot is overwritten.
       this.#file.syncSync();
     }
   }
@@ -129,12 +129,12 @@ export class HardStateSlots {
     return SLOTS * SLOT_DISTANCE;
   }
 
-  /** Since when a save has been under way, on the monotonic clock; null when none is. */
+  /** When the save in progress started, on the monotonic clock, or null if idle. */
   get busySinceMs(): number | null {
     return this.#busySinceMs;
   }
 
-  /** Writes and syncs, blocking. */
+  /** Writes and syncs a slot synchronously. */
   saveNow(hardState: HardState, durable: LogPosition): void {
     assert(this.#busySinceMs === null, 'one slot is written at a time');
     this.last = { ...this.last, counter: this.last.counter + 1, hardState, durable };
@@ -142,7 +142,7 @@ export class HardStateSlots {
     this.#file.syncSync();
   }
 
-  /** Writes and syncs in the background; saves take their turns. After an error, the queued saves fail with it. */
+  /** Writes and syncs a slot in the background, one save at a time. After an error, the queued saves fail too. */
   save(hardState: HardState, durable: LogPosition, done: Done): void {
     this.last = { ...this.last, counter: this.last.counter + 1, hardState, durable };
     this.#queue.push({ slot: this.last, done });

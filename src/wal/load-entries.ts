@@ -4,19 +4,21 @@ import { damaged } from './damage.ts';
 import type { FoundEntry } from './scan.ts';
 import type { Vfs } from './vfs.ts';
 
-/** An entry, and the segment's file that has its data. */
+/** An entry and the path of the segment that holds its data. */
 export interface PlacedEntry {
   readonly path: string;
   readonly entry: FoundEntry;
 }
 
-/** Bytes of a file. */
+/** A byte range in a file. */
 interface Stretch {
   readonly start: number;
   end: number;
 }
 
-/** Gives entries, which stand in the log in this order, their data: one read a segment, with what lies between them. */
+/**
+ * Loads the data of entries, given in log order. Each segment takes one read, which includes the bytes between entries.
+ */
 export function loadEntries(vfs: Vfs, placed: readonly PlacedEntry[]): Entry[] {
   const stretches = new Map<string, Stretch>();
   for (const { path, entry } of placed) {
@@ -41,7 +43,7 @@ function load(vfs: Vfs, path: string, { start, end }: Stretch): Uint8Array {
   const reader = vfs.openReader(path);
   try {
     const count = reader.read(bytes, start);
-    if (count < bytes.length) throw damaged(path, start + count, 'the file was cut off while it was read');
+    if (count < bytes.length) throw damaged(path, start + count, 'the file was truncated while it was being read');
     return bytes;
   } finally {
     reader.close();

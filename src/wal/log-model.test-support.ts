@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Entry, HardState } from '../raft/types.ts';
 import type { RecoveredLog } from './wal-types.ts';
 
-/** What the log is after some prefix of all records. */
+/** The state of the log after some prefix of its records. */
 interface State {
   readonly baseIndex: number;
   readonly baseTerm: number;
@@ -10,14 +10,14 @@ interface State {
   readonly hardState: HardState;
 }
 
-/** The log as its user knows it: every state that it went through, record by record. */
+/** A model of the log that keeps the state after every record. */
 export class LogModel {
   readonly states: State[];
-  /** The state that must survive a loss of power, and the one that must survive the death of the process. */
+  /** Indexes into `states`: `durable` must survive a power loss, and `done` must survive a process crash. */
   durable = 0;
   done = 0;
   #serial = 0;
-  /** Set from the log when it was compacted: the base may lie anywhere between. */
+  /** The highest requested compaction index. The recovered base may be anywhere up to it. */
   compactedTo: number;
 
   constructor(recovered: RecoveredLog) {
@@ -52,7 +52,7 @@ export class LogModel {
     this.states.push({ baseIndex: index, baseTerm: term, entries: [], hardState });
   }
 
-  /** The callback of the call that made the last state. */
+  /** Returns the `done` callback for the call that produced the latest state. */
   acknowledge(mustSync: boolean): () => void {
     const state = this.states.length - 1;
     return () => {
@@ -62,13 +62,13 @@ export class LogModel {
     };
   }
 
-  /** What was recovered is one of the states, and none before `floor`. */
+  /** Asserts that the recovered log equals one of the states at or after `floor`. */
   check(recovered: RecoveredLog, floor: number): void {
     const found = this.states.findLastIndex((state) => this.#same(state, recovered));
     assert.ok(found >= floor, `recovered to state ${found}, but state ${floor} was durable`);
   }
 
-  /** Equal but for what compaction may have cut off in front. */
+  /** Compares two logs, ignoring a prefix that compaction may have removed. */
   #same(state: State, recovered: RecoveredLog): boolean {
     const { baseIndex, entries, hardState } = recovered;
     const cut = baseIndex - state.baseIndex;

@@ -3,29 +3,29 @@ import type { LogRecord } from './format.ts';
 
 export const NO_HARD_STATE: HardState = { term: 0, votedFor: NO_MEMBER, commitIndex: 0 };
 
-/** What a log comes to, record by record: everything but the entries themselves. */
+/** The result of applying the log's records in order: everything except the entries themselves. */
 export class LogState {
   baseIndex = 0;
   baseTerm = 0;
   lastIndex = 0;
   hardState: HardState = NO_HARD_STATE;
 
-  /** Why the record cannot come next, or null. */
+  /** Returns the reason why the record cannot come next, or null if it can. */
   contradiction(record: LogRecord<Pick<Entry, 'index'>>): string | null {
     switch (record.type) {
       case 'entry': {
         const { index } = record.entry;
         if (index > this.lastIndex + 1) return `entry ${index} follows entry ${this.lastIndex}`;
         return index <= this.baseIndex
-          ? `entry ${index} in a log that begins behind ${this.baseIndex}`
+          ? `entry ${index} is in a log that starts after ${this.baseIndex}`
           : null;
       }
       case 'base':
         if (record.lastIndex !== this.lastIndex) {
-          return `a base that speaks of entries up to ${record.lastIndex}, where the log ends at ${this.lastIndex}`;
+          return `a base record has last index ${record.lastIndex}, but the log ends at ${this.lastIndex}`;
         }
         return record.index < this.baseIndex || record.index > this.lastIndex
-          ? `base ${record.index} in a log from ${this.baseIndex} to ${this.lastIndex}`
+          ? `base ${record.index} is outside the log from ${this.baseIndex} to ${this.lastIndex}`
           : null;
       case 'hard-state':
       case 'reset':
@@ -50,7 +50,7 @@ export class LogState {
     }
   }
 
-  /** The record that stands first in a new segment. */
+  /** Returns the first record for a new segment. */
   opening(): LogRecord {
     const { baseIndex, baseTerm, lastIndex, hardState } = this;
     return { type: 'base', index: baseIndex, term: baseTerm, lastIndex, hardState };

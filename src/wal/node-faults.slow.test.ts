@@ -8,7 +8,7 @@ import { batch, entry, hardState } from './wal-bench.test-support.ts';
 import { openWal } from './wal.ts';
 
 const LAST_INDEX = 7;
-/** A segment holds one of these entries. */
+/** Each segment fits only one of these entries. */
 const entryAt = (index: number) => entry(index, 1, `${index}`.repeat(600));
 /** The log can do without the next segment for a while, so only these failures are retried. */
 const RESERVING = /^statfs |\.tmp |^(openSync|writev|renameSync|fdatasync) \S+\.spare /;

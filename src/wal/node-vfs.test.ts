@@ -70,7 +70,7 @@ test('files are written, read, renamed and removed', async (context) => {
   assert.throws(() => nodeVfs.openFolder(`${folder}/none`), { code: 'ENOENT' });
 });
 
-test('a write of more buffers than the system takes at once is finished', async (context) => {
+test('a write with more buffers than the system accepts in one call completes', async (context) => {
   const file = nodeVfs.open(`${folderOf(context)}/file`, true);
   const buffers = Array.from({ length: 5_000 }, (_, at) => Buffer.from([at % 251, at % 13]));
   assert.equal(await written(file, buffers, 10), null);
@@ -80,7 +80,7 @@ test('a write of more buffers than the system takes at once is finished', async 
   file.close();
 });
 
-test('what is left of a write that was cut short begins at the byte where it stopped', () => {
+test('the remainder of a short write starts at the first unwritten byte', () => {
   const buffers = ['abc', '', 'de', 'f'].map((text) => Buffer.from(text));
   const whole = Buffer.concat(buffers);
   for (let count = 0; count <= whole.length; count++) {
@@ -88,7 +88,7 @@ test('what is left of a write that was cut short begins at the byte where it sto
   }
 });
 
-test('a file that is only read is read from any place, and to its end', (context) => {
+test('a file reader reads from any offset and stops at the end of the file', (context) => {
   const path = `${folderOf(context)}/file`;
   const whole = Buffer.from(Array.from({ length: 1_000 }, (_, at) => at % 251));
   writeFileSync(path, whole);
@@ -107,7 +107,7 @@ test('a file that is only read is read from any place, and to its end', (context
   reader.close();
 });
 
-test('a preallocated file has its blocks, and nothing but zeroes', async (context) => {
+test('a preallocated file has its blocks allocated and contains only zeroes', async (context) => {
   const path = `${folderOf(context)}/file`;
   const size = 3 * 1024 * 1024 + 12_288;
   const file = await new Promise<VfsFile>((resolve, reject) =>
@@ -119,13 +119,13 @@ test('a preallocated file has its blocks, and nothing but zeroes', async (contex
   file.close();
 });
 
-/** The flags that the files of this process at `path` were opened with. */
+/** Returns the open flags of this process's descriptors for `path`. */
 function flagsOf(path: string): number[] {
   const descriptors = readdirSync('/proc/self/fd').filter((descriptor) => {
     try {
       return readlinkSync(`/proc/self/fd/${descriptor}`) === path;
     } catch {
-      return false; // The one that the folder was read through.
+      return false; // This descriptor was used to list the directory and is closed now.
     }
   });
   return descriptors.map((descriptor) => {
@@ -134,8 +134,8 @@ function flagsOf(path: string): number[] {
   });
 }
 
-test('where a sync has nothing left to do, every write is durable by itself', async (context) => {
-  if (process.platform !== 'linux') return context.skip('a sync is a call of its own here');
+test('on Linux, where sync is a no-op, log files are opened with O_DSYNC', async (context) => {
+  if (process.platform !== 'linux') return context.skip('this platform uses a separate sync call');
   const folder = realpathSync(folderOf(context));
   const opened = nodeVfs.open(`${folder}/opened`, true);
   const made = await new Promise<VfsFile | null>((resolve) =>
@@ -150,7 +150,7 @@ test('where a sync has nothing left to do, every write is durable by itself', as
   made?.close();
 });
 
-test('a file that is detached loses its name at once, and its blocks from its end on', async (context) => {
+test('a detached file is unlinked immediately and then freed incrementally from its end', async (context) => {
   const path = `${folderOf(context)}/large`;
   const file = nodeVfs.open(path, true);
   file.writeSync([Buffer.alloc(9 * 1024 * 1024, 1)], 0);
@@ -158,7 +158,7 @@ test('a file that is detached loses its name at once, and its blocks from its en
   assert.equal(nodeVfs.exists(path), false);
   assert.equal(file.size(), 9 * 1024 * 1024);
   await new Promise<void>((resolve) => free(resolve));
-  assert.equal(file.size(), 1024 * 1024, 'the last piece goes with the file itself');
+  assert.equal(file.size(), 1024 * 1024, 'the last chunk is freed when the file is closed');
   file.close();
 });
 
@@ -173,7 +173,7 @@ const STARVED = `
   const free = nodeVfs.detach(folder + '/file');
   open.sync((error) => free(() => fs.writeSync(1, String(error))));`;
 
-test('a process that can open nothing more syncs folders and lets files go', (context) => {
+test('a process with no free file descriptors can still sync directories and remove files', (context) => {
   const folder = folderOf(context);
   writeFileSync(`${folder}/file`, 'x');
   const module = new URL('node-vfs.js', import.meta.url).href;
@@ -183,7 +183,7 @@ test('a process that can open nothing more syncs folders and lets files go', (co
   assert.deepEqual(nodeVfs.list(folder), []);
 });
 
-test('a file that cannot be made comes back as an error with its code', async (context) => {
+test('a failure to create a file is reported with its error code', async (context) => {
   const path = `${folderOf(context)}/none/file`;
   const error = await new Promise<Error | null>((resolve) =>
     nodeVfs.createPreallocated(path, 4_096, resolve),
@@ -191,7 +191,7 @@ test('a file that cannot be made comes back as an error with its code', async (c
   assert.equal((error as NodeJS.ErrnoException).code, 'ENOENT');
 });
 
-test('a file that the disk has no room for is refused before it takes the last of it', async (context) => {
+test('preallocation fails up front if the file would not fit on the disk', async (context) => {
   const folder = folderOf(context);
   const error = await new Promise<Error | null>((resolve) =>
     nodeVfs.createPreallocated(`${folder}/file`, 2 ** 52, resolve),
@@ -200,7 +200,7 @@ test('a file that the disk has no room for is refused before it takes the last o
   assert.deepEqual(nodeVfs.list(folder), []);
 });
 
-test('a device without space says ENOSPC', async () => {
+test('a write to a full device fails with ENOSPC', async () => {
   const full = nodeVfs.open('/dev/full', false);
   const error = await written(full, [Buffer.from('x')], 0);
   assert.equal((error as NodeJS.ErrnoException).code, 'ENOSPC');
@@ -235,7 +235,7 @@ function statBytes(folder: string): number {
   return nodeVfs.list(folder).reduce((sum, name) => sum + statSync(`${folder}/${name}`).size, 0);
 }
 
-test('a new folder is durable in those above it', { skip: process.platform !== 'linux' }, (context) => {
+test('creating a directory syncs its parents', { skip: process.platform !== 'linux' }, (context) => {
   const top = mkdtempSync(join(tmpdir(), 'kvraft-vfs-'));
   context.after(() => rmSync(top, { recursive: true }));
   const synced: string[] = [];
@@ -251,7 +251,7 @@ test('a new folder is durable in those above it', { skip: process.platform !== '
   });
   nodeVfs.makeFolder(join(top, 'a', 'b'));
   assert.deepEqual(synced.toSorted(), [top, join(top, 'a')]);
-  // Whoever made it may have been killed before he had it synced.
+  // The process that created the directory may have been killed before it synced the parent.
   nodeVfs.makeFolder(join(top, 'a', 'b'));
   assert.deepEqual(synced.slice(2), [join(top, 'a')]);
 });

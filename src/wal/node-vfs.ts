@@ -5,20 +5,20 @@ import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { freeBytes } from './free-space.ts';
 import type { Done, FileReader, Vfs, VfsFile, VfsFolder } from './vfs.ts';
 
-/** How much of a new segment is written at a time: little enough that syncs of the log hardly wait for it. */
+/** A new segment is zeroed in chunks of this size, which is small enough not to delay the log's syncs. */
 const PREALLOCATE_PIECE_BYTES = 1024 * 1024;
 
-/** How much of a file is given back to the disk at a time. */
+/** A removed file is freed in chunks of this size. */
 const FREED_PIECE_BYTES = 4 * 1024 * 1024;
 
 /**
- * Linux can make a write durable before it says that it is done: then the log's write and its sync are one call, and one trip
- * through the thread pool. (macOS has the flag, too, but leaves such writes in the disk's own cache.)
+ * On Linux, O_DSYNC makes a write durable before it returns, so a log write and its sync take one call and
+ * one trip through the thread pool. (macOS also has the flag, but leaves such writes in the disk's cache.)
  */
 const WRITES_ARE_DURABLE = process.platform === 'linux';
 const LOG_FLAGS = fs.constants.O_RDWR | (WRITES_ARE_DURABLE ? fs.constants.O_DSYNC : 0);
 
-/** The machine's file system. Errors are Node's own, with their `code` (`ENOSPC` where the disk is full). */
+/** The real file system. It throws Node.js errors with their `code` (`ENOSPC` for a full disk). */
 export const nodeVfs: Vfs = {
   makeFolder,
   list: (path) =>
@@ -71,7 +71,7 @@ export const nodeVfs: Vfs = {
       if (descriptor !== null) fs.closeSync(descriptor);
       throw error;
     }
-    // What is not open any more was freed with its name.
+    // The file could not be opened, so the unlink has already freed it.
     if (descriptor === null) return (done) => nodeClock.defer(done);
     const { size } = fs.fstatSync(descriptor);
     return (done, keepsContent = false) => shrink(descriptor, keepsContent ? 0 : size, done);
@@ -81,8 +81,8 @@ export const nodeVfs: Vfs = {
 };
 
 /**
- * For much that is written one after the other: it is durable with the next sync. Each write by itself would have the file grow durably, which
- * keeps the disk from the log's own syncs.
+ * Opens a file for bulk sequential writes, which become durable with the next sync. With O_DSYNC, every write
+ * would durably extend the file and delay the log's syncs.
  */
 export const openBulkFile = (path: string, create: boolean): VfsFile =>
   new NodeFile(
@@ -93,20 +93,23 @@ export const openBulkFile = (path: string, create: boolean): VfsFile =>
     ),
   );
 
-/** Syncs the folder above it even if it was there: whoever made it may have been killed before he did. */
+/** Syncs the parent even if the directory exists, because its creator may have been killed before doing so. */
 function makeFolder(path: string): void {
   const first = fs.mkdirSync(path, { recursive: true, mode: PRIVATE_DIRECTORY }) ?? path;
   for (let made = resolve(path); made.length >= resolve(first).length; made = dirname(made)) {
     try {
       syncFolder(dirname(made));
     } catch (error) {
-      // One may have the right to make folders there, but not to read what there is.
+      // The process may be allowed to create directories in the parent but not to read it.
       if (!(error instanceof Error && 'code' in error && error.code === 'EACCES')) throw error;
     }
   }
 }
 
-/** What was made or renamed in a folder is durable then. Windows cannot sync folders, and its file system need not. */
+/**
+ * A directory sync makes new and renamed entries durable. Windows does not support it, and its file system
+ * does not need it.
+ */
 const FOLDERS_ARE_SYNCED = process.platform !== 'win32';
 
 function syncFolder(path: string): void {
@@ -137,7 +140,7 @@ function openReader(path: string): FileReader {
   };
 }
 
-/** Returns how many bytes there were: fewer than asked for only at the end of the file. */
+/** Returns the number of bytes read, which is less than requested only at the end of the file. */
 function readFully(descriptor: number, bytes: Uint8Array, position: number): number {
   let done = 0;
   while (done < bytes.length) {
@@ -148,7 +151,7 @@ function readFully(descriptor: number, bytes: Uint8Array, position: number): num
   return done;
 }
 
-/** Null where the process has no descriptor left for it, for one. */
+/** Returns null on any error, for example when the process is out of file descriptors. */
 function openIfPossible(path: string): number | null {
   try {
     return fs.openSync(path, 'r+');
@@ -158,8 +161,8 @@ function openIfPossible(path: string): number | null {
 }
 
 /**
- * Frees a file that has no name any more, from its end on. Where a file system tells the disk what is free, all 64 MiB of a segment
- * at once would keep it from everything else for 40 ms. What cannot be freed now is when the file is closed.
+ * Frees an unlinked file by truncating it in steps. On a file system that issues discards, freeing a 64 MiB
+ * segment at once would block the disk for 40 ms. Whatever cannot be truncated is freed on close.
  */
 function shrink(descriptor: number, size: number, done: () => void): void {
   const next = size - FREED_PIECE_BYTES;
@@ -168,24 +171,24 @@ function shrink(descriptor: number, size: number, done: () => void): void {
   else fs.ftruncate(descriptor, next, (error) => (error === null ? shrink(descriptor, next, done) : end()));
 }
 
-/** Asks first: an attempt that fills the disk to its end would take the last of it from everybody else. */
+/** Checks the free space first, because a failed preallocation would briefly fill the disk for all other writers. */
 function checkSpace(folder: string, size: number, done: Done): void {
   fs.statfs(folder, (error, space) => {
     if (error !== null) {
       done(error);
       return;
     }
-    // Where the file system does not tell, the attempt does.
+    // If the free space is unknown, the preallocation itself detects a full disk.
     const free = freeBytes(folder, space);
-    const message = `ENOSPC: the disk is full: ${folder} has ${free} bytes left, and ${size} are to be reserved`;
+    const message = `ENOSPC: the disk is full: ${folder} has ${free} bytes left, but ${size} are needed`;
     done(free >= size ? null : Object.assign(new Error(message), { code: 'ENOSPC' }));
   });
 }
 
 /**
- * Node has no fallocate, and blocks that are allocated but were never written cost every first sync a change of
- * the file's metadata: so zeroes are written. Each piece is synced by itself, because one sync of the whole would
- * keep the disk from the log's own syncs for as long.
+ * Preallocates by writing zeroes. Node.js has no fallocate, and the first sync of an allocated but unwritten
+ * block would update the file's metadata anyway. Each chunk is synced separately, because one large sync
+ * would delay the log's syncs.
  */
 function preallocate(file: NodeFile, size: number, done: Done): void {
   const zeroes = Buffer.alloc(Math.min(size, PREALLOCATE_PIECE_BYTES));
@@ -209,7 +212,7 @@ function preallocate(file: NodeFile, size: number, done: Done): void {
   next(0);
 }
 
-/** What is left to write after `written` bytes of `buffers`. */
+/** Returns the unwritten part of `buffers` after `written` bytes. */
 export function remainder(buffers: readonly Uint8Array[], written: number): Uint8Array[] {
   let skip = written;
   const rest: Uint8Array[] = [];
@@ -245,7 +248,7 @@ class NodeFile implements VfsFile {
       }
       const rest = remainder(buffers, written);
       if (rest.length === 0) done(null);
-      else if (written === 0) done(new Error('the system wrote nothing'));
+      else if (written === 0) done(new Error('the write system call wrote 0 bytes'));
       else this.write(rest, position + written, done);
     });
   }
@@ -254,7 +257,7 @@ class NodeFile implements VfsFile {
     fs.fdatasync(this.#descriptor, done);
   }
 
-  /** With the file's metadata: for a new file. */
+  /** Syncs the metadata too, as a new file requires. */
   syncAll(done: Done): void {
     fs.fsync(this.#descriptor, done);
   }
@@ -263,7 +266,7 @@ class NodeFile implements VfsFile {
     let rest: readonly Uint8Array[] = buffers;
     for (let at = position; rest.length > 0;) {
       const written = fs.writevSync(this.#descriptor, rest, at);
-      if (written === 0) throw new Error('the system wrote nothing');
+      if (written === 0) throw new Error('the write system call wrote 0 bytes');
       rest = remainder(rest, written);
       at += written;
     }

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { lockByPipe } from './pipe-lock.ts';
 
-// Sockets stand in for the pipes of Windows: one process can listen to either.
-test('a folder is locked once, under any of its names, and another one is free', async (context) => {
+// Unix sockets stand in for Windows named pipes: only one process can listen on either.
+test('a pipe lock covers every path to its directory and leaves other directories free', async (context) => {
   const root = mkdtempSync(`${tmpdir()}/kvraft-lock-`);
   context.after(() => rmSync(root, { recursive: true }));
   for (const name of ['a', 'b']) mkdirSync(`${root}/${name}`);

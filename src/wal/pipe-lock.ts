@@ -3,15 +3,16 @@ import * as fs from 'node:fs';
 import * as net from 'node:net';
 import { KvraftError } from '../base/errors.ts';
 
-/** Where Windows has its pipes. */
+/** The path prefix of Windows named pipes. */
 const PIPES = '\\\\.\\pipe\\';
 
 /**
- * The lock of a data folder on Windows, where no sockets lie in folders. A pipe that is named after the folder is as good: the
- * system lets one process listen to it, and closes it with that process. Resolves with what lets the folder go.
+ * Locks a data directory on Windows, which has no socket files. A pipe named after the directory works
+ * equally well: only one process can listen on it, and it closes when that process exits. Resolves with a
+ * function that releases the lock.
  */
 export async function lockByPipe(folder: string, pipes = PIPES): Promise<() => void> {
-  // Names of files are the same there in capitals.
+  // Windows file names are case-insensitive.
   const name = createHash('sha256').update(fs.realpathSync.native(folder).toLowerCase()).digest('hex');
   const server = net.createServer((socket) => {
     socket.unref();

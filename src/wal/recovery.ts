@@ -20,29 +20,29 @@ import { dropEntriesFrom, segmentName, sequenceOf } from './segment.ts';
 import type { Vfs } from './vfs.ts';
 import type { RecoveredLog } from './wal-types.ts';
 
-/** A segment as it was found. */
+/** A segment as recovery found it. */
 export interface FoundSegment {
   readonly header: SegmentHeader;
   readonly path: string;
-  /** Whether it holds records; the last one may not, it then waits to be used. */
+  /** True if the segment holds records. The last segment may be reserved and still empty. */
   readonly started: boolean;
-  /** Where its records end, and the checksum of the last one. */
+  /** The offset after the last record, and that record's checksum. */
   readonly end: number;
   readonly lastCrc: number;
-  /** Behind the last intact header that follows them: what lies between `end` and here is a torn tail. */
+  /** The offset after the last intact header beyond `end`. The bytes from `end` to here are a torn tail. */
   readonly tailEnd: number;
-  /** The highest index whose entry counts and stands here; 0 when there is none. */
+  /** The highest index of a live entry in this segment, or 0 if there is none. */
   lastIndex: number;
 }
 
-/** Everything that a folder says, before anything in it is changed. */
+/** The contents of a log directory before any repair. */
 export interface FoundLog {
   readonly recovered: RecoveredLog;
-  /** After the last record; its hard state is the recovered one. */
+  /** The state after the last record, with the recovered hard state. */
   readonly state: LogState;
   readonly segments: readonly FoundSegment[];
   readonly newestSlot: Slot | null;
-  /** The furthest place that is known to have been durable; what stands behind it may only lie in the page cache. */
+  /** The furthest position known to have been durable. Later records may exist only in the page cache. */
   readonly knownDurable: LogPosition;
 }
 
@@ -52,22 +52,22 @@ interface ScannedSegment extends SegmentScan {
 }
 
 /**
- * Reads the log of a folder without changing anything. Throws `LOG_DAMAGED` when something that was durable
- * once is missing or changed: whatever lies before the furthest place that an intact record of any segment, or
- * a hard-state slot, knew to be durable. What is broken behind that place is a torn tail.
+ * Reads the log in a directory without changing it. Intact records and the hard-state slots each say how far
+ * the log was durable. Anything missing or corrupt before the furthest such position throws `LOG_DAMAGED`.
+ * Corruption after that position is a torn tail.
  */
 export function readLog(vfs: Vfs, folder: string): FoundLog {
   const newestSlot = readSlots(vfs, folder);
   const names = vfs.list(folder).filter((name) => sequenceOf(name) !== null);
   if (names.length > 0 && newestSlot === null) {
-    throw damaged(`${folder}/${SLOTS_FILE}`, 0, 'the file is missing, though the folder holds a log');
+    throw damaged(`${folder}/${SLOTS_FILE}`, 0, 'the file is missing, but the directory contains a log');
   }
   checkSequence(folder, names);
   const walk = new Walk(folder);
   const scans = names.map((name) => {
     const segment = scan(vfs, folder, name);
     walk.add(segment);
-    // A log may have millions of records: all of a segment are in memory at a time, and the ends of the others.
+    // A log may have millions of records, so keep only the first and last of each finished segment.
     return { ...segment, records: endsOf(segment.records) };
   });
   const knownDurable = checkDurable(folder, scans, newestSlot);
@@ -80,7 +80,7 @@ function checkSequence(folder: string, names: readonly string[]): void {
   names.forEach((name, at) => {
     const expected = segmentName(first + at);
     if (name !== expected) {
-      throw damaged(`${folder}/${expected}`, 0, `the file is missing, though ${name} is there`);
+      throw damaged(`${folder}/${expected}`, 0, `the file is missing, but ${name} exists`);
     }
   });
 }
@@ -99,16 +99,16 @@ function scanFile(bytes: SegmentBytes, path: string, name: string): SegmentScan 
   const header = decodeSegmentHeader(bytes.view(0, SEGMENT_HEADER_BYTES));
   if (typeof header === 'string') throw damaged(path, 0, header);
   if (header.sequence !== sequenceOf(name)) {
-    throw damaged(path, 0, `the file was made as ${segmentName(header.sequence)} and got another name`);
+    throw damaged(path, 0, `the file was created as ${segmentName(header.sequence)} and has been renamed`);
   }
   if (bytes.size !== header.size) {
     const offset = Math.min(bytes.size, header.size);
-    throw damaged(path, offset, `the file has ${bytes.size} bytes and was made with ${header.size}`);
+    throw damaged(path, offset, `the file has ${bytes.size} bytes but was created with ${header.size}`);
   }
   return { ...scanSegment(bytes, header.id), header };
 }
 
-/** Every place that something knew to be durable must lie within the intact records. Returns the furthest. */
+/** Checks that every position recorded as durable is within the intact records. Returns the furthest one. */
 function checkDurable(
   folder: string,
   scans: readonly ScannedSegment[],
@@ -142,10 +142,10 @@ function checkDurable(
   return claims.at(-1)?.place ?? NOWHERE;
 }
 
-/** A segment begins with a base that links it to the end of the one before. */
+/** Checks that a segment starts with a base record that links to the end of the previous segment. */
 function checkSuccession(previous: ScannedSegment | undefined, segment: ScannedSegment): void {
   if (previous !== undefined && previous.records.length === 0) {
-    const why = `no records, though ${segment.path} was made, which happens when there are some`;
+    const why = `the segment has no records, but ${segment.path} exists, which is created only after the first record`;
     throw damaged(previous.path, SEGMENT_HEADER_BYTES, why);
   }
   const opening = segment.records[0];
@@ -154,7 +154,7 @@ function checkSuccession(previous: ScannedSegment | undefined, segment: ScannedS
     throw damaged(
       segment.path,
       opening.offset,
-      `a segment that begins with a record of type ${opening.record.type}`,
+      `the segment starts with a record of type ${opening.record.type} instead of a base record`,
     );
   }
   if (previous === undefined) return;
@@ -167,21 +167,21 @@ function checkSuccession(previous: ScannedSegment | undefined, segment: ScannedS
     throw damaged(
       segment.path,
       opening.offset,
-      `the segment does not continue ${previous.path}, which ends otherwise`,
+      `the segment does not continue from the end of ${previous.path}`,
     );
   }
 }
 
 /**
- * Puts the records of all segments together. Where they contradict one another, that is told at the end: the segments
- * themselves may tell more of what is wrong with them.
+ * Replays the records of all segments. A contradiction between records is reported only at the end, because
+ * the segment checks may give a more precise error.
  */
 class Walk {
   readonly #folder: string;
   readonly #state = new LogState();
   readonly #segments: FoundSegment[] = [];
   #entries: PlacedEntry[] = [];
-  /** The first of `#entries` follows on this index: those up to it stood in segments that are gone. */
+  /** The index before the first of `#entries`. Entries up to it were in segments that have been removed. */
   #goneIndex = 0;
   #contradiction: KvraftError | null = null;
 
@@ -218,7 +218,7 @@ class Walk {
       throw damaged(
         `${this.#folder}/${missing}`,
         0,
-        `the file is missing: entries ${range} stood there or before`,
+        `the file is missing: entries ${range} were in this or an earlier segment`,
       );
     }
     const entries = loadEntries(vfs, this.#entries.slice(baseIndex - this.#goneIndex));
@@ -234,7 +234,7 @@ class Walk {
     if (this.#contradiction !== null) return;
     const contradiction = this.#state.contradiction(record);
     if (contradiction !== null) {
-      this.#contradiction = damaged(segment.path, offset, `records contradict: ${contradiction}`);
+      this.#contradiction = damaged(segment.path, offset, `inconsistent records: ${contradiction}`);
       return;
     }
     this.#state.apply(record);
@@ -252,7 +252,7 @@ class Walk {
     this.#entries.push({ path: segment.path, entry: record.entry });
   }
 
-  /** A slot is written after the log was synced, so the log knows all that a slot knows. */
+  /** A slot is written only after the log is synced, so it can never be ahead of the log. */
   #checkSlot(slot: HardState): void {
     const { term, votedFor } = this.#state.hardState;
     const path = `${this.#folder}/${SLOTS_FILE}`;
@@ -260,7 +260,7 @@ class Walk {
       throw damaged(
         path,
         0,
-        `it speaks of term ${slot.term}, but the log of term ${term}: they do not belong together`,
+        `the file has term ${slot.term}, but the log has term ${term}: they do not belong together`,
       );
     }
     if (slot.term === term && slot.votedFor !== NO_MEMBER && slot.votedFor !== votedFor) {
@@ -270,7 +270,7 @@ class Walk {
   }
 }
 
-/** Where the log ends, and the next record is written unless it needs a new segment. */
+/** Returns the end of the log, where the next record goes unless it needs a new segment. */
 export function endOfLog(segments: readonly FoundSegment[]): LogPosition {
   const last = segments.findLast(({ started }) => started);
   return last === undefined ? NOWHERE : { segment: last.header.sequence, offset: last.end };

@@ -12,7 +12,7 @@ import {
 } from './format.ts';
 import type { SegmentBytes } from './segment-bytes.ts';
 
-/** An entry whose data was found intact, and where that lies: bytes from the start of the segment's file. */
+/** An entry whose data is intact, with the byte offsets of that data in the segment file. */
 export interface FoundEntry extends Omit<Entry, 'data'> {
   readonly dataStart: number;
   readonly dataEnd: number;
@@ -22,20 +22,20 @@ export interface ScannedRecord extends RecordHeader {
   readonly record: LogRecord<FoundEntry>;
 }
 
-/** What one segment holds: intact records from its start, each of which names the one before; then a tail. */
+/** The contents of a segment: a chain of intact records, each holding the previous one's checksum, and then a tail. */
 export interface SegmentScan {
   readonly records: readonly ScannedRecord[];
-  /** Where the first record ends that does not belong to them. */
+  /** The offset after the last record of the chain. */
   readonly end: number;
-  /** Why they end there. */
+  /** The reason why the chain ends at `end`. */
   readonly problem: string;
-  /** Headers from `end` on that are intact by themselves: records that are broken, or of which something before is missing. */
+  /** Intact headers at or after `end`. Their records are corrupt or follow a missing record. */
   readonly strays: readonly RecordHeader[];
 }
 
 /**
- * Reads a segment as far as its records are intact and linked, then looks at every place behind for further
- * headers: what those say of durability decides whether the end is a torn tail or damage.
+ * Reads a segment while its records are intact and chained, then searches the rest for further headers. Their
+ * durable positions decide whether the break is a torn tail or damage.
  */
 export function scanSegment(segment: SegmentBytes, segmentId: number): SegmentScan {
   const records: ScannedRecord[] = [];
@@ -50,7 +50,7 @@ export function scanSegment(segment: SegmentBytes, segmentId: number): SegmentSc
   }
 }
 
-/** The record that follows on `previous`, or why there is none. */
+/** Returns the record after `previous`, or the reason why there is none. */
 function readRecord(
   segment: SegmentBytes,
   offset: number,
@@ -78,14 +78,14 @@ function withoutData(record: LogRecord, offset: number): LogRecord<FoundEntry> {
 }
 
 /**
- * The places that the segment knew to be durable: from its last record the furthest in the segment itself, from
- * its first the end of the segment before, and whatever the strays say.
+ * Returns the durable positions that the segment records. Its last record gives the furthest one in this
+ * segment, its first record gives the end of the previous segment, and each stray header gives one more.
  */
 export function durableClaims({ records, strays }: SegmentScan): LogPosition[] {
   return [...endsOf(records), ...strays].map(({ durable }) => durable);
 }
 
-/** The first record and the last one, which may be the same; none of none. */
+/** Returns the first and last record, which may be the same, or an empty array if there are none. */
 export function endsOf(records: readonly ScannedRecord[]): ScannedRecord[] {
   return [...records.slice(0, 1), ...records.slice(-1)];
 }
@@ -95,7 +95,7 @@ function findStrays(segment: SegmentBytes, segmentId: number, from: number): Rec
   const id = Buffer.alloc(4);
   id.writeUInt32LE(segmentId);
   for (const { piece, at } of segment.pieces(from, RECORD_HEADER_BYTES)) {
-    // The id first: it is the cheap test, and other data can only guess it.
+    // Search for the segment id first: it is a cheap test, and other data can match it only by guessing.
     for (let found = piece.indexOf(id); found >= 0; found = piece.indexOf(id, found + 1)) {
       const offset = found - RECORD_ID_OFFSET;
       if (offset < 0 || offset % RECORD_ALIGNMENT !== 0) continue;

@@ -6,7 +6,7 @@ import { SegmentBytes } from './segment-bytes.ts';
 
 const FILE = Buffer.from(Uint32Array.from({ length: 150_000 }, (_, at) => at * 2_654_435_761).buffer);
 
-test('a view shows what stands there, wherever the one before was and however long it is', () => {
+test('a view returns the right bytes for any sequence of offsets and lengths', () => {
   const prng = createPrng(3);
   const segment = new SegmentBytes(readerOf(FILE));
   let start = 0;
@@ -17,7 +17,7 @@ test('a view shows what stands there, wherever the one before was and however lo
   }
 });
 
-test('pieces cover the file, and what lies on an edge is whole in one of them', () => {
+test('the chunks cover the file and overlap enough that every header is whole in one of them', () => {
   const overlap = 56;
   const from = 512;
   const whole = Array.from(new SegmentBytes(readerOf(FILE)).pieces(from, overlap), ({ piece, at }) => {
@@ -33,7 +33,7 @@ test('pieces cover the file, and what lies on an edge is whole in one of them', 
   }
 });
 
-test('of a file that is cut off while it is read, only what was there is seen', () => {
+test('a file truncated during reading yields only the bytes that remain', () => {
   const reader = readerOf(FILE.subarray(0, 1_000));
   const segment = new SegmentBytes({ ...reader, size: () => FILE.length });
   assert.equal(segment.view(900, 2_000).length, 100);

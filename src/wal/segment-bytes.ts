@@ -1,19 +1,19 @@
 import { RECORD_ALIGNMENT } from './format.ts';
 import type { FileReader } from './vfs.ts';
 
-/** How much is read at a time: it stays in the processor's cache. */
+/** The size of one read, small enough to stay in the CPU cache. */
 const WINDOW_BYTES = 128 * 1024;
 
 /**
- * A segment's file, seen through a window that moves over it: a log has hundreds of megabytes of which few are kept, and memory that
- * is touched for the first time is dear.
+ * Reads a segment file through a sliding window. A log has hundreds of megabytes, of which recovery keeps
+ * few, and touching fresh memory is expensive.
  */
 export class SegmentBytes {
   readonly size: number;
   readonly #reader: FileReader;
-  /** Grows where more is to be seen at a time. */
+  /** The window grows when a larger view is requested. */
   #window = Buffer.allocUnsafeSlow(WINDOW_BYTES);
-  /** What the window shows, bytes from the start of the file. */
+  /** The range of the file that the window holds, as byte offsets. */
   #start = 0;
   #end = 0;
 
@@ -22,14 +22,19 @@ export class SegmentBytes {
     this.size = reader.size();
   }
 
-  /** What stands from `start` to `end`, less where the file ends before. Valid until the next call. */
+  /**
+   * Returns the bytes from `start` to `end`, or fewer at the end of the file. The view is valid until the next call.
+   */
   view(start: number, end: number): Buffer {
     const stop = Math.min(end, this.size);
     if (start < this.#start || stop > this.#end) this.#moveTo(start, stop - start);
     return this.#window.subarray(start - this.#start, Math.min(stop, this.#end) - this.#start);
   }
 
-  /** All from `start` on, a piece after the other. What is not longer than `overlap` bytes lies within one of them. Both are multiples of the records' alignment. */
+  /**
+   * Yields the file from `start` in overlapping chunks, so that any aligned range of up to `overlap` bytes is
+   * whole in one of them. Both arguments must be multiples of the record alignment.
+   */
   *pieces(start: number, overlap: number): Generator<{ readonly piece: Buffer; readonly at: number }> {
     for (let at = start; at < this.size; at += WINDOW_BYTES - overlap + RECORD_ALIGNMENT) {
       const piece = this.view(at, at + WINDOW_BYTES);
@@ -42,7 +47,7 @@ export class SegmentBytes {
     const before = this.#window;
     if (length > before.length) this.#window = Buffer.allocUnsafeSlow(2 * length);
     let known = 0;
-    // What is there already is not read again.
+    // Keep the bytes that are already in the window instead of reading them again.
     if (start >= this.#start && start < this.#end) {
       known = before.copy(this.#window, 0, start - this.#start, this.#end - this.#start);
     }

@@ -5,24 +5,24 @@ import { SEGMENT_HEADER_BYTES, encodeSegmentHeader } from './format.ts';
 import { segmentName, type OpenSegment, type Segment } from './segment.ts';
 import type { Vfs, VfsFile, VfsFolder } from './vfs.ts';
 
-/** What a file is called until it is a segment; a crash may leave one, which the next start removes. */
+/** The suffix of a segment file that is still being created. The next start removes any that a crash left behind. */
 export const UNFINISHED_SUFFIX = '.tmp';
 
-/** What a segment's file is called while it waits for another life as a segment. */
+/** The suffix of a retired segment file that is kept for reuse. */
 export const SPARE_SUFFIX = '.spare';
 
-/** As many as one compaction lets go under load, and the log needs until the next. */
+/** As many segments as one compaction frees under load, and as the log needs until the next compaction. */
 const SPARES_MAX = 2;
 
 const RETRY_MS = 1_000;
 
-/** The first segments grow up to the full size by this factor: a log that little is written to stays small. */
+/** The first segments grow by this factor up to the full size, so that a rarely written log stays small. */
 const GROWTH = 4;
 const FULL_FROM = 3;
-/** Smaller ones save nothing. */
+/** The minimum size of the first segments. Smaller ones would save nothing. */
 const GROWN_BYTES_MIN = 64 * 1024;
 
-/** How large a new file is for the segment with this sequence number. */
+/** Returns the size of a new file for the segment with this sequence number. */
 export function bytesOfSegment(sequence: number, segmentBytes: number): number {
   const share = GROWTH ** -Math.max(0, FULL_FROM - sequence);
   return Math.min(segmentBytes, Math.max(GROWN_BYTES_MIN, Math.floor(share * segmentBytes)));
@@ -32,25 +32,26 @@ export interface ReserverOptions {
   readonly segmentBytes: number;
   readonly prng: Prng;
   readonly clock: Clock;
-  /** What an earlier process left of them: files of `segmentBytes`. */
+  /** Spare files of `segmentBytes` left by a previous process. */
   readonly spares: readonly string[];
 }
 
 export interface ReserverEvents {
-  /** An attempt ended: a segment is ready, or it will be tried again. */
+  /** Called after each attempt, whether it produced a segment or will be retried. */
   onSettled(): void;
-  /** As `WalEvents.onSpace`. */
+  /** See `WalEvents.onSpace`. */
   onSpace(error: Error | null): void;
   onFatal(error: Error): void;
 }
 
 /**
- * Makes the next segment ahead of its use, in the background: its blocks reserved, its header durable, its name
- * durable. So a file with a segment's name always has a whole header, and a full disk is known long before an
- * entry finds no place. Nothing of the log is in such a file yet: when making it fails, it is tried again.
+ * Creates the next segment in the background before it is needed: allocates its blocks, then makes its header
+ * and its name durable. A file with a segment name therefore always has a complete header, and a full disk is
+ * detected long before an entry needs the space. The file holds no log data yet, so a failed attempt is
+ * simply retried.
  *
- * Files that the log needs no more are used again. To make one anew means to write it full of zeroes, as much as will ever
- * be written of the log itself, and freeing one keeps some disks busy for tens of milliseconds.
+ * Files that the log no longer needs are reused. Creating a file means filling it with zeroes, which doubles
+ * the bytes written, and freeing one blocks some disks for tens of milliseconds.
  */
 export class SegmentReserver {
   readonly #vfs: Vfs;
@@ -58,13 +59,13 @@ export class SegmentReserver {
   readonly #options: ReserverOptions;
   readonly #events: ReserverEvents;
   #ready: OpenSegment | null = null;
-  /** The sequence number that is being made or waits to be tried again. */
+  /** The sequence number of the segment that is being created or awaits a retry. */
   #wanted: number | null = null;
   #busy = false;
   /** Why the last attempt failed. */
   #error: Error | null = null;
   #retry: Timer | null = null;
-  /** Paths of files that wait for another life as a segment. */
+  /** Paths of the retired files that are kept for reuse. */
   readonly #spares: string[];
   #closed: (() => void) | null = null;
 
@@ -76,27 +77,26 @@ export class SegmentReserver {
     this.#spares = [...options.spares];
   }
 
-  /** The segment that waits to be used. */
+  /** The reserved segment, once it is ready for use. */
   get ready(): OpenSegment | null {
     return this.#ready;
   }
 
-  /** Whether a segment is being made at this moment. */
+  /** True while a segment is being created. */
   get busy(): boolean {
     return this.#busy;
   }
 
-  /** Whether there is neither a segment that waits nor one that is wanted. */
+  /** True if no segment is ready or requested. */
   get idle(): boolean {
     return this.#ready === null && this.#wanted === null;
   }
 
-  /** Takes over one that an earlier process has made. */
+  /** Takes over a segment that a previous process reserved. */
   adopt(segment: OpenSegment): void {
     this.#ready = segment;
   }
 
-  /** Hands the waiting segment out. */
   take(): OpenSegment {
     const segment = this.#ready;
     assert(segment !== null, 'a segment is taken when one is ready');
@@ -104,26 +104,26 @@ export class SegmentReserver {
     return segment;
   }
 
-  /** Starts to make the segment with this sequence number. */
+  /** Starts creating the segment with this sequence number. */
   reserve(sequence: number): void {
     assert(this.#ready === null && this.#wanted === null, 'one segment is reserved at a time');
     this.#wanted = sequence;
     this.#create();
   }
 
-  /** Space may have become free. */
+  /** Retries a failed attempt immediately, because space may have been freed. */
   tryAgain(): void {
     if (this.#retry !== null) this.#create();
   }
 
-  /** Bytes of all files that wait, as a segment or to become one. */
+  /** The total size of the reserved segment and the spare files. */
   get bytes(): number {
     return (this.#ready?.size ?? 0) + this.#spares.length * this.#options.segmentBytes;
   }
 
   /**
-   * Takes a segment that the log needs no more its name. What comes back is to be called once that is durable: it keeps the
-   * file as a spare, or frees it, and then calls back.
+   * Renames or unlinks a segment that the log no longer needs. Call the returned function once that is
+   * durable: it keeps the file as a spare or frees it, and then calls back.
    */
   retire({ path, size }: Segment): ReturnType<Vfs['detach']> {
     if (size !== this.#options.segmentBytes || this.#spares.length >= SPARES_MAX)
@@ -136,7 +136,7 @@ export class SegmentReserver {
     };
   }
 
-  /** Calls back once nothing is under way. */
+  /** Calls back once no operation is in progress. */
   close(done: () => void): void {
     this.#retry?.cancel();
     this.#retry = null;
@@ -148,12 +148,12 @@ export class SegmentReserver {
   #create(): void {
     this.#retry?.cancel();
     this.#retry = null;
-    assert(this.#wanted !== null && !this.#busy, 'a segment is wanted and none is being made');
+    assert(this.#wanted !== null && !this.#busy, 'a segment is requested and none is being created');
     const sequence = this.#wanted;
     const path = `${this.#folder.path}/${segmentName(sequence)}`;
     const { prng, segmentBytes } = this.#options;
     const id = 1 + prng.below(2 ** 32 - 1);
-    // The newest: the system is most likely to have it in memory.
+    // Use the newest spare, which is the most likely to be in the page cache.
     const spare = this.#spares.pop();
     const size = spare === undefined ? bytesOfSegment(sequence, segmentBytes) : segmentBytes;
     const from = spare ?? path + UNFINISHED_SUFFIX;
@@ -192,7 +192,7 @@ export class SegmentReserver {
       return;
     }
     if (syncError !== null) {
-      // The folder's other names may be lost with this one.
+      // A failed directory sync is fatal, because other entries of the directory may be lost too.
       segment.file.close();
       this.#events.onFatal(syncError);
       return;
@@ -233,7 +233,7 @@ export class SegmentReserver {
   }
 }
 
-/** Null where there is no error. */
+/** Returns the error's code, or its message if it has no code, or null if there is no error. */
 const codeOf = (error: Error | null): unknown => error && ('code' in error ? error.code : error.message);
 
 function writeHeader(

@@ -2,37 +2,37 @@ import type { VfsFile } from './vfs.ts';
 
 const NAME = /^([0-9]{10})\.wal$/;
 
-/** The file of the segment with this sequence number. */
+/** Returns the file name of the segment with this sequence number. */
 export function segmentName(sequence: number): string {
   return `${String(sequence).padStart(10, '0')}.wal`;
 }
 
-/** The sequence number that a file name stands for, or null when it is no segment's. */
+/** Returns the sequence number in a segment's file name, or null for any other file. */
 export function sequenceOf(name: string): number | null {
   const match = NAME.exec(name);
   return match?.[1] === undefined ? null : Number(match[1]);
 }
 
-/** One file of the log, as far as the running log needs to know it. */
+/** What the running log needs to know about one of its files. */
 export interface Segment {
   readonly sequence: number;
   readonly path: string;
-  /** Bytes of the file. */
+  /** The size of the file in bytes. */
   readonly size: number;
-  /** The highest index whose entry counts and stands here; 0 when there is none. */
+  /** The highest index of a live entry in this segment, or 0 if there is none. */
   lastIndex: number;
 }
 
-/** The segment that is written to, or the one that waits for it. */
+/** The segment that is being written, or the reserved one that follows it. */
 export interface OpenSegment extends Segment {
   readonly id: number;
   readonly file: VfsFile;
-  /** Where the next record goes, and the checksum of the last one. */
+  /** The offset for the next record, and the checksum of the last one. */
   end: number;
   lastCrc: number;
 }
 
-/** An entry at `index` drops those behind it, wherever they stand. */
+/** Records in all segments that the entries from `index` onwards have been truncated. */
 export function dropEntriesFrom(segments: readonly { lastIndex: number }[], index: number): void {
   for (const segment of segments) segment.lastIndex = Math.min(segment.lastIndex, index - 1);
 }

@@ -5,7 +5,7 @@ import { FOLDER, WalBench, batch, entries, entry, hardState, summary } from './w
 const segmentFiles = (bench: WalBench): string[] =>
   [...bench.disk.image().keys()].filter((path) => path.endsWith('.wal')).sort();
 
-test('the log goes on in the next segment, which was reserved before', () => {
+test('the log continues in the reserved segment when the current one is full', () => {
   const bench = new WalBench();
   for (let index = 1; index <= 100; index++) bench.append([entry(index)]);
   bench.rest();
@@ -17,7 +17,7 @@ test('the log goes on in the next segment, which was reserved before', () => {
   assert.equal(summary(bench.powerLost()).entries.length, 101);
 });
 
-test('a batch larger than a segment is spread over several, and done once', () => {
+test('a batch larger than a segment spans several segments and is acknowledged once', () => {
   const bench = new WalBench();
   let done = 0;
   bench.wal.append(batch(entries(1, 200)), () => done++);
@@ -28,7 +28,7 @@ test('a batch larger than a segment is spread over several, and done once', () =
   assert.equal(summary(bench.powerLost()).entries.length, 200);
 });
 
-test('a new segment carries the hard state, so that older ones may go', () => {
+test('a new segment repeats the hard state, so that older segments can be removed', () => {
   const bench = new WalBench();
   bench.append([], hardState(3, 1));
   for (let index = 1; index <= 60; index++) bench.append([entry(index, 3)]);
@@ -42,7 +42,7 @@ test('a new segment carries the hard state, so that older ones may go', () => {
   assert.deepEqual(found.hardState, hardState(3, 1, 50));
 });
 
-test('compaction removes whole segments only, and remembers its place in those that stay', () => {
+test('compaction removes only whole segments, and records its index in the remaining ones', () => {
   const bench = new WalBench();
   for (let index = 1; index <= 60; index++) bench.append([entry(index)]);
   const before = segmentFiles(bench);
@@ -63,7 +63,7 @@ test('compaction removes whole segments only, and remembers its place in those t
   assert.deepEqual(summary(bench.powerLost()).entries, ['62/1']);
 });
 
-test('files that the log needs no more are segments again, and the rest of them is freed', () => {
+test('up to two retired segment files are reused, and the rest are freed', () => {
   const bench = new WalBench();
   const files = (): string[] => [...bench.disk.image().keys()].sort();
   bench.append(entries(1, 200));
@@ -74,7 +74,7 @@ test('files that the log needs no more are segments again, and the rest of them 
   const spares = files().filter((path) => path.endsWith('.spare'));
   assert.equal(spares.length, 2);
   assert.equal(bench.wal.bytesOnDisk, (segmentFiles(bench).length + 2) * 4_096 + 8_192);
-  // The next life finds them, but for one that has another size than its segments.
+  // After a restart the spares are found again, except one whose size differs from the segment size.
   bench.close();
   bench.disk.peek().open(spares[0]!, false).truncateSync(1_000);
   assert.deepEqual(summary(bench.restart()).entries, []);
@@ -91,7 +91,7 @@ test('files that the log needs no more are segments again, and the rest of them 
   assert.equal(summary(bench.powerLost()).entries.length, 60);
 });
 
-test('a segment whose entries were all replaced elsewhere goes when the place of those is compacted', () => {
+test('a segment whose entries were all overwritten is removed by a compaction up to the first overwritten index', () => {
   const bench = new WalBench();
   bench.append(entries(1, 100));
   bench.append(entries(10, 12, 2));
@@ -102,7 +102,7 @@ test('a segment whose entries were all replaced elsewhere goes when the place of
   assert.deepEqual(summary(bench.powerLost()).entries, ['10/2', '11/2', '12/2']);
 });
 
-test('after a restart the log still knows which segments hold nothing that counts', () => {
+test('after a restart, compaction still removes segments that hold only overwritten entries', () => {
   const bench = new WalBench();
   bench.append(entries(1, 100));
   bench.append(entries(10, 12, 2));
@@ -114,7 +114,7 @@ test('after a restart the log still knows which segments hold nothing that count
   assert.equal(segmentFiles(bench).length, 2);
 });
 
-test('a crash before the segments behind a reset were removed leaves that to the next start', () => {
+test('segments made obsolete by a reset are removed at the next start after a crash', () => {
   const bench = new WalBench();
   bench.append(entries(1, 100), hardState(1));
   bench.reset(20, 2, hardState(2, -1, 20));
@@ -124,7 +124,7 @@ test('a crash before the segments behind a reset were removed leaves that to the
   assert.equal(bench.wal.bytesOnDisk, segmentFiles(bench).length * 4_096 + 8_192);
 });
 
-test('compaction asked for an entry that is not written yet waits for it', () => {
+test('a compaction up to an unwritten entry waits for that entry', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   let done = false;
@@ -136,7 +136,7 @@ test('compaction asked for an entry that is not written yet waits for it', () =>
   assert.equal(summary(bench.powerLost()).base, '3/1');
 });
 
-test('a reset forgets all entries and goes on behind the snapshot', () => {
+test('a reset discards all entries and continues after the snapshot', () => {
   const bench = new WalBench();
   bench.append(entries(1, 60), hardState(1));
   bench.reset(500, 4, hardState(4, 2, 500));
@@ -151,7 +151,7 @@ test('a reset forgets all entries and goes on behind the snapshot', () => {
   });
 });
 
-test('a reset may go back behind the last entry', () => {
+test('a reset can move the log to an index before its last entry', () => {
   const bench = new WalBench();
   bench.append(entries(1, 60), hardState(1));
   bench.reset(20, 2, hardState(2, -1, 20));
@@ -159,7 +159,7 @@ test('a reset may go back behind the last entry', () => {
   assert.deepEqual(summary(bench.powerLost()).entries, ['21/2']);
 });
 
-test('closing writes all that was appended, and marks it', () => {
+test('closing writes all appended entries and the durability marker', () => {
   const bench = new WalBench();
   for (let index = 1; index <= 40; index++)
     bench.wal.append(batch([entry(index)], null, false), () => undefined);
@@ -167,7 +167,7 @@ test('closing writes all that was appended, and marks it', () => {
   const last = [...bench.disk.image().keys()].filter((path) => path.endsWith('.wal')).at(-2) ?? '';
   assert.equal(summary(bench.restart()).entries.length, 40);
   bench.close();
-  // Whatever of it is damaged now is no torn tail any more.
+  // With the marker written, damage to the last records is no longer mistaken for a torn tail.
   bench.disk.damage(last, 512 + 90, (byte) => byte ^ 4);
   assert.throws(() => bench.restart(), { code: 'LOG_DAMAGED' });
 });
@@ -179,7 +179,7 @@ test('a few entries in a large segment do not keep its whole file in memory', ()
   assert.ok(first !== undefined && first.data.buffer.byteLength < 1_000);
 });
 
-test('another segment size counts from the next segment on', () => {
+test('a changed segment size applies from the next new segment', () => {
   const bench = new WalBench();
   bench.append(entries(1, 10));
   bench.rest();
@@ -190,7 +190,7 @@ test('another segment size counts from the next segment on', () => {
   assert.equal(larger.powerLost().entries.length, 11);
 });
 
-test('an entry that does not fit into what is left of a segment that was just begun goes into the next', () => {
+test('an entry that does not fit in a newly started segment goes into the next one', () => {
   const bench = new WalBench({ segmentBytes: 16_384 });
   const large = 15_400;
   bench.append([{ ...entry(1), data: new Uint8Array(large) }]);
@@ -199,7 +199,7 @@ test('an entry that does not fit into what is left of a segment that was just be
   assert.equal(bench.wal.durableIndex, 3);
 });
 
-test('the first segments are small, and what does not fit into them waits for a larger one', () => {
+test('the first segments are small, and a large entry waits for a larger one', () => {
   const bench = new WalBench({ segmentBytes: 2 ** 20 });
   const sizes = (): number[] => segmentFiles(bench).map((path) => bench.disk.image().get(path)?.length ?? 0);
   bench.append([entry(1)]);
@@ -211,7 +211,7 @@ test('the first segments are small, and what does not fit into them waits for a 
   assert.deepEqual(sizes().slice(0, 3), [2 ** 16, 2 ** 18, 2 ** 20]);
   assert.equal(bench.wal.bytesOnDisk, sizes().reduce((sum, size) => sum + size) + 8_192);
   assert.equal(summary(bench.powerLost()).entries.length, 3);
-  // None of them is kept for another life: it would stay small.
+  // Small segments are not kept as spares, because they would stay small.
   for (let index = 4; index <= 6; index++) bench.append([{ ...entry(index), data: new Uint8Array(2 ** 19) }]);
   bench.wal.compact(6, 1);
   bench.rest();

@@ -9,13 +9,13 @@ import type { RecoveredLog } from './wal-types.ts';
 
 const PATH = `${FOLDER}/0000000001.wal`;
 
-/** The same log again and again, at a moment in which some writes are not synced. */
+/** A reproducible log at a moment when some writes are not synced. */
 interface Moment {
   readonly bench: WalBench;
   readonly model: LogModel;
 }
 
-/** A log that is written into a file that was another segment before, and holds its records still. */
+/** Builds a log whose current segment is a reused file that still contains old records. */
 function logInUsedFile(): ReadonlyMap<string, Uint8Array> {
   const bench = new WalBench();
   for (let index = 1; endOf(bench.disk.image()).segment < 5; index++) {
@@ -30,7 +30,7 @@ function logInUsedFile(): ReadonlyMap<string, Uint8Array> {
   return image;
 }
 
-/** Three writes without a sync, of which the last ones share sectors: every version of those may survive. */
+/** Makes three unsynced writes, of which the last ones share sectors. Any version of those sectors may survive. */
 function unsyncedWrites(more = true, image: ReadonlyMap<string, Uint8Array> = new Map()): Moment {
   const bench = new WalBench({ seed: 3, image });
   const model = new LogModel(bench.life.recovered);
@@ -58,7 +58,7 @@ function unsyncedWrites(more = true, image: ReadonlyMap<string, Uint8Array> = ne
   return { bench, model };
 }
 
-/** A large batch that is written and waits for its sync. */
+/** Writes a large batch and stops before its sync completes. */
 function unsyncedBatch(): Moment {
   const { bench, model } = unsyncedWrites(false);
   const list = [0, 1, 2].map((at) => model.makeEntry(model.lastIndex + 1 + at, 2, 120));
@@ -70,7 +70,7 @@ function unsyncedBatch(): Moment {
   return { bench, model };
 }
 
-/** All ways in which the unsynced sectors can come out, none torn. */
+/** Yields every combination of surviving versions of the unsynced sectors, without torn sectors. */
 function* outcomes(sectors: readonly { versions: number }[]): Generator<number[]> {
   const [first, ...rest] = sectors;
   if (first === undefined) {
@@ -84,7 +84,7 @@ function* outcomes(sectors: readonly { versions: number }[]): Generator<number[]
 
 function checkAndGoOn({ bench, model }: Moment, recovered: RecoveredLog): void {
   model.check(recovered, model.durable);
-  // What was cut off stays cut off, however little of it the next entries cover.
+  // A discarded tail must stay discarded, however little of it the next entries overwrite.
   const next = (recovered.entries.at(-1)?.index ?? recovered.baseIndex) + 1;
   const again = new LogModel(recovered);
   const list = [again.makeEntry(next, 9, 16)];
@@ -97,10 +97,10 @@ const IN_USED_FILE = logInUsedFile();
 
 for (const [name, moment] of [
   ['several writes', () => unsyncedWrites()],
-  ['several writes into a file that is used again', () => unsyncedWrites(true, IN_USED_FILE)],
+  ['several writes to a reused file', () => unsyncedWrites(true, IN_USED_FILE)],
   ['a batch that waits for its sync', unsyncedBatch],
 ] as const) {
-  test(`of ${name}, any set of unsynced sectors may be lost`, () => {
+  test(`recovery tolerates the loss of any set of unsynced sectors of ${name}`, () => {
     const sectors = moment().bench.disk.unsyncedSectors();
     assert.ok(sectors.length >= 3);
     let count = 0;
@@ -119,7 +119,7 @@ for (const [name, moment] of [
     );
   });
 
-  test(`of ${name}, any one sector may be torn at any byte`, () => {
+  test(`recovery tolerates a sector of ${name} being torn at any byte`, () => {
     const sectors = moment().bench.disk.unsyncedSectors();
     for (const torn of sectors) {
       for (let tornAt = 1; tornAt < 512; tornAt += 5) {
@@ -134,7 +134,7 @@ for (const [name, moment] of [
   });
 }
 
-test('an unsynced tail may end at any byte', () => {
+test('recovery tolerates an unsynced tail that ends at any byte', () => {
   const { bench, model } = unsyncedBatch();
   const image = bench.disk.image();
   const file = image.get(PATH)!;
@@ -148,7 +148,7 @@ test('an unsynced tail may end at any byte', () => {
   }
 });
 
-test('any byte of an unsynced tail may be wrong', () => {
+test('recovery tolerates corruption of any byte in an unsynced tail', () => {
   const { bench, model } = unsyncedBatch();
   const image = bench.disk.image();
   const file = image.get(PATH)!;
@@ -161,7 +161,7 @@ test('any byte of an unsynced tail may be wrong', () => {
   }
 });
 
-test('a tail that was cut off never comes back, even when the lost record is written anew, byte for byte', () => {
+test('a discarded tail never reappears, even if the lost record is rewritten with identical bytes', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.rest();
@@ -170,7 +170,7 @@ test('a tail that was cut off never comes back, even when the lost record is wri
   const image = bench.disk.image();
   const file = Uint8Array.from(image.get(PATH)!);
   const size = (file.findLastIndex((byte) => byte !== 0) + 1 - durable) / 8;
-  // Entry 2 is lost. 3 to 9 are whole, but nothing says that 2 was durable, so they are a torn tail with it.
+  // Entry 2 is lost. Entries 3 to 9 are intact, but none says that 2 was durable, so all are a torn tail.
   file.fill(0, durable, durable + size);
   for (const text of ['entry 2 of term 1', 'entry 2 of term one']) {
     const loaded = new WalBench({ seed: 8, image: new Map([...image, [PATH, file]]) });
@@ -184,7 +184,7 @@ test('a tail that was cut off never comes back, even when the lost record is wri
   }
 });
 
-/** Behind this offset of the first segment nothing is known to be durable. */
+/** Returns the offset in the first segment after which nothing is known to be durable. */
 function durableEnd(image: ReadonlyMap<string, Uint8Array>): number {
   const { segment, offset } = readLog(imageVfs(image), FOLDER).knownDurable;
   assert.equal(segment, 1);

@@ -19,7 +19,7 @@ export const entry = (index: number, term = 1, text = `entry ${index} of term ${
   data: Buffer.from(text),
 });
 
-/** Entries from `first` to `last`, both included. */
+/** Returns the entries from `first` to `last`, inclusive. */
 export const entries = (first: number, last: number, term = 1): Entry[] =>
   Array.from({ length: last - first + 1 }, (_, at) => entry(first + at, term));
 
@@ -35,7 +35,7 @@ export const batch = (list: readonly Entry[], state: HardState | null = null, mu
   mustSync,
 });
 
-/** What a log recovered to, short enough to compare at a glance: each entry as `index/term`. */
+/** Summarizes a recovered log for comparison, with each entry as `index/term`. */
 export function summary({ baseIndex, baseTerm, entries, hardState }: RecoveredLog): {
   base: string;
   entries: string[];
@@ -52,13 +52,13 @@ export function summary({ baseIndex, baseTerm, entries, hardState }: RecoveredLo
   };
 }
 
-/** The result, where a message was expected in place of a value. */
+/** Asserts that the result is an error message, and returns it. */
 export function textOf(result: unknown): string {
   assert.ok(typeof result === 'string', 'there is a message');
   return result;
 }
 
-/** Files to be read where they lie, and nothing else. */
+/** A read-only Vfs over a disk image. */
 export function imageVfs(image: ReadonlyMap<string, Uint8Array>): Vfs {
   const read = (path: string): Uint8Array => image.get(path) ?? assert.fail(`${path} is there`);
   const reading: Pick<Vfs, 'list' | 'exists' | 'readFile' | 'openReader'> = {
@@ -78,15 +78,15 @@ export interface Incarnation {
   readonly vfs: Vfs;
   readonly wal: Wal;
   readonly recovered: RecoveredLog;
-  /** Ends the life: none of its timers fires any more. */
+  /** Ends the incarnation, so that none of its timers fire. */
   readonly end: () => void;
-  /** The errors that the log called fatal. */
+  /** The errors reported through `onFatal`. */
   readonly fatal: Error[];
-  /** What the log said of space: the code of what is in its way, null where nothing is. */
+  /** The error codes reported through `onSpace`, with null for a recovery. */
   readonly space: (string | null)[];
 }
 
-/** A disk, virtual time, and one log on it after the other. */
+/** A simulated disk and virtual time, on which a log can be opened, crashed and reopened. */
 export class WalBench {
   readonly scheduler = new Scheduler();
   readonly prng: Prng;
@@ -117,7 +117,7 @@ export class WalBench {
     return this.life.wal;
   }
 
-  /** Appends and waits until it is done. */
+  /** Appends and waits for the acknowledgement. */
   append(list: readonly Entry[], state: HardState | null = null, mustSync = true): void {
     let done = false;
     this.wal.append(batch(list, state, mustSync), () => (done = true));
@@ -133,11 +133,11 @@ export class WalBench {
   until(condition: () => boolean): void {
     assert.ok(
       this.scheduler.runUntil(condition, this.scheduler.nowMs + 60_000),
-      'it happens within a minute',
+      'the condition holds within a minute',
     );
   }
 
-  /** Lets everything settle: marks are written, segments reserved, files removed. */
+  /** Runs until background work is done: markers are written, segments reserved and files removed. */
   rest(): void {
     this.scheduler.runFor(500);
   }
@@ -170,7 +170,7 @@ export class WalBench {
     return this.life.recovered;
   }
 
-  /** A clock for one life, in virtual time. */
+  /** Creates the virtual clock for one incarnation. */
   clock(): { clock: Clock; end: () => void } {
     let alive = true;
     const setTimer: Clock['setTimer'] = (delayMs, callback) =>

@@ -2,11 +2,11 @@ import type { Durations } from '../base/durations.ts';
 import type { Entry, HardState } from '../raft/types.ts';
 import type { Done } from './vfs.ts';
 
-/** What recovery found. */
+/** The log as recovery found it. */
 export interface RecoveredLog {
-  /** All zero, NO_MEMBER where nothing was ever written. */
+  /** All zero, with a vote of NO_MEMBER, if nothing was ever written. */
   readonly hardState: HardState;
-  /** The position before the first entry: (0, 0), or where the log was cut or reset to. */
+  /** The position before the first entry: (0, 0), or the position of the last compaction or reset. */
   readonly baseIndex: number;
   readonly baseTerm: number;
   /** Contiguous from `baseIndex + 1`. */
@@ -21,42 +21,49 @@ export interface WalBatch {
 
 export interface WalEvents {
   /**
-   * A write or sync of the log failed. Nothing that was not reported durable may be acknowledged any more, and
-   * the process must end: a second sync after a failed one proves nothing. No `done` is called after this.
+   * Called when a write or sync of the log fails. Nothing that was not already durable may be acknowledged,
+   * and the process must exit, because a sync after a failed sync proves nothing. No `done` is called after
+   * this.
    */
   onFatal(error: Error): void;
   /**
-   * The next segment cannot be reserved for this reason (disk full, as a rule), or, with null, can again: stop
-   * admitting proposals, or go on. Called on a change only.
+   * Called with an error (usually a full disk) when the next segment cannot be reserved, and with null when
+   * it can again. The replica stops or resumes accepting proposals. Called only when the condition changes.
    */
   onSpace(error: Error | null): void;
 }
 
 /** The write-ahead log as the replica uses it. */
 export interface Wal {
-  /** Last index whose entry is synced here. */
+  /** The last index that is synced to the local disk. */
   readonly durableIndex: number;
-  /** What the last sync made durable. Entries that a queued write will replace are still in it. */
+  /** The state made durable by the last sync. It still includes entries that a queued write will replace. */
   readonly synced: { readonly hardState: HardState; readonly lastIndex: number };
-  /** How often this log was opened, this time included. No two processes that ran on its folder have the same. */
+  /**
+   * The number of times that the log has been opened, including now. It is unique to each process that used
+   * the directory.
+   */
   readonly openings: number;
-  /** Bytes on disk, all segments. */
+  /** The total size of the log's files. */
   readonly bytesOnDisk: number;
-  /** Room of one segment; an entry must leave some of it. */
+  /** The size of a segment. An entry must be somewhat smaller. */
   readonly segmentBytes: number;
-  /** Milliseconds that the oldest unfinished write or sync has been under way; 0 when idle. */
+  /** How long the oldest unfinished write or sync has been in flight, or 0 when idle. */
   readonly stalledMs: number;
-  /** How long it took to write a batch and make it durable, each time since the start. */
+  /** The time taken to write and sync each batch since the log was opened. */
   readonly syncDurations: Durations;
   /**
-   * Appends in order; `done` is called in the order of the calls, once this batch and all before it are durable
-   * (or written, when no batch so far since the last sync has `mustSync`). Calls while a sync is under way share the next one.
+   * Appends a batch. `done` callbacks run in call order, once the batch and all earlier ones are durable (or
+   * merely written, if no batch since the last sync has `mustSync`). Appends made during a sync share the
+   * next one.
    */
   append(batch: WalBatch, done: () => void): void;
-  /** Segments that hold nothing above `index` are removed. `term` is that of the entry at `index`. */
+  /** Removes the segments that hold no entry above `index`. `term` is the term of the entry at `index`. */
   compact(index: number, term: number): void;
-  /** Forgets all entries: the log goes on after a snapshot at (index, term). Queued in order with appends. */
+  /**
+   * Discards all entries, so that the log continues after a snapshot at (index, term). Queued in order with appends.
+   */
   reset(index: number, term: number, hardState: HardState, done: () => void): void;
-  /** Finishes what is under way, writes the durability marker, closes the files. */
+  /** Finishes pending writes, writes the durability marker, and closes the files. */
   close(done: Done): void;
 }

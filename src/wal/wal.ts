@@ -11,9 +11,9 @@ import type { Vfs } from './vfs.ts';
 import type { RecoveredLog, Wal, WalEvents } from './wal-types.ts';
 
 export interface WalOptions {
-  /** Size of the segments that are made from now on. */
+  /** The size of new segments. */
   readonly segmentBytes: number;
-  /** For the ids of segments. */
+  /** Generates segment ids. */
   readonly prng: Prng;
   readonly clock: Clock;
 }
@@ -22,9 +22,9 @@ const SEGMENT_BYTES_MAX = 2 ** 32 - 1;
 const ZEROES = new Uint8Array(64 * 1024);
 
 /**
- * Opens the log in a folder of its own, blocking: reads it, cuts off a torn tail, and makes everything that was
- * found durable before anybody acts on it. Throws `LOG_DAMAGED` when something is missing or changed that was
- * durable once, and then has changed nothing.
+ * Opens the log in its own directory, blocking. It reads the log, discards a torn tail, and makes everything
+ * that it found durable before the caller acts on it. Throws `LOG_DAMAGED`, without changing anything, if
+ * durable data is missing or corrupt.
  */
 export function openWal(
   vfs: Vfs,
@@ -41,7 +41,7 @@ export function openWal(
   const found = readLog(vfs, folder);
   const spares = tidy(vfs, folder, segmentBytes);
   const { current, reserved } = repair(vfs, found);
-  // Names that were found may not be durable either.
+  // The directory entries that recovery found may not be durable either.
   vfs.syncFolder(folder);
   const slots = new HardStateSlots(vfs, folder, clock, found.newestSlot);
   const durable = endOfLog(found.segments);
@@ -51,7 +51,7 @@ export function openWal(
     .map(({ header, path, lastIndex }) => ({ ...header, path, lastIndex }));
   const { state, recovered } = found;
   while (segments.length > 1 && (segments[0]?.lastIndex ?? 0) <= state.baseIndex) {
-    // The process before ended between putting a compaction on record and removing the files.
+    // The previous process exited after recording a compaction but before removing the files.
     vfs.remove(segments.shift()?.path ?? '');
     vfs.syncFolder(folder);
   }
@@ -74,7 +74,7 @@ export function openWal(
   return { wal, recovered };
 }
 
-/** Removes what can never become a segment. Returns the paths of the files that can. */
+/** Removes unfinished files and spares of the wrong size. Returns the paths of the usable spares. */
 function tidy(vfs: Vfs, folder: string, segmentBytes: number): string[] {
   const spares: string[] = [];
   for (const name of vfs.list(folder)) {
@@ -92,7 +92,7 @@ function sizeOf(vfs: Vfs, path: string): number {
   return size;
 }
 
-/** Readies the files that will be written to for it: the last one with records, and the one that waits. */
+/** Prepares the files that will be written: the last segment with records, and the reserved segment. */
 function repair(
   vfs: Vfs,
   { segments, knownDurable }: FoundLog,
@@ -105,9 +105,9 @@ function repair(
 }
 
 /**
- * Blanks what follows the last record, so that nothing of a torn tail can ever be taken for a part of the log.
- * Records that nobody knew to be durable are written again before the sync: when a sync failed in the process
- * before, the system holds their pages for clean, and a sync alone would prove nothing.
+ * Zeroes the bytes after the last record, so that a torn tail can never be mistaken for part of the log.
+ * Records not known to be durable are rewritten before the sync: if a sync failed in the previous process,
+ * the kernel considers their pages clean, and a sync alone would prove nothing.
  */
 function openRepaired(vfs: Vfs, segment: FoundSegment, knownDurable: LogPosition): OpenSegment {
   const { header, path, end, lastCrc, tailEnd, lastIndex } = segment;

@@ -1,33 +1,33 @@
 import type { LogRecord } from './format.ts';
 
-/** One call of `append` or `reset` on its way to the disk. */
+/** An `append` or `reset` call that is waiting to be written. */
 export interface PendingWrite {
   readonly records: readonly LogRecord[];
   readonly mustSync: boolean;
-  /** Durable entries above this index no longer count once this is queued. */
+  /** Once this call is queued, entries above this index no longer count as durable. */
   readonly keepsIndex: number;
   readonly done: () => void;
 }
 
-/** What was taken out of the queue for one write. */
+/** The result of taking records from the queue for one write. */
 export interface Taken {
-  /** Whether one of the calls whose records were taken must be synced. */
+  /** True if any call whose records were taken requires a sync. */
   readonly mustSync: boolean;
   /** The calls that have no records left. */
   readonly finished: readonly PendingWrite[];
 }
 
-/** Calls that wait to be written, in their order. A call may be spread over several writes, a record never is. */
+/** A FIFO queue of calls waiting to be written. A call may span several writes, but a record never does. */
 export class WriteQueue {
   readonly #pending: PendingWrite[] = [];
-  /** Records of the first call that were taken already. */
+  /** The number of records already taken from the first call. */
   #taken = 0;
 
   get length(): number {
     return this.#pending.length;
   }
 
-  /** The highest index that may be called durable in view of what is queued. */
+  /** The highest index that may be reported as durable, given the queued calls. */
   get keepsIndex(): number {
     return this.#pending.reduce((lowest, { keepsIndex }) => Math.min(lowest, keepsIndex), Infinity);
   }
@@ -41,7 +41,7 @@ export class WriteQueue {
     this.#taken = 0;
   }
 
-  /** Hands out records as long as `add` takes them. */
+  /** Passes records to `add` until it rejects one. */
   take(add: (record: LogRecord) => boolean): Taken {
     let mustSync = false;
     let finished = 0;

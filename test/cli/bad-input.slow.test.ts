@@ -141,7 +141,7 @@ describe('a damaged data directory', () => {
     for (const offset of [24, 4096 + 24]) {
       restore();
       flipByte(inState('data.mdb'), offset);
-      assertRefused(await startServer(), 3, /data\.mdb, byte \d+: this is no page of a state/);
+      assertRefused(await startServer(), 3, /data\.mdb, byte \d+: not a valid LMDB meta page/);
       assertRefused(await kvraft('check-store', folder), 3, /data\.mdb, byte \d+/);
     }
   });

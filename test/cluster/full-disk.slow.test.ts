@@ -229,7 +229,7 @@ test('a data folder that cannot be written to is called so', { skip }, async () 
   assert.equal(await cluster.exitOf(0), 1, 'a service is started again');
   assert.match(
     cluster.logs.get(0) ?? '',
-    /the data folder cannot be written to: EROFS: read-only file system/,
+    /the data directory is not writable: EROFS: read-only file system/,
   );
 });
 

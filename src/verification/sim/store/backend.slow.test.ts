@@ -242,7 +242,7 @@ test('a state that is damaged, of another version, or without its file is refuse
       ),
       /of format 2/,
     ],
-    [withBytes(pointer, bytes('nonsense')), /CURRENT is no pointer/],
+    [withBytes(pointer, bytes('nonsense')), /CURRENT is not a kvraft state pointer/],
   ] as const) {
     assert.throws(opensWith(damaged), { code: 'STORE_DAMAGED', message });
   }
