@@ -5,7 +5,7 @@ import { Option, type Command } from 'commander';
 import { KvraftError } from '../base/errors.ts';
 import { checkState } from '../kv/check-state.ts';
 import { openReadOnly } from '../store/lmdb-read-only.ts';
-import { lockFolder } from '../wal/folder-lock.ts';
+import { lockDirectory } from '../wal/directory-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
@@ -22,7 +22,7 @@ interface CheckOptions {
  * during the check, because a server would crash if another process had its state open.
  */
 async function checkGuarded(folder: string, { json }: CheckOptions): Promise<void> {
-  const lock = isWritable(folder) ? await lockFolder(folder) : null;
+  const lock = isWritable(folder) ? await lockDirectory(folder) : null;
   const args = [KVRAFT, 'check-store', folder, '--unguarded', ...(json ? ['--json'] : [])];
   const { status, signal } = spawnSync(process.execPath, args, { stdio: 'inherit' });
   lock?.release();

@@ -153,9 +153,9 @@ export class KeySpace {
     this.#pinned.endAll('the server took over another state');
   }
 
-  /** What is stored of the key, and may be gone for readers and writes; `isToGo` is as in a `StateStorage`. */
-  stored(key: string, isToGo = false): Uint8Array | undefined {
-    return this.#storage.get(this.#recordKey(key), isToGo);
+  /** What is stored of the key, and may be gone for readers and writes; `forUpdate` is as in a `StateStorage`. */
+  stored(key: string, forUpdate = false): Uint8Array | undefined {
+    return this.#storage.get(this.#recordKey(key), forUpdate);
   }
 
   /** The key's record, due or not. */

@@ -17,9 +17,9 @@ export interface Opened {
 class SpoilingStorage extends MemoryStorage {
   readonly #toGo = new Map<string, Uint8Array>();
 
-  override get(key: string, isToGo = false): Uint8Array | undefined {
+  override get(key: string, forUpdate = false): Uint8Array | undefined {
     const value = super.get(key);
-    if (!isToGo || value === undefined) return value;
+    if (!forUpdate || value === undefined) return value;
     const copy = Buffer.from(value);
     this.#toGo.set(key, copy);
     return copy;

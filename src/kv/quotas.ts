@@ -129,7 +129,7 @@ export class Quotas {
       };
       this.#quotas.set(prefix, quota);
       this.#unsaved.add(quota);
-      if (old === undefined) this.#storage.prepareWalk?.(namespaces.record);
+      if (old === undefined) this.#storage.prepareScan?.(namespaces.record);
     }
     this.#arrange();
     return 'ok';

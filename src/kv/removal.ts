@@ -92,7 +92,7 @@ export class Removal {
     this.flushAtMs = Infinity;
     this.#purgeCursor = '';
     this.#purgeDueMs = stampMs;
-    this.#storage.prepareWalk?.(namespaces.record);
+    this.#storage.prepareScan?.(namespaces.record);
   }
 
   /**

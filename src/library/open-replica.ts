@@ -9,7 +9,7 @@ import { listen } from '../server/lifecycle.ts';
 import { randomPrng } from '../server/random-prng.ts';
 import { serverPortWarnings } from '../server/reach.ts';
 import { prepareRebuild } from '../server/members/rebuild.ts';
-import { lockFolder } from '../wal/folder-lock.ts';
+import { lockDirectory } from '../wal/directory-lock.ts';
 import {
   checkGiven,
   checkLogger,
@@ -40,7 +40,7 @@ export async function openReplica<Result>(options: OpenReplicaOptions<Result>): 
   const servers = parsed.servers.map((server) => ({ ...server, ...keys }));
   const config = { ...parsed, servers };
   const { id: serverId, dataDir, rebuild } = config;
-  const lock = await lockFolder(dataDir);
+  const lock = await lockDirectory(dataDir);
   let replica: RunningReplica<Result> | null = null;
   const own = servers.find(({ id }) => id === serverId);
   const others = servers.filter((server) => server !== own);

@@ -14,7 +14,7 @@ import { answerPeer, type Member } from '../server/admin/dispatch.ts';
 import { adminRequests } from '../server/admin/requests.ts';
 import { REMOVED, watchMembership, type WatchedMember } from '../server/members/membership-check.ts';
 import { openLmdbStore } from '../store/lmdb-backend.ts';
-import type { FolderLock } from '../wal/folder-lock.ts';
+import type { DirectoryLock } from '../wal/directory-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { Guard } from './guard.ts';
 import type { ReplicaConfig } from './options.ts';
@@ -28,7 +28,7 @@ export interface ReplicaParts<Result> {
   readonly stateMachine: StateMachine<Result>;
   readonly logger: Logger;
   /** The replica takes ownership of `lock` and `transport`. */
-  readonly lock: FolderLock;
+  readonly lock: DirectoryLock;
   readonly transport: TcpTransport;
   /** Receives each opened resource, so that the caller can close it if the constructor throws. */
   readonly onOpened: (part: OpenPart) => void;

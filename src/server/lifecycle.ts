@@ -2,7 +2,7 @@ import { nodeClock } from '../base/node-clock.ts';
 import type { TcpTransport } from '../net/tcp-transport.ts';
 import type { Transport } from '../net/transport.ts';
 import type { Store } from '../store/store.ts';
-import type { FolderLock } from '../wal/folder-lock.ts';
+import type { DirectoryLock } from '../wal/directory-lock.ts';
 import type { Wal } from '../wal/wal-types.ts';
 
 /** How long a leader waits for another one to take over before it stops all the same. */
@@ -14,7 +14,7 @@ export interface MemberParts {
   readonly transport: Transport;
   readonly wal: Wal;
   readonly store: Store;
-  readonly lock: FolderLock;
+  readonly lock: DirectoryLock;
 }
 
 /** The part of a replica that leadership concerns. */

@@ -20,7 +20,7 @@ import { isRaft } from '../replica/raft-engine.ts';
 import { generationOf } from '../raft/types.ts';
 import type { StateStorage } from '../store/store.ts';
 import { openLmdbStore } from '../store/lmdb-backend.ts';
-import { lockFolder, type FolderLock } from '../wal/folder-lock.ts';
+import { lockDirectory, type DirectoryLock } from '../wal/directory-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { monitorAddress, otherServers } from './addresses.ts';
 import { rpcAddress } from './config-listeners.ts';
@@ -101,7 +101,7 @@ export async function openServer(
   checkOpenFiles(config);
   const configured = ownConfig(setup);
   const folder = dataFolder(config, serverId);
-  const lock = await lockFolder(folder);
+  const lock = await lockDirectory(folder);
   const known = knownAddresses(setup, folder);
   const own = known === null ? configured : ownAt(known.own, configured, setup);
   const exceptions = new ExceptionLog(nodeClock, setup.logger);
@@ -215,7 +215,7 @@ class Server implements OpenServer {
   readonly admin: Admin;
   readonly #setup: OpenSetup;
   readonly #own: ServerConfig;
-  readonly #lock: FolderLock;
+  readonly #lock: DirectoryLock;
   readonly #transport: TcpTransport;
   readonly #open: OpenEngine;
   readonly #directory: Directory;
@@ -233,7 +233,7 @@ class Server implements OpenServer {
   #addressProbe: AddressProbe | null = null;
   #waiting = '';
 
-  constructor(setup: OpenSetup, ground: ServerGround, lock: FolderLock, transport: TcpTransport) {
+  constructor(setup: OpenSetup, ground: ServerGround, lock: DirectoryLock, transport: TcpTransport) {
     const { own } = ground;
     const { config, serverId, logger, tls } = setup;
     this.#setup = setup;

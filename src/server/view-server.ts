@@ -8,7 +8,7 @@ import type { IdentitySetup } from '../replica/members/identity.ts';
 import { VIEW_SERVER_IDS_FROM } from '../replica/view-server-ids.ts';
 import { openViewServer, type OpenViewServer } from '../replica/open-view-server.ts';
 import { openLmdbStore } from '../store/lmdb-backend.ts';
-import { lockFolder, type FolderLock } from '../wal/folder-lock.ts';
+import { lockDirectory, type DirectoryLock } from '../wal/directory-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { monitorFolder, type ClusterConfig } from './config.ts';
 import { monitorNode, type MonitorConfig } from './config-monitors.ts';
@@ -48,7 +48,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   const folder = monitorFolder(config, own.id);
   for (const warning of serverPortWarnings({ ...config, ...own, logPort: own.port }))
     logger.warn({}, warning);
-  const lock = await lockFolder(folder);
+  const lock = await lockDirectory(folder);
   let open: OpenViewServer | null = null;
   let viewServer: RunningViewServer | null = null;
   const transport = new TcpTransport({
@@ -137,7 +137,7 @@ function running(
   { id }: MonitorConfig,
   { viewServer, replica, store, wal }: OpenViewServer,
   transport: TcpTransport,
-  lock: FolderLock,
+  lock: DirectoryLock,
 ): RunningViewServer {
   const startedMs = nodeClock.monotonicMs();
   return {

@@ -58,7 +58,8 @@ export interface StoreBackend {
   readonly installedIndex: number;
   readonly bytesOnDisk: number;
   /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
-  readonly files: (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number }) | null;
+  readonly files:
+    (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number }) | null;
   /** Called when the backend has failed permanently. */
   onFatal: (error: Error) => void;
   /**

@@ -57,7 +57,8 @@ export function readRecords(bytes: Uint8Array, visit: (key: StateKey, value: Lay
     if (offset + HEADER_BYTES > buffer.length) throw malformed(offset, 'truncated entry');
     const keyBytes = buffer.readUInt16LE(offset);
     const valueBytes = buffer.readUInt32LE(offset + 2);
-    if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX) throw malformed(offset, `invalid key length of ${keyBytes} bytes`);
+    if (keyBytes === 0 || keyBytes > KEY_BYTES_MAX)
+      throw malformed(offset, `invalid key length of ${keyBytes} bytes`);
     const valueAt = offset + HEADER_BYTES + keyBytes;
     const end = valueBytes === DELETED ? valueAt : valueAt + valueBytes;
     if (end > buffer.length) throw malformed(offset, 'truncated entry');
@@ -68,13 +69,13 @@ export function readRecords(bytes: Uint8Array, visit: (key: StateKey, value: Lay
 }
 
 /** Whether these entries, sorted by key, may include a file chunk. Only the first key is examined. */
-export const mayHoldPieces = (sorted: Uint8Array): boolean =>
+export const mayHoldFileChunks = (sorted: Uint8Array): boolean =>
   sorted.length > HEADER_BYTES && (sorted[HEADER_BYTES] as number) <= FILES.charCodeAt(0);
 
 /** Decodes the entries of all chunks and sorts them by key. Each key must occur only once. */
-export function sortedRecords(pieces: readonly Uint8Array[]): StoredRecord[] {
+export function sortedRecords(chunks: readonly Uint8Array[]): StoredRecord[] {
   const records: StoredRecord[] = [];
-  for (const piece of pieces) readRecords(piece, (key, value) => void records.push({ key, value }));
+  for (const chunk of chunks) readRecords(chunk, (key, value) => void records.push({ key, value }));
   return records.sort((a, b) => (a.key < b.key ? -1 : 1));
 }
 

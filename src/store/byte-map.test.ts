@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { Slabs } from '../base/slabs.ts';
-import { ByteMap, keyOf, placeOf, referenceTo, startOf, valueOf } from './byte-map.ts';
+import { ByteMap, keyOf, chunkIndexOf, referenceTo, startOf, valueOf } from './byte-map.ts';
 import { hashKey } from '../base/key-hash.ts';
 import { bytes, text } from './store.test-support.ts';
 
@@ -122,10 +122,10 @@ test('retiring the oldest chunk without `keep` drops its entries', () => {
 });
 
 test('a reference decodes to its chunk index and offset, up to the largest values', () => {
-  for (const place of [1, 1_023, 1_024, 65_535, 65_536, 131_071]) {
+  for (const chunkIndex of [1, 1_023, 1_024, 65_535, 65_536, 131_071]) {
     for (const at of [0, 8, 262_136]) {
-      const reference = new Int32Array([referenceTo(place, at)])[0] ?? 0;
-      assert.deepEqual([placeOf(reference), startOf(reference)], [place, at]);
+      const reference = new Int32Array([referenceTo(chunkIndex, at)])[0] ?? 0;
+      assert.deepEqual([chunkIndexOf(reference), startOf(reference)], [chunkIndex, at]);
       assert.notEqual(reference, 0);
     }
   }

@@ -22,7 +22,7 @@ const UNITS_BITS = 15;
 const UNITS_MASK = 2 ** UNITS_BITS - 1;
 const CHUNK_BYTES = 2 ** (UNITS_BITS + UNIT_BITS);
 /** The number of chunks that a reference can address: enough for several gigabytes of large entries. */
-const PLACES = 2 ** (32 - UNITS_BITS);
+const CHUNKS_MAX = 2 ** (32 - UNITS_BITS);
 const CHUNK_BYTES_MIN = 4 * 1024;
 /** Entries above this size get a chunk of their own. */
 const SHARED_ENTRY_BYTES_MAX = CHUNK_BYTES / 8;
@@ -66,7 +66,7 @@ export class ByteMap {
   #mask = SLOTS_AT_START - 1;
   /** Indexed by the high bits of a reference. Index 0 is unused, so that no reference is 0. */
   readonly #chunks: (Chunk | null)[] = [null];
-  readonly #freePlaces: number[] = [];
+  readonly #freeIndexes: number[] = [];
   /** Chunk indexes, oldest first. The last chunk is the one being filled. */
   readonly #order: number[] = [];
   /** The allocator for chunks. */
@@ -100,7 +100,7 @@ export class ByteMap {
    * Returns a view of the value, or undefined if the map has no entry for the key. With `forUpdate`, the view
    * is valid only until the next `put` of the key.
    */
-  get(key: StateKey, hash: number, isToGo = false): Layered | undefined {
+  get(key: StateKey, hash: number, forUpdate = false): Layered | undefined {
     const slot = this.#find(key, hash);
     if (slot < 0) return undefined;
     const reference = this.#table[slot + 1] as number;
@@ -108,7 +108,7 @@ export class ByteMap {
     const at = startOf(reference);
     const length = chunk.words[(at >> 2) + 1] as number;
     if (length === DELETED) return null;
-    if (!isToGo) setBit(chunk, at, GIVEN_OUT);
+    if (!forUpdate) setBit(chunk, at, GIVEN_OUT);
     return new Uint8Array(chunk.buffer, chunk.start + at + HEAD_BYTES + key.length, length);
   }
 
@@ -143,20 +143,20 @@ export class ByteMap {
    * stay in place). Returns false if only the current chunk is left.
    */
   retireOldest(keep: boolean): boolean {
-    const place = this.#order.find((each) => !keep || this.#isShared(each));
-    if (place === undefined || place === this.#order.at(-1)) return false;
-    const chunk = this.#chunks[place] as Chunk;
+    const chunkIndex = this.#order.find((each) => !keep || this.#isShared(each));
+    if (chunkIndex === undefined || chunkIndex === this.#order.at(-1)) return false;
+    const chunk = this.#chunks[chunkIndex] as Chunk;
     for (let at = 0; at < chunk.used;) {
       const bytes = entryBytesAt(chunk, at);
       if (isValid(chunk, at)) {
-        const slot = this.#slotOf(chunk.words[at >> 2] as number, referenceTo(place, at));
+        const slot = this.#slotOf(chunk.words[at >> 2] as number, referenceTo(chunkIndex, at));
         this.#liveBytes -= bytes;
         if (keep) this.#table[slot + 1] = this.#copy(chunk.bytes.subarray(at, at + bytes));
         else this.#free(slot);
       }
       at += bytes;
     }
-    this.#release(place);
+    this.#release(chunkIndex);
     return true;
   }
 
@@ -167,8 +167,8 @@ export class ByteMap {
 
   /** All entries in memory order. They are valid until the next write. */
   *all(): Generator<Entry, undefined> {
-    for (const place of this.#order) {
-      const chunk = this.#chunks[place] as Chunk;
+    for (const chunkIndex of this.#order) {
+      const chunk = this.#chunks[chunkIndex] as Chunk;
       const { buffer, start, words } = chunk;
       for (let at = 0; at < chunk.used; at += entryBytesAt(chunk, at)) {
         if (!isValid(chunk, at)) continue;
@@ -189,8 +189,8 @@ export class ByteMap {
   /** Returns the keys whose first character has one of these codes, unsorted. */
   keys(firstCodes: ReadonlySet<number>): StateKey[] {
     const keys: StateKey[] = [];
-    for (const place of this.#order) {
-      const chunk = this.#chunks[place] as Chunk;
+    for (const chunkIndex of this.#order) {
+      const chunk = this.#chunks[chunkIndex] as Chunk;
       const text = bufferOf(chunk.bytes);
       for (let at = 0; at < chunk.used; at += entryBytesAt(chunk, at)) {
         const keyAt = at + HEAD_BYTES;
@@ -251,12 +251,12 @@ export class ByteMap {
   /**
    * Frees a slot and moves back the later entries that would become unreachable (Knuth, volume 3, 6.4, algorithm R).
    */
-  #free(place: number): void {
+  #free(tableOffset: number): void {
     const table = this.#table;
     const mask = this.#mask;
     this.#size--;
     this.#forgetLast();
-    let hole = place >> 1;
+    let hole = tableOffset >> 1;
     for (let slot = (hole + 1) & mask; table[2 * slot + 1] !== 0; slot = (slot + 1) & mask) {
       const home = (table[2 * slot] as number) & mask;
       // An entry whose home slot comes after the hole stays where it is.
@@ -296,8 +296,8 @@ export class ByteMap {
 
   #append(key: StateKey, hash: number, value: Layered): number {
     const bytes = entryBytes(key.length, value === null ? DELETED : value.length);
-    const place = this.#reserve(bytes);
-    const chunk = this.#chunks[place] as Chunk;
+    const chunkIndex = this.#reserve(bytes);
+    const chunk = this.#chunks[chunkIndex] as Chunk;
     const at = chunk.used;
     const word = at >> 2;
     chunk.words[word] = hash;
@@ -306,19 +306,19 @@ export class ByteMap {
     const keyAt = at + HEAD_BYTES;
     for (let i = 0; i < key.length; i++) chunk.bytes[keyAt + i] = key.charCodeAt(i);
     if (value !== null) chunk.bytes.set(value, keyAt + key.length);
-    return this.#take(place, bytes);
+    return this.#take(chunkIndex, bytes);
   }
 
   #copy(entry: Uint8Array): number {
-    const place = this.#reserve(entry.length);
-    const chunk = this.#chunks[place] as Chunk;
+    const chunkIndex = this.#reserve(entry.length);
+    const chunk = this.#chunks[chunkIndex] as Chunk;
     chunk.bytes.set(entry, chunk.used);
-    return this.#take(place, entry.length);
+    return this.#take(chunkIndex, entry.length);
   }
 
-  #take(place: number, bytes: number): number {
-    const chunk = this.#chunks[place] as Chunk;
-    const reference = referenceTo(place, chunk.used);
+  #take(chunkIndex: number, bytes: number): number {
+    const chunk = this.#chunks[chunkIndex] as Chunk;
+    const reference = referenceTo(chunkIndex, chunk.used);
     chunk.used += bytes;
     this.#usedBytes += bytes;
     this.#liveBytes += bytes;
@@ -329,10 +329,10 @@ export class ByteMap {
   #reserve(bytes: number): number {
     if (bytes > SHARED_ENTRY_BYTES_MAX) {
       // A large entry gets its own allocation, so that its memory can be freed independently.
-      const place = this.#addChunk(Buffer.allocUnsafeSlow(bytes));
+      const chunkIndex = this.#addChunk(Buffer.allocUnsafeSlow(bytes));
       // Insert it before the current chunk, which must stay last.
-      this.#order.splice(-1, 0, place);
-      return place;
+      this.#order.splice(-1, 0, chunkIndex);
+      return chunkIndex;
     }
     const last = this.#order.at(-1);
     const chunk = last === undefined ? null : (this.#chunks[last] as Chunk | null);
@@ -340,20 +340,20 @@ export class ByteMap {
     // Small maps get small chunks, which keeps unused memory proportional to the contents. Each chunk fits
     // two entries of this size, so retiring one chunk per write frees memory faster than writes replace it.
     const share = Math.max(CHUNK_BYTES_MIN, Math.min(CHUNK_BYTES, this.#liveBytes / 4) & ~7);
-    const place = this.#addChunk(this.slabs.allocate(Math.max(2 * bytes, share)));
-    this.#order.push(place);
-    return place;
+    const chunkIndex = this.#addChunk(this.slabs.allocate(Math.max(2 * bytes, share)));
+    this.#order.push(chunkIndex);
+    return chunkIndex;
   }
 
   #addChunk(memory: Buffer): number {
-    const place = this.#freePlaces.pop() ?? this.#chunks.length;
-    assert(place < PLACES, 'the chunk index fits in a reference');
-    this.#chunks[place] = chunkOf(memory);
-    return place;
+    const chunkIndex = this.#freeIndexes.pop() ?? this.#chunks.length;
+    assert(chunkIndex < CHUNKS_MAX, 'the chunk index fits in a reference');
+    this.#chunks[chunkIndex] = chunkOf(memory);
+    return chunkIndex;
   }
 
   #chunkOf(reference: number): Chunk {
-    return this.#chunks[placeOf(reference)] as Chunk;
+    return this.#chunks[chunkIndexOf(reference)] as Chunk;
   }
 
   #replaced(reference: number): void {
@@ -361,20 +361,20 @@ export class ByteMap {
     const at = startOf(reference);
     const bytes = entryBytesAt(chunk, at);
     this.#liveBytes -= bytes;
-    if (bytes > SHARED_ENTRY_BYTES_MAX) this.#release(placeOf(reference));
+    if (bytes > SHARED_ENTRY_BYTES_MAX) this.#release(chunkIndexOf(reference));
     else setBit(chunk, at, REPLACED);
   }
 
-  #isShared(place: number): boolean {
-    return entryBytesAt(this.#chunks[place] as Chunk, 0) <= SHARED_ENTRY_BYTES_MAX;
+  #isShared(chunkIndex: number): boolean {
+    return entryBytesAt(this.#chunks[chunkIndex] as Chunk, 0) <= SHARED_ENTRY_BYTES_MAX;
   }
 
   /** Drops a chunk. Its memory stays allocated for as long as a caller holds a view of it. */
-  #release(place: number): void {
-    this.#usedBytes -= (this.#chunks[place] as Chunk).used;
-    this.#chunks[place] = null;
-    this.#freePlaces.push(place);
-    this.#order.splice(this.#order.indexOf(place), 1);
+  #release(chunkIndex: number): void {
+    this.#usedBytes -= (this.#chunks[chunkIndex] as Chunk).used;
+    this.#chunks[chunkIndex] = null;
+    this.#freeIndexes.push(chunkIndex);
+    this.#order.splice(this.#order.indexOf(chunkIndex), 1);
   }
 }
 
@@ -390,9 +390,10 @@ function chunkOf({ buffer, byteOffset: start, length }: Buffer): Chunk {
 }
 
 /** Exported for tests, because a map with the maximum number of chunks would need gigabytes. */
-export const referenceTo = (place: number, at: number): number => (place << UNITS_BITS) | (at >> UNIT_BITS);
+export const referenceTo = (chunkIndex: number, at: number): number =>
+  (chunkIndex << UNITS_BITS) | (at >> UNIT_BITS);
 
-export const placeOf = (reference: number): number => reference >>> UNITS_BITS;
+export const chunkIndexOf = (reference: number): number => reference >>> UNITS_BITS;
 
 export const startOf = (reference: number): number => (reference & UNITS_MASK) << UNIT_BITS;
 

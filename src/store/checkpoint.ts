@@ -10,7 +10,7 @@ import type { Position } from './store.ts';
  * event loop to requests. Slices grow under load, so that encoding stays ahead of new writes.
  */
 const SLICE_COST = 96 * 1024;
-const SLICE_REST_MS = 1;
+const SLICE_PAUSE_MS = 1;
 const ENCODED_PER_WRITTEN = 2;
 /** The fixed cost of encoding an entry, expressed as the number of bytes that take as long. */
 const ENTRY_COST_BYTES = 128;
@@ -105,7 +105,7 @@ export class Checkpoint {
     }
     const { clock } = this.#options;
     if (this.#isAlone) clock.nextTurn(() => this.#encodeSlice());
-    else clock.setTimer(SLICE_REST_MS, () => this.#encodeSlice());
+    else clock.setTimer(SLICE_PAUSE_MS, () => this.#encodeSlice());
   }
 
   #encode(entry: Entry, batch: BackendWrite): number {

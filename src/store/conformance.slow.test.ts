@@ -41,11 +41,11 @@ function simHarness(): Harness {
 function lmdbHarness(): Harness {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-store-'));
   const stores: Store[] = [];
-  let life = 0;
+  let incarnation = 0;
   return {
     clock: realClock,
     open: (options) => {
-      const store = openLmdbStore(path.join(root, String(life)), {
+      const store = openLmdbStore(path.join(root, String(incarnation)), {
         ...options,
         clock: realClock,
         prng: createPrng(6),
@@ -62,9 +62,9 @@ function lmdbHarness(): Harness {
       while (!condition()) await new Promise((resolve) => setImmediate(resolve));
     },
     crash: async () => {
-      const from = path.join(root, String(life));
-      life++;
-      copyFolder(from, path.join(root, String(life)));
+      const from = path.join(root, String(incarnation));
+      incarnation++;
+      copyDirectory(from, path.join(root, String(incarnation)));
     },
     dispose: async () => {
       for (const store of [...stores]) await new Promise((resolve) => store.close(resolve));
@@ -73,7 +73,7 @@ function lmdbHarness(): Harness {
   };
 }
 
-function copyFolder(from: string, to: string): void {
+function copyDirectory(from: string, to: string): void {
   fs.mkdirSync(to);
   for (const name of fs.readdirSync(from)) {
     const filter = (file: string): boolean => path.basename(file) !== 'lock.mdb';

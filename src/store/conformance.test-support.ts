@@ -117,10 +117,10 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     await harness.crash();
     const reopened = harness.open({});
     const kept = sizes.map((size) => reopened.get(`k${size}`));
-    const walked = new Map(reopened.range({ start: 'k', end: 'l' }));
+    const scanned = new Map(reopened.range({ start: 'k', end: 'l' }));
     for (const [i, size] of sizes.entries()) {
       assert.equal(text(kept[i]), value(size));
-      assert.equal(text(walked.get(`k${size}`)), value(size));
+      assert.equal(text(scanned.get(`k${size}`)), value(size));
     }
   });
 
@@ -151,11 +151,11 @@ function testCheckpoints(name: string, makeOne: () => Harness): void {
     );
     await checkpointAt(harness, store, 1, Object.fromEntries(keys.map((key) => [key, key])));
     await harness.crash();
-    const walked = contents(harness.open({}), { start: 'k', end: 'l' });
+    const scanned = contents(harness.open({}), { start: 'k', end: 'l' });
     const byteOrder = (a: string, b: string): number =>
       Buffer.compare(Buffer.from(a, 'latin1'), Buffer.from(b, 'latin1'));
     assert.deepEqual(
-      walked,
+      scanned,
       keys.toSorted(byteOrder).map((key) => [key, key]),
     );
   });

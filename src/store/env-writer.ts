@@ -9,13 +9,13 @@ import { decodePosition, encodePosition, type PositionRecord } from './position-
 import { sealedBytes, sealValue } from './sealed-value.ts';
 
 /** While a full disk has gained no free space, only one in this many attempts reaches LMDB. */
-const TRIES_PER_QUESTION = 30;
+const TRIES_PER_PROBE = 30;
 
 /**
  * The maximum size of the reusable buffer for a transaction's values. Fresh memory would cost more than
  * filling it. This fits the smallest transaction with 4 KiB values.
  */
-const ROOM_BYTES = 8 * 1024 * 1024;
+const VALUE_BUFFER_BYTES = 8 * 1024 * 1024;
 
 /** The minimum number of keys per transaction. Transactions grow while they take less than `TRANSACTION_MS`. */
 const TRANSACTION_KEYS = 1_000;
@@ -35,7 +35,7 @@ const TRANSACTION_MS = 8;
  * the promise resolve.
  */
 export class EnvWriter {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #env: Env;
   /** True if the last write failed, which may have broken the environment permanently. */
   #suspect = false;
@@ -44,10 +44,10 @@ export class EnvWriter {
    * after a success.
    */
   #lack: { readonly freeBytes: number; tries: number } | null = null;
-  #room: Buffer<ArrayBuffer> = Buffer.alloc(0);
+  #buffer: Buffer<ArrayBuffer> = Buffer.alloc(0);
 
-  constructor(folder: string, env: Env) {
-    this.#folder = folder;
+  constructor(directory: string, env: Env) {
+    this.#directory = directory;
     this.#env = env;
   }
 
@@ -59,18 +59,18 @@ export class EnvWriter {
    * Atomically writes encoded entries (batch-format.ts), each key at most once, and the position. Resolves
    * once they are durable.
    */
-  async write(pieces: readonly Uint8Array[], position: Uint8Array | null): Promise<void> {
-    const records = sortedRecords(pieces);
+  async write(chunks: readonly Uint8Array[], position: Uint8Array | null): Promise<void> {
+    const records = sortedRecords(chunks);
     if (position === null || records.length <= TRANSACTION_KEYS) return this.#transact(records, position);
     this.#assertUsable();
-    const record = decodePosition(position, this.#folder);
+    const record = decodePosition(position, this.#directory);
     const before = this.#positionRecord();
     if (before?.hasJournal === true) {
       // An earlier attempt, or one interrupted by a crash, has already journaled the same entries.
       const isSame = before.position.index === record.position.index;
       assert(isSame, 'an interrupted write finishes before the next one starts');
     } else {
-      writeJournal(this.#folder, pieces);
+      writeJournal(this.#directory, chunks);
       await this.#transact([], encodePosition({ ...record, hasJournal: true }));
     }
     await this.#transactInParts(records, position);
@@ -82,7 +82,7 @@ export class EnvWriter {
     const record = this.#env.get(POSITION_KEY);
     // Otherwise the read transaction would pin pages for as long as this thread is idle.
     this.#env.resetReadTxn();
-    return record === undefined ? null : decodePosition(record, this.#folder);
+    return record === undefined ? null : decodePosition(record, this.#directory);
   }
 
   /** Writes the records in several transactions. The last one includes the position. */
@@ -100,11 +100,11 @@ export class EnvWriter {
 
   /** The records are sorted by key, so each page is located and written once and the disk is read in one direction. */
   async #transact(records: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
-    this.#assertRoom();
+    this.#assertDiskSpace();
     this.#assertUsable();
     this.#suspect = true;
     const env = this.#env;
-    const room = this.#roomFor(records);
+    const buffer = this.#bufferFor(records);
     await env
       .batch(() => {
         // Inside a batch, the individual promises carry no information: the whole batch succeeds or fails.
@@ -114,7 +114,7 @@ export class EnvWriter {
             void env.remove(key);
             continue;
           }
-          void env.put(key, sealValue(key, value, room, at));
+          void env.put(key, sealValue(key, value, buffer, at));
           at += sealedBytes(value);
         }
         if (position !== null) void env.put(POSITION_KEY, position);
@@ -126,10 +126,10 @@ export class EnvWriter {
   }
 
   #failed(error: unknown): never {
-    endPrintedLine(error, this.#folder);
-    if (failureOf(error, this.#folder).code === 'ENOSPC') {
+    endPrintedLine(error, this.#directory);
+    if (failureOf(error, this.#directory).code === 'ENOSPC') {
       const { freeBytes = 0, tries = 0 } = this.#lack ?? {};
-      this.#lack = { freeBytes: Math.max(freeIn(this.#folder), freeBytes), tries };
+      this.#lack = { freeBytes: Math.max(freeIn(this.#directory), freeBytes), tries };
     }
     throw error;
   }
@@ -143,10 +143,10 @@ export class EnvWriter {
    * Throws if the last write hit a full disk and no space has been freed since, because LMDB would only print
    * the same error again. An occasional attempt is let through, since LMDB may have pages to reuse.
    */
-  #assertRoom(): void {
+  #assertDiskSpace(): void {
     const lack = this.#lack;
-    if (lack === null || ++lack.tries % TRIES_PER_QUESTION === 0) return;
-    const free = freeIn(this.#folder);
+    if (lack === null || ++lack.tries % TRIES_PER_PROBE === 0) return;
+    const free = freeIn(this.#directory);
     if (free > lack.freeBytes || free === Infinity) return;
     throw Object.assign(new Error('the disk is full'), { code: 'ENOSPC' });
   }
@@ -155,10 +155,11 @@ export class EnvWriter {
    * Returns a buffer for the records' checksummed values (the library rejects shared memory). Invalidates its
    * previous contents.
    */
-  #roomFor(records: readonly StoredRecord[]): Buffer<ArrayBuffer> {
+  #bufferFor(records: readonly StoredRecord[]): Buffer<ArrayBuffer> {
     const bytes = records.reduce((sum, { value }) => sum + (value === null ? 0 : sealedBytes(value)), 0);
-    if (bytes > ROOM_BYTES) return Buffer.allocUnsafeSlow(bytes);
-    if (bytes > this.#room.length) this.#room = Buffer.allocUnsafeSlow(Math.min(2 * bytes, ROOM_BYTES));
-    return this.#room;
+    if (bytes > VALUE_BUFFER_BYTES) return Buffer.allocUnsafeSlow(bytes);
+    if (bytes > this.#buffer.length)
+      this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, VALUE_BUFFER_BYTES));
+    return this.#buffer;
   }
 }

@@ -9,14 +9,14 @@ const VALUE = Uint8Array.of(1);
 const KEYS = 300;
 const keyOf = (i: number): StateKey => `k${String(i).padStart(3, '0')}`;
 
-const place = fc.nat(KEYS);
+const keyIndex = fc.nat(KEYS);
 const stepArbitrary = fc.oneof(
-  fc.record({ do: fc.constant('put' as const), from: place, count: fc.constantFrom(1, 3) }),
-  fc.record({ do: fc.constant('delete' as const), from: place, count: fc.nat(KEYS) }),
+  fc.record({ do: fc.constant('put' as const), from: keyIndex, count: fc.constantFrom(1, 3) }),
+  fc.record({ do: fc.constant('delete' as const), from: keyIndex, count: fc.nat(KEYS) }),
   fc.record({
-    do: fc.constant('walk' as const),
-    start: place,
-    end: place,
+    do: fc.constant('scan' as const),
+    start: keyIndex,
+    end: keyIndex,
     reverse: fc.boolean(),
     limit: fc.constantFrom(1, 5, Infinity),
   }),
@@ -37,11 +37,11 @@ class Keys {
   }
 
   /** Checks the result of a scan, and returns the number of live keys returned and tombstones skipped. */
-  walk(from: number, to: number, reverse: boolean, limit = Infinity): { living: number; deletions: number } {
+  scan(from: number, to: number, reverse: boolean, limit = Infinity): { living: number; deletions: number } {
     const found: StateKey[] = [];
     let deletions = 0;
     const layers = (start: StateKey, end: StateKey) => this.#entries(start, end, reverse);
-    for (const [key, value] of this.#gaps.walk(keyOf(from), keyOf(to), reverse, layers)) {
+    for (const [key, value] of this.#gaps.scan(keyOf(from), keyOf(to), reverse, layers)) {
       if (value === null) deletions++;
       else found.push(key);
       if (found.length === limit) break;
@@ -65,15 +65,15 @@ test('a scan misses no live key, and a repeated scan skips few tombstones, under
   const property = fc.property(fc.array(stepArbitrary, { size: 'max', maxLength: 100 }), (steps) => {
     const keys = new Keys();
     for (const step of steps) {
-      if (step.do === 'walk') {
-        keys.walk(step.start, step.end, step.reverse, step.limit);
+      if (step.do === 'scan') {
+        keys.scan(step.start, step.end, step.reverse, step.limit);
         continue;
       }
       for (let i = step.from; i < Math.min(KEYS, step.from + step.count); i++) keys[step.do](keyOf(i));
     }
     for (const reverse of [false, true]) {
-      keys.walk(0, KEYS, reverse);
-      const { living, deletions } = keys.walk(0, KEYS, reverse);
+      keys.scan(0, KEYS, reverse);
+      const { living, deletions } = keys.scan(0, KEYS, reverse);
       // Allow a few tombstones on each side of every live key.
       assert.ok(deletions <= 16 * (living + 1), `${deletions} tombstones for ${living} keys`);
     }
@@ -85,7 +85,7 @@ test('all gaps are discarded once new keys have split them too often', () => {
   const gaps = new Gaps();
   const deleted = Array.from({ length: 8 }, (_, i): [StateKey, null] => [`k${i}`, null]);
   const layers = (start: StateKey, end: StateKey) => deleted.filter(([key]) => key >= start && key < end);
-  const passedOver = (): number => [...gaps.walk('k', 'l', false, layers)].length;
+  const passedOver = (): number => [...gaps.scan('k', 'l', false, layers)].length;
   assert.equal(passedOver(), 8);
   assert.equal(passedOver(), 0);
   for (let i = 0; i < 10_000; i++) gaps.put(`k0 ${i}`);

@@ -37,7 +37,7 @@ export class Gaps {
    * Scans `layers` from `start` (inclusive) to `end` (exclusive). Yields tombstones too, but skips known gaps
    * and records new ones. Nothing may be written during the scan.
    */
-  *walk(
+  *scan(
     start: StateKey,
     end: StateKey,
     reverse: boolean,
@@ -45,8 +45,8 @@ export class Gaps {
   ): Generator<Entry, undefined> {
     let at: StateKey | null = reverse ? end : start;
     while (at !== null) {
-      at = this.#behindGap(at, reverse);
-      at = yield* this.#walkToGap(reverse ? layers(start, at) : layers(at, end), at, reverse);
+      at = this.#skipGap(at, reverse);
+      at = yield* this.#scanToGap(reverse ? layers(start, at) : layers(at, end), at, reverse);
     }
     return undefined;
   }
@@ -55,7 +55,7 @@ export class Gaps {
    * Yields entries until the scan enters a known gap, and returns the key at which it did. Returns null at
    * the end of the range.
    */
-  *#walkToGap(
+  *#scanToGap(
     entries: Iterable<Entry>,
     start: StateKey,
     reverse: boolean,
@@ -72,7 +72,7 @@ export class Gaps {
       } else if (++deletions % DELETIONS_MIN === 0) {
         if (reverse) this.#mark(at, since, true);
         else this.#mark(since, at, true);
-        if (this.#behindGap(at, reverse) !== at) return at;
+        if (this.#skipGap(at, reverse) !== at) return at;
       }
       yield entry;
     }
@@ -82,7 +82,7 @@ export class Gaps {
   /**
    * Returns the bound at which a scan at `key` resumes, past any gap: inclusive going forward, exclusive in reverse.
    */
-  #behindGap(key: StateKey, reverse: boolean): StateKey {
+  #skipGap(key: StateKey, reverse: boolean): StateKey {
     const edges = reverse ? lowerBound(this.#edges, key) : this.#edgesUpTo(key);
     return edges % 2 === 0 ? key : (this.#edges[reverse ? edges - 1 : edges] as StateKey);
   }

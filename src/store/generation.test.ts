@@ -82,7 +82,7 @@ const stepArbitrary = fc.oneof(
   {
     weight: 2,
     arbitrary: fc.record({
-      do: fc.constant('walk' as const),
+      do: fc.constant('scan' as const),
       start: boundArbitrary,
       end: boundArbitrary,
       reverse: fc.boolean(),

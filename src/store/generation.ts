@@ -80,8 +80,8 @@ export class Generation {
   }
 
   /** Returns undefined if this generation has no entry for the key. See `StateStorage.get` for `forUpdate`. */
-  get(key: StateKey, hash = hashKey(key), isToGo = false): Layered | undefined {
-    return this.#entries.get(key, hash, isToGo);
+  get(key: StateKey, hash = hashKey(key), forUpdate = false): Layered | undefined {
+    return this.#entries.get(key, hash, forUpdate);
   }
 
   put(key: StateKey, value: Layered, hash = hashKey(key)): void {
@@ -129,16 +129,16 @@ export class Generation {
 
   /** Returns the sorted keys of each non-empty namespace from `first` to `last`. */
   #inOrder(first: number, last: number): SortedKeys[] {
-    const walked: [code: number, namespace: Namespace][] = [];
+    const scanned: [code: number, namespace: Namespace][] = [];
     for (let code = first; code <= last; code++) {
       const namespace = this.#namespaces[code];
       if (namespace === undefined || namespace.count === 0) continue;
       namespace.keptFor = KEPT_GENERATIONS;
-      walked.push([code, namespace]);
+      scanned.push([code, namespace]);
     }
-    const missing = walked.filter(([, { keys }]) => keys === null);
+    const missing = scanned.filter(([, { keys }]) => keys === null);
     if (missing.length > 0) this.#putInOrder(new Map(missing));
-    return walked.map(([, { keys }]) => keys as SortedKeys);
+    return scanned.map(([, { keys }]) => keys as SortedKeys);
   }
 
   #putInOrder(namespaces: ReadonlyMap<number, Namespace>): void {

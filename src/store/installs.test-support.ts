@@ -140,9 +140,9 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
       snapshotOf(at(8), whole),
       [...chunks, bytes('more')],
     ];
-    for (const pieces of bad) {
+    for (const parts of bad) {
       const install = store.beginInstall(at(9));
-      const error = await stage(harness, install, pieces);
+      const error = await stage(harness, install, parts);
       assert.equal((error as { code?: string } | null)?.code, 'PROTOCOL');
       install.abort();
     }
@@ -156,9 +156,9 @@ export function testInstalls(name: string, makeOne: () => Harness): void {
       const store = harness.open({});
       await checkpointAt(harness, store, 3, { ka: 'old' });
       const install = steps > 0 ? store.beginInstall(at(9)) : null;
-      const pieces = steps > 2 ? chunks : chunks.slice(0, 2);
+      const parts = steps > 2 ? chunks : chunks.slice(0, 2);
       if (install !== null && steps > 1)
-        assert.equal((await stage(harness, install, pieces)) === null, steps > 2);
+        assert.equal((await stage(harness, install, parts)) === null, steps > 2);
       if (steps > 3) install?.commit();
       await harness.crash();
       const reopened = harness.open({});

@@ -27,10 +27,11 @@ import type { Store } from './store.ts';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-lmdb-'));
 after(() => fs.rmSync(root, { recursive: true }));
-let folders = 0;
-const newFolder = (): string => path.join(root, String(folders++), 'state');
+let directories = 0;
+const newDirectory = (): string => path.join(root, String(directories++), 'state');
 
-const open = (folder: string): Store => openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
+const open = (directory: string): Store =>
+  openLmdbStore(directory, { clock: realClock, prng: createPrng(1) });
 const close = (store: Store): Promise<Error | null> => new Promise((resolve) => store.close(resolve));
 const until: Harness['until'] = async (condition) => {
   while (!condition()) await setImmediate();
@@ -40,16 +41,16 @@ const checkpoint = (store: Store, index: number, writes: Record<string, string>)
   checkpointAt({ until }, store, index, writes);
 
 /** Creates a directory that holds a closed state at index 3. */
-async function madeFolder(): Promise<string> {
-  const folder = newFolder();
-  const store = open(folder);
+async function populatedDirectory(): Promise<string> {
+  const directory = newDirectory();
+  const store = open(directory);
   await checkpoint(store, 3, { ka: 'a', xb: 'b' });
   assert.equal(await close(store), null);
-  return folder;
+  return directory;
 }
 
 test('a returned value is unaffected by later writes to disk', async () => {
-  const store = open(await madeFolder());
+  const store = open(await populatedDirectory());
   const small = store.get('ka');
   await checkpoint(store, 4, { ka: 'A'.repeat(50_000) });
   const large = store.get('ka');
@@ -70,7 +71,7 @@ const mixed = Object.fromEntries(
 );
 
 test('a scan returns a mix of large and small values, including overwritten and deleted keys', async () => {
-  const store = open(newFolder());
+  const store = open(newDirectory());
   await checkpoint(store, 1, mixed);
   const now = new Map(Object.entries(mixed));
   for (const key of now.keys()) {
@@ -86,12 +87,12 @@ test('a scan returns a mix of large and small values, including overwritten and 
 });
 
 test('a scan reads few of the large values that may be hidden', async () => {
-  const folder = newFolder();
-  const store = open(folder);
+  const directory = newDirectory();
+  const store = open(directory);
   const long = Array.from({ length: 400 }, (_, i) => [`k${i}`, 'x'.repeat(100_000)]);
   await checkpoint(store, 1, Object.fromEntries(long) as Record<string, string>);
-  const state = fs.readdirSync(folder).find((name) => name !== 'CURRENT') ?? assert.fail();
-  const env = openEnv(path.join(folder, state), false);
+  const state = fs.readdirSync(directory).find((name) => name !== 'CURRENT') ?? assert.fail();
+  const env = openEnv(path.join(directory, state), false);
   for (const reverse of [false, true]) {
     const values = Array.from(
       new EnvReader(env, assert.fail).range({ start: 'k', end: 'l', reverse }, true),
@@ -110,11 +111,11 @@ test('a scan reads few of the large values that may be hidden', async () => {
 });
 
 test('the writer thread starts only on the first write, because exiting during its startup aborts the process', async () => {
-  const folder = await madeFolder();
+  const directory = await populatedDirectory();
   let threads = 0;
   const count = (): void => void threads++;
   process.on('worker', count);
-  const store = open(folder);
+  const store = open(directory);
   assert.equal(text(store.get('ka')), 'a');
   await setImmediate();
   assert.equal(threads, 0);
@@ -125,10 +126,10 @@ test('the writer thread starts only on the first write, because exiting during i
 });
 
 test('a read in the event-loop iteration in which a checkpoint completes sees its writes', async () => {
-  const folder = await madeFolder();
+  const directory = await populatedDirectory();
   const deferred: (() => void)[] = [];
   const clock = { ...realClock, defer: (callback: () => void) => void deferred.push(callback) };
-  const store = openLmdbStore(folder, { clock, prng: createPrng(1) });
+  const store = openLmdbStore(directory, { clock, prng: createPrng(1) });
   // Force two replies into one iteration: before the first, read on the main thread and block until the second arrives.
   process.once('worker', (worker) => {
     worker.prependOnceListener('message', () => {
@@ -155,8 +156,8 @@ test('a read in the event-loop iteration in which a checkpoint completes sees it
 });
 
 test('a closed state can be opened read-only, and rejects writes', async () => {
-  const folder = await madeFolder();
-  const state = openReadOnly(folder);
+  const directory = await populatedDirectory();
+  const state = openReadOnly(directory);
   assert.deepEqual(state.position, at(3));
   assert.deepEqual(contents(state.storage), [
     ['ka', 'a'],
@@ -168,44 +169,50 @@ test('a closed state can be opened read-only, and rejects writes', async () => {
   assert.throws(() => state.storage.put('ka', bytes('x')), { code: 'INVALID_ARGUMENT' });
   assert.throws(() => state.storage.delete('ka'), { code: 'INVALID_ARGUMENT' });
   state.close();
-  assert.throws(() => openReadOnly(newFolder()), { code: 'STORE_DAMAGED', message: /no kvraft state found/ });
+  assert.throws(() => openReadOnly(newDirectory()), {
+    code: 'STORE_DAMAGED',
+    message: /no kvraft state found/,
+  });
 });
 
 test('a state with an unsupported format, a bad pointer or missing data is rejected, naming the file', async () => {
-  const cases: [(folder: string) => void, RegExp][] = [
+  const cases: [(directory: string) => void, RegExp][] = [
     [
-      (folder) => fs.writeFileSync(`${folder}/CURRENT`, 'kvraft-state 7\nx'),
+      (directory) => fs.writeFileSync(`${directory}/CURRENT`, 'kvraft-state 7\nx'),
       /CURRENT has format 7.*reads format 3/,
     ],
-    [(folder) => fs.writeFileSync(`${folder}/CURRENT`, 'something'), /CURRENT is not a kvraft state pointer/],
     [
-      (folder) => fs.writeFileSync(`${folder}/CURRENT`, pointerText('state-9')),
+      (directory) => fs.writeFileSync(`${directory}/CURRENT`, 'something'),
+      /CURRENT is not a kvraft state pointer/,
+    ],
+    [
+      (directory) => fs.writeFileSync(`${directory}/CURRENT`, pointerText('state-9')),
       /state-9\/data.mdb.* is missing/,
     ],
-    [(folder) => fs.rmSync(`${folder}/state-1/data.mdb`), /state-1\/data.mdb.* is missing/],
-    [(folder) => fs.rmSync(`${folder}/CURRENT`), /CURRENT is missing, but .*state-1 exists/],
+    [(directory) => fs.rmSync(`${directory}/state-1/data.mdb`), /state-1\/data.mdb.* is missing/],
+    [(directory) => fs.rmSync(`${directory}/CURRENT`), /CURRENT is missing, but .*state-1 exists/],
     [
-      (folder) => fs.writeFileSync(`${folder}/state-1/data.mdb`, 'x'.repeat(10_000)),
+      (directory) => fs.writeFileSync(`${directory}/state-1/data.mdb`, 'x'.repeat(10_000)),
       /data.mdb, byte 0: not a valid LMDB meta page/,
     ],
   ];
   for (const [damage, message] of cases) {
-    const folder = await madeFolder();
-    damage(folder);
-    const files = fs.readdirSync(folder, { recursive: true });
-    assert.throws(() => open(folder), { code: 'STORE_DAMAGED', message });
-    assert.deepEqual(fs.readdirSync(folder, { recursive: true }), files, 'nothing was removed');
+    const directory = await populatedDirectory();
+    damage(directory);
+    const files = fs.readdirSync(directory, { recursive: true });
+    assert.throws(() => open(directory), { code: 'STORE_DAMAGED', message });
+    assert.deepEqual(fs.readdirSync(directory, { recursive: true }), files, 'nothing was removed');
   }
 });
 
 test('a truncated data file is rejected without crashing the process', async () => {
-  const folder = newFolder();
-  const store = open(folder);
+  const directory = newDirectory();
+  const store = open(directory);
   const writes = Array.from({ length: 3_000 }, (_, i) => [`k${i}`, 'x'.repeat(200)]);
   await checkpoint(store, 3, Object.fromEntries(writes));
   await checkpoint(store, 4, { kz: 'x'.repeat(50_000) });
   assert.equal(await close(store), null);
-  const data = `${folder}/state-1/data.mdb`;
+  const data = `${directory}/state-1/data.mdb`;
   const whole = fs.readFileSync(data);
   for (const kept of [
     whole.length - 1,
@@ -216,21 +223,21 @@ test('a truncated data file is rejected without crashing the process', async () 
   ]) {
     fs.writeFileSync(data, whole.subarray(0, kept));
     const refused = { code: 'STORE_DAMAGED', message: new RegExp(`only ${kept} of \\d+ bytes`) };
-    assert.throws(() => open(folder), refused);
-    assert.throws(() => openReadOnly(folder), refused);
+    assert.throws(() => open(directory), refused);
+    assert.throws(() => openReadOnly(directory), refused);
   }
   fs.writeFileSync(data, whole);
-  const reopened = open(folder);
+  const reopened = open(directory);
   assert.equal(contents(reopened, { start: 'k', end: 'l' }).length, 3_001);
   await close(reopened);
 });
 
 test('a value corrupted on disk is never returned, and causes a fatal error', async () => {
-  const folder = newFolder();
-  const made = open(folder);
+  const directory = newDirectory();
+  const made = open(directory);
   await checkpoint(made, 3, { ka: 'fine', kb: 'precious' });
   assert.equal(await close(made), null);
-  const data = `${folder}/state-1/data.mdb`;
+  const data = `${directory}/state-1/data.mdb`;
   const file = fs.readFileSync(data);
   for (let from = 0, at = 0; (at = file.indexOf('precious', from)) >= 0; from = at + 1) file.write('P', at);
   fs.writeFileSync(data, file);
@@ -242,7 +249,7 @@ test('a value corrupted on disk is never returned, and causes a fatal error', as
     (store) => drain(store.openSnapshot()),
   ];
   for (const read of reads) {
-    const store = open(folder);
+    const store = open(directory);
     const fatal: Error[] = [];
     store.onFatal = (error) => fatal.push(error);
     assert.equal(text(store.get('ka')), 'fine');
@@ -250,26 +257,26 @@ test('a value corrupted on disk is never returned, and causes a fatal error', as
     assert.equal(fatal.length, 1);
     await close(store);
   }
-  assert.throws(() => contents(openReadOnly(folder).storage), damaged);
+  assert.throws(() => contents(openReadOnly(directory).storage), damaged);
 });
 
 test('a crash while a state is being created is not treated as corruption', async () => {
-  const folder = await madeFolder();
+  const directory = await populatedDirectory();
   for (const dataBytes of [null, 0, 100, 8_192]) {
-    const begun = newFolder();
+    const begun = newDirectory();
     fs.mkdirSync(`${begun}/state-1`, { recursive: true });
     fs.writeFileSync(`${begun}/CURRENT.state-1`, '');
     if (dataBytes !== null) fs.writeFileSync(`${begun}/state-1/data.mdb`, new Uint8Array(dataBytes));
     const store = open(begun);
     await checkpoint(store, 1, {});
     await close(store);
-    assert.deepEqual(fs.readdirSync(begun).sort(), fs.readdirSync(folder).sort());
+    assert.deepEqual(fs.readdirSync(begun).sort(), fs.readdirSync(directory).sort());
   }
 });
 
 test('an install removes the files of the old state and of aborted installs', async () => {
-  const folder = await madeFolder();
-  const store = open(folder);
+  const directory = await populatedDirectory();
+  const store = open(directory);
   store.beginInstall(at(7)).abort();
   const finishing = store.beginInstall(at(8));
   for (const chunk of snapshotOf(at(8), {})) {
@@ -280,21 +287,21 @@ test('an install removes the files of the old state and of aborted installs', as
   finishing.finish(() => assert.fail('aborted'));
   finishing.abort();
   await installed({ until }, store, at(9), snapshotOf(at(9), { ka: 'new' }));
-  await until(() => fs.readdirSync(folder).length === 2);
-  assert.deepEqual(fs.readdirSync(folder).sort(), ['CURRENT', 'state-4']);
+  await until(() => fs.readdirSync(directory).length === 2);
+  assert.deepEqual(fs.readdirSync(directory).sort(), ['CURRENT', 'state-4']);
   await close(store);
-  for (const name of ['state-5', 'state-12']) fs.mkdirSync(`${folder}/${name}`);
-  fs.writeFileSync(`${folder}/CURRENT.state-5`, pointerText('state-5'));
-  const reopened = open(folder);
-  assert.deepEqual(fs.readdirSync(folder).sort(), ['CURRENT', 'state-4'], 'leftovers are removed on open');
+  for (const name of ['state-5', 'state-12']) fs.mkdirSync(`${directory}/${name}`);
+  fs.writeFileSync(`${directory}/CURRENT.state-5`, pointerText('state-5'));
+  const reopened = open(directory);
+  assert.deepEqual(fs.readdirSync(directory).sort(), ['CURRENT', 'state-4'], 'leftovers are removed on open');
   assert.deepEqual(contents(reopened), [['ka', 'new']]);
   await close(reopened);
 });
 
 test('no buffer is detached from the main thread, because that would slow it down permanently', async (context) => {
-  const folder = await madeFolder();
+  const directory = await populatedDirectory();
   const { mock } = context.mock.method(Worker.prototype, 'postMessage');
-  const store = open(folder);
+  const store = open(directory);
   await checkpoint(store, 4, { kb: 'b' });
   await installed({ until }, store, at(9), snapshotOf(at(9), { ka: 'new' }));
   assert.equal(await close(store), null);
@@ -308,7 +315,7 @@ test('the death of the writer thread is fatal, and the store can still be closed
     const workers: Worker[] = [];
     const note = (worker: Worker): number => workers.push(worker);
     process.on('worker', note);
-    const store = open(newFolder());
+    const store = open(newDirectory());
     await checkpoint(store, 1, { ka: 'a' });
     process.off('worker', note);
     const fatal: Error[] = [];

@@ -14,7 +14,7 @@ import { POSITION_KEY } from './keys.ts';
 import { EnvReader, openEnv, type Env, type ReadTransaction } from './lmdb-env.ts';
 import { dataFileBytes } from './lmdb-file.ts';
 import { errorOf, failureOf } from './lmdb-failures.ts';
-import { LmdbFolder } from './lmdb-folder.ts';
+import { LmdbDirectory } from './lmdb-directory.ts';
 import { LmdbInstall } from './lmdb-install.ts';
 import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.ts';
 import { OverlayStore, type StoreOptions } from './overlay-store.ts';
@@ -23,8 +23,12 @@ import type { Position, RangeOptions, StateKey, Store } from './store.ts';
 import { filesIn, type VfsFiles, withFiles } from './vfs-files.ts';
 
 /** Opens or creates the state in a directory. Throws `STORE_DAMAGED`. Only one process may have it open at a time. */
-export function openLmdbStore(folder: string, options: StoreOptions, startThread = startWriterThread): Store {
-  return new OverlayStore(new LmdbBackend(folder, startThread), options);
+export function openLmdbStore(
+  directory: string,
+  options: StoreOptions,
+  startThread = startWriterThread,
+): Store {
+  return new OverlayStore(new LmdbBackend(directory, startThread), options);
 }
 
 /**
@@ -33,7 +37,7 @@ export function openLmdbStore(folder: string, options: StoreOptions, startThread
  */
 class LmdbBackend implements StoreBackend {
   onFatal: (error: Error) => void = () => undefined;
-  readonly #folder: LmdbFolder;
+  readonly #directory: LmdbDirectory;
   readonly #writer: LmdbWriter;
   #name: string;
   #env: Env;
@@ -45,16 +49,16 @@ class LmdbBackend implements StoreBackend {
   /** Replaced and aborted states that are being closed and removed. */
   readonly #cleanups = new InFlight();
 
-  constructor(folder: string, startThread: () => WriterThread) {
-    this.#folder = new LmdbFolder(folder);
-    const current = this.#folder.current();
-    this.#name = current ?? this.#folder.createFirst();
+  constructor(directory: string, startThread: () => WriterThread) {
+    this.#directory = new LmdbDirectory(directory);
+    const current = this.#directory.current();
+    this.#name = current ?? this.#directory.createFirst();
     this.#env = openEnv(this.#path, false);
     this.files = filesIn(this.#path);
     this.#reader = this.#readerOf(this.#env);
     if (current === null) this.#initialize();
     this.#record = this.#reader.positionRecord(this.#path);
-    this.#folder.removeLeftovers(this.#name);
+    this.#directory.removeLeftovers(this.#name);
     this.#writer = new LmdbWriter(startThread, (error) => this.onFatal(error));
   }
 
@@ -88,17 +92,21 @@ class LmdbBackend implements StoreBackend {
 
   beginWrite(): BackendWrite {
     assert(this.#writeId === null, 'one write at a time');
-    const folder = this.#path;
+    const directory = this.#path;
     return {
-      add: (records) => this.#writer.notify({ type: 'collect', folder, records }),
+      add: (records) => this.#writer.notify({ type: 'collect', directory, records }),
       commit: (position, done) => {
         this.files.settle((error) => {
-          if (error === null) return this.#commit(folder, position, done);
+          if (error === null) return this.#commit(directory, position, done);
           // The next attempt sends all entries again.
-          this.#writeId = this.#writer.request({ type: 'discard', folder }, 'cannot write the state', () => {
-            this.#writeId = null;
-            done(errorOf(failureOf(error, folder), 'cannot write the state'));
-          });
+          this.#writeId = this.#writer.request(
+            { type: 'discard', directory },
+            'cannot write the state',
+            () => {
+              this.#writeId = null;
+              done(errorOf(failureOf(error, directory), 'cannot write the state'));
+            },
+          );
         });
       },
     };
@@ -126,7 +134,7 @@ class LmdbBackend implements StoreBackend {
 
   beginInstall(position: Position): BackendInstall {
     const record = { position, installedIndex: position.index, hasJournal: false };
-    return new LmdbInstall(this.#folder, this.#writer, record, {
+    return new LmdbInstall(this.#directory, this.#writer, record, {
       onCommit: (name, files) => this.#switchTo(name, record, files),
       onAbort: (name, files) => this.#remove(name, files, null),
     });
@@ -137,9 +145,9 @@ class LmdbBackend implements StoreBackend {
     this.#cleanups.whenIdle(() => this.#writer.stop(() => closeEnv(this.#env, done)));
   }
 
-  #commit(folder: string, position: Position, done: Done): void {
+  #commit(directory: string, position: Position, done: Done): void {
     const record = { position, installedIndex: 0, hasJournal: false };
-    const request = { type: 'write', folder, position: encodePosition(record) } as const;
+    const request = { type: 'write', directory, position: encodePosition(record) } as const;
     this.#writeId = this.#writer.request(request, 'cannot write the state', (error) => {
       this.#writeId = null;
       if (error === null) {
@@ -152,7 +160,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   get #path(): string {
-    return this.#folder.path(this.#name);
+    return this.#directory.path(this.#name);
   }
 
   #readerOf(env: Env, transaction?: ReadTransaction): EnvReader {
@@ -168,10 +176,10 @@ class LmdbBackend implements StoreBackend {
       this.#env.transactionSync(() => void this.#env.put(POSITION_KEY, encodePosition(record)));
     } else if (this.#reader.positionRecord(this.#path).position.index > 0) {
       closeEnv(this.#env, () => undefined);
-      throw this.#folder.missingPointer(this.#name);
+      throw this.#directory.missingPointer(this.#name);
     }
-    this.#folder.preparePointer(this.#name);
-    this.#folder.switchPointer(this.#name);
+    this.#directory.preparePointer(this.#name);
+    this.#directory.switchPointer(this.#name);
   }
 
   #switchTo(name: string, record: PositionRecord, files: VfsFiles): void {
@@ -180,7 +188,7 @@ class LmdbBackend implements StoreBackend {
     this.files = files;
     if (this.#writeId !== null) this.#writer.forget(this.#writeId);
     this.#writeId = null;
-    this.#folder.switchPointer(name);
+    this.#directory.switchPointer(name);
     this.#name = name;
     this.#env = openEnv(this.#path, false);
     this.#reader = this.#readerOf(this.#env);
@@ -195,14 +203,18 @@ class LmdbBackend implements StoreBackend {
 
   /** Removes a state after its last operation has finished. If that fails, the next start removes it. */
   #remove(name: string, files: VfsFiles, env: Env | null): void {
-    const folder = this.#folder.path(name);
+    const directory = this.#directory.path(name);
     const remove = (): void =>
-      void this.#writer.request({ type: 'remove', folder }, 'cannot remove a state', this.#cleanups.finish);
+      void this.#writer.request(
+        { type: 'remove', directory },
+        'cannot remove a state',
+        this.#cleanups.finish,
+      );
     this.#cleanups.start();
     files.close(() => {
       if (env === null) remove();
       else
-        this.#writer.request({ type: 'release', folder }, 'cannot close a state', () =>
+        this.#writer.request({ type: 'release', directory }, 'cannot close a state', () =>
           closeEnv(env, remove),
         );
     });

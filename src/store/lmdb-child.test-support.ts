@@ -23,9 +23,9 @@ export function writesAt(index: number, shape: Shape): [StateKey, Uint8Array | n
 }
 
 /** Writes and checkpoints forever, and reports each durable position. */
-function checkpointForEver(folder: string, shape: Shape, report: (index: number) => void): void {
+function checkpointForEver(directory: string, shape: Shape, report: (index: number) => void): void {
   const { checkpointBytes } = shapes[shape];
-  const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1), checkpointBytes });
+  const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1), checkpointBytes });
   store.onCheckpoint = () => report(store.durablePosition.index);
   let { index } = store.position;
   const turn = (): void => {
@@ -44,8 +44,8 @@ function checkpointForEver(folder: string, shape: Shape, report: (index: number)
 }
 
 /** Starts one checkpoint, then either closes the store or leaves it open. */
-function checkpointOnce(folder: string, closes: boolean): void {
-  const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
+function checkpointOnce(directory: string, closes: boolean): void {
+  const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1) });
   store.advance(at(1));
   store.setLogDurable(1);
   store.checkpoint();
@@ -53,8 +53,8 @@ function checkpointOnce(folder: string, closes: boolean): void {
 }
 
 /** Writes new keys until the disk is full, checks that nothing is lost, and reports the durable position. */
-function fillDisk(folder: string, report: (index: number) => void): void {
-  const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1), checkpointBytes: 50_000 });
+function fillDisk(directory: string, report: (index: number) => void): void {
+  const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1), checkpointBytes: 50_000 });
   store.setLogDurable(Infinity);
   let index = 0;
   const turn = (): void => {
@@ -78,8 +78,8 @@ export const many = { keys: 4_000, valueBytes: 100 };
 /**
  * Like `fillDisk`, but with many small keys per checkpoint, so that the journal fits on the disk and the pages do not.
  */
-function fillDiskWithMany(folder: string, report: (index: number) => void): void {
-  const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
+function fillDiskWithMany(directory: string, report: (index: number) => void): void {
+  const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1) });
   store.setLogDurable(Infinity);
   let index = 0;
   const turn = (): void => {
@@ -98,19 +98,19 @@ function fillDiskWithMany(folder: string, report: (index: number) => void): void
 }
 
 /** Runs as a child process (with the directory and mode as arguments) or as a worker thread. */
-function run([folder, mode]: readonly string[], report: (index: number) => void): void {
-  if (folder === undefined) return;
-  if (mode === 'idle') openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
-  else if (mode === 'few' || mode === 'many') checkpointForEver(folder, mode, report);
+function run([directory, mode]: readonly string[], report: (index: number) => void): void {
+  if (directory === undefined) return;
+  if (mode === 'idle') openLmdbStore(directory, { clock: realClock, prng: createPrng(1) });
+  else if (mode === 'few' || mode === 'many') checkpointForEver(directory, mode, report);
   else if (mode === 'exit')
     checkpointForEver(
-      folder,
+      directory,
       'few',
       (index) => index > 500 && setTimeout(() => process.exit(7), 10 + (index % 40)),
     );
-  else if (mode === 'full') fillDisk(folder, report);
-  else if (mode === 'full of many') fillDiskWithMany(folder, report);
-  else checkpointOnce(folder, mode === 'close');
+  else if (mode === 'full') fillDisk(directory, report);
+  else if (mode === 'full of many') fillDiskWithMany(directory, report);
+  else checkpointOnce(directory, mode === 'close');
 }
 
 if (!isMainThread) run(workerData as string[], (index) => parentPort?.postMessage(index));

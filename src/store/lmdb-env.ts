@@ -1,7 +1,7 @@
 import { open, type RootDatabase } from 'lmdb';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { diskError, UNREAD } from './backend.ts';
-import { checkDataFile, checkRoom, reserveLockFile } from './lmdb-file.ts';
+import { checkDataFile, checkDiskSpace, reserveLockFile } from './lmdb-file.ts';
 import { KEY_BYTES_MAX, LAST_KEY, POSITION_KEY, storableBound } from './keys.ts';
 import { decodePosition, type PositionRecord } from './position-record.ts';
 import { openValue } from './sealed-value.ts';
@@ -9,7 +9,7 @@ import type { RangeOptions, StateKey } from './store.ts';
 
 export type Env = RootDatabase<Uint8Array, StateKey>;
 export type ReadTransaction = ReturnType<Env['useReadTransaction']>;
-type Walk = NonNullable<Parameters<Env['getRange']>[0]>;
+type CursorOptions = NonNullable<Parameters<Env['getRange']>[0]>;
 
 /**
  * The address space reserved for one environment (not disk space or memory). It far exceeds any state, so the
@@ -22,7 +22,7 @@ const READ_AHEAD_ENTRIES_MAX = 256;
 const READ_AHEAD_BYTES_MAX = 256 * 1024;
 
 /** After a value of this size, a scan reads only keys for a while, starting with `KEYS_ALONE_MIN` keys. */
-const LONG_VALUE_BYTES = 64 * 1024;
+const LARGE_VALUE_BYTES = 64 * 1024;
 const KEYS_ALONE_MIN = 16;
 
 /** Encodes keys with one byte per character, so that LMDB's order matches string order. */
@@ -60,17 +60,17 @@ const ENV_OPTIONS = {
 } as const;
 
 /** Opens the environment in a directory. All callers in one process share the environment. */
-export function openEnv(folder: string, readOnly: boolean): Env {
-  const options: EnvOptions = { ...ENV_OPTIONS, path: folder, readOnly };
-  const isNew = !checkDataFile(folder);
+export function openEnv(directory: string, readOnly: boolean): Env {
+  const options: EnvOptions = { ...ENV_OPTIONS, path: directory, readOnly };
+  const isNew = !checkDataFile(directory);
   try {
     if (!readOnly) {
-      if (isNew) checkRoom(folder);
-      reserveLockFile(folder);
+      if (isNew) checkDiskSpace(directory);
+      reserveLockFile(directory);
     }
     return open<Uint8Array, StateKey>(options);
   } catch (error) {
-    throw diskError(error, `cannot open the state in ${folder}`);
+    throw diskError(error, `cannot open the state in ${directory}`);
   }
 }
 
@@ -115,24 +115,24 @@ export class EnvReader {
     let from: StateKey | null = null;
     let count = 2;
     let keysAlone = KEYS_ALONE_MIN;
-    let isLong = false;
+    let isLarge = false;
     while (start < end) {
-      const walk = this.#walk(start, end, reverse, from, isLong ? keysAlone : count);
-      const entries: [StateKey, Uint8Array][] = this.#readNext(walk, isLong);
+      const cursor = this.#cursorOptions(start, end, reverse, from, isLarge ? keysAlone : count);
+      const entries: [StateKey, Uint8Array][] = this.#readNext(cursor, isLarge);
       for (const entry of entries) {
         if (entry[0] !== POSITION_KEY) yield entry;
       }
       const last: [StateKey, Uint8Array] | undefined = entries.at(-1);
       if (last === undefined) return undefined;
       from = last[0];
-      if (isLong) {
-        isLong = false;
+      if (isLarge) {
+        isLarge = false;
         keysAlone = Math.min(keysAlone * 4, READ_AHEAD_ENTRIES_MAX);
         count = 1;
         continue;
       }
-      isLong = mayLeaveOut && last[1].length >= LONG_VALUE_BYTES;
-      if (!isLong) keysAlone = KEYS_ALONE_MIN;
+      isLarge = mayLeaveOut && last[1].length >= LARGE_VALUE_BYTES;
+      if (!isLarge) keysAlone = KEYS_ALONE_MIN;
       count = Math.min(count * 4, READ_AHEAD_ENTRIES_MAX);
     }
     return undefined;
@@ -141,7 +141,13 @@ export class EnvReader {
   /**
    * Returns the cursor options for the next batch. `from` is the last key of the previous batch, or null at the start.
    */
-  #walk(start: StateKey, end: StateKey, reverse: boolean, from: StateKey | null, limit: number): Walk {
+  #cursorOptions(
+    start: StateKey,
+    end: StateKey,
+    reverse: boolean,
+    from: StateKey | null,
+    limit: number,
+  ): CursorOptions {
     const first = reverse ? (from ?? end) : (from ?? start);
     const last = reverse ? start : end;
     return {
@@ -156,10 +162,10 @@ export class EnvReader {
     };
   }
 
-  #read(walk: Walk): [StateKey, Uint8Array][] {
+  #read(cursor: CursorOptions): [StateKey, Uint8Array][] {
     const entries: [StateKey, Uint8Array][] = [];
     let bytes = 0;
-    for (const { key, value } of this.#env.getRange(walk)) {
+    for (const { key, value } of this.#env.getRange(cursor)) {
       entries.push([key, key === POSITION_KEY ? value : openValue(key, value)]);
       bytes += key.length + value.length;
       if (bytes >= READ_AHEAD_BYTES_MAX) break;
@@ -167,9 +173,9 @@ export class EnvReader {
     return entries;
   }
 
-  #readNext(walk: Walk, isKeysOnly: boolean): [StateKey, Uint8Array][] {
+  #readNext(cursor: CursorOptions, isKeysOnly: boolean): [StateKey, Uint8Array][] {
     try {
-      return isKeysOnly ? this.#readKeys(walk) : this.#read(walk);
+      return isKeysOnly ? this.#readKeys(cursor) : this.#read(cursor);
     } catch (error) {
       return this.#fail(error);
     }
@@ -180,8 +186,8 @@ export class EnvReader {
     throw error;
   }
 
-  #readKeys(walk: Walk): [StateKey, Uint8Array][] {
-    return Array.from(this.#env.getKeys(walk), (key) => [key, UNREAD]);
+  #readKeys(cursor: CursorOptions): [StateKey, Uint8Array][] {
+    return Array.from(this.#env.getKeys(cursor), (key) => [key, UNREAD]);
   }
 }
 

@@ -12,10 +12,10 @@ const FULL_BYTES_MAX = 64 * 1024;
  * Recognizes a full disk. LMDB reports it in terms of the failed page, and as an I/O error if the page was
  * partly written.
  */
-export function failureOf(error: unknown, folder: string): WriterFailure {
+export function failureOf(error: unknown, directory: string): WriterFailure {
   const code = codeOf(error);
   const { EIO, ENOSPC } = constants.errno;
-  const noSpace = code === 'ENOSPC' || code === ENOSPC || (code === EIO && isFull(folder));
+  const noSpace = code === 'ENOSPC' || code === ENOSPC || (code === EIO && isFull(directory));
   return noSpace ? { message: 'the disk is full', code: 'ENOSPC' } : { message: messageOf(error), code };
 }
 
@@ -23,15 +23,15 @@ export function failureOf(error: unknown, folder: string): WriterFailure {
 export const errorOf = ({ message, code }: WriterFailure, what: string): KvraftError =>
   diskError(Object.assign(new Error(message), { code }), what);
 
-const isFull = (folder: string): boolean => fs.existsSync(folder) && freeIn(folder) < FULL_BYTES_MAX;
+const isFull = (directory: string): boolean => fs.existsSync(directory) && freeIn(directory) < FULL_BYTES_MAX;
 
-export const freeIn = (folder: string): number => freeBytes(folder, fs.statfsSync(folder));
+export const freeIn = (directory: string): number => freeBytes(directory, fs.statfsSync(directory));
 
 /** LMDB prints write failures without a newline. Add one, so that the next log message starts on its own line. */
-export function endPrintedLine(error: unknown, folder: string): void {
+export function endPrintedLine(error: unknown, directory: string): void {
   const code = codeOf(error);
   // LMDB prints nothing for its own (negative) error codes or for a short write.
-  if (typeof code !== 'number' || code <= 0 || (code === constants.errno.EIO && isFull(folder))) return;
+  if (typeof code !== 'number' || code <= 0 || (code === constants.errno.EIO && isFull(directory))) return;
   try {
     fs.writeSync(2, '\n');
   } catch {

@@ -25,7 +25,7 @@ class LocalWriterThread extends EventEmitter {
       postMessage: (answer: object) => trial.clock.defer(() => this.#isDead || this.emit('message', answer)),
       close: () => trial.clock.defer(() => this.#exit()),
     };
-    this.#queue = new LmdbWriteQueue(port, (folder) => this.#openEnv(folder));
+    this.#queue = new LmdbWriteQueue(port, (directory) => this.#openEnv(directory));
   }
 
   ref(): void {}
@@ -57,14 +57,14 @@ class LocalWriterThread extends EventEmitter {
     this.emit('exit', this.#isDead ? 1 : 0);
   }
 
-  #openEnv(folder: string): Env {
-    const env = openEnv(folder, false);
+  #openEnv(directory: string): Env {
+    const env = openEnv(directory, false);
     const [batch, put] = [env.batch.bind(env), env.put.bind(env)];
     const keys = new Set<string>();
     return Object.assign(env, {
       batch: (fill: () => void) => {
         keys.clear();
-        return this.#trial.promisedStep(`transaction ${this.#trial.pathOf(folder)}`, () => batch(fill));
+        return this.#trial.promisedStep(`transaction ${this.#trial.pathOf(directory)}`, () => batch(fill));
       },
       put: (key: string, value: Uint8Array) => {
         if (keys.has(key)) this.#trial.violate(new Error('the entries of a failed attempt stayed in memory'));
@@ -139,8 +139,8 @@ export class StoreUnderTest {
 
   /** Asserts a clean shutdown, and that a restart finds exactly one of the states. Returns the index of that state. */
   async verify(states: readonly State[]): Promise<number> {
-    const { folder, failedStep } = this.#trial;
-    const names = (): string => fs.readdirSync(`${folder}/${this.#name}`).sort().join();
+    const { folder: directory, failedStep } = this.#trial;
+    const names = (): string => fs.readdirSync(`${directory}/${this.#name}`).sort().join();
     // A failed removal, or a dead thread, leaves a directory until the next start.
     if (this.fatalErrors.length === 0 && !failedStep?.startsWith('rmSync'))
       assert.match(names(), /^CURRENT,state-\d+$/);

@@ -25,8 +25,8 @@ const FIRST_BYTES = 64 * 1024;
 const LOCK_BYTES = 8_272;
 
 /** Returns true if the environment has a data file. Throws `STORE_DAMAGED` if the file is invalid. */
-export function checkDataFile(folder: string): boolean {
-  const path = `${folder}/${DATA_FILE}`;
+export function checkDataFile(directory: string): boolean {
+  const path = `${directory}/${DATA_FILE}`;
   if (!fs.existsSync(path)) return false;
   const file = fs.openSync(path, 'r');
   try {
@@ -41,7 +41,7 @@ export function checkDataFile(folder: string): boolean {
 }
 
 /** The size of an existing environment's data file. */
-export const dataFileBytes = (folder: string): number => fs.statSync(`${folder}/${DATA_FILE}`).size;
+export const dataFileBytes = (directory: string): number => fs.statSync(`${directory}/${DATA_FILE}`).size;
 
 /** Checks one of the two meta pages (LMDB uses the newer one). Returns the page size. */
 function checkMeta(file: number, path: string, offset: number, size: number): number {
@@ -65,8 +65,8 @@ function checkMeta(file: number, path: string, offset: number, size: number): nu
 }
 
 /** Throws the system error if a new environment would not fit on the disk. LMDB itself would crash with a signal. */
-export function checkRoom(folder: string): void {
-  const path = `${folder}/room`;
+export function checkDiskSpace(directory: string): void {
+  const path = `${directory}/room`;
   try {
     fs.writeFileSync(path, new Uint8Array(FIRST_BYTES));
   } finally {
@@ -78,9 +78,9 @@ export function checkRoom(folder: string): void {
  * Allocates the lock file's blocks by writing them, so that a full disk causes an error. LMDB would allocate
  * them on the first memory access, where a full disk kills the process.
  */
-export function reserveLockFile(folder: string): void {
+export function reserveLockFile(directory: string): void {
   const file = fs.openSync(
-    `${folder}/${LOCK_FILE}`,
+    `${directory}/${LOCK_FILE}`,
     fs.constants.O_RDWR | fs.constants.O_CREAT,
     PRIVATE_FILE,
   );

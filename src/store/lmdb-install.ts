@@ -3,9 +3,9 @@ import { assert } from '../base/assert.ts';
 import { PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { FILES, nameOfChunk, type StateFile } from '../base/state-files.ts';
 import { diskError, type BackendInstall, type Done } from './backend.ts';
-import { mayHoldPieces, readRecords, recordBytes, writeRecord } from './batch-format.ts';
+import { mayHoldFileChunks, readRecords, recordBytes, writeRecord } from './batch-format.ts';
 import { errorOf, failureOf } from './lmdb-failures.ts';
-import type { LmdbFolder } from './lmdb-folder.ts';
+import type { LmdbDirectory } from './lmdb-directory.ts';
 import type { LmdbWriter } from './lmdb-writer.ts';
 import { encodePosition, type PositionRecord } from './position-record.ts';
 import type { StateKey } from './store.ts';
@@ -19,7 +19,7 @@ export interface LmdbInstallEvents {
 
 /** Stages a received state in a new environment next to the current one. */
 export class LmdbInstall implements BackendInstall {
-  readonly #folder: LmdbFolder;
+  readonly #directory: LmdbDirectory;
   readonly #writer: LmdbWriter;
   readonly #record: PositionRecord;
   readonly #events: LmdbInstallEvents;
@@ -30,12 +30,17 @@ export class LmdbInstall implements BackendInstall {
   /** The id of the latest request, whose callback must be suppressed on abort. */
   #requestId = 0;
 
-  constructor(folder: LmdbFolder, writer: LmdbWriter, record: PositionRecord, events: LmdbInstallEvents) {
-    this.#folder = folder;
+  constructor(
+    directory: LmdbDirectory,
+    writer: LmdbWriter,
+    record: PositionRecord,
+    events: LmdbInstallEvents,
+  ) {
+    this.#directory = directory;
     this.#writer = writer;
     this.#record = record;
     this.#events = events;
-    this.#name = folder.nextName();
+    this.#name = directory.nextName();
     this.#files = filesIn(this.#path);
     try {
       fs.mkdirSync(this.#path, PRIVATE_DIRECTORY);
@@ -46,7 +51,7 @@ export class LmdbInstall implements BackendInstall {
 
   write(records: Uint8Array<ArrayBuffer>, done: Done): void {
     const others = this.#takeFiles(records);
-    const request = { type: 'stage', folder: this.#path, records: others } as const;
+    const request = { type: 'stage', directory: this.#path, records: others } as const;
     this.#requestId = this.#writer.request(request, 'cannot stage a state', (error) => {
       if (error !== null) return done(error);
       this.#files.settle((failure) =>
@@ -57,7 +62,7 @@ export class LmdbInstall implements BackendInstall {
 
   finish(done: Done): void {
     const position = encodePosition(this.#record);
-    const request = { type: 'write', folder: this.#path, position } as const;
+    const request = { type: 'write', directory: this.#path, position } as const;
     this.#requestId = this.#writer.request(request, 'cannot stage a state', (error) => {
       done(error ?? this.#preparePointer());
     });
@@ -69,13 +74,13 @@ export class LmdbInstall implements BackendInstall {
 
   abort(): void {
     this.#writer.forget(this.#requestId);
-    this.#folder.discardPointer(this.#name);
+    this.#directory.discardPointer(this.#name);
     this.#events.onAbort(this.#name, this.#files);
   }
 
   /** Appends file chunks to their files and returns the remaining entries. The records are sorted by key. */
   #takeFiles(records: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
-    if (!mayHoldPieces(records)) return records;
+    if (!mayHoldFileChunks(records)) return records;
     const others: [StateKey, Uint8Array][] = [];
     readRecords(records, (key, value) => {
       if (value === null) return;
@@ -95,12 +100,12 @@ export class LmdbInstall implements BackendInstall {
   }
 
   get #path(): string {
-    return this.#folder.path(this.#name);
+    return this.#directory.path(this.#name);
   }
 
   #preparePointer(): Error | null {
     try {
-      this.#folder.preparePointer(this.#name);
+      this.#directory.preparePointer(this.#name);
       return null;
     } catch (error) {
       return diskError(error, 'cannot stage a state');

@@ -19,10 +19,11 @@ import type { Store } from './store.ts';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-journal-'));
 after(() => fs.rmSync(root, { recursive: true }));
-let folders = 0;
-const newFolder = (): string => path.join(root, String(folders++), 'state');
+let directories = 0;
+const newDirectory = (): string => path.join(root, String(directories++), 'state');
 
-const open = (folder: string): Store => openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
+const open = (directory: string): Store =>
+  openLmdbStore(directory, { clock: realClock, prng: createPrng(1) });
 const close = (store: Store): Promise<Error | null> => new Promise((resolve) => store.close(resolve));
 const until = async (condition: () => boolean): Promise<void> => {
   while (!condition()) await new Promise((resolve) => setImmediate(resolve));
@@ -36,8 +37,8 @@ function shown(store: Store): { index: number; entries: [string, string][] } {
   const snapshot = store.openSnapshot();
   const decoder = new SnapshotDecoder(snapshot.position);
   const entries: [string, string][] = [];
-  for (const piece of drain(snapshot).flatMap((chunk) => decoder.push(chunk))) {
-    readRecords(piece, (key, value) =>
+  for (const part of drain(snapshot).flatMap((chunk) => decoder.push(chunk))) {
+    readRecords(part, (key, value) =>
       entries.push([key, Buffer.from(value ?? assert.fail()).toString('latin1')]),
     );
   }
@@ -49,18 +50,18 @@ function shown(store: Store): { index: number; entries: [string, string][] } {
  * Creates a state at index 3 with an interrupted write to index 5: the journal and one of its three entries
  * are on disk.
  */
-async function cutShort(): Promise<{ folder: string; journal: string }> {
-  const folder = newFolder();
-  const store = open(folder);
+async function cutShort(): Promise<{ directory: string; journal: string }> {
+  const directory = newDirectory();
+  const store = open(directory);
   await checkpointAt({ until }, store, 3, { ka: 'a', kb: 'b', kd: 'd' });
   assert.equal(await close(store), null);
-  const state = `${folder}/state-1`;
+  const state = `${directory}/state-1`;
   writeJournal(state, [encodedValues({ kc: 'c' }), encodedValues({ kb: null, ka: 'A' })]);
   const env = openEnv(state, false);
   await env.put(POSITION_KEY, encodePosition({ position: at(5), installedIndex: 0, hasJournal: true }));
   await env.put('ka', sealValue('ka', bytes('A')));
   await env.close();
-  return { folder, journal: `${state}/journal` };
+  return { directory, journal: `${state}/journal` };
 }
 
 const WHOLE = [
@@ -70,15 +71,15 @@ const WHOLE = [
 ];
 
 test('a write interrupted by a crash is fully visible after reopening, and is then completed', async () => {
-  const { folder, journal } = await cutShort();
-  const looked = openReadOnly(folder);
+  const { directory, journal } = await cutShort();
+  const looked = openReadOnly(directory);
   assert.deepEqual(looked.position, at(5));
   assert.deepEqual(contents(looked.storage), WHOLE);
   assert.equal(looked.storage.get('kb'), undefined);
   assert.equal(Buffer.from(looked.storage.get('kc') ?? []).toString(), 'c');
   looked.close();
 
-  const store = open(folder);
+  const store = open(directory);
   assert.deepEqual(store.position, at(5));
   assert.deepEqual(store.durablePosition, at(5));
   assert.deepEqual(contents(store), WHOLE);
@@ -94,7 +95,7 @@ test('a write interrupted by a crash is fully visible after reopening, and is th
   store.checkpoint();
   await until(() => checkpoints === 2);
   assert.equal(await close(store), null);
-  const ended = openReadOnly(folder);
+  const ended = openReadOnly(directory);
   assert.deepEqual(ended.position, at(6));
   assert.deepEqual(contents(ended.storage), [
     ['ka', 'A'],
@@ -105,7 +106,7 @@ test('a write interrupted by a crash is fully visible after reopening, and is th
 });
 
 test('a required journal that is missing or corrupted is reported as damage, with its path', async () => {
-  const { folder, journal } = await cutShort();
+  const { directory, journal } = await cutShort();
   const intact = fs.readFileSync(journal);
   for (let offset = 0; offset < intact.length; offset++) {
     const changed = Buffer.from(intact);
@@ -115,26 +116,29 @@ test('a required journal that is missing or corrupted is reported as damage, wit
     fs.writeFileSync(journal, intact.subarray(0, offset));
     assert.throws(() => readJournal(path.dirname(journal)), { code: 'STORE_DAMAGED' });
   }
-  assert.throws(() => open(folder), {
+  assert.throws(() => open(directory), {
     code: 'STORE_DAMAGED',
     message: /journal holds part of the state/,
   });
   fs.rmSync(journal);
-  assert.throws(() => openReadOnly(folder), { code: 'STORE_DAMAGED', message: /journal .* it is missing/ });
+  assert.throws(() => openReadOnly(directory), {
+    code: 'STORE_DAMAGED',
+    message: /journal .* it is missing/,
+  });
 });
 
 test('a journal written over a longer one ignores the leftover bytes', () => {
-  const folder = newFolder();
-  fs.mkdirSync(folder, { recursive: true });
-  writeJournal(folder, [encodedValues({ ka: 'x'.repeat(500) }), encodedValues({ kb: 'b' })]);
-  writeJournal(folder, [encodedValues({ kc: 'c' })]);
-  assert.deepEqual([...readJournal(folder).entries.all()].map(keyOf), ['kc']);
+  const directory = newDirectory();
+  fs.mkdirSync(directory, { recursive: true });
+  writeJournal(directory, [encodedValues({ ka: 'x'.repeat(500) }), encodedValues({ kb: 'b' })]);
+  writeJournal(directory, [encodedValues({ kc: 'c' })]);
+  assert.deepEqual([...readJournal(directory).entries.all()].map(keyOf), ['kc']);
 });
 
 const ROUNDS_MAX = 200;
 
 test('each snapshot taken during a large write shows the state at exactly one position', async () => {
-  const store = open(newFolder());
+  const store = open(newDirectory());
   const states = new Map<number, [string, string][]>();
   // A fast write may finish between two snapshots, so repeat until one is observed in progress.
   let wasSeen = false;

@@ -18,27 +18,27 @@ import { Generation } from './generation.ts';
 
 const HEADER_BYTES = 8;
 
-const pathOf = (folder: string): string => `${folder}/journal`;
+const pathOf = (directory: string): string => `${directory}/journal`;
 
 /**
  * Writes the journal, syncing after each chunk so that other writers do not wait long for the disk. It
  * overwrites the previous journal, which must no longer be needed, because a new file costs more I/O. On
  * failure the file is removed, so that it does not hold the last free space.
  */
-export function writeJournal(folder: string, pieces: readonly Uint8Array[]): void {
-  const file = fs.openSync(pathOf(folder), fs.constants.O_WRONLY | fs.constants.O_CREAT, PRIVATE_FILE);
+export function writeJournal(directory: string, chunks: readonly Uint8Array[]): void {
+  const file = fs.openSync(pathOf(directory), fs.constants.O_WRONLY | fs.constants.O_CREAT, PRIVATE_FILE);
   try {
     let at = 0;
-    for (const piece of pieces) {
-      at = writeWhole(file, headerOf(piece), at);
-      at = writeWhole(file, piece, at);
+    for (const chunk of chunks) {
+      at = writeWhole(file, headerOf(chunk), at);
+      at = writeWhole(file, chunk, at);
       fs.fdatasyncSync(file);
     }
     writeWhole(file, headerOf(NOTHING), at);
     fs.fsyncSync(file);
-    nodeVfs.syncFolder(folder);
+    nodeVfs.syncDirectory(directory);
   } catch (error) {
-    fs.rmSync(pathOf(folder));
+    fs.rmSync(pathOf(directory));
     throw error;
   } finally {
     fs.closeSync(file);
@@ -46,19 +46,19 @@ export function writeJournal(folder: string, pieces: readonly Uint8Array[]): voi
 }
 
 /** Returns the entries in the journal. Throws `STORE_DAMAGED`. */
-export function readJournal(folder: string): Generation {
-  const path = pathOf(folder);
+export function readJournal(directory: string): Generation {
+  const path = pathOf(directory);
   if (!fs.existsSync(path)) throw damaged(path, 'it is missing');
   const bytes = fs.readFileSync(path);
   const generation = new Generation();
   for (let at = 0; ;) {
     const start = at + HEADER_BYTES;
     const end = start > bytes.length ? Infinity : start + bytes.readUInt32LE(at);
-    const piece = bytes.subarray(start, end);
-    if (end > bytes.length || crc32(piece) !== bytes.readUInt32LE(at + 4))
+    const chunk = bytes.subarray(start, end);
+    if (end > bytes.length || crc32(chunk) !== bytes.readUInt32LE(at + 4))
       throw damaged(path, `it has no valid chunk at byte ${at}`);
-    if (piece.length === 0) return generation;
-    readRecords(piece, (key, value) => generation.put(key, value));
+    if (chunk.length === 0) return generation;
+    readRecords(chunk, (key, value) => generation.put(key, value));
     at = end;
   }
 }
@@ -71,10 +71,10 @@ const damaged = (path: string, what: string): KvraftError =>
 
 const NOTHING = new Uint8Array(0);
 
-function headerOf(piece: Uint8Array): Uint8Array {
+function headerOf(chunk: Uint8Array): Uint8Array {
   const header = Buffer.alloc(HEADER_BYTES);
-  header.writeUInt32LE(piece.length, 0);
-  header.writeUInt32LE(crc32(piece), 4);
+  header.writeUInt32LE(chunk.length, 0);
+  header.writeUInt32LE(crc32(chunk), 4);
   return header;
 }
 

@@ -20,7 +20,7 @@ after(() => fs.rmSync(root, { recursive: true }));
 const CHILD = fileURLToPath(new URL('lmdb-child.test-support.js', import.meta.url));
 const prng = createPrng(1);
 /** The number of kills in each test. */
-const LIVES = process.env['KVRAFT_TEST_FULL'] === '1' ? 10 : 2;
+const KILLS = process.env['KVRAFT_TEST_FULL'] === '1' ? 10 : 2;
 
 /** Resolves with the index in the last message once `count` messages have arrived. */
 function messages(from: ChildProcess | Worker, count: number): Promise<number> {
@@ -47,8 +47,8 @@ function stateAt(index: number, shape: Shape): [StateKey, string][] {
   return [...state].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-function checkState(folder: string, durableIndex: number, shape: Shape): void {
-  const state = openReadOnly(folder);
+function checkState(directory: string, durableIndex: number, shape: Shape): void {
+  const state = openReadOnly(directory);
   const { index } = state.position;
   assert.ok(index >= durableIndex, `${index} is at least the reported durable index ${durableIndex}`);
   assert.deepEqual(state.position, at(index));
@@ -58,40 +58,40 @@ function checkState(folder: string, durableIndex: number, shape: Shape): void {
 
 for (const shape of Object.keys(shapes) as Shape[]) {
   test(`a process killed while checkpointing ${shape} keys leaves the state of exactly one position`, async () => {
-    const folder = path.join(root, `killed-${shape}`);
+    const directory = path.join(root, `killed-${shape}`);
     let durableIndex = 0;
-    for (let life = 0; life < LIVES; life++) {
-      const child = fork(CHILD, [folder, shape]);
+    for (let incarnation = 0; incarnation < KILLS; incarnation++) {
+      const child = fork(CHILD, [directory, shape]);
       child.on('message', (index) => (durableIndex = index as number));
       await messages(child, 2);
       // Kill at a random point during the next checkpoints.
       await new Promise((resolve) => setTimeout(resolve, prng.below(150)));
       child.kill('SIGKILL');
       await once(child, 'exit');
-      checkState(folder, durableIndex, shape);
+      checkState(directory, durableIndex, shape);
     }
   });
 }
 
 test('a process that exits during a checkpoint does not hang', async () => {
-  for (let life = 0; life < 3; life++) {
-    const folder = path.join(root, `exit-${life}`);
-    const child = fork(CHILD, [folder, 'exit']);
+  for (let incarnation = 0; incarnation < 3; incarnation++) {
+    const directory = path.join(root, `exit-${incarnation}`);
+    const child = fork(CHILD, [directory, 'exit']);
     assert.deepEqual(await once(child, 'exit'), [7, null]);
-    checkState(folder, 500, 'few');
+    checkState(directory, 500, 'few');
   }
 });
 
 test('the store works in a worker thread, which can be terminated during a checkpoint', async () => {
-  const folder = path.join(root, 'thread');
+  const directory = path.join(root, 'thread');
   let durableIndex = 0;
-  for (let life = 0; life < LIVES; life++) {
-    const thread = new Worker(CHILD, { workerData: [folder, 'many'] });
+  for (let incarnation = 0; incarnation < KILLS; incarnation++) {
+    const thread = new Worker(CHILD, { workerData: [directory, 'many'] });
     thread.on('message', (index) => (durableIndex = index as number));
     await messages(thread, 2);
     await new Promise((resolve) => setTimeout(resolve, prng.below(40)));
     await thread.terminate();
-    const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
+    const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1) });
     const { index } = store.position;
     assert.ok(index >= durableIndex);
     assert.deepEqual(contents(store), stateAt(index, 'many'));
@@ -105,19 +105,19 @@ test('neither a closed store nor an idle one keeps a process alive', async () =>
     ['leave', 1],
     ['idle', 0],
   ] as const) {
-    const folder = path.join(root, mode);
-    const child = fork(CHILD, [folder, mode]);
+    const directory = path.join(root, mode);
+    const child = fork(CHILD, [directory, mode]);
     assert.deepEqual(await once(child, 'exit'), [0, null]);
-    checkPosition(folder, index);
+    checkPosition(directory, index);
   }
 });
 
 test('a real out-of-space error stalls the checkpoint and preserves the data on disk', async () => {
-  const folder = path.join(root, 'full');
+  const directory = path.join(root, 'full');
   // A file size limit (in blocks of 512 or 1,024 bytes) simulates a full disk.
   const shell = spawn(
     'sh',
-    ['-c', 'ulimit -f 2000; exec "$0" "$@"', process.execPath, CHILD, folder, 'full'],
+    ['-c', 'ulimit -f 2000; exec "$0" "$@"', process.execPath, CHILD, directory, 'full'],
     {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     },
@@ -126,13 +126,13 @@ test('a real out-of-space error stalls the checkpoint and preserves the data on 
   shell.kill('SIGKILL');
   await once(shell, 'exit');
   assert.ok(durableIndex > 0);
-  checkPosition(folder, durableIndex);
+  checkPosition(directory, durableIndex);
 });
 
 test('a disk that fills up during a large checkpoint loses nothing, and the checkpoint completes once there is space', async () => {
-  const folder = path.join(root, 'full of many');
+  const directory = path.join(root, 'full of many');
   const command = 'ulimit -f 2000; exec "$0" "$@"';
-  const shell = spawn('sh', ['-c', command, process.execPath, CHILD, folder, 'full of many'], {
+  const shell = spawn('sh', ['-c', command, process.execPath, CHILD, directory, 'full of many'], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
   const [durableIndex] = (await once(shell, 'message')) as [number];
@@ -142,24 +142,24 @@ test('a disk that fills up during a large checkpoint loses nothing, and the chec
     assert.equal(index, durableIndex + 1, 'the checkpoint is durable once its journal is written');
     assert.equal(contents(storage).length, index * many.keys);
   };
-  const state = openReadOnly(folder);
+  const state = openReadOnly(directory);
   whole(state.storage, state.position);
   state.close();
-  const store = openLmdbStore(folder, { clock: realClock, prng: createPrng(1) });
+  const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1) });
   whole(store, store.position);
   await new Promise<void>((resolve) => {
     store.onCheckpoint = resolve;
     store.setLogDurable(store.position.index);
   });
   await new Promise((resolve) => store.close(resolve));
-  fs.rmSync(path.join(folder, 'state-1', 'journal'));
-  const ended = openReadOnly(folder);
+  fs.rmSync(path.join(directory, 'state-1', 'journal'));
+  const ended = openReadOnly(directory);
   whole(ended.storage, ended.position);
   ended.close();
 });
 
-function checkPosition(folder: string, index: number): void {
-  const state = openReadOnly(folder);
+function checkPosition(directory: string, index: number): void {
+  const state = openReadOnly(directory);
   assert.equal(state.position.index, index);
   state.close();
 }

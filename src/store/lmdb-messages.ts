@@ -2,7 +2,7 @@
 export interface WriterNotice {
   /** Encoded entries for the next `write` (batch-format.ts), in any order and each key once. */
   readonly type: 'collect';
-  readonly folder: string;
+  readonly directory: string;
   readonly records: Uint8Array<SharedArrayBuffer>;
 }
 
@@ -12,32 +12,32 @@ export type WriterRequest =
       /** Atomically writes the collected or staged entries that are still pending, followed by the position record. */
       readonly type: 'write';
       readonly id: number;
-      readonly folder: string;
+      readonly directory: string;
       readonly position: Uint8Array<ArrayBuffer>;
     }
   | {
       /** Entries of a state that is being staged. They are durable only after the final `write`. */
       readonly type: 'stage';
       readonly id: number;
-      readonly folder: string;
+      readonly directory: string;
       readonly records: Uint8Array<ArrayBuffer>;
     }
   | {
       /** Drops what was collected for a write that will not be requested. */
       readonly type: 'discard';
       readonly id: number;
-      readonly folder: string;
+      readonly directory: string;
     }
   | {
       /** Closes the writer's handle on the environment, so that the main thread closes it last. */
       readonly type: 'release';
       readonly id: number;
-      readonly folder: string;
+      readonly directory: string;
     }
   | {
       readonly type: 'remove';
       readonly id: number;
-      readonly folder: string;
+      readonly directory: string;
     }
   | { readonly type: 'stop' };
 
@@ -53,6 +53,6 @@ export interface WriterAnswer {
 }
 
 /** Reports that the writer thread has been idle for a long time, with the number of messages that it has received. */
-export interface WriterRest {
-  readonly restsSince: number;
+export interface WriterIdle {
+  readonly idleSince: number;
 }

@@ -3,7 +3,7 @@ import { mergeLayers, withoutDeleted } from '../base/merge-layers.ts';
 import { Generation } from './generation.ts';
 import { readJournal } from './lmdb-journal.ts';
 import { EnvReader, openEnv } from './lmdb-env.ts';
-import { LmdbFolder } from './lmdb-folder.ts';
+import { LmdbDirectory } from './lmdb-directory.ts';
 import { readOnlyFiles } from './vfs-files.ts';
 import type { Position, RangeOptions, StateKey, StateStorage } from './store.ts';
 
@@ -15,10 +15,10 @@ export interface ReadOnlyState {
 }
 
 /** Opens the state of a stopped server for inspection. Throws `STORE_DAMAGED`. */
-export function openReadOnly(folder: string): ReadOnlyState {
-  const states = new LmdbFolder(folder);
+export function openReadOnly(directory: string): ReadOnlyState {
+  const states = new LmdbDirectory(directory);
   const name = states.current();
-  if (name === null) throw new KvraftError('STORE_DAMAGED', `no kvraft state found in ${folder}`);
+  if (name === null) throw new KvraftError('STORE_DAMAGED', `no kvraft state found in ${directory}`);
   const env = openEnv(states.path(name), true);
   const reader = new EnvReader(env, () => undefined);
   const { position, hasJournal } = reader.positionRecord(states.path(name));
@@ -28,7 +28,7 @@ export function openReadOnly(folder: string): ReadOnlyState {
       mergeLayers([unwritten.range(start, end, reverse), reader.range({ start, end, reverse })], reverse),
     );
   const refuse = (): never => {
-    throw new KvraftError('INVALID_ARGUMENT', `the state in ${folder} is open read-only`);
+    throw new KvraftError('INVALID_ARGUMENT', `the state in ${directory} is open read-only`);
   };
   return {
     position,

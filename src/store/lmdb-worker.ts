@@ -9,5 +9,5 @@ const port = parentPort;
 assert(port !== null, 'runs as a worker thread');
 // Silence the library's write errors. The reply carries them, and a full disk is retried every second.
 console.error = () => undefined;
-const queue = new LmdbWriteQueue(port, (folder) => openEnv(folder, false));
+const queue = new LmdbWriteQueue(port, (directory) => openEnv(directory, false));
 port.on('message', (message: Parameters<LmdbWriteQueue['receive']>[0]) => queue.receive(message));

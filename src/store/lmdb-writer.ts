@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { KvraftError, messageOf } from '../base/errors.ts';
 import type { Done } from './backend.ts';
 import { errorOf } from './lmdb-failures.ts';
-import type { WriterAnswer, WriterNotice, WriterRequest, WriterRest } from './lmdb-messages.ts';
+import type { WriterAnswer, WriterNotice, WriterRequest, WriterIdle } from './lmdb-messages.ts';
 
 /** The part of a worker thread that the writer uses. */
 export type WriterThread = EventEmitter & Pick<Worker, 'postMessage' | 'ref' | 'unref'>;
@@ -97,7 +97,7 @@ export class LmdbWriter {
   #started(): WriterThread {
     if (this.#worker !== null) return this.#worker;
     const worker = this.#startThread();
-    worker.on('message', (answer: WriterAnswer | WriterRest) => {
+    worker.on('message', (answer: WriterAnswer | WriterIdle) => {
       if ('id' in answer) this.#answered(answer);
       else if (worker === this.#worker) this.#dismiss(worker, answer);
     });
@@ -111,8 +111,8 @@ export class LmdbWriter {
   }
 
   /** Stops an idle thread, unless a message is in flight to it or the previous thread has not exited yet. */
-  #dismiss(worker: WriterThread, { restsSince }: WriterRest): void {
-    if (restsSince !== this.#messages || this.#stopped !== null || this.#former !== null) return;
+  #dismiss(worker: WriterThread, { idleSince }: WriterIdle): void {
+    if (idleSince !== this.#messages || this.#stopped !== null || this.#former !== null) return;
     this.#post({ type: 'stop' });
     this.#former = worker;
     this.#worker = null;

@@ -143,7 +143,7 @@ test('large in-memory state is saved in chunks, and the generation is frozen aft
   assert.deepEqual(backend.position, at(index));
   assert.equal(text(backend.get('s')), `at ${index}`);
   assert.equal(text(backend.get('k')), `${index}`);
-  for (const piece of ['s1', 's2', 's3', 's4']) assert.equal(text(backend.get(piece)), 'piece');
+  for (const chunk of ['s1', 's2', 's3', 's4']) assert.equal(text(backend.get(chunk)), 'piece');
   assert.deepEqual([...limits], [1_000]);
 });
 
@@ -172,9 +172,9 @@ test('saving, freezing and checkpointing keep up with any write rate', () => {
     // Bytes of in-memory state that are not saved yet, such as the changes that watches resume from.
     let unsaved = 0;
     store.beforeFreeze = (bytesMax) => {
-      const piece = Math.min(unsaved, bytesMax);
-      unsaved -= piece;
-      store.put(`s${scheduler.nowMs}`, new Uint8Array(piece));
+      const chunk = Math.min(unsaved, bytesMax);
+      unsaved -= chunk;
+      store.put(`s${scheduler.nowMs}`, new Uint8Array(chunk));
       return unsaved === 0;
     };
     store.setLogDurable(1e9);

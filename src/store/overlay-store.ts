@@ -38,13 +38,13 @@ const CHECKPOINT_INTERVAL_MS = 60_000;
  */
 const SAVE_BYTES = MIB / 4;
 const SAVE_SHARE = 1 / 8;
-const SAVE_REST_MS = 1;
+const SAVE_PAUSE_MS = 1;
 const SAVED_PER_WRITTEN = 2;
 /**
  * Sorting this many in-memory entries, or skipping this many tombstones, takes a few milliseconds. Half a
  * million take a second, long enough to lose leadership.
  */
-const WALKED_AT_ONCE_MAX = 10_000;
+const SCANNED_AT_ONCE_MAX = 10_000;
 /** Longer than a snapshot sender waits for an unresponsive follower. */
 const SNAPSHOT_IDLE_MS_MAX = 60_000;
 /** Checkpoint after this much idle time: it disturbs few requests and leaves little to replay. */
@@ -181,17 +181,17 @@ export class OverlayStore implements Store {
     return this.#checkpointError;
   }
 
-  get(key: StateKey, isToGo = false): Uint8Array | undefined {
+  get(key: StateKey, forUpdate = false): Uint8Array | undefined {
     this.onGet();
     const hash = hashKey(key);
-    const active = this.#active.get(key, hash, isToGo);
+    const active = this.#active.get(key, hash, forUpdate);
     if (active !== undefined) return active ?? undefined;
     const frozen = this.#checkpoint?.generation.get(key, hash);
     if (frozen !== undefined) return frozen ?? undefined;
     const cached = this.#cache.get(key, hash);
     if (cached !== undefined) return cached ?? undefined;
     const value = this.#backend.get(key);
-    if (value !== undefined && !isToGo) this.#cache.put(key, hash, value);
+    if (value !== undefined && !forUpdate) this.#cache.put(key, hash, value);
     return value;
   }
 
@@ -211,7 +211,7 @@ export class OverlayStore implements Store {
     this.#writes++;
     this.#writtenBytes += key.length;
     // A key created and deleted within one generation needs no tombstone, but checking costs a disk lookup.
-    const hidden = active === undefined ? this.#mayLieBelow(key) : this.#liesBelow(key);
+    const hidden = active === undefined ? this.#mayExistBelow(key) : this.#existsBelow(key);
     if (hidden) this.#active.put(key, null, hash);
     else this.#active.remove(key, hash);
   }
@@ -229,7 +229,7 @@ export class OverlayStore implements Store {
     let count = 0;
     const layers = (from: StateKey, to: StateKey): Iterable<[StateKey, Layered]> =>
       mergeLayers(this.#layers(from, to, reverse), reverse);
-    for (const [key, found] of this.#gaps.walk(start, end, reverse, layers)) {
+    for (const [key, found] of this.#gaps.scan(start, end, reverse, layers)) {
       if (found === null && !withDeleted) continue;
       const value = found === UNREAD && !isHidden(key) ? this.#unread(key) : found;
       yield [key, value ?? NOTHING];
@@ -239,9 +239,9 @@ export class OverlayStore implements Store {
     return undefined;
   }
 
-  prepareWalk(namespace: StateKey): void {
+  prepareScan(namespace: StateKey): void {
     const frozen = this.#checkpoint?.generation.countOf(namespace) ?? 0;
-    if (this.#active.countOf(namespace) + frozen <= WALKED_AT_ONCE_MAX) return;
+    if (this.#active.countOf(namespace) + frozen <= SCANNED_AT_ONCE_MAX) return;
     this.#active.keepInOrder(namespace);
     // Include the entry that is being applied.
     this.#scanDelay.begin(this.#position.index + 1);
@@ -344,12 +344,12 @@ export class OverlayStore implements Store {
     };
   }
 
-  #liesBelow(key: StateKey): boolean {
+  #existsBelow(key: StateKey): boolean {
     const frozen: Layered | undefined = this.#checkpoint?.generation.get(key, hashKey(key));
     return frozen === undefined ? this.#backend.has(key) : frozen !== null;
   }
 
-  #mayLieBelow(key: StateKey): boolean {
+  #mayExistBelow(key: StateKey): boolean {
     return this.#checkpoint?.generation.get(key, hashKey(key)) !== null;
   }
 
@@ -381,18 +381,18 @@ export class OverlayStore implements Store {
   #freezeSoon(): void {
     if (this.#isFreezing) return;
     this.#isFreezing = true;
-    this.#goOnFreezing(0);
+    this.#continueFreezing(0);
   }
 
   /** `written` is the cost of the writes since the previous chunk was saved. */
-  #goOnFreezing(written: number): void {
+  #continueFreezing(written: number): void {
     this.#isFreezing = this.#mayFreeze();
     if (!this.#isFreezing) return;
-    const piece = Math.min(SAVE_BYTES, SAVE_SHARE * this.#checkpointBytes);
-    if (this.beforeFreeze(Math.max(piece, SAVED_PER_WRITTEN * written))) return this.#freeze();
+    const chunk = Math.min(SAVE_BYTES, SAVE_SHARE * this.#checkpointBytes);
+    if (this.beforeFreeze(Math.max(chunk, SAVED_PER_WRITTEN * written))) return this.#freeze();
     const before = this.#writtenCost();
-    this.#freezeTimer = this.#clock.setTimer(SAVE_REST_MS, () =>
-      this.#goOnFreezing(this.#writtenCost() - before),
+    this.#freezeTimer = this.#clock.setTimer(SAVE_PAUSE_MS, () =>
+      this.#continueFreezing(this.#writtenCost() - before),
     );
   }
 

@@ -18,11 +18,11 @@ function encode(pairs: readonly Pair[], chunkBytes = 100): Uint8Array[] {
   return chunks;
 }
 
-function decode(pieces: Iterable<Uint8Array>): { pairs: Pair[]; complete: boolean } {
+function decode(chunks: Iterable<Uint8Array>): { pairs: Pair[]; complete: boolean } {
   const decoder = new SnapshotDecoder(at(9));
   const pairs: Pair[] = [];
-  for (const piece of pieces) {
-    for (const records of decoder.push(piece)) {
+  for (const chunk of chunks) {
+    for (const records of decoder.push(chunk)) {
       readRecords(records, (key, value) => void pairs.push([key, Uint8Array.from(value ?? [])]));
     }
   }

@@ -180,7 +180,8 @@ export class SnapshotDecoder {
     if (payload.length !== HEADER_PAYLOAD_BYTES || payload.readUInt32LE(1) !== MAGIC)
       throw damaged('invalid header');
     const format = payload.readUInt32LE(5);
-    if (format !== FORMAT) throw damaged(`it has format ${format}, but this version of kvraft reads ${FORMAT}`);
+    if (format !== FORMAT)
+      throw damaged(`it has format ${format}, but this version of kvraft reads ${FORMAT}`);
     const { index, term, stampMs } = this.#position;
     const fits =
       payload.readDoubleLE(9) === index &&
@@ -192,7 +193,8 @@ export class SnapshotDecoder {
 
   #checkEntries(records: Uint8Array): void {
     readRecords(records, (key, value) => {
-      if (value === null || key <= this.#lastKey || key === POSITION_KEY) throw damaged('invalid or unsorted entries');
+      if (value === null || key <= this.#lastKey || key === POSITION_KEY)
+        throw damaged('invalid or unsorted entries');
       this.#lastKey = key;
       this.#count++;
     });

@@ -30,8 +30,8 @@ export class SnapshotInstall implements StoreInstall {
   write(chunk: Uint8Array, done: Done): void {
     assert(this.#state === 'receiving', 'a chunk is written only after the previous one is done');
     this.#state = 'busy';
-    const pieces = this.#decoder.push(chunk);
-    this.#writeNext(pieces, 0, done);
+    const chunks = this.#decoder.push(chunk);
+    this.#writeNext(chunks, 0, done);
   }
 
   finish(done: Done): void {
@@ -62,12 +62,12 @@ export class SnapshotInstall implements StoreInstall {
     this.#staged.abort();
   }
 
-  #writeNext(pieces: readonly Uint8Array<ArrayBuffer>[], next: number, done: Done): void {
-    const piece = pieces[next];
-    if (piece === undefined) return this.#later(done, null);
-    this.#staged.write(piece, (error) => {
+  #writeNext(chunks: readonly Uint8Array<ArrayBuffer>[], next: number, done: Done): void {
+    const chunk = chunks[next];
+    if (chunk === undefined) return this.#later(done, null);
+    this.#staged.write(chunk, (error) => {
       if (this.#state !== 'busy') return;
-      if (error === null) return this.#writeNext(pieces, next + 1, done);
+      if (error === null) return this.#writeNext(chunks, next + 1, done);
       done(error);
     });
   }

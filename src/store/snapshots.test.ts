@@ -18,7 +18,7 @@ test('a snapshot stays open while it is being read, and expires soon after readi
     range: endless,
     close: () => closed++,
   }));
-  for (let piece = 0; piece < 20; piece++) {
+  for (let chunk = 0; chunk < 20; chunk++) {
     scheduler.runFor(900);
     assert.ok(snapshot.next() !== null);
   }

@@ -70,9 +70,7 @@ export class OpenSnapshots {
     }
     const hold: Hold = new Hold(openInBackend(), {
       startTimer: () =>
-        this.#clock.setTimer(this.#idleMsMax, () =>
-          hold.end(`it was not read for ${this.#idleMsMax} ms`),
-        ),
+        this.#clock.setTimer(this.#idleMsMax, () => hold.end(`it was not read for ${this.#idleMsMax} ms`)),
       onEnd: () => open.delete(hold),
     });
     open.add(hold);

@@ -21,12 +21,12 @@ export const realClock: Clock = {
 /** Virtual time. `startIncarnation` returns the clock of a new process, and cancels the timers of the previous one. */
 export function virtualTime(): { readonly scheduler: Scheduler; readonly startIncarnation: () => Clock } {
   const scheduler = new Scheduler();
-  let life = 0;
+  let incarnation = 0;
   const startIncarnation = (): Clock => {
-    life++;
-    const own = life;
+    incarnation++;
+    const own = incarnation;
     const schedule = (delayMs: number, callback: () => void) =>
-      scheduler.schedule(delayMs, () => own === life && callback());
+      scheduler.schedule(delayMs, () => own === incarnation && callback());
     return {
       monotonicMs: () => scheduler.nowMs,
       wallMs: () => scheduler.nowMs,

@@ -56,7 +56,7 @@ export interface StateStorage {
    * `forUpdate` means that the value is about to be replaced or removed, so it is not cached. The next `put`
    * of the key may then overwrite the returned bytes.
    */
-  get(key: StateKey, isToGo?: boolean): Uint8Array | undefined;
+  get(key: StateKey, forUpdate?: boolean): Uint8Array | undefined;
   put(key: StateKey, value: Uint8Array): void;
   delete(key: StateKey): void;
   /** A lazy scan. The storage must not be written to until the scan ends. */
@@ -65,7 +65,7 @@ export interface StateStorage {
    * Announces an incremental scan of a whole namespace. If the scan would have to sort many keys or skip many
    * tombstones, the storage removes that work in the background. `isPrepared` becomes true when it is done.
    */
-  prepareWalk?(namespace: StateKey): void;
+  prepareScan?(namespace: StateKey): void;
   /** True once the work started by `prepareScan` is done. This differs between servers. */
   readonly isPrepared?: boolean;
   /** Append-only files, for data that is too large to write with each checkpoint. */

@@ -2,28 +2,28 @@ import { assert } from '../base/assert.ts';
 import { InFlight } from '../base/in-flight.ts';
 import { FILES, FILE_CHUNK_BYTES, chunkKey, type StateFile, type StateFiles } from '../base/state-files.ts';
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
-import type { Vfs, VfsFile, VfsFolder } from '../wal/vfs.ts';
+import type { Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
 import type { Done } from './backend.ts';
 import type { RangeOptions, StateKey } from './store.ts';
 
 /** Sync after this many bytes. A larger sync would delay the log's syncs: 16 MiB takes 50 ms or more. */
 const SYNC_BYTES = 1024 * 1024;
 
-const FOLDER = 'files';
+const DIRECTORY = 'files';
 
 /** Returns the files of the state whose environment is in this directory. */
-export const filesIn = (folder: string): VfsFiles => new VfsFiles(nodeVfs, `${folder}/${FOLDER}`);
+export const filesIn = (directory: string): VfsFiles => new VfsFiles(nodeVfs, `${directory}/${DIRECTORY}`);
 
 /** Like `filesIn`, but read-only. Each file is read in full when it is opened. */
-export function readOnlyFiles(folder: string, refuse: () => never): StateFiles {
-  const path = `${folder}/${FOLDER}`;
+export function readOnlyFiles(directory: string, refuse: () => never): StateFiles {
+  const path = `${directory}/${DIRECTORY}`;
   return {
     names: () => (nodeVfs.exists(path) ? nodeVfs.list(path) : []),
     open(name, bytes) {
       if (!nodeVfs.exists(`${path}/${name}`)) return null;
       const whole = nodeVfs.readFile(`${path}/${name}`);
-      const read = (place: number, length: number): Uint8Array =>
-        whole.subarray(place, Math.min(place + length, bytes));
+      const read = (offset: number, length: number): Uint8Array =>
+        whole.subarray(offset, Math.min(offset + length, bytes));
       return whole.length < bytes ? null : { bytes, read, append: refuse };
     },
     remove: refuse,
@@ -58,7 +58,7 @@ export interface HeldFiles {
 export class VfsFiles implements StateFiles {
   readonly #vfs: Vfs;
   readonly #path: string;
-  #folder: VfsFolder | null = null;
+  #directory: VfsDirectory | null = null;
   readonly #files = new Map<string, WrittenFile>();
   /** Removed files that a snapshot may still be reading. */
   readonly #removed = new Map<string, WrittenFile | undefined>();
@@ -66,7 +66,7 @@ export class VfsFiles implements StateFiles {
   /** True if the directory has new entries that are not durable yet. */
   #hasNewNames = false;
   /** The directory is missing, or its creation is not known to be durable. */
-  #lacksFolder = false;
+  #lacksDirectory = false;
   #isClosed = false;
   readonly #operations = new InFlight();
   /** Bytes in memory that are waiting to be written. */
@@ -134,11 +134,11 @@ export class VfsFiles implements StateFiles {
     return {
       *entries() {
         for (const [name, file, bytes] of files) {
-          for (let place = 0; place < bytes; place += FILE_CHUNK_BYTES) {
+          for (let offset = 0; offset < bytes; offset += FILE_CHUNK_BYTES) {
             assert(isHeld, 'files are read only while they are held');
             yield [
-              chunkKey(name, place / FILE_CHUNK_BYTES),
-              file.read(place, Math.min(FILE_CHUNK_BYTES, bytes - place)),
+              chunkKey(name, offset / FILE_CHUNK_BYTES),
+              file.read(offset, Math.min(FILE_CHUNK_BYTES, bytes - offset)),
             ];
           }
         }
@@ -159,16 +159,16 @@ export class VfsFiles implements StateFiles {
     for (const file of [...this.#files.values(), ...this.#removed.values()]) file?.close();
     this.#files.clear();
     this.#operations.whenIdle(() => {
-      this.#folder?.close();
-      this.#folder = null;
+      this.#directory?.close();
+      this.#directory = null;
       closed();
     });
   }
 
   #create(path: string): VfsFile {
-    this.#lacksFolder ||= !this.#vfs.exists(this.#path);
-    if (this.#lacksFolder) this.#vfs.makeFolder(this.#path);
-    this.#lacksFolder = false;
+    this.#lacksDirectory ||= !this.#vfs.exists(this.#path);
+    if (this.#lacksDirectory) this.#vfs.makeDirectory(this.#path);
+    this.#lacksDirectory = false;
     this.#hasNewNames = true;
     return truncated(openBulkFile(path, true), 0);
   }
@@ -185,13 +185,13 @@ export class VfsFiles implements StateFiles {
   #syncNames(done: Done): void {
     if (!this.#hasNewNames) return done(null);
     try {
-      this.#folder ??= this.#vfs.openFolder(this.#path);
+      this.#directory ??= this.#vfs.openDirectory(this.#path);
     } catch (error) {
       return done(error as Error);
     }
     this.#hasNewNames = false;
     this.#operations.start();
-    this.#folder.sync((error) => {
+    this.#directory.sync((error) => {
       if (error !== null) this.#hasNewNames = true;
       if (!this.#isClosed) done(error);
       this.#operations.finish();
@@ -227,7 +227,7 @@ function truncated(file: VfsFile, bytes: number): VfsFile {
 
 interface Write {
   readonly bytes: Uint8Array;
-  readonly place: number;
+  readonly offset: number;
   readonly written: () => void;
 }
 
@@ -260,24 +260,24 @@ class WrittenFile implements StateFile {
   }
 
   append(bytes: Uint8Array, written = (): void => undefined): void {
-    this.#writes.push({ bytes, place: this.bytes, written });
+    this.#writes.push({ bytes, offset: this.bytes, written });
     this.bytes += bytes.length;
     if (!this.#isClosed) this.#all.waitingBytes += bytes.length;
     this.#write();
   }
 
-  read(place: number, length: number): Uint8Array {
-    const end = Math.min(place + length, this.bytes);
+  read(offset: number, length: number): Uint8Array {
+    const end = Math.min(offset + length, this.bytes);
     const [first] = this.#writes;
-    if (first === undefined || end <= first.place) return this.#readWritten(place, end - place);
-    const waiting = this.#writes.flatMap(({ bytes, place: start }) =>
-      start + bytes.length <= place || start >= end
+    if (first === undefined || end <= first.offset) return this.#readWritten(offset, end - offset);
+    const waiting = this.#writes.flatMap(({ bytes, offset: start }) =>
+      start + bytes.length <= offset || start >= end
         ? []
-        : [bytes.subarray(Math.max(0, place - start), end - start)],
+        : [bytes.subarray(Math.max(0, offset - start), end - start)],
     );
-    if (place >= first.place)
+    if (offset >= first.offset)
       return waiting.length === 1 ? (waiting[0] as Uint8Array) : Buffer.concat(waiting);
-    return Buffer.concat([this.#readWritten(place, first.place - place), ...waiting]);
+    return Buffer.concat([this.#readWritten(offset, first.offset - offset), ...waiting]);
   }
 
   settle(done: Done): void {
@@ -297,8 +297,8 @@ class WrittenFile implements StateFile {
     if (!this.#isWriting) this.#end();
   }
 
-  #readWritten(place: number, length: number): Uint8Array {
-    return typeof this.#file === 'function' ? new Uint8Array(0) : this.#file.read(place, length);
+  #readWritten(offset: number, length: number): Uint8Array {
+    return typeof this.#file === 'function' ? new Uint8Array(0) : this.#file.read(offset, length);
   }
 
   #write(): void {
@@ -315,7 +315,7 @@ class WrittenFile implements StateFile {
     if (next === undefined) return this.#settled(null);
     const done = this.#begin((error) => this.#written(next, error));
     if (next.bytes.length === 0) file.sync(done);
-    else file.write([next.bytes], next.place, done);
+    else file.write([next.bytes], next.offset, done);
   }
 
   /** Returns the callback for a write or sync. The file stays open until it is called. */

@@ -63,7 +63,7 @@ function start(run: Run): void {
 /** Runs the script for the given number of events. */
 function runTo(events: number): Run {
   const bench = new WalBench({ seed: 2, segmentBytes: 2_048 });
-  const run: Run = { bench, model: new LogModel(bench.life.recovered), finished: false };
+  const run: Run = { bench, model: new LogModel(bench.incarnation.recovered), finished: false };
   start(run);
   for (let count = 0; count < events && !run.finished; count++) assert.ok(bench.scheduler.step());
   return run;
@@ -71,14 +71,14 @@ function runTo(events: number): Run {
 
 const lost: CrashChoices = {
   sector: () => ({ version: 0, tornAt: null }),
-  keepsFolderOperation: () => false,
+  keepsDirectoryOperation: () => false,
 };
 const kept: CrashChoices = {
   sector: (_path, _sector, versions) => ({ version: versions, tornAt: null }),
-  keepsFolderOperation: () => true,
+  keepsDirectoryOperation: () => true,
 };
-const onlyNames: CrashChoices = { ...lost, keepsFolderOperation: () => true };
-const onlySectors: CrashChoices = { ...kept, keepsFolderOperation: () => false };
+const onlyNames: CrashChoices = { ...lost, keepsDirectoryOperation: () => true };
+const onlySectors: CrashChoices = { ...kept, keepsDirectoryOperation: () => false };
 
 test('after a crash at any event, the log recovers and accepts new writes', () => {
   const { bench: whole, model } = runTo(Infinity);
@@ -101,7 +101,7 @@ test('after a crash at any event, the log recovers and accepts new writes', () =
 
 const allTorn: CrashChoices = {
   sector: (_path, _sector, versions) => ({ version: versions, tornAt: 20 }),
-  keepsFolderOperation: () => false,
+  keepsDirectoryOperation: () => false,
 };
 
 class Crash extends Error {}
@@ -112,7 +112,7 @@ test('a second crash at any step of recovery loses no durable data', () => {
   for (let count = 0; count <= whole.scheduler.steps; count++) {
     for (let changes = 0, opened = false; !opened; changes++) {
       const { bench, model } = runTo(count);
-      bench.life.end();
+      bench.incarnation.end();
       bench.disk.crashProcess();
       let left = changes;
       bench.disk.onBlockingChange = () => {

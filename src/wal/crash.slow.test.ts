@@ -14,8 +14,8 @@ test('after random operations and a random crash, the log recovers everything th
   for (let seed = 1; seed <= seeds; seed++) {
     try {
       const bench = new WalBench({ seed, segmentBytes: 1_500 + 500 * (seed % 5) });
-      for (let life = 0; life < 6; life++) {
-        oneLife(bench);
+      for (let incarnation = 0; incarnation < 6; incarnation++) {
+        runIncarnation(bench);
         crashes++;
       }
       for (const [fault, count] of Object.entries(bench.disk.counts))
@@ -31,9 +31,9 @@ test('after random operations and a random crash, the log recovers everything th
   }
 });
 
-function oneLife(bench: WalBench): void {
+function runIncarnation(bench: WalBench): void {
   const { prng, disk } = bench;
-  const model = new LogModel(bench.life.recovered);
+  const model = new LogModel(bench.incarnation.recovered);
   disk.faults.syncErrorChance = prng.chance(0.1) ? 0.03 : 0;
   disk.faults.writeErrorChance = prng.chance(0.1) ? 0.03 : 0;
   disk.faults.stallChance = prng.chance(0.1) ? 0.1 : 0;

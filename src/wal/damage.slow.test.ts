@@ -5,7 +5,7 @@ import { createPrng } from '../base/prng.ts';
 import { SimDisk } from '../verification/sim/disk.ts';
 import { readLog } from './recovery.ts';
 import {
-  FOLDER,
+  DIRECTORY,
   WalBench,
   entries,
   entry,
@@ -17,8 +17,8 @@ import {
 
 type Image = ReadonlyMap<string, Uint8Array>;
 
-const SLOTS = `${FOLDER}/hard-state`;
-const path = (sequence: number): string => `${FOLDER}/000000000${sequence}.wal`;
+const SLOTS = `${DIRECTORY}/hard-state`;
+const path = (sequence: number): string => `${DIRECTORY}/000000000${sequence}.wal`;
 
 /** Builds an intact log: three segments with records, all synced and marked, and one reserved segment. */
 function sound(seed = 1): Image {
@@ -39,7 +39,7 @@ const usedOf = (file: Uint8Array): number => file.findLastIndex((byte) => byte !
 /** Recovers the image, and returns the log or the error message. */
 function open(image: Image): ReturnType<typeof summary> | string {
   try {
-    return summary(readLog(imageVfs(image), FOLDER).recovered);
+    return summary(readLog(imageVfs(image), DIRECTORY).recovered);
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
     assert.equal(error.code, 'LOG_DAMAGED');
@@ -164,9 +164,7 @@ test('a segment that lost all its records is detected even if the slot that refe
   const unreadable = [0, 4_096].map((at) =>
     open(changed(emptied, SLOTS, (bytes) => bytes.fill(7, at, at + 64))),
   );
-  assert.ok(
-    unreadable.some((result) => /no records, but .+0000000003\.wal exists/.test(textOf(result))),
-  );
+  assert.ok(unreadable.some((result) => /no records, but .+0000000003\.wal exists/.test(textOf(result))));
 });
 
 for (const [what, slot, message] of [
@@ -223,9 +221,9 @@ test('damage to several of the last batches is detected even if the log was neve
 test('recovery does not modify a log that it rejects', () => {
   const broken = changed(IMAGE, path(2), (bytes) => bytes.fill(0, 600, 700));
   const disk = new SimDisk({ prng: createPrng(1), schedule: () => undefined });
-  disk.load(new Map(broken).set(`${FOLDER}/0000000005.wal.tmp`, new Uint8Array(3)));
+  disk.load(new Map(broken).set(`${DIRECTORY}/0000000005.wal.tmp`, new Uint8Array(3)));
   const before = disk.image();
-  assert.throws(() => readLog(disk.mount(), FOLDER), { code: 'LOG_DAMAGED' });
+  assert.throws(() => readLog(disk.mount(), DIRECTORY), { code: 'LOG_DAMAGED' });
   assert.throws(() => new WalBench({ image: before }), { code: 'LOG_DAMAGED' });
   assert.deepEqual(disk.image(), before);
 });

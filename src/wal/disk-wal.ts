@@ -8,7 +8,7 @@ import {
   BASE_RECORD_BYTES,
   RecordEncoder,
   SEGMENT_HEADER_BYTES,
-  comparePlaces,
+  comparePositions,
   recordBytes,
   type LogRecord,
   type LogPosition,
@@ -17,7 +17,7 @@ import type { HardStateSlots } from './hard-state-slots.ts';
 import type { LogState } from './log-state.ts';
 import { SegmentReserver } from './segment-reserver.ts';
 import { dropEntriesFrom, type OpenSegment, type Segment } from './segment.ts';
-import type { Done, Vfs, VfsFolder } from './vfs.ts';
+import type { Done, Vfs, VfsDirectory } from './vfs.ts';
 import type { Wal, WalBatch, WalEvents } from './wal-types.ts';
 import { WriteQueue, type PendingWrite } from './write-queue.ts';
 
@@ -25,9 +25,9 @@ import { WriteQueue, type PendingWrite } from './write-queue.ts';
  * The end of each segment is reserved for compaction records that free older segments. On a full disk, they
  * make space for the next segment.
  */
-const CUT_ROOM_BYTES = 4 * BASE_RECORD_BYTES;
+const COMPACTION_RESERVE_BYTES = 4 * BASE_RECORD_BYTES;
 /** The space in a segment that entries cannot use: the header, the opening record and the compaction reserve. */
-export const SEGMENT_OVERHEAD_BYTES = SEGMENT_HEADER_BYTES + BASE_RECORD_BYTES + CUT_ROOM_BYTES;
+export const SEGMENT_OVERHEAD_BYTES = SEGMENT_HEADER_BYTES + BASE_RECORD_BYTES + COMPACTION_RESERVE_BYTES;
 
 /**
  * The maximum size of one write, unless a single record is larger. The stall timeout applies per write, and a
@@ -43,7 +43,7 @@ const MARK_DELAY_MS = 50;
 
 export interface DiskWalParts {
   readonly vfs: Vfs;
-  readonly folder: string;
+  readonly directory: string;
   readonly clock: Clock;
   readonly prng: Prng;
   readonly events: WalEvents;
@@ -77,7 +77,7 @@ interface Cycle {
  * gets its first record, so only the last segment with records can have a torn tail.
  */
 export class DiskWal implements Wal {
-  readonly #folder: VfsFolder;
+  readonly #directory: VfsDirectory;
   readonly #clock: Clock;
   readonly #events: WalEvents;
   readonly #slots: HardStateSlots;
@@ -110,7 +110,7 @@ export class DiskWal implements Wal {
   #closed = false;
 
   constructor(parts: DiskWalParts) {
-    this.#folder = parts.vfs.openFolder(parts.folder);
+    this.#directory = parts.vfs.openDirectory(parts.directory);
     this.#clock = parts.clock;
     this.#events = parts.events;
     this.#slots = parts.slots;
@@ -122,7 +122,7 @@ export class DiskWal implements Wal {
     this.#durable = parts.durable;
     this.#synced = { hardState: parts.state.hardState, lastIndex: parts.state.lastIndex };
     this.#durableIndex = parts.state.lastIndex;
-    this.#reserver = new SegmentReserver(parts.vfs, this.#folder, parts, {
+    this.#reserver = new SegmentReserver(parts.vfs, this.#directory, parts, {
       onSettled: () => {
         this.#pump();
         this.#closeIfDone();
@@ -235,7 +235,7 @@ export class DiskWal implements Wal {
   /** Encodes as many records as fit in one write and in the segment. Returns null if there are none. */
   #gather(segment: OpenSegment): Cycle | null {
     const encoder = new RecordEncoder(segment.id, segment.lastCrc, this.#durable);
-    const room = segment.size - CUT_ROOM_BYTES;
+    const entryLimit = segment.size - COMPACTION_RESERVE_BYTES;
     const add = (record: LogRecord, limit: number): boolean => {
       const bytes = encoder.bytes + recordBytes(record);
       if (segment.end + bytes > limit || (encoder.bytes > 0 && bytes > WRITE_BYTES_MAX)) return false;
@@ -245,7 +245,7 @@ export class DiskWal implements Wal {
     };
     if (segment.end === SEGMENT_HEADER_BYTES) encoder.add(this.#state.opening());
     const cutFrees = this.#gatherCut(segment, add);
-    const { mustSync, finished } = this.#queue.take((record) => add(record, room));
+    const { mustSync, finished } = this.#queue.take((record) => add(record, entryLimit));
     if (encoder.bytes === 0 && finished.length === 0) return null;
     encoder.finish();
     const { buffers, bytes, lastCrc } = encoder;
@@ -260,7 +260,7 @@ export class DiskWal implements Wal {
     const { index, term } = this.#cut;
     const oldest = this.#segments[0];
     const frees = oldest !== undefined && oldest !== segment && oldest.lastIndex <= index;
-    const limit = frees ? segment.size : segment.size - CUT_ROOM_BYTES;
+    const limit = frees ? segment.size : segment.size - COMPACTION_RESERVE_BYTES;
     const written = index > baseIndex && add({ type: 'base', index, term, lastIndex, hardState }, limit);
     if (written || index <= baseIndex) this.#cut = null;
     return written && frees;
@@ -371,7 +371,7 @@ export class DiskWal implements Wal {
       return;
     }
     const removed = this.#unlessFailed(() => this.#removed());
-    this.#folder.sync((error) => {
+    this.#directory.sync((error) => {
       if (error !== null) this.#fail(error);
       free(() => removed(null), this.#failed !== null);
     });
@@ -390,7 +390,7 @@ export class DiskWal implements Wal {
    * written under load, because damage to the end of the log can destroy several batches.
    */
   #mark(): void {
-    const isMarked = comparePlaces(this.#durable, this.#slots.last.durable) === 0;
+    const isMarked = comparePositions(this.#durable, this.#slots.last.durable) === 0;
     if (isMarked || this.#markTimer !== null || this.#closing !== null || this.#failed !== null) return;
     this.#markTimer = this.#clock.setTimer(MARK_DELAY_MS, () => {
       this.#markTimer = null;
@@ -418,7 +418,7 @@ export class DiskWal implements Wal {
     if (busy || waitsForSegment) return;
     if (this.#current !== null && this.#unsynced) {
       this.#start(syncOnly(this.#current));
-    } else if (comparePlaces(this.#durable, this.#slots.last.durable) !== 0) {
+    } else if (comparePositions(this.#durable, this.#slots.last.durable) !== 0) {
       this.#saveMark();
     } else {
       this.#finishClose(done);
@@ -431,7 +431,7 @@ export class DiskWal implements Wal {
     const closeFiles = (): void => {
       this.#current?.file.close();
       this.#slots.close();
-      this.#folder.close();
+      this.#directory.close();
       this.#clock.defer(() => done(this.#failed));
     };
     if (this.#failed === null) this.#reserver.close(closeFiles);

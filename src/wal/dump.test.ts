@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dumpWal } from './dump.ts';
-import { FOLDER, WalBench, entries, entry, hardState, imageVfs } from './wal-bench.test-support.ts';
+import { DIRECTORY, WalBench, entries, entry, hardState, imageVfs } from './wal-bench.test-support.ts';
 
-const PATH = `${FOLDER}/0000000001.wal`;
+const PATH = `${DIRECTORY}/0000000001.wal`;
 
 function dump(image: ReadonlyMap<string, Uint8Array>): string[] {
-  return [...dumpWal(imageVfs(image), FOLDER)].map((line) => line.replace(/id [0-9a-f]{8}/, 'id …'));
+  return [...dumpWal(imageVfs(image), DIRECTORY)].map((line) => line.replace(/id [0-9a-f]{8}/, 'id …'));
 }
 
 function recorded(): WalBench {
@@ -81,7 +81,7 @@ test('a log can be dumped however it is damaged', () => {
     without.delete(name);
     assert.ok(dump(without).length > 2);
   }
-  assert.deepEqual(dump(new Map([[`${FOLDER}/what`, new Uint8Array(1)]])), [
+  assert.deepEqual(dump(new Map([[`${DIRECTORY}/what`, new Uint8Array(1)]])), [
     'hard-state: missing',
     'what: not a part of the log',
     'sound: base 0 of term 0, last entry 0, term 0, no vote, commit 0',
@@ -91,8 +91,8 @@ test('a log can be dumped however it is damaged', () => {
 test('the dump tolerates a file that is removed while it runs', () => {
   const image = new Map(recorded().disk.image());
   const lines: string[] = [];
-  for (const line of dumpWal(imageVfs(image), FOLDER)) {
-    image.delete(`${FOLDER}/0000000002.wal`);
+  for (const line of dumpWal(imageVfs(image), DIRECTORY)) {
+    image.delete(`${DIRECTORY}/0000000002.wal`);
     lines.push(line);
   }
   assert.ok(lines.includes('0000000002.wal: removed while the log was being read'));
@@ -103,8 +103,8 @@ test('the log of a running server can be dumped at any moment', () => {
   const bench = recorded();
   bench.wal.append({ hardState: null, entries: entries(3, 60, 3), mustSync: true }, () => undefined);
   for (let steps = 0; steps < 30 && bench.scheduler.step(); steps++) {
-    const lines = [...dumpWal(bench.life.vfs, FOLDER)];
+    const lines = [...dumpWal(bench.incarnation.vfs, DIRECTORY)];
     assert.match(lines.at(-1)!, /^sound: /);
   }
-  assert.equal(bench.life.fatal.length, 0);
+  assert.equal(bench.incarnation.fatal.length, 0);
 });

@@ -16,27 +16,27 @@ export const NOT_USABLE = 'not usable';
  * Describes a log in human-readable lines: slots, segments, records, and the result of recovery. It only
  * reads, so it is safe on a damaged log and on a running server (whose last record may be half-written).
  */
-export function* dumpWal(vfs: Vfs, folder: string): Generator<string> {
-  const names = vfs.list(folder);
+export function* dumpWal(vfs: Vfs, directory: string): Generator<string> {
+  const names = vfs.list(directory);
   if (names.includes(SLOTS_FILE)) {
     yield SLOTS_FILE;
-    for (const [number, slot] of decodeSlots(vfs.readFile(`${folder}/${SLOTS_FILE}`)).entries()) {
+    for (const [number, slot] of decodeSlots(vfs.readFile(`${directory}/${SLOTS_FILE}`)).entries()) {
       yield `  slot ${number}: ${typeof slot === 'string' ? `unreadable: ${slot}` : slotText(slot)}`;
     }
   } else {
     yield `${SLOTS_FILE}: missing`;
   }
   for (const name of names) {
-    if (sequenceOf(name) !== null) yield* dumpSegment(vfs, folder, name);
+    if (sequenceOf(name) !== null) yield* dumpSegment(vfs, directory, name);
     else if (name !== SLOTS_FILE) yield `${name}: not a part of the log`;
   }
   // A running server may write between the reads of two files, so check again after a failure.
-  const first = verdict(vfs, folder);
-  yield first.startsWith(SOUND) ? first : verdict(vfs, folder);
+  const first = verdict(vfs, directory);
+  yield first.startsWith(SOUND) ? first : verdict(vfs, directory);
 }
 
-function* dumpSegment(vfs: Vfs, folder: string, name: string): Generator<string> {
-  const path = `${folder}/${name}`;
+function* dumpSegment(vfs: Vfs, directory: string, name: string): Generator<string> {
+  const path = `${directory}/${name}`;
   if (!vfs.exists(path)) {
     yield `${name}: removed while the log was being read`;
     return;
@@ -60,13 +60,13 @@ function* dumpFile(bytes: SegmentBytes, name: string): Generator<string> {
   for (const record of records) yield `  ${at(record.offset)}  ${recordText(record)}`;
   yield records.length + strays.length === 0 ? '  not used yet' : `  ${at(end)}  end: ${problem}`;
   for (const { offset, durable } of strays) {
-    yield `  ${at(offset)}  the header of a record is intact here; durable to ${endpointsText(durable)}`;
+    yield `  ${at(offset)}  the header of a record is intact here; durable to ${positionText(durable)}`;
   }
 }
 
-function verdict(vfs: Vfs, folder: string): string {
+function verdict(vfs: Vfs, directory: string): string {
   try {
-    const { recovered, segments } = readLog(vfs, folder);
+    const { recovered, segments } = readLog(vfs, directory);
     const { hardState, baseIndex, baseTerm, entries } = recovered;
     const last = entries.at(-1)?.index ?? baseIndex;
     const torn = segments.filter(({ end, tailEnd }) => tailEnd > end).map(({ path }) => path);
@@ -78,7 +78,7 @@ function verdict(vfs: Vfs, folder: string): string {
 }
 
 function recordText({ record, durable }: ScannedRecord): string {
-  return `${recordBody(record)}; durable to ${endpointsText(durable)}`;
+  return `${recordBody(record)}; durable to ${positionText(durable)}`;
 }
 
 function recordBody(record: LogRecord<FoundEntry>): string {
@@ -99,7 +99,7 @@ function recordBody(record: LogRecord<FoundEntry>): string {
 }
 
 function slotText({ counter, hardState, durable }: Slot): string {
-  return `save ${counter}, ${hardStateText(hardState)}; durable to ${endpointsText(durable)}`;
+  return `save ${counter}, ${hardStateText(hardState)}; durable to ${positionText(durable)}`;
 }
 
 function hardStateText({ term, votedFor, commitIndex }: HardState): string {
@@ -108,7 +108,7 @@ function hardStateText({ term, votedFor, commitIndex }: HardState): string {
   return `term ${term}, ${vote}, commit ${commitIndex}`;
 }
 
-const endpointsText = ({ segment, offset }: LogPosition): string =>
+const positionText = ({ segment, offset }: LogPosition): string =>
   segment === 0 ? 'nowhere' : `segment ${segment} byte ${offset}`;
 const hex = (id: number): string => id.toString(16).padStart(8, '0');
 const at = (offset: number): string => String(offset).padStart(10);

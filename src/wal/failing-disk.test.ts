@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FOLDER, WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
+import { DIRECTORY, WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
 
 test('a full disk is reported while the current segment still has space, and again when it recovers', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.disk.capacityBytes = bench.disk.usedBytes;
   let index = 1;
-  while (bench.life.space.length === 0) {
+  while (bench.incarnation.space.length === 0) {
     bench.append([entry(++index)]);
     bench.rest();
   }
-  assert.deepEqual(bench.life.space, ['ENOSPC']);
+  assert.deepEqual(bench.incarnation.space, ['ENOSPC']);
   for (let more = 0; more < 10; more++) bench.append([entry(++index)]);
   bench.disk.capacityBytes = Infinity;
   bench.scheduler.runFor(1_500);
-  assert.deepEqual(bench.life.space, ['ENOSPC', null]);
+  assert.deepEqual(bench.incarnation.space, ['ENOSPC', null]);
   bench.append([entry(++index)]);
   assert.equal(summary(bench.powerLost()).entries.length, index);
 });
@@ -30,11 +30,11 @@ test('appends wait on a full disk and complete once there is space', () => {
   assert.ok(done > 20 && done < 149);
   assert.ok(bench.wal.durableIndex < 150);
   assert.equal(bench.wal.stalledMs, 0);
-  assert.deepEqual(bench.life.space, ['ENOSPC']);
+  assert.deepEqual(bench.incarnation.space, ['ENOSPC']);
   bench.disk.capacityBytes = Infinity;
   bench.until(() => done === 149);
   bench.rest();
-  assert.deepEqual(bench.life.space, ['ENOSPC', null]);
+  assert.deepEqual(bench.incarnation.space, ['ENOSPC', null]);
   assert.equal(summary(bench.powerLost()).entries.length, 150);
 });
 
@@ -66,10 +66,10 @@ test('the next segment is reserved immediately after a compaction frees space', 
   let done = 1;
   for (let index = 2; index <= 300; index++) bench.wal.append(batch([entry(index)]), () => done++);
   bench.scheduler.runFor(5_500);
-  assert.deepEqual(bench.life.space, ['ENOSPC']);
+  assert.deepEqual(bench.incarnation.space, ['ENOSPC']);
   bench.wal.compact(done, 1);
   bench.scheduler.runFor(20);
-  assert.deepEqual(bench.life.space.slice(0, 2), ['ENOSPC', null]);
+  assert.deepEqual(bench.incarnation.space.slice(0, 2), ['ENOSPC', null]);
 });
 
 test('a log created on a full disk accepts its first entry once there is space', () => {
@@ -78,7 +78,7 @@ test('a log created on a full disk accepts its first entry once there is space',
   bench.wal.append(batch([entry(1)]), () => (done = true));
   bench.scheduler.runFor(5_000);
   assert.equal(done, false);
-  assert.deepEqual(bench.life.space, ['ENOSPC']);
+  assert.deepEqual(bench.incarnation.space, ['ENOSPC']);
   bench.disk.capacityBytes = Infinity;
   bench.until(() => done);
 });
@@ -104,8 +104,8 @@ for (const kind of ['write', 'sync'] as const) {
     bench.wal.append(batch([entry(2)]), () => assert.fail('the entry is not durable'));
     bench.wal.append(batch([entry(3)]), () => assert.fail('the entry was not even written'));
     bench.rest();
-    assert.equal(bench.life.fatal.length, 1);
-    assert.equal((bench.life.fatal[0] as NodeJS.ErrnoException).code, 'EIO');
+    assert.equal(bench.incarnation.fatal.length, 1);
+    assert.equal((bench.incarnation.fatal[0] as NodeJS.ErrnoException).code, 'EIO');
     bench.disk.faults.writeErrorChance = 0;
     bench.disk.faults.syncErrorChance = 0;
     const { writes, syncs, folderSyncs } = bench.disk.counts;
@@ -122,11 +122,11 @@ for (const kind of ['write', 'sync'] as const) {
       },
     );
     assert.equal(bench.wal.durableIndex, 1);
-    assert.equal(bench.life.fatal.length, 1);
+    assert.equal(bench.incarnation.fatal.length, 1);
     let closed: Error | null = null;
     bench.wal.close((error) => (closed = error));
     bench.rest();
-    assert.equal(closed, bench.life.fatal[0]);
+    assert.equal(closed, bench.incarnation.fatal[0]);
   });
 }
 
@@ -141,19 +141,19 @@ test('a successful write is not acknowledged after another operation has failed'
   bench.disk.faults.syncErrorChance = 1;
   Object.assign(bench.disk.faults, { writeMsMin: 5, writeMsMax: 5 });
   bench.wal.append(batch([entry(3)]), () => assert.fail('nothing is acknowledged after a failure'));
-  bench.until(() => bench.life.fatal.length === 1);
+  bench.until(() => bench.incarnation.fatal.length === 1);
   bench.disk.faults.syncErrorChance = 0;
   bench.rest();
-  assert.equal(bench.life.fatal.length, 1);
+  assert.equal(bench.incarnation.fatal.length, 1);
 });
 
 test("a segment's directory entry is durable before use, even if a previous process reserved it", () => {
   const bench = new WalBench();
-  const reserved = `${FOLDER}/0000000001.wal`;
+  const reserved = `${DIRECTORY}/0000000001.wal`;
   bench.until(() => bench.disk.image().has(reserved));
   bench.killed();
   bench.append([entry(1)]);
-  assert.deepEqual(summary(bench.powerLost({ keepsFolderOperation: () => false })).entries, ['1/1']);
+  assert.deepEqual(summary(bench.powerLost({ keepsDirectoryOperation: () => false })).entries, ['1/1']);
 });
 
 test('recovery rewrites and syncs the records that a failed sync left in the page cache', () => {
@@ -165,7 +165,7 @@ test('recovery rewrites and syncs the records that a failed sync left in the pag
     bench.wal.append(batch([entry(index)], null, false), () => undefined);
   bench.wal.append(batch([entry(21)]), () => undefined);
   bench.rest();
-  assert.equal(bench.life.fatal.length, 1);
+  assert.equal(bench.incarnation.fatal.length, 1);
   bench.disk.faults.syncErrorChance = 0;
   const found = bench.killed();
   assert.ok(found.entries.length > 1);
@@ -176,23 +176,23 @@ test('an I/O error while reserving a segment is retried and is not fatal', () =>
   const bench = new WalBench();
   bench.disk.faults.writeErrorChance = 1;
   bench.scheduler.runFor(3_000);
-  assert.deepEqual(bench.life.fatal, []);
-  assert.deepEqual(bench.life.space, ['EIO']);
+  assert.deepEqual(bench.incarnation.fatal, []);
+  assert.deepEqual(bench.incarnation.space, ['EIO']);
   bench.disk.capacityBytes = 0;
   bench.scheduler.runFor(3_000);
-  assert.deepEqual(bench.life.space, ['EIO', 'ENOSPC'], 'the current cause is reported');
+  assert.deepEqual(bench.incarnation.space, ['EIO', 'ENOSPC'], 'the current cause is reported');
   bench.disk.capacityBytes = Infinity;
   bench.disk.faults.writeErrorChance = 0;
   bench.append([entry(1)]);
-  assert.deepEqual(bench.life.space, ['EIO', 'ENOSPC', null]);
+  assert.deepEqual(bench.incarnation.space, ['EIO', 'ENOSPC', null]);
 });
 
 test('the file of an unfinished segment is removed at the next start', () => {
   const bench = new WalBench();
   bench.append([entry(1)]);
   bench.rest();
-  const { vfs } = bench.life;
-  vfs.open(`${FOLDER}/0000000003.wal.tmp`, true);
+  const { vfs } = bench.incarnation;
+  vfs.open(`${DIRECTORY}/0000000003.wal.tmp`, true);
   bench.killed();
-  assert.ok(!bench.life.vfs.list(FOLDER).includes('0000000003.wal.tmp'));
+  assert.ok(!bench.incarnation.vfs.list(DIRECTORY).includes('0000000003.wal.tmp'));
 });

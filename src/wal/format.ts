@@ -40,7 +40,7 @@ export interface LogPosition {
 export const NOWHERE: LogPosition = { segment: 0, offset: 0 };
 
 /** Returns a negative number, zero or a positive number if `a` is before, at or after `b`. */
-export function comparePlaces(a: LogPosition, b: LogPosition): number {
+export function comparePositions(a: LogPosition, b: LogPosition): number {
   return a.segment === b.segment ? a.offset - b.offset : a.segment - b.segment;
 }
 

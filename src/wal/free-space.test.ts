@@ -11,19 +11,23 @@ test('free space is computed from the block size, not from the preferred transfe
   assert.equal(freeBytes('/', { ...space, frsize: 4_096 }), 100 * 4_096);
   assert.equal(freeBytes('/', { ...space, bsize: 4_096 }), 100 * 4_096);
   assert.equal(freeBytes('/', { ...space, bavail: 0 }), 0);
-  assert.equal(freeBytes('/', { ...space, blocks: 0, bavail: 0 }), Infinity, 'a file system that reports no size counts as unlimited');
+  assert.equal(
+    freeBytes('/', { ...space, blocks: 0, bavail: 0 }),
+    Infinity,
+    'a file system that reports no size counts as unlimited',
+  );
 });
 
 test(
   'the block size comes from stat(1) if Node.js does not provide it',
   { skip: process.platform !== 'linux' },
   () => {
-    const folder = tmpdir();
-    const { blocks } = statfsSync(folder);
-    const [, size = ''] = execFileSync('df', ['-B1', '--output=size', folder], { encoding: 'latin1' }).split(
-      '\n',
-    );
-    assert.equal(freeBytes(folder, { ...space, bavail: blocks }), Number(size));
+    const directory = tmpdir();
+    const { blocks } = statfsSync(directory);
+    const [, size = ''] = execFileSync('df', ['-B1', '--output=size', directory], {
+      encoding: 'latin1',
+    }).split('\n');
+    assert.equal(freeBytes(directory, { ...space, bavail: blocks }), Number(size));
     assert.equal(freeBytes('/nowhere', space), Infinity);
   },
 );

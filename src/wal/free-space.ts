@@ -8,27 +8,29 @@ const USUAL_BLOCK_BYTES = 4_096;
 const blockBytes = new Map<string, number>();
 
 /** Returns the bytes available to this process in the directory's file system, or Infinity if that is unknown. */
-export function freeBytes(folder: string, space: StatsFs & { readonly frsize?: number }): number {
+export function freeBytes(directory: string, space: StatsFs & { readonly frsize?: number }): number {
   const { blocks, bavail, bsize, frsize } = space;
   if (blocks === 0) return Infinity;
   const isUnit = process.platform !== 'linux' || bsize === USUAL_BLOCK_BYTES;
-  return bavail === 0 ? 0 : bavail * (frsize ?? (isUnit ? bsize : askedBlockBytes(folder)));
+  return bavail === 0 ? 0 : bavail * (frsize ?? (isUnit ? bsize : statBlockBytes(directory)));
 }
 
 /**
  * Gets the block size from stat(1). Linux counts free blocks in units of `frsize`, which older versions of
  * Node.js omit. On FUSE, virtiofs and ZFS, `bsize` is hundreds of times larger.
  */
-function askedBlockBytes(folder: string): number {
-  const known = blockBytes.get(folder);
+function statBlockBytes(directory: string): number {
+  const known = blockBytes.get(directory);
   if (known !== undefined) return known;
   let bytes = Infinity;
   try {
-    const answer = execFileSync('stat', ['-f', '-c', '%S', folder], { stdio: ['ignore', 'pipe', 'ignore'] });
+    const answer = execFileSync('stat', ['-f', '-c', '%S', directory], {
+      stdio: ['ignore', 'pipe', 'ignore'],
+    });
     bytes = Number(answer) || Infinity;
   } catch {
     // stat(1) is unavailable, so a full disk is detected only when a write fails.
   }
-  blockBytes.set(folder, bytes);
+  blockBytes.set(directory, bytes);
   return bytes;
 }

@@ -76,8 +76,8 @@ export function decodeSlots(file: Uint8Array): (Slot | string)[] {
  * Returns the newest slot, or null if the file does not exist. One unreadable slot is a torn write, and its
  * contents are also in the log. Two unreadable slots mean damage.
  */
-export function readSlots(vfs: Vfs, folder: string): Slot | null {
-  const path = `${folder}/${SLOTS_FILE}`;
+export function readSlots(vfs: Vfs, directory: string): Slot | null {
+  const path = `${directory}/${SLOTS_FILE}`;
   if (!vfs.exists(path)) return null;
   const slots = decodeSlots(vfs.readFile(path));
   const readable = slots.filter((slot): slot is Slot => typeof slot !== 'string');
@@ -106,18 +106,18 @@ export class HardStateSlots {
   #busySinceMs: number | null = null;
 
   /** Opens the file, creating it durably if needed. Blocks, and throws on error. */
-  constructor(vfs: Vfs, folder: string, clock: Clock, newest: Slot | null) {
+  constructor(vfs: Vfs, directory: string, clock: Clock, newest: Slot | null) {
     this.#clock = clock;
-    const path = `${folder}/${SLOTS_FILE}`;
+    const path = `${directory}/${SLOTS_FILE}`;
     const last = newest ?? { counter: 0, openings: 0, hardState: NO_HARD_STATE, durable: NOWHERE };
     this.last = { ...last, openings: last.openings + 1 };
     if (newest === null) {
-      this.#file = vfs.open(`${folder}/${SLOTS_FILE_NEW}`, true);
+      this.#file = vfs.open(`${directory}/${SLOTS_FILE_NEW}`, true);
       this.#file.writeSync([new Uint8Array(SLOTS * SLOT_DISTANCE)], 0);
       this.saveNow(NO_HARD_STATE, NOWHERE);
       this.saveNow(NO_HARD_STATE, NOWHERE);
-      vfs.rename(`${folder}/${SLOTS_FILE_NEW}`, path);
-      vfs.syncFolder(folder);
+      vfs.rename(`${directory}/${SLOTS_FILE_NEW}`, path);
+      vfs.syncDirectory(directory);
     } else {
       this.#file = vfs.open(path, false);
       // The slot that was read may not be durable yet. Sync it before the other slot is overwritten.

@@ -1,5 +1,5 @@
 export { dumpWal } from './dump.ts';
-export { lockFolder, type FolderLock } from './folder-lock.ts';
+export { lockDirectory, type DirectoryLock } from './directory-lock.ts';
 export { nodeVfs } from './node-vfs.ts';
 export type { Done, Vfs, VfsFile } from './vfs.ts';
 export { openWal, type WalOptions } from './wal.ts';

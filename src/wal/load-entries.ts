@@ -5,13 +5,13 @@ import type { FoundEntry } from './scan.ts';
 import type { Vfs } from './vfs.ts';
 
 /** An entry and the path of the segment that holds its data. */
-export interface PlacedEntry {
+export interface LocatedEntry {
   readonly path: string;
   readonly entry: FoundEntry;
 }
 
 /** A byte range in a file. */
-interface Stretch {
+interface ByteRange {
   readonly start: number;
   end: number;
 }
@@ -19,17 +19,17 @@ interface Stretch {
 /**
  * Loads the data of entries, given in log order. Each segment takes one read, which includes the bytes between entries.
  */
-export function loadEntries(vfs: Vfs, placed: readonly PlacedEntry[]): Entry[] {
-  const stretches = new Map<string, Stretch>();
-  for (const { path, entry } of placed) {
-    const stretch = stretches.get(path);
-    if (stretch === undefined) stretches.set(path, { start: entry.dataStart, end: entry.dataEnd });
-    else stretch.end = entry.dataEnd;
+export function loadEntries(vfs: Vfs, located: readonly LocatedEntry[]): Entry[] {
+  const ranges = new Map<string, ByteRange>();
+  for (const { path, entry } of located) {
+    const range = ranges.get(path);
+    if (range === undefined) ranges.set(path, { start: entry.dataStart, end: entry.dataEnd });
+    else range.end = entry.dataEnd;
   }
   const loaded = new Map(
-    Array.from(stretches, ([path, stretch]) => [path, { bytes: load(vfs, path, stretch), ...stretch }]),
+    Array.from(ranges, ([path, range]) => [path, { bytes: load(vfs, path, range), ...range }]),
   );
-  return placed.map(({ path, entry }) => {
+  return located.map(({ path, entry }) => {
     const { index, term, type, stampMs, dataStart, dataEnd } = entry;
     const from = loaded.get(path);
     assert(from !== undefined, 'each segment that has entries was read');
@@ -38,12 +38,13 @@ export function loadEntries(vfs: Vfs, placed: readonly PlacedEntry[]): Entry[] {
   });
 }
 
-function load(vfs: Vfs, path: string, { start, end }: Stretch): Uint8Array {
+function load(vfs: Vfs, path: string, { start, end }: ByteRange): Uint8Array {
   const bytes = Buffer.allocUnsafeSlow(end - start);
   const reader = vfs.openReader(path);
   try {
     const count = reader.read(bytes, start);
-    if (count < bytes.length) throw damaged(path, start + count, 'the file was truncated while it was being read');
+    if (count < bytes.length)
+      throw damaged(path, start + count, 'the file was truncated while it was being read');
     return bytes;
   } finally {
     reader.close();

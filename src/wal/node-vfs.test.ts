@@ -33,19 +33,19 @@ const clock: Clock = {
   nextTurn: setImmediate,
 };
 
-function folderOf(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-wal-'));
-  context.after(() => rmSync(folder, { recursive: true }));
-  return folder;
+function directoryOf(context: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-wal-'));
+  context.after(() => rmSync(directory, { recursive: true }));
+  return directory;
 }
 
 const written = (file: VfsFile, buffers: readonly Uint8Array[], position: number): Promise<Error | null> =>
   new Promise((resolve) => file.write(buffers, position, resolve));
 
 test('files are written, read, renamed and removed', async (context) => {
-  const folder = folderOf(context);
-  nodeVfs.makeFolder(`${folder}/a/b`);
-  const path = `${folder}/a/b/one`;
+  const directory = directoryOf(context);
+  nodeVfs.makeDirectory(`${directory}/a/b`);
+  const path = `${directory}/a/b/one`;
   assert.throws(() => nodeVfs.open(path, false), { code: 'ENOENT' });
   const file = nodeVfs.open(path, true);
   assert.equal(await written(file, [Buffer.from('hello '), Buffer.from(''), Buffer.from('world')], 2), null);
@@ -58,20 +58,20 @@ test('files are written, read, renamed and removed', async (context) => {
   file.truncateSync(7);
   file.close();
   assert.equal(Buffer.from(nodeVfs.readFile(path)).toString(), '>>hello');
-  nodeVfs.rename(path, `${folder}/a/b/two`);
-  nodeVfs.makeFolder(`${folder}/a/b/folder`);
-  assert.deepEqual(nodeVfs.list(`${folder}/a/b`), ['two']);
-  nodeVfs.syncFolder(`${folder}/a/b`);
-  const open = nodeVfs.openFolder(`${folder}/a/b`);
+  nodeVfs.rename(path, `${directory}/a/b/two`);
+  nodeVfs.makeDirectory(`${directory}/a/b/folder`);
+  assert.deepEqual(nodeVfs.list(`${directory}/a/b`), ['two']);
+  nodeVfs.syncDirectory(`${directory}/a/b`);
+  const open = nodeVfs.openDirectory(`${directory}/a/b`);
   assert.equal(await new Promise((resolve) => open.sync(resolve)), null);
   open.close();
-  nodeVfs.remove(`${folder}/a/b/two`);
-  assert.equal(nodeVfs.exists(`${folder}/a/b/two`), false);
-  assert.throws(() => nodeVfs.openFolder(`${folder}/none`), { code: 'ENOENT' });
+  nodeVfs.remove(`${directory}/a/b/two`);
+  assert.equal(nodeVfs.exists(`${directory}/a/b/two`), false);
+  assert.throws(() => nodeVfs.openDirectory(`${directory}/none`), { code: 'ENOENT' });
 });
 
 test('a write with more buffers than the system accepts in one call completes', async (context) => {
-  const file = nodeVfs.open(`${folderOf(context)}/file`, true);
+  const file = nodeVfs.open(`${directoryOf(context)}/file`, true);
   const buffers = Array.from({ length: 5_000 }, (_, at) => Buffer.from([at % 251, at % 13]));
   assert.equal(await written(file, buffers, 10), null);
   assert.deepEqual(Buffer.from(file.read(10, 20_000)), Buffer.concat(buffers));
@@ -89,7 +89,7 @@ test('the remainder of a short write starts at the first unwritten byte', () => 
 });
 
 test('a file reader reads from any offset and stops at the end of the file', (context) => {
-  const path = `${folderOf(context)}/file`;
+  const path = `${directoryOf(context)}/file`;
   const whole = Buffer.from(Array.from({ length: 1_000 }, (_, at) => at % 251));
   writeFileSync(path, whole);
   const reader = nodeVfs.openReader(path);
@@ -108,7 +108,7 @@ test('a file reader reads from any offset and stops at the end of the file', (co
 });
 
 test('a preallocated file has its blocks allocated and contains only zeroes', async (context) => {
-  const path = `${folderOf(context)}/file`;
+  const path = `${directoryOf(context)}/file`;
   const size = 3 * 1024 * 1024 + 12_288;
   const file = await new Promise<VfsFile>((resolve, reject) =>
     nodeVfs.createPreallocated(path, size, (error, made) => (made === null ? reject(error!) : resolve(made))),
@@ -136,13 +136,13 @@ function flagsOf(path: string): number[] {
 
 test('on Linux, where sync is a no-op, log files are opened with O_DSYNC', async (context) => {
   if (process.platform !== 'linux') return context.skip('this platform uses a separate sync call');
-  const folder = realpathSync(folderOf(context));
-  const opened = nodeVfs.open(`${folder}/opened`, true);
+  const directory = realpathSync(directoryOf(context));
+  const opened = nodeVfs.open(`${directory}/opened`, true);
   const made = await new Promise<VfsFile | null>((resolve) =>
-    nodeVfs.createPreallocated(`${folder}/made`, 4_096, (_, file) => resolve(file)),
+    nodeVfs.createPreallocated(`${directory}/made`, 4_096, (_, file) => resolve(file)),
   );
   for (const name of ['opened', 'made']) {
-    const flags = flagsOf(`${folder}/${name}`);
+    const flags = flagsOf(`${directory}/${name}`);
     assert.equal(flags.length, 1);
     for (const each of flags) assert.equal(each & constants.O_DSYNC, constants.O_DSYNC);
   }
@@ -151,7 +151,7 @@ test('on Linux, where sync is a no-op, log files are opened with O_DSYNC', async
 });
 
 test('a detached file is unlinked immediately and then freed incrementally from its end', async (context) => {
-  const path = `${folderOf(context)}/large`;
+  const path = `${directoryOf(context)}/large`;
   const file = nodeVfs.open(path, true);
   file.writeSync([Buffer.alloc(9 * 1024 * 1024, 1)], 0);
   const free = nodeVfs.detach(path);
@@ -166,7 +166,7 @@ const STARVED = `
   import fs from 'node:fs';
   const [, module, folder] = process.argv;
   const { nodeVfs } = await import(module);
-  const open = nodeVfs.openFolder(folder);
+  const open = nodeVfs.openDirectory(folder);
   try {
     for (;;) fs.openSync('/dev/null');
   } catch {}
@@ -174,17 +174,17 @@ const STARVED = `
   open.sync((error) => free(() => fs.writeSync(1, String(error))));`;
 
 test('a process with no free file descriptors can still sync directories and remove files', (context) => {
-  const folder = folderOf(context);
-  writeFileSync(`${folder}/file`, 'x');
+  const directory = directoryOf(context);
+  writeFileSync(`${directory}/file`, 'x');
   const module = new URL('node-vfs.js', import.meta.url).href;
   const command = 'ulimit -n 40; exec "$0" --input-type=module -e "$@"';
-  const said = execFileSync('sh', ['-c', command, process.execPath, STARVED, module, folder]);
+  const said = execFileSync('sh', ['-c', command, process.execPath, STARVED, module, directory]);
   assert.equal(said.toString(), 'null');
-  assert.deepEqual(nodeVfs.list(folder), []);
+  assert.deepEqual(nodeVfs.list(directory), []);
 });
 
 test('a failure to create a file is reported with its error code', async (context) => {
-  const path = `${folderOf(context)}/none/file`;
+  const path = `${directoryOf(context)}/none/file`;
   const error = await new Promise<Error | null>((resolve) =>
     nodeVfs.createPreallocated(path, 4_096, resolve),
   );
@@ -192,12 +192,12 @@ test('a failure to create a file is reported with its error code', async (contex
 });
 
 test('preallocation fails up front if the file would not fit on the disk', async (context) => {
-  const folder = folderOf(context);
+  const directory = directoryOf(context);
   const error = await new Promise<Error | null>((resolve) =>
-    nodeVfs.createPreallocated(`${folder}/file`, 2 ** 52, resolve),
+    nodeVfs.createPreallocated(`${directory}/file`, 2 ** 52, resolve),
   );
   assert.equal((error as NodeJS.ErrnoException).code, 'ENOSPC');
-  assert.deepEqual(nodeVfs.list(folder), []);
+  assert.deepEqual(nodeVfs.list(directory), []);
 });
 
 test('a write to a full device fails with ENOSPC', async () => {
@@ -208,13 +208,13 @@ test('a write to a full device fails with ENOSPC', async () => {
 });
 
 test('the log works on the real file system', async (context) => {
-  const folder = folderOf(context);
+  const directory = directoryOf(context);
   const options = { segmentBytes: 65_536, prng: createPrng(1), clock };
   const events = {
     onFatal: (error: Error) => assert.fail(error),
     onSpace: () => assert.fail('there is space'),
   };
-  const { wal } = openWal(nodeVfs, folder, options, events);
+  const { wal } = openWal(nodeVfs, directory, options, events);
   const append = (list: ReturnType<typeof entries>): Promise<void> =>
     new Promise((resolve) => wal.append(batch(list, hardState(1, 0)), resolve));
   await Promise.all([append(entries(1, 500)), append(entries(501, 900)), append(entries(901, 2_000))]);
@@ -222,17 +222,17 @@ test('the log works on the real file system', async (context) => {
   await append([entry(1_999, 2)]);
   wal.compact(1_000, 1);
   assert.equal(await new Promise((resolve) => wal.close(resolve)), null);
-  const next = openWal(nodeVfs, folder, options, events);
+  const next = openWal(nodeVfs, directory, options, events);
   const found = summary(next.recovered);
   assert.equal(found.base, '1000/1');
   assert.equal(found.entries.length, 999);
   assert.equal(found.entries.at(-1), '1999/2');
-  assert.equal(next.wal.bytesOnDisk, statBytes(folder));
+  assert.equal(next.wal.bytesOnDisk, statBytes(directory));
   assert.equal(await new Promise((resolve) => next.wal.close(resolve)), null);
 });
 
-function statBytes(folder: string): number {
-  return nodeVfs.list(folder).reduce((sum, name) => sum + statSync(`${folder}/${name}`).size, 0);
+function statBytes(directory: string): number {
+  return nodeVfs.list(directory).reduce((sum, name) => sum + statSync(`${directory}/${name}`).size, 0);
 }
 
 test('creating a directory syncs its parents', { skip: process.platform !== 'linux' }, (context) => {
@@ -249,9 +249,9 @@ test('creating a directory syncs its parents', { skip: process.platform !== 'lin
     mock.restore();
     syncBuiltinESMExports();
   });
-  nodeVfs.makeFolder(join(top, 'a', 'b'));
+  nodeVfs.makeDirectory(join(top, 'a', 'b'));
   assert.deepEqual(synced.toSorted(), [top, join(top, 'a')]);
   // The process that created the directory may have been killed before it synced the parent.
-  nodeVfs.makeFolder(join(top, 'a', 'b'));
+  nodeVfs.makeDirectory(join(top, 'a', 'b'));
   assert.deepEqual(synced.slice(2), [join(top, 'a')]);
 });

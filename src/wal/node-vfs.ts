@@ -3,13 +3,13 @@ import { dirname, resolve } from 'node:path';
 import { nodeClock } from '../base/node-clock.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../base/private-files.ts';
 import { freeBytes } from './free-space.ts';
-import type { Done, FileReader, Vfs, VfsFile, VfsFolder } from './vfs.ts';
+import type { Done, FileReader, Vfs, VfsFile, VfsDirectory } from './vfs.ts';
 
 /** A new segment is zeroed in chunks of this size, which is small enough not to delay the log's syncs. */
-const PREALLOCATE_PIECE_BYTES = 1024 * 1024;
+const PREALLOCATE_CHUNK_BYTES = 1024 * 1024;
 
 /** A removed file is freed in chunks of this size. */
-const FREED_PIECE_BYTES = 4 * 1024 * 1024;
+const FREED_CHUNK_BYTES = 4 * 1024 * 1024;
 
 /**
  * On Linux, O_DSYNC makes a write durable before it returns, so a log write and its sync take one call and
@@ -20,7 +20,7 @@ const LOG_FLAGS = fs.constants.O_RDWR | (WRITES_ARE_DURABLE ? fs.constants.O_DSY
 
 /** The real file system. It throws Node.js errors with their `code` (`ENOSPC` for a full disk). */
 export const nodeVfs: Vfs = {
-  makeFolder,
+  makeDirectory,
   list: (path) =>
     fs
       .readdirSync(path, { withFileTypes: true })
@@ -76,8 +76,8 @@ export const nodeVfs: Vfs = {
     const { size } = fs.fstatSync(descriptor);
     return (done, keepsContent = false) => shrink(descriptor, keepsContent ? 0 : size, done);
   },
-  syncFolder,
-  openFolder,
+  syncDirectory,
+  openDirectory,
 };
 
 /**
@@ -94,11 +94,11 @@ export const openBulkFile = (path: string, create: boolean): VfsFile =>
   );
 
 /** Syncs the parent even if the directory exists, because its creator may have been killed before doing so. */
-function makeFolder(path: string): void {
+function makeDirectory(path: string): void {
   const first = fs.mkdirSync(path, { recursive: true, mode: PRIVATE_DIRECTORY }) ?? path;
   for (let made = resolve(path); made.length >= resolve(first).length; made = dirname(made)) {
     try {
-      syncFolder(dirname(made));
+      syncDirectory(dirname(made));
     } catch (error) {
       // The process may be allowed to create directories in the parent but not to read it.
       if (!(error instanceof Error && 'code' in error && error.code === 'EACCES')) throw error;
@@ -110,10 +110,10 @@ function makeFolder(path: string): void {
  * A directory sync makes new and renamed entries durable. Windows does not support it, and its file system
  * does not need it.
  */
-const FOLDERS_ARE_SYNCED = process.platform !== 'win32';
+const DIRECTORIES_ARE_SYNCED = process.platform !== 'win32';
 
-function syncFolder(path: string): void {
-  if (!FOLDERS_ARE_SYNCED) return;
+function syncDirectory(path: string): void {
+  if (!DIRECTORIES_ARE_SYNCED) return;
   const descriptor = fs.openSync(path, 'r');
   try {
     fs.fsyncSync(descriptor);
@@ -122,11 +122,11 @@ function syncFolder(path: string): void {
   }
 }
 
-function openFolder(path: string): VfsFolder {
+function openDirectory(path: string): VfsDirectory {
   const descriptor = fs.openSync(path, 'r');
   return {
     path,
-    sync: (done) => (FOLDERS_ARE_SYNCED ? fs.fsync(descriptor, done) : nodeClock.defer(() => done(null))),
+    sync: (done) => (DIRECTORIES_ARE_SYNCED ? fs.fsync(descriptor, done) : nodeClock.defer(() => done(null))),
     close: () => fs.closeSync(descriptor),
   };
 }
@@ -165,22 +165,22 @@ function openIfPossible(path: string): number | null {
  * segment at once would block the disk for 40 ms. Whatever cannot be truncated is freed on close.
  */
 function shrink(descriptor: number, size: number, done: () => void): void {
-  const next = size - FREED_PIECE_BYTES;
+  const next = size - FREED_CHUNK_BYTES;
   const end = (): void => fs.close(descriptor, () => done());
   if (next <= 0) end();
   else fs.ftruncate(descriptor, next, (error) => (error === null ? shrink(descriptor, next, done) : end()));
 }
 
 /** Checks the free space first, because a failed preallocation would briefly fill the disk for all other writers. */
-function checkSpace(folder: string, size: number, done: Done): void {
-  fs.statfs(folder, (error, space) => {
+function checkSpace(directory: string, size: number, done: Done): void {
+  fs.statfs(directory, (error, space) => {
     if (error !== null) {
       done(error);
       return;
     }
     // If the free space is unknown, the preallocation itself detects a full disk.
-    const free = freeBytes(folder, space);
-    const message = `ENOSPC: the disk is full: ${folder} has ${free} bytes left, but ${size} are needed`;
+    const free = freeBytes(directory, space);
+    const message = `ENOSPC: the disk is full: ${directory} has ${free} bytes left, but ${size} are needed`;
     done(free >= size ? null : Object.assign(new Error(message), { code: 'ENOSPC' }));
   });
 }
@@ -191,20 +191,20 @@ function checkSpace(folder: string, size: number, done: Done): void {
  * would delay the log's syncs.
  */
 function preallocate(file: NodeFile, size: number, done: Done): void {
-  const zeroes = Buffer.alloc(Math.min(size, PREALLOCATE_PIECE_BYTES));
+  const zeroes = Buffer.alloc(Math.min(size, PREALLOCATE_CHUNK_BYTES));
   const next = (position: number): void => {
     if (position === size) {
       file.syncAll(done);
       return;
     }
-    const piece = zeroes.subarray(0, Math.min(zeroes.length, size - position));
-    file.write([piece], position, (writeError) => {
+    const chunk = zeroes.subarray(0, Math.min(zeroes.length, size - position));
+    file.write([chunk], position, (writeError) => {
       if (writeError !== null) {
         done(writeError);
         return;
       }
       file.sync((syncError) => {
-        if (syncError === null) next(position + piece.length);
+        if (syncError === null) next(position + chunk.length);
         else done(syncError);
       });
     });

@@ -11,9 +11,9 @@ const PIPES = '\\\\.\\pipe\\';
  * equally well: only one process can listen on it, and it closes when that process exits. Resolves with a
  * function that releases the lock.
  */
-export async function lockByPipe(folder: string, pipes = PIPES): Promise<() => void> {
+export async function lockByPipe(directory: string, pipes = PIPES): Promise<() => void> {
   // Windows file names are case-insensitive.
-  const name = createHash('sha256').update(fs.realpathSync.native(folder).toLowerCase()).digest('hex');
+  const name = createHash('sha256').update(fs.realpathSync.native(directory).toLowerCase()).digest('hex');
   const server = net.createServer((socket) => {
     socket.unref();
     socket.on('error', () => undefined);
@@ -23,7 +23,7 @@ export async function lockByPipe(folder: string, pipes = PIPES): Promise<() => v
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
       const isHeld = error.code === 'EADDRINUSE';
-      const message = `${folder} is in use by another process; stop it first`;
+      const message = `${directory} is in use by another process; stop it first`;
       reject(isHeld ? new KvraftError('DATA_LOCKED', message, { retryable: true }) : error);
     });
     server.listen({ path: `${pipes}kvraft-${name}`, exclusive: true }, resolve);

@@ -6,14 +6,14 @@ import {
   NOWHERE,
   RECORD_HEADER_BYTES,
   SEGMENT_HEADER_BYTES,
-  comparePlaces,
+  comparePositions,
   decodeSegmentHeader,
   type LogPosition,
   type SegmentHeader,
 } from './format.ts';
 import { SLOTS_FILE, readSlots, type Slot } from './hard-state-slots.ts';
 import { LogState, NO_HARD_STATE } from './log-state.ts';
-import { loadEntries, type PlacedEntry } from './load-entries.ts';
+import { loadEntries, type LocatedEntry } from './load-entries.ts';
 import { durableClaims, endsOf, scanSegment, type ScannedRecord, type SegmentScan } from './scan.ts';
 import { SegmentBytes } from './segment-bytes.ts';
 import { dropEntriesFrom, segmentName, sequenceOf } from './segment.ts';
@@ -56,37 +56,37 @@ interface ScannedSegment extends SegmentScan {
  * the log was durable. Anything missing or corrupt before the furthest such position throws `LOG_DAMAGED`.
  * Corruption after that position is a torn tail.
  */
-export function readLog(vfs: Vfs, folder: string): FoundLog {
-  const newestSlot = readSlots(vfs, folder);
-  const names = vfs.list(folder).filter((name) => sequenceOf(name) !== null);
+export function readLog(vfs: Vfs, directory: string): FoundLog {
+  const newestSlot = readSlots(vfs, directory);
+  const names = vfs.list(directory).filter((name) => sequenceOf(name) !== null);
   if (names.length > 0 && newestSlot === null) {
-    throw damaged(`${folder}/${SLOTS_FILE}`, 0, 'the file is missing, but the directory contains a log');
+    throw damaged(`${directory}/${SLOTS_FILE}`, 0, 'the file is missing, but the directory contains a log');
   }
-  checkSequence(folder, names);
-  const walk = new Walk(folder);
+  checkSequence(directory, names);
+  const replay = new Replay(directory);
   const scans = names.map((name) => {
-    const segment = scan(vfs, folder, name);
-    walk.add(segment);
+    const segment = scan(vfs, directory, name);
+    replay.add(segment);
     // A log may have millions of records, so keep only the first and last of each finished segment.
     return { ...segment, records: endsOf(segment.records) };
   });
-  const knownDurable = checkDurable(folder, scans, newestSlot);
+  const knownDurable = checkDurable(directory, scans, newestSlot);
   scans.forEach((segment, at) => checkSuccession(scans[at - 1], segment));
-  return { ...walk.finish(vfs, newestSlot), newestSlot, knownDurable };
+  return { ...replay.finish(vfs, newestSlot), newestSlot, knownDurable };
 }
 
-function checkSequence(folder: string, names: readonly string[]): void {
+function checkSequence(directory: string, names: readonly string[]): void {
   const first = sequenceOf(names[0] ?? '') ?? 0;
   names.forEach((name, at) => {
     const expected = segmentName(first + at);
     if (name !== expected) {
-      throw damaged(`${folder}/${expected}`, 0, `the file is missing, but ${name} exists`);
+      throw damaged(`${directory}/${expected}`, 0, `the file is missing, but ${name} exists`);
     }
   });
 }
 
-function scan(vfs: Vfs, folder: string, name: string): ScannedSegment {
-  const path = `${folder}/${name}`;
+function scan(vfs: Vfs, directory: string, name: string): ScannedSegment {
+  const path = `${directory}/${name}`;
   const reader = vfs.openReader(path);
   try {
     return { ...scanFile(new SegmentBytes(reader), path, name), path };
@@ -110,36 +110,36 @@ function scanFile(bytes: SegmentBytes, path: string, name: string): SegmentScan 
 
 /** Checks that every position recorded as durable is within the intact records. Returns the furthest one. */
 function checkDurable(
-  folder: string,
+  directory: string,
   scans: readonly ScannedSegment[],
   newestSlot: Slot | null,
 ): LogPosition {
   const claims = scans.flatMap((segment) =>
-    durableClaims(segment).map((place) => ({ place, by: `a later record in ${segment.path}` })),
+    durableClaims(segment).map((position) => ({ position, by: `a later record in ${segment.path}` })),
   );
-  if (newestSlot !== null) claims.push({ place: newestSlot.durable, by: `${folder}/${SLOTS_FILE}` });
-  claims.sort((a, b) => comparePlaces(a.place, b.place));
-  for (const { place, by } of claims) {
-    if (place.segment === 0) continue;
-    const segment = scans.find(({ header }) => header.sequence === place.segment);
+  if (newestSlot !== null) claims.push({ position: newestSlot.durable, by: `${directory}/${SLOTS_FILE}` });
+  claims.sort((a, b) => comparePositions(a.position, b.position));
+  for (const { position, by } of claims) {
+    if (position.segment === 0) continue;
+    const segment = scans.find(({ header }) => header.sequence === position.segment);
     const newest = scans.at(-1)?.header.sequence ?? 0;
-    if (segment === undefined && place.segment > newest) {
-      const path = `${folder}/${segmentName(place.segment)}`;
+    if (segment === undefined && position.segment > newest) {
+      const path = `${directory}/${segmentName(position.segment)}`;
       throw damaged(
         path,
         0,
-        `the file is missing: ${by} says that it was durable up to byte ${place.offset}`,
+        `the file is missing: ${by} says that it was durable up to byte ${position.offset}`,
       );
     }
-    if (segment !== undefined && segment.end < place.offset) {
+    if (segment !== undefined && segment.end < position.offset) {
       throw damaged(
         segment.path,
         segment.end,
-        `${segment.problem}, and ${by} says that the log was durable up to byte ${place.offset}`,
+        `${segment.problem}, and ${by} says that the log was durable up to byte ${position.offset}`,
       );
     }
   }
-  return claims.at(-1)?.place ?? NOWHERE;
+  return claims.at(-1)?.position ?? NOWHERE;
 }
 
 /** Checks that a segment starts with a base record that links to the end of the previous segment. */
@@ -176,17 +176,17 @@ function checkSuccession(previous: ScannedSegment | undefined, segment: ScannedS
  * Replays the records of all segments. A contradiction between records is reported only at the end, because
  * the segment checks may give a more precise error.
  */
-class Walk {
-  readonly #folder: string;
+class Replay {
+  readonly #directory: string;
   readonly #state = new LogState();
   readonly #segments: FoundSegment[] = [];
-  #entries: PlacedEntry[] = [];
+  #entries: LocatedEntry[] = [];
   /** The index before the first of `#entries`. Entries up to it were in segments that have been removed. */
   #goneIndex = 0;
   #contradiction: KvraftError | null = null;
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   add({ header, path, records, end, strays }: ScannedSegment): void {
@@ -216,7 +216,7 @@ class Walk {
       const missing = segmentName((this.#segments[0]?.header.sequence ?? 0) - 1);
       const range = `${baseIndex + 1} to ${this.#goneIndex}`;
       throw damaged(
-        `${this.#folder}/${missing}`,
+        `${this.#directory}/${missing}`,
         0,
         `the file is missing: entries ${range} were in this or an earlier segment`,
       );
@@ -255,7 +255,7 @@ class Walk {
   /** A slot is written only after the log is synced, so it can never be ahead of the log. */
   #checkSlot(slot: HardState): void {
     const { term, votedFor } = this.#state.hardState;
-    const path = `${this.#folder}/${SLOTS_FILE}`;
+    const path = `${this.#directory}/${SLOTS_FILE}`;
     if (slot.term > term) {
       throw damaged(
         path,

@@ -94,12 +94,12 @@ function findStrays(segment: SegmentBytes, segmentId: number, from: number): Rec
   const strays: RecordHeader[] = [];
   const id = Buffer.alloc(4);
   id.writeUInt32LE(segmentId);
-  for (const { piece, at } of segment.pieces(from, RECORD_HEADER_BYTES)) {
+  for (const { chunk, at } of segment.chunks(from, RECORD_HEADER_BYTES)) {
     // Search for the segment id first: it is a cheap test, and other data can match it only by guessing.
-    for (let found = piece.indexOf(id); found >= 0; found = piece.indexOf(id, found + 1)) {
+    for (let found = chunk.indexOf(id); found >= 0; found = chunk.indexOf(id, found + 1)) {
       const offset = found - RECORD_ID_OFFSET;
       if (offset < 0 || offset % RECORD_ALIGNMENT !== 0) continue;
-      const header = decodeRecordHeader(piece, offset, segmentId);
+      const header = decodeRecordHeader(chunk, offset, segmentId);
       if (header !== null) strays.push({ ...header, offset: at + offset, end: at + header.end });
     }
   }

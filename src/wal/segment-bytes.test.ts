@@ -20,14 +20,14 @@ test('a view returns the right bytes for any sequence of offsets and lengths', (
 test('the chunks cover the file and overlap enough that every header is whole in one of them', () => {
   const overlap = 56;
   const from = 512;
-  const whole = Array.from(new SegmentBytes(readerOf(FILE)).pieces(from, overlap), ({ piece, at }) => {
-    assert.ok(piece.equals(FILE.subarray(at, at + piece.length)));
-    return { at, end: at + piece.length };
+  const whole = Array.from(new SegmentBytes(readerOf(FILE)).chunks(from, overlap), ({ chunk, at }) => {
+    assert.ok(chunk.equals(FILE.subarray(at, at + chunk.length)));
+    return { at, end: at + chunk.length };
   });
   assert.ok(whole.length > 3);
   for (let at = from; at + overlap <= FILE.length; at += 8) {
     assert.ok(
-      whole.some((piece) => piece.at <= at && at + overlap <= piece.end),
+      whole.some((chunk) => chunk.at <= at && at + overlap <= chunk.end),
       `byte ${at}`,
     );
   }

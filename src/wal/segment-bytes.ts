@@ -35,11 +35,11 @@ export class SegmentBytes {
    * Yields the file from `start` in overlapping chunks, so that any aligned range of up to `overlap` bytes is
    * whole in one of them. Both arguments must be multiples of the record alignment.
    */
-  *pieces(start: number, overlap: number): Generator<{ readonly piece: Buffer; readonly at: number }> {
+  *chunks(start: number, overlap: number): Generator<{ readonly chunk: Buffer; readonly at: number }> {
     for (let at = start; at < this.size; at += WINDOW_BYTES - overlap + RECORD_ALIGNMENT) {
-      const piece = this.view(at, at + WINDOW_BYTES);
-      yield { piece, at };
-      if (at + piece.length === this.size) return;
+      const chunk = this.view(at, at + WINDOW_BYTES);
+      yield { chunk, at };
+      if (at + chunk.length === this.size) return;
     }
   }
 

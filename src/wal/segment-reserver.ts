@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import type { Prng } from '../base/prng.ts';
 import { SEGMENT_HEADER_BYTES, encodeSegmentHeader } from './format.ts';
 import { segmentName, type OpenSegment, type Segment } from './segment.ts';
-import type { Vfs, VfsFile, VfsFolder } from './vfs.ts';
+import type { Vfs, VfsFile, VfsDirectory } from './vfs.ts';
 
 /** The suffix of a segment file that is still being created. The next start removes any that a crash left behind. */
 export const UNFINISHED_SUFFIX = '.tmp';
@@ -55,7 +55,7 @@ export interface ReserverEvents {
  */
 export class SegmentReserver {
   readonly #vfs: Vfs;
-  readonly #folder: VfsFolder;
+  readonly #directory: VfsDirectory;
   readonly #options: ReserverOptions;
   readonly #events: ReserverEvents;
   #ready: OpenSegment | null = null;
@@ -69,9 +69,9 @@ export class SegmentReserver {
   readonly #spares: string[];
   #closed: (() => void) | null = null;
 
-  constructor(vfs: Vfs, folder: VfsFolder, options: ReserverOptions, events: ReserverEvents) {
+  constructor(vfs: Vfs, directory: VfsDirectory, options: ReserverOptions, events: ReserverEvents) {
     this.#vfs = vfs;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#options = options;
     this.#events = events;
     this.#spares = [...options.spares];
@@ -150,7 +150,7 @@ export class SegmentReserver {
     this.#retry = null;
     assert(this.#wanted !== null && !this.#busy, 'a segment is requested and none is being created');
     const sequence = this.#wanted;
-    const path = `${this.#folder.path}/${segmentName(sequence)}`;
+    const path = `${this.#directory.path}/${segmentName(sequence)}`;
     const { prng, segmentBytes } = this.#options;
     const id = 1 + prng.below(2 ** 32 - 1);
     // Use the newest spare, which is the most likely to be in the page cache.
@@ -165,7 +165,7 @@ export class SegmentReserver {
         this.#failed(renameError ?? new Error('no file'), from);
         return;
       }
-      this.#folder.sync((syncError) => {
+      this.#directory.sync((syncError) => {
         this.#busy = false;
         const segment = { sequence, id, path, size, file };
         this.#finish(syncError, { ...segment, end: SEGMENT_HEADER_BYTES, lastCrc: 0, lastIndex: 0 });
@@ -199,7 +199,7 @@ export class SegmentReserver {
     }
     this.#ready = segment;
     this.#wanted = null;
-    this.#tell(null);
+    this.#report(null);
     this.#events.onSettled();
   }
 
@@ -213,14 +213,14 @@ export class SegmentReserver {
       return;
     }
     this.#retry = this.#options.clock.setTimer(RETRY_MS, () => this.#create());
-    this.#tell(error);
+    this.#report(error);
     this.#events.onSettled();
   }
 
-  #tell(error: Error | null): void {
-    const isNews = codeOf(error) !== codeOf(this.#error);
+  #report(error: Error | null): void {
+    const hasChanged = codeOf(error) !== codeOf(this.#error);
     this.#error = error;
-    if (isNews) this.#events.onSpace(error);
+    if (hasChanged) this.#events.onSpace(error);
   }
 
   #attempt(action: () => unknown): Error | null {

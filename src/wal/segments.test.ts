@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FOLDER, WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
+import { DIRECTORY, WalBench, batch, entries, entry, hardState, summary } from './wal-bench.test-support.ts';
 
 const segmentFiles = (bench: WalBench): string[] =>
   [...bench.disk.image().keys()].filter((path) => path.endsWith('.wal')).sort();
@@ -34,7 +34,7 @@ test('a new segment repeats the hard state, so that older segments can be remove
   for (let index = 1; index <= 60; index++) bench.append([entry(index, 3)]);
   bench.wal.compact(50, 3);
   bench.rest();
-  assert.ok(!segmentFiles(bench).includes(`${FOLDER}/0000000001.wal`));
+  assert.ok(!segmentFiles(bench).includes(`${DIRECTORY}/0000000001.wal`));
   const found = summary(bench.powerLost());
   assert.equal(found.base, '50/3');
   assert.deepEqual(found.entries[0], '51/3');
@@ -184,7 +184,7 @@ test('a changed segment size applies from the next new segment', () => {
   bench.append(entries(1, 10));
   bench.rest();
   const larger = new WalBench({ segmentBytes: 16_384, image: bench.disk.image() });
-  assert.equal(larger.life.recovered.entries.length, 10);
+  assert.equal(larger.incarnation.recovered.entries.length, 10);
   larger.append([entry(11, 1, 'x'.repeat(10_000))]);
   larger.rest();
   assert.equal(larger.powerLost().entries.length, 11);

@@ -4,10 +4,10 @@ import type { SectorFate } from '../verification/sim/disk-file.ts';
 import type { LogPosition } from './format.ts';
 import { LogModel } from './log-model.test-support.ts';
 import { endOfLog, readLog } from './recovery.ts';
-import { FOLDER, WalBench, batch, entry, hardState, imageVfs, summary } from './wal-bench.test-support.ts';
+import { DIRECTORY, WalBench, batch, entry, hardState, imageVfs, summary } from './wal-bench.test-support.ts';
 import type { RecoveredLog } from './wal-types.ts';
 
-const PATH = `${FOLDER}/0000000001.wal`;
+const PATH = `${DIRECTORY}/0000000001.wal`;
 
 /** A reproducible log at a moment when some writes are not synced. */
 interface Moment {
@@ -25,7 +25,7 @@ function logInUsedFile(): ReadonlyMap<string, Uint8Array> {
   bench.close();
   const image = bench.disk.image();
   const { segment, offset } = endOf(image);
-  const behind = image.get(`${FOLDER}/000000000${segment}.wal`)!.subarray(offset);
+  const behind = image.get(`${DIRECTORY}/000000000${segment}.wal`)!.subarray(offset);
   assert.ok(behind.some((byte) => byte !== 0));
   return image;
 }
@@ -33,7 +33,7 @@ function logInUsedFile(): ReadonlyMap<string, Uint8Array> {
 /** Makes three unsynced writes, of which the last ones share sectors. Any version of those sectors may survive. */
 function unsyncedWrites(more = true, image: ReadonlyMap<string, Uint8Array> = new Map()): Moment {
   const bench = new WalBench({ seed: 3, image });
-  const model = new LogModel(bench.life.recovered);
+  const model = new LogModel(bench.incarnation.recovered);
   const append = (count: number, bytes: number, mustSync: boolean): void => {
     const list = Array.from({ length: count }, (_, at) =>
       model.makeEntry(model.lastIndex + 1 + at, 1, bytes),
@@ -82,7 +82,7 @@ function* outcomes(sectors: readonly { versions: number }[]): Generator<number[]
   }
 }
 
-function checkAndGoOn({ bench, model }: Moment, recovered: RecoveredLog): void {
+function checkAndContinue({ bench, model }: Moment, recovered: RecoveredLog): void {
   model.check(recovered, model.durable);
   // A discarded tail must stay discarded, however little of it the next entries overwrite.
   const next = (recovered.entries.at(-1)?.index ?? recovered.baseIndex) + 1;
@@ -110,7 +110,7 @@ for (const [name, moment] of [
         const index = sectors.findIndex((unsynced) => unsynced.path === path && unsynced.sector === sector);
         return { version: outcome[index]!, tornAt: null };
       };
-      checkAndGoOn(at, at.bench.powerLost({ sector: fate }));
+      checkAndContinue(at, at.bench.powerLost({ sector: fate }));
       count++;
     }
     assert.equal(
@@ -128,7 +128,7 @@ for (const [name, moment] of [
           version: versions,
           tornAt: path === torn.path && sector === torn.sector ? tornAt : null,
         });
-        checkAndGoOn(at, at.bench.powerLost({ sector: fate }));
+        checkAndContinue(at, at.bench.powerLost({ sector: fate }));
       }
     }
   });
@@ -144,7 +144,7 @@ test('recovery tolerates an unsynced tail that ends at any byte', () => {
     const cut = Uint8Array.from(file);
     cut.fill(0, end);
     const loaded = new WalBench({ seed: 5, image: new Map([...image, [PATH, cut]]) });
-    checkAndGoOn({ bench: loaded, model }, loaded.life.recovered);
+    checkAndContinue({ bench: loaded, model }, loaded.incarnation.recovered);
   }
 });
 
@@ -157,7 +157,7 @@ test('recovery tolerates corruption of any byte in an unsynced tail', () => {
     const changed = Uint8Array.from(file);
     changed[at]! ^= 0xff;
     const loaded = new WalBench({ seed: 5, image: new Map([...image, [PATH, changed]]) });
-    checkAndGoOn({ bench: loaded, model }, loaded.life.recovered);
+    checkAndContinue({ bench: loaded, model }, loaded.incarnation.recovered);
   }
 });
 
@@ -174,7 +174,7 @@ test('a discarded tail never reappears, even if the lost record is rewritten wit
   file.fill(0, durable, durable + size);
   for (const text of ['entry 2 of term 1', 'entry 2 of term one']) {
     const loaded = new WalBench({ seed: 8, image: new Map([...image, [PATH, file]]) });
-    assert.deepEqual(summary(loaded.life.recovered).entries, ['1/1']);
+    assert.deepEqual(summary(loaded.incarnation.recovered).entries, ['1/1']);
     loaded.append([{ ...entry(2), data: Buffer.from(text) }]);
     const { entries } = loaded.powerLost();
     assert.deepEqual(
@@ -186,11 +186,11 @@ test('a discarded tail never reappears, even if the lost record is rewritten wit
 
 /** Returns the offset in the first segment after which nothing is known to be durable. */
 function durableEnd(image: ReadonlyMap<string, Uint8Array>): number {
-  const { segment, offset } = readLog(imageVfs(image), FOLDER).knownDurable;
+  const { segment, offset } = readLog(imageVfs(image), DIRECTORY).knownDurable;
   assert.equal(segment, 1);
   return offset;
 }
 
 function endOf(image: ReadonlyMap<string, Uint8Array>): LogPosition {
-  return endOfLog(readLog(imageVfs(image), FOLDER).segments);
+  return endOfLog(readLog(imageVfs(image), DIRECTORY).segments);
 }

@@ -33,7 +33,7 @@ export interface FileReader {
 }
 
 /** A directory that is kept open, so that it can be synced even when the process is out of file descriptors. */
-export interface VfsFolder {
+export interface VfsDirectory {
   readonly path: string;
   /** Makes creations, renames and removals in the directory durable. */
   sync(done: Done): void;
@@ -42,7 +42,7 @@ export interface VfsFolder {
 
 export interface Vfs {
   /** Durably creates the directory and any missing parents. */
-  makeFolder(path: string): void;
+  makeDirectory(path: string): void;
   /** Returns the sorted names of the files in the directory. */
   list(path: string): string[];
   exists(path: string): boolean;
@@ -57,7 +57,7 @@ export interface Vfs {
   readFile(path: string): Uint8Array;
   /** Opens a large file for partial reads. */
   openReader(path: string): FileReader;
-  /** Replaces `to` atomically; durable only after `syncFolder`. */
+  /** Replaces `to` atomically; durable only after `syncDirectory`. */
   rename(from: string, to: string): void;
   remove(path: string): void;
   /**
@@ -67,7 +67,7 @@ export interface Vfs {
    */
   detach(path: string): (done: () => void, keepsContent?: boolean) => void;
   /** Makes creations, renames and removals in the directory durable. */
-  syncFolder(path: string): void;
+  syncDirectory(path: string): void;
   /** Opens a directory for non-blocking syncs while requests are served. */
-  openFolder(path: string): VfsFolder;
+  openDirectory(path: string): VfsDirectory;
 }

@@ -9,7 +9,7 @@ import type { Vfs } from './vfs.ts';
 import type { RecoveredLog, Wal, WalBatch } from './wal-types.ts';
 import { openWal } from './wal.ts';
 
-export const FOLDER = 'data/log';
+export const DIRECTORY = 'data/log';
 
 export const entry = (index: number, term = 1, text = `entry ${index} of term ${term}`): Entry => ({
   index,
@@ -62,10 +62,10 @@ export function textOf(result: unknown): string {
 export function imageVfs(image: ReadonlyMap<string, Uint8Array>): Vfs {
   const read = (path: string): Uint8Array => image.get(path) ?? assert.fail(`${path} is there`);
   const reading: Pick<Vfs, 'list' | 'exists' | 'readFile' | 'openReader'> = {
-    list: (folder) =>
+    list: (directory) =>
       [...image.keys()]
-        .filter((path) => path.startsWith(`${folder}/`))
-        .map((path) => path.slice(folder.length + 1))
+        .filter((path) => path.startsWith(`${directory}/`))
+        .map((path) => path.slice(directory.length + 1))
         .sort(),
     exists: (path) => image.has(path),
     readFile: read,
@@ -92,7 +92,7 @@ export class WalBench {
   readonly prng: Prng;
   readonly disk: SimDisk;
   readonly segmentBytes: number;
-  life: Incarnation;
+  incarnation: Incarnation;
 
   constructor(
     options: {
@@ -110,11 +110,11 @@ export class WalBench {
       ...diskOptions,
     });
     if (image !== undefined) this.disk.load(image);
-    this.life = this.start();
+    this.incarnation = this.start();
   }
 
   get wal(): Wal {
-    return this.life.wal;
+    return this.incarnation.wal;
   }
 
   /** Appends and waits for the acknowledgement. */
@@ -149,25 +149,25 @@ export class WalBench {
       done = true;
     });
     this.until(() => done);
-    this.life.end();
+    this.incarnation.end();
   }
 
   /** Kills the process and starts the next one. */
   killed(): RecoveredLog {
-    this.life.end();
+    this.incarnation.end();
     this.disk.crashProcess();
     return this.restart();
   }
 
   powerLost(choices?: CrashChoices): RecoveredLog {
-    this.life.end();
+    this.incarnation.end();
     this.disk.losePower(choices);
     return this.restart();
   }
 
   restart(): RecoveredLog {
-    this.life = this.start();
-    return this.life.recovered;
+    this.incarnation = this.start();
+    return this.incarnation.recovered;
   }
 
   /** Creates the virtual clock for one incarnation. */
@@ -194,7 +194,7 @@ export class WalBench {
     const space: (string | null)[] = [];
     const { wal, recovered } = openWal(
       vfs,
-      FOLDER,
+      DIRECTORY,
       { segmentBytes: this.segmentBytes, prng: this.prng, clock },
       {
         onFatal: (error) => fatal.push(error),

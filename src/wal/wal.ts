@@ -28,7 +28,7 @@ const ZEROES = new Uint8Array(64 * 1024);
  */
 export function openWal(
   vfs: Vfs,
-  folder: string,
+  directory: string,
   options: WalOptions,
   events: WalEvents,
 ): { wal: Wal; recovered: RecoveredLog } {
@@ -37,13 +37,13 @@ export function openWal(
     segmentBytes > SEGMENT_OVERHEAD_BYTES && segmentBytes <= SEGMENT_BYTES_MAX,
     `segments of ${segmentBytes} bytes hold records and can be addressed`,
   );
-  vfs.makeFolder(folder);
-  const found = readLog(vfs, folder);
-  const spares = tidy(vfs, folder, segmentBytes);
+  vfs.makeDirectory(directory);
+  const found = readLog(vfs, directory);
+  const spares = tidy(vfs, directory, segmentBytes);
   const { current, reserved } = repair(vfs, found);
   // The directory entries that recovery found may not be durable either.
-  vfs.syncFolder(folder);
-  const slots = new HardStateSlots(vfs, folder, clock, found.newestSlot);
+  vfs.syncDirectory(directory);
+  const slots = new HardStateSlots(vfs, directory, clock, found.newestSlot);
   const durable = endOfLog(found.segments);
   slots.saveNow(found.state.hardState, durable);
   const segments = found.segments
@@ -53,12 +53,12 @@ export function openWal(
   while (segments.length > 1 && (segments[0]?.lastIndex ?? 0) <= state.baseIndex) {
     // The previous process exited after recording a compaction but before removing the files.
     vfs.remove(segments.shift()?.path ?? '');
-    vfs.syncFolder(folder);
+    vfs.syncDirectory(directory);
   }
   if (current !== null) segments.splice(-1, 1, current);
   const wal = new DiskWal({
     vfs,
-    folder,
+    directory,
     clock,
     prng,
     events,
@@ -75,10 +75,10 @@ export function openWal(
 }
 
 /** Removes unfinished files and spares of the wrong size. Returns the paths of the usable spares. */
-function tidy(vfs: Vfs, folder: string, segmentBytes: number): string[] {
+function tidy(vfs: Vfs, directory: string, segmentBytes: number): string[] {
   const spares: string[] = [];
-  for (const name of vfs.list(folder)) {
-    const path = `${folder}/${name}`;
+  for (const name of vfs.list(directory)) {
+    const path = `${directory}/${name}`;
     if (name.endsWith(SPARE_SUFFIX) && sizeOf(vfs, path) === segmentBytes) spares.push(path);
     else if (name.endsWith(SPARE_SUFFIX) || name.endsWith(UNFINISHED_SUFFIX)) vfs.remove(path);
   }

@@ -227,10 +227,7 @@ test('a data folder that cannot be written to is called so', { skip }, async () 
   disk.remount('ro');
   cluster.startAll();
   assert.equal(await cluster.exitOf(0), 1, 'a service is started again');
-  assert.match(
-    cluster.logs.get(0) ?? '',
-    /the data directory is not writable: EROFS: read-only file system/,
-  );
+  assert.match(cluster.logs.get(0) ?? '', /the data directory is not writable: EROFS: read-only file system/);
 });
 
 test('servers outlive that their log cannot be written', { skip: !existsSync('/dev/full') }, async () => {

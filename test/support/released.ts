@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { lockFolder, type FolderLock } from '#dist/wal/folder-lock.js';
+import { lockDirectory, type DirectoryLock } from '#dist/wal/directory-lock.js';
 import { KvraftError } from '#dist/base/errors.js';
 import { until } from './processes.ts';
 import { root } from './root.ts';
@@ -61,9 +61,9 @@ const cacheOf = (commit: string): string => join(cache, commit);
 const buildFolder = (commit: string): string => join(cacheOf(commit), 'build');
 
 /** Null while another process holds the folder. */
-async function tryLock(folder: string): Promise<FolderLock | null> {
+async function tryLock(folder: string): Promise<DirectoryLock | null> {
   try {
-    return await lockFolder(folder);
+    return await lockDirectory(folder);
   } catch (error) {
     if (error instanceof KvraftError && error.retryable) return null;
     throw error;

@@ -79,7 +79,7 @@ class FileTarget implements BackupTarget {
     await this.#handle?.close();
     this.#handle = null;
     await rename(this.#partial, this.#file);
-    nodeVfs.syncFolder(dirname(this.#file));
+    nodeVfs.syncDirectory(dirname(this.#file));
   }
 
   discard(): Promise<void> {

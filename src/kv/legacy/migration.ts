@@ -46,7 +46,7 @@ export class Migration {
   /** There are records without a history, and will be no new ones. */
   begin(stampMs: number): void {
     this.#state = { dueMs: Math.max(stampMs, 1), cursor: '' };
-    this.#storage.prepareWalk?.(namespaces.record);
+    this.#storage.prepareScan?.(namespaces.record);
   }
 
   /** The log time of the next piece, or null. */

@@ -76,7 +76,7 @@ export class Identity {
 
   /** Reads the folder's identity, or makes one where the folder is new. Refuses the folder of another server. */
   static open(vfs: Vfs, folder: string, setup: IdentitySetup): Identity {
-    vfs.makeFolder(folder);
+    vfs.makeDirectory(folder);
     const path = `${folder}/${FILE}`;
     if (!vfs.exists(path)) {
       const log = `${folder}/log`;
@@ -237,7 +237,7 @@ export class Identity {
       file.close();
     }
     this.#vfs.rename(`${path}.new`, path);
-    this.#vfs.syncFolder(this.#folder);
+    this.#vfs.syncDirectory(this.#folder);
   }
 }
 

@@ -13,7 +13,7 @@ const none: ReadonlySet<number> = new Set();
 /** Server 0, started on one disk with one configuration after the other. */
 function server() {
   const vfs = new SimDisk({ prng: createPrng(1), schedule: () => undefined }).mount();
-  vfs.makeFolder(FOLDER);
+  vfs.makeDirectory(FOLDER);
   return {
     vfs,
     start: (...hosts: string[]): KnownAddresses => {

@@ -72,8 +72,8 @@ export function moveAside(folder: string, logger: Logger): void {
   mkdirSync(aside, PRIVATE_DIRECTORY);
   // The identity goes last: until then the folder is still the one that it was.
   for (const name of present.toReversed()) renameSync(join(folder, name), join(aside, name));
-  nodeVfs.syncFolder(aside);
-  nodeVfs.syncFolder(folder);
+  nodeVfs.syncDirectory(aside);
+  nodeVfs.syncDirectory(folder);
   logger.warn({ aside }, 'rebuilding: the old data was moved aside, remove it when all is well');
 }
 

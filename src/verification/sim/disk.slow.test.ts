@@ -20,7 +20,7 @@ function benchOf(faults: Partial<DiskFaults> = {}, seed = 1, capacityBytes = Inf
     faults,
   });
   const vfs = disk.mount();
-  vfs.makeFolder('a/b');
+  vfs.makeDirectory('a/b');
   return { scheduler, disk, vfs };
 }
 
@@ -64,7 +64,7 @@ test('a process reads what it wrote, at any position and length', () => {
 test('a loss of power takes what was not synced and keeps what was', () => {
   const bench = benchOf({ lostSectorChance: 1, lostFolderOperationChance: 1 });
   const file = bench.vfs.open('a/b/file', true);
-  bench.vfs.syncFolder('a/b');
+  bench.vfs.syncDirectory('a/b');
   file.writeSync([Buffer.from('durable')], 0);
   assert.equal(
     finish(bench, (done) => file.sync(done)),
@@ -116,7 +116,7 @@ test('folder operations are lost one by one until the folder is synced', () => {
   for (let seed = 1; seed <= 60; seed++) {
     const { disk, vfs } = benchOf({}, seed);
     vfs.open('a/b/old', true);
-    vfs.syncFolder('a/b');
+    vfs.syncDirectory('a/b');
     vfs.rename('a/b/old', 'a/b/new');
     vfs.open('a/b/more', true);
     disk.losePower();
@@ -128,7 +128,7 @@ test('folder operations are lost one by one until the folder is synced', () => {
 test('a sync covers the writes that were done before it, not those that come while it is under way', () => {
   const bench = benchOf({ lostSectorChance: 1 });
   const file = bench.vfs.open('a/b/file', true);
-  bench.vfs.syncFolder('a/b');
+  bench.vfs.syncDirectory('a/b');
   file.writeSync([Buffer.from('first ')], 0);
   finish(bench, (done) => {
     file.sync(done);
@@ -143,7 +143,7 @@ test('after a failed sync a second one makes nothing durable', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const bench = benchOf({ syncErrorChance: 1 }, seed);
     const file = bench.vfs.open('a/b/file', true);
-    bench.vfs.syncFolder('a/b');
+    bench.vfs.syncDirectory('a/b');
     file.writeSync([Buffer.alloc(512, 'o')], 0);
     file.syncSync();
     file.writeSync([Buffer.alloc(512, 'n')], 0);
@@ -184,7 +184,7 @@ test('damage changes the byte on the disk, and no crash undoes it', () => {
   const file = vfs.open('a/b/file', true);
   file.writeSync([Buffer.from('abc')], 0);
   file.syncSync();
-  vfs.syncFolder('a/b');
+  vfs.syncDirectory('a/b');
   disk.damage('a/b/file', 1, (byte) => byte ^ 1);
   assert.equal(text(file), 'acc');
   disk.losePower();

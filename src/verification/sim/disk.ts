@@ -34,7 +34,7 @@ export interface SimDiskOptions {
 /** Decides a loss of power where a test wants to, instead of the random numbers. */
 export interface CrashChoices {
   readonly sector?: (path: string, sector: number, versions: number) => SectorFate;
-  readonly keepsFolderOperation?: (description: string) => boolean;
+  readonly keepsDirectoryOperation?: (description: string) => boolean;
 }
 
 /** How often each fault happened. */
@@ -177,7 +177,7 @@ export class SimDisk {
     const paths = new Map([...this.#names].map(([path, file]) => [file, path]));
     for (const operation of this.#unsyncedOperations) {
       const kept =
-        choices.keepsFolderOperation?.(operation.description) ??
+        choices.keepsDirectoryOperation?.(operation.description) ??
         !this.#prng.chance(this.faults.lostFolderOperationChance);
       if (kept) operation.apply(this.#durableNames);
       else this.counts.folderOperationsLost++;
@@ -336,7 +336,7 @@ export class SimDisk {
     });
   }
 
-  #syncFolder(path: string): void {
+  #syncDirectory(path: string): void {
     this.counts.folderSyncs++;
     this.#unsyncedOperations = this.#unsyncedOperations.filter(({ folder, apply }) => {
       if (folder === path) apply(this.#durableNames);
@@ -381,7 +381,7 @@ export class SimDisk {
       this.#change(folderOf(path), `remove ${path}`, (names) => names.delete(path));
     };
     return {
-      makeFolder: (path) => {
+      makeDirectory: (path) => {
         alive();
         const parts = path.split('/');
         for (let count = 1; count <= parts.length; count++)
@@ -428,12 +428,12 @@ export class SimDisk {
             if (mount === this.#mount) done();
           });
       },
-      syncFolder: (path) => {
+      syncDirectory: (path) => {
         alive();
         this.onBlockingChange();
-        this.#syncFolder(path);
+        this.#syncDirectory(path);
       },
-      openFolder: (path) => ({
+      openDirectory: (path) => ({
         path,
         sync: (done) => {
           alive();
@@ -442,7 +442,7 @@ export class SimDisk {
               this.counts.syncErrors++;
               done(new DiskFault('EIO', 'sync failed'));
             } else {
-              this.#syncFolder(path);
+              this.#syncDirectory(path);
               done(null);
             }
           });

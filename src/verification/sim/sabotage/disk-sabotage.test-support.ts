@@ -76,8 +76,8 @@ export const diskSabotages: readonly Sabotage[] = [
       patch(SimDisk.prototype, 'mount', (mount) => {
         return function (this: SimDisk) {
           const vfs = mount.call(this);
-          const elsewhere = vfs.openFolder('nowhere');
-          return { ...vfs, openFolder: (path) => ({ ...elsewhere, path }) };
+          const elsewhere = vfs.openDirectory('nowhere');
+          return { ...vfs, openDirectory: (path) => ({ ...elsewhere, path }) };
         };
       }),
   },

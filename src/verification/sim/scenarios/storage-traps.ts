@@ -65,7 +65,7 @@ function gapBehindSnapshot(stage: Stage): void {
   stage.until('it stops', () => !server.isUp);
   const vfs = server.disk.mount();
   for (const name of vfs.list('data/state')) vfs.remove(`data/state/${name}`);
-  vfs.syncFolder('data/state');
+  vfs.syncDirectory('data/state');
   server.disk.load(old);
   server.isDamaged = true;
   server.start();

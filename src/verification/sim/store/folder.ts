@@ -12,7 +12,7 @@ export class SimFolder {
   constructor(vfs: Vfs, folder: string) {
     this.#vfs = vfs;
     this.#folder = folder;
-    vfs.makeFolder(folder);
+    vfs.makeDirectory(folder);
     const current = this.current();
     for (const name of vfs.list(folder)) {
       if (name !== POINTER && name !== current) vfs.remove(this.path(name));
@@ -49,13 +49,13 @@ export class SimFolder {
       file.close();
     }
     // Before the rename: names of one folder may become durable in any order.
-    this.#vfs.syncFolder(this.#folder);
+    this.#vfs.syncDirectory(this.#folder);
   }
 
   /** Makes the prepared pointer the one that counts, durably. */
   switchPointer(name: string): void {
     this.#vfs.rename(this.path(`${POINTER}.${name}`), this.path(POINTER));
-    this.#vfs.syncFolder(this.#folder);
+    this.#vfs.syncDirectory(this.#folder);
   }
 
   /** Removes a file that no pointer names, and what was prepared for it. */

@@ -8,20 +8,20 @@ import { nodeVfs } from './node-vfs.ts';
 import { lockByPipe } from './pipe-lock.ts';
 
 /** This process's exclusive lock on a data directory. */
-export interface FolderLock {
+export interface DirectoryLock {
   /** Releases the lock. It is also released when the process exits for any reason. */
   release(): void;
 }
 
 /** The owner of a lock file: `unclear` if it closed the connection without a reply or the file has disappeared. */
-type Owner = { readonly pid: string } | 'nobody' | 'unclear' | 'somebody';
+type Owner = { readonly pid: string } | 'none' | 'unclear' | 'unknown-owner';
 
 const LOCK = /^lock\.([0-9]+)$/;
 const STARTING = 'lock.starting.';
 /** The group and other permission bits of a file mode. */
 const OTHERS = 0o077;
 /** A holder that does not send its process id within this time is still assumed to hold the lock. */
-const PATIENCE_MS = 1_000;
+const PID_TIMEOUT_MS = 1_000;
 /** After this many unclear results, the owner is assumed to be alive. */
 const ASKS_MAX = 5;
 
@@ -40,13 +40,13 @@ const ASKS_MAX = 5;
  * never appears stale while its process is alive. The highest number holds the lock. That file is never
  * removed, so a slow process that claimed an outdated number will notice.
  */
-export async function lockFolder(folder: string): Promise<FolderLock> {
-  makeWritable(folder);
-  if (process.platform === 'win32') return { release: await lockByPipe(folder) };
-  const descriptor = fs.openSync(folder, 'r');
+export async function lockDirectory(directory: string): Promise<DirectoryLock> {
+  makeWritable(directory);
+  if (process.platform === 'win32') return { release: await lockByPipe(directory) };
+  const descriptor = fs.openSync(directory, 'r');
   // Socket paths are limited to about 100 bytes. This path is short wherever the directory is.
   const short = `/proc/self/fd/${descriptor}`;
-  const root = fs.existsSync(short) ? short : shorter(folder, relative(process.cwd(), folder) || '.');
+  const root = fs.existsSync(short) ? short : shorter(directory, relative(process.cwd(), directory) || '.');
   const own = `${STARTING}${process.pid}.${randomBytes(6).toString('hex')}`;
   const server = net.createServer((socket) => {
     socket.unref();
@@ -60,16 +60,16 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
   };
   try {
     await listen(server, `${root}/${own}`);
-    const number = await takeNumber(folder, root, own);
-    tidy(folder, number);
-    closeToOthers(folder);
+    const number = await takeNumber(directory, root, own);
+    tidy(directory, number);
+    closeToOthers(directory);
   } catch (error) {
-    fs.rmSync(`${folder}/${own}`, { force: true });
+    fs.rmSync(`${directory}/${own}`, { force: true });
     release();
     if (error instanceof KvraftError) throw error;
     throw new KvraftError(
       'DATA_LOCKED',
-      `${folder} cannot be locked: ${messageOf(error)} (its file system must allow sockets and hard links)`,
+      `${directory} cannot be locked: ${messageOf(error)} (its file system must allow sockets and hard links)`,
       { cause: error },
     );
   }
@@ -78,12 +78,12 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
 
 const shorter = (one: string, other: string): string => (other.length < one.length ? other : one);
 
-function makeWritable(folder: string): void {
+function makeWritable(directory: string): void {
   try {
-    nodeVfs.makeFolder(folder);
+    nodeVfs.makeDirectory(directory);
     // Subdirectories may belong to another user who ran the server before.
-    const within = fs.readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-    for (const path of [folder, ...within.map(({ name }) => `${folder}/${name}`)])
+    const within = fs.readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+    for (const path of [directory, ...within.map(({ name }) => `${directory}/${name}`)])
       fs.accessSync(path, fs.constants.W_OK | fs.constants.X_OK);
   } catch (error) {
     throw refusedBySystem(`the data directory is not writable: ${messageOf(error)}`, error);
@@ -93,9 +93,9 @@ function makeWritable(folder: string): void {
 /**
  * Removes group and other permissions from the directory and its contents, which earlier versions may have left open.
  */
-function closeToOthers(folder: string): void {
-  const names = fs.readdirSync(folder, { recursive: true, encoding: 'utf8' });
-  for (const path of [folder, ...names.map((name) => `${folder}/${name}`)]) {
+function closeToOthers(directory: string): void {
+  const names = fs.readdirSync(directory, { recursive: true, encoding: 'utf8' });
+  for (const path of [directory, ...names.map((name) => `${directory}/${name}`)]) {
     try {
       const { mode } = fs.statSync(path);
       if ((mode & OTHERS) !== 0) fs.chmodSync(path, mode & PRIVATE_DIRECTORY);
@@ -105,26 +105,26 @@ function closeToOthers(folder: string): void {
   }
 }
 
-async function takeNumber(folder: string, root: string, own: string): Promise<number> {
+async function takeNumber(directory: string, root: string, own: string): Promise<number> {
   for (let asks = 1; ; asks++) {
-    const highest = highestNumber(folder);
-    const owner = highest === 0 ? 'nobody' : await ask(`${root}/lock.${highest}`);
+    const highest = highestNumber(directory);
+    const owner = highest === 0 ? 'none' : await ask(`${root}/lock.${highest}`);
     if (owner === 'unclear' && asks < ASKS_MAX) continue;
-    if (owner !== 'nobody') {
+    if (owner !== 'none') {
       const holder = typeof owner === 'string' ? 'another process' : `process ${owner.pid}`;
-      throw new KvraftError('DATA_LOCKED', `${folder} is in use by ${holder}; stop it first`, {
+      throw new KvraftError('DATA_LOCKED', `${directory} is in use by ${holder}; stop it first`, {
         retryable: true,
       });
     }
-    if (!tryLink(`${folder}/${own}`, `${folder}/lock.${highest + 1}`)) continue;
-    if (highestNumber(folder) === highest + 1) return highest + 1;
-    fs.rmSync(`${folder}/lock.${highest + 1}`, { force: true });
+    if (!tryLink(`${directory}/${own}`, `${directory}/lock.${highest + 1}`)) continue;
+    if (highestNumber(directory) === highest + 1) return highest + 1;
+    fs.rmSync(`${directory}/lock.${highest + 1}`, { force: true });
   }
 }
 
-function highestNumber(folder: string): number {
+function highestNumber(directory: string): number {
   return fs
-    .readdirSync(folder)
+    .readdirSync(directory)
     .reduce((highest, name) => Math.max(highest, Number(LOCK.exec(name)?.[1] ?? 0)), 0);
 }
 
@@ -140,10 +140,10 @@ function tryLink(from: string, to: string): boolean {
 }
 
 /** Removes outdated lock files. A process that still uses one of these names will find that the lock is held. */
-function tidy(folder: string, number: number): void {
-  for (const name of fs.readdirSync(folder)) {
+function tidy(directory: string, number: number): void {
+  for (const name of fs.readdirSync(directory)) {
     const passed = Number(LOCK.exec(name)?.[1] ?? Infinity) < number;
-    if (passed || name.startsWith(STARTING)) fs.rmSync(`${folder}/${name}`, { force: true });
+    if (passed || name.startsWith(STARTING)) fs.rmSync(`${directory}/${name}`, { force: true });
   }
 }
 
@@ -166,7 +166,7 @@ function ask(path: string): Promise<Owner> {
       socket.destroy();
       resolve(owner);
     };
-    socket.setTimeout(PATIENCE_MS, () => answer('somebody'));
+    socket.setTimeout(PID_TIMEOUT_MS, () => answer('unknown-owner'));
     socket.on('connect', () => {
       connected = true;
     });
@@ -175,8 +175,8 @@ function ask(path: string): Promise<Owner> {
     });
     socket.on('end', () => answer(text === '' ? 'unclear' : { pid: text.trim() }));
     socket.on('error', (error) => {
-      if (hasCode(error, 'ECONNREFUSED')) answer('nobody');
-      else answer(connected || hasCode(error, 'ENOENT') ? 'unclear' : 'somebody');
+      if (hasCode(error, 'ECONNREFUSED')) answer('none');
+      else answer(connected || hasCode(error, 'ENOENT') ? 'unclear' : 'unknown-owner');
     });
   });
 }

@@ -5,12 +5,12 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { lockFolder } from './folder-lock.ts';
+import { lockDirectory } from './directory-lock.ts';
 
-function folderOf(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-lock-'));
-  context.after(() => rmSync(folder, { recursive: true }));
-  return folder;
+function directoryOf(context: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-lock-'));
+  context.after(() => rmSync(directory, { recursive: true }));
+  return directory;
 }
 
 interface Child {
@@ -19,12 +19,12 @@ interface Child {
   readonly outcome: string;
 }
 
-const MODULE = new URL('folder-lock.js', import.meta.url).href;
+const MODULE = new URL('directory-lock.js', import.meta.url).href;
 const SCRIPT = `
-  const { lockFolder } = await import(process.argv[1]);
+  const { lockDirectory } = await import(process.argv[1]);
   const keep = setInterval(() => undefined, 1000);
   try {
-    await lockFolder(process.argv[2]);
+    await lockDirectory(process.argv[2]);
     console.log('locked');
   } catch (error) {
     console.log(error.code + ' ' + error.message);
@@ -32,8 +32,8 @@ const SCRIPT = `
   }`;
 
 /** Starts a process that takes the lock and holds it until it is killed. */
-async function child(folder: string): Promise<Child> {
-  const started = spawn(process.execPath, ['--input-type=module', '-e', SCRIPT, MODULE, folder]);
+async function child(directory: string): Promise<Child> {
+  const started = spawn(process.execPath, ['--input-type=module', '-e', SCRIPT, MODULE, directory]);
   const [line] = (await once(started.stdout, 'data')) as [Buffer];
   return { process: started, outcome: line.toString().trim() };
 }
@@ -45,32 +45,32 @@ async function kill({ process: started }: Child): Promise<void> {
 }
 
 test('a second lock on a directory fails with an error that names the holder', async (context) => {
-  const folder = folderOf(context);
-  const lock = await lockFolder(folder);
-  await assert.rejects(lockFolder(folder), (error: Error & { code: string }) => {
+  const directory = directoryOf(context);
+  const lock = await lockDirectory(directory);
+  await assert.rejects(lockDirectory(directory), (error: Error & { code: string }) => {
     assert.equal(error.code, 'DATA_LOCKED');
-    assert.equal(error.message, `${folder} is in use by process ${process.pid}; stop it first`);
+    assert.equal(error.message, `${directory} is in use by process ${process.pid}; stop it first`);
     return true;
   });
   lock.release();
-  (await lockFolder(folder)).release();
+  (await lockDirectory(directory)).release();
 });
 
 test('the lock is released when its process is killed', async (context) => {
-  const folder = folderOf(context);
+  const directory = directoryOf(context);
   for (let round = 0; round < 3; round++) {
-    const holder = await child(folder);
+    const holder = await child(directory);
     assert.equal(holder.outcome, 'locked');
-    await assert.rejects(lockFolder(folder), new RegExp(`process ${holder.process.pid};`));
+    await assert.rejects(lockDirectory(directory), new RegExp(`process ${holder.process.pid};`));
     await kill(holder);
   }
-  (await lockFolder(folder)).release();
+  (await lockDirectory(directory)).release();
 });
 
 test('exactly one of several concurrent processes takes over a stale lock', async (context) => {
-  const folder = folderOf(context);
-  await kill(await child(folder));
-  const children = await Promise.all(Array.from({ length: 5 }, () => child(folder)));
+  const directory = directoryOf(context);
+  await kill(await child(directory));
+  const children = await Promise.all(Array.from({ length: 5 }, () => child(directory)));
   const won = children.filter(({ outcome }) => outcome === 'locked');
   assert.equal(won.length, 1);
   const refused = children.filter(({ outcome }) => outcome.startsWith('DATA_LOCKED'));
@@ -79,32 +79,32 @@ test('exactly one of several concurrent processes takes over a stale lock', asyn
 });
 
 test('exactly one of many concurrent attempts in one process gets the lock, in every round', async (context) => {
-  const folder = folderOf(context);
+  const directory = directoryOf(context);
   for (let round = 0; round < 20; round++) {
-    const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockFolder(folder)));
+    const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(directory)));
     const locks = results.filter((result) => result.status === 'fulfilled');
     assert.equal(locks.length, 1);
     locks[0]!.value.release();
   }
   assert.deepEqual(
-    readdirSync(folder).filter((name) => !/^lock\.\d+$/.test(name)),
+    readdirSync(directory).filter((name) => !/^lock\.\d+$/.test(name)),
     [],
   );
 });
 
 test('a regular file in place of the lock socket, as left by copying the directory, does not block locking', async (context) => {
-  const folder = folderOf(context);
-  writeFileSync(`${folder}/lock.7`, '');
-  writeFileSync(`${folder}/lock.starting.1.2`, '');
-  const lock = await lockFolder(folder);
-  assert.deepEqual(readdirSync(folder), ['lock.8']);
+  const directory = directoryOf(context);
+  writeFileSync(`${directory}/lock.7`, '');
+  writeFileSync(`${directory}/lock.starting.1.2`, '');
+  const lock = await lockDirectory(directory);
+  assert.deepEqual(readdirSync(directory), ['lock.8']);
   lock.release();
 });
 
 test('a directory whose path exceeds the socket path limit can be locked', async (context) => {
-  const folder = `${folderOf(context)}/${'long'.repeat(40)}`;
-  mkdirSync(folder);
-  const lock = await lockFolder(folder);
-  await assert.rejects(lockFolder(folder), { code: 'DATA_LOCKED' });
+  const directory = `${directoryOf(context)}/${'long'.repeat(40)}`;
+  mkdirSync(directory);
+  const lock = await lockDirectory(directory);
+  await assert.rejects(lockDirectory(directory), { code: 'DATA_LOCKED' });
   lock.release();
 });

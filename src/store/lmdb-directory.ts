@@ -9,12 +9,12 @@ import { parsePointer, POINTER, pointerText } from './pointer.ts';
  * The directory of a state. Each subdirectory holds one LMDB environment, and the pointer file names the
  * current one. Any others are crash leftovers or a snapshot that is being received.
  */
-export class LmdbFolder {
-  readonly #folder: string;
+export class LmdbDirectory {
+  readonly #directory: string;
   #lastNumber = 0;
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   /** Returns the name of the current environment, or null in a new directory. Throws `STORE_DAMAGED`. */
@@ -52,7 +52,7 @@ export class LmdbFolder {
   /** Removes all other environments and any prepared pointers. */
   removeLeftovers(current: string): void {
     this.#lastNumber = Number(current.slice(STATE_PREFIX.length));
-    for (const name of fs.readdirSync(this.#folder)) {
+    for (const name of fs.readdirSync(this.#directory)) {
       if (name !== current && (name.startsWith(STATE_PREFIX) || name.startsWith(`${POINTER}.`))) {
         fs.rmSync(this.path(name), { recursive: true, force: true });
       }
@@ -65,7 +65,7 @@ export class LmdbFolder {
   }
 
   path(name: string): string {
-    return `${this.#folder}/${name}`;
+    return `${this.#directory}/${name}`;
   }
 
   /**
@@ -73,7 +73,7 @@ export class LmdbFolder {
    * the pointer now means that the switch needs no disk space.
    */
   preparePointer(name: string): void {
-    nodeVfs.syncFolder(this.path(name));
+    nodeVfs.syncDirectory(this.path(name));
     const file = fs.openSync(this.path(`${POINTER}.${name}`), 'w', PRIVATE_FILE);
     try {
       fs.writeFileSync(file, pointerText(name));
@@ -81,13 +81,13 @@ export class LmdbFolder {
     } finally {
       fs.closeSync(file);
     }
-    nodeVfs.syncFolder(this.#folder);
+    nodeVfs.syncDirectory(this.#directory);
   }
 
   /** Durably makes the prepared pointer the current one. */
   switchPointer(name: string): void {
     fs.renameSync(this.path(`${POINTER}.${name}`), this.path(POINTER));
-    nodeVfs.syncFolder(this.#folder);
+    nodeVfs.syncDirectory(this.#directory);
   }
 
   /** Removes a prepared pointer. If that fails, `removeLeftovers` removes it at the next start. */
@@ -109,8 +109,8 @@ export class LmdbFolder {
   }
 
   #states(): string[] {
-    if (!fs.existsSync(this.#folder)) return [];
-    return fs.readdirSync(this.#folder).filter((name) => name.startsWith(STATE_PREFIX));
+    if (!fs.existsSync(this.#directory)) return [];
+    return fs.readdirSync(this.#directory).filter((name) => name.startsWith(STATE_PREFIX));
   }
 }
 
