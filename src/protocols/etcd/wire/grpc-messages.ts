@@ -90,9 +90,12 @@ export function parseTimeout(field: string | undefined): number | null {
   return digits === '' ? null : Number(digits) * (unitsMs[unit] ?? 0);
 }
 
+/** An error may quote a long name from the request. A character takes up to nine bytes here, and the header fields must fit into one frame. */
+const STATUS_CHARS_MAX = 1_500;
+
 /** A text for the header field `grpc-message`. */
 export const encodeStatusText = (text: string): string =>
-  Array.from(Buffer.from(text, 'utf8'), (byte) =>
+  Array.from(Buffer.from(text.slice(0, STATUS_CHARS_MAX), 'utf8'), (byte) =>
     byte < 0x20 || byte > 0x7e || byte === 0x25
       ? `%${byte.toString(16).toUpperCase().padStart(2, '0')}`
       : String.fromCharCode(byte),
