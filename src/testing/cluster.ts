@@ -15,6 +15,7 @@ import { SimNetwork, type NetworkFaults } from '../verification/sim/network.ts';
 import { SimProcess } from '../verification/sim/process.ts';
 import { simAddress, simServerAt } from '../verification/sim/sim-address.ts';
 import type { MachineWorld } from '../verification/sim/machine.ts';
+import { scryptPasswords } from './passwords.ts';
 import { SimServer, type ServerEvents } from '../verification/sim/sim-server.ts';
 import { peerWireFormat } from '../verification/sim/wire-format.ts';
 import { realTime } from './real-time.ts';
@@ -84,6 +85,7 @@ export class TestCluster implements AsyncDisposable {
     const shared = {
       serverIds,
       world: WORLD,
+      passwords: scryptPasswords,
       scheduler: realTime,
       network: this.#network,
       events: this.#events,

@@ -25,6 +25,8 @@ export type ServerEvents = MachineEvents<SimServer>;
 export interface SimServerOptions extends MachineOptions<SimServer> {
   /** The ids of the servers that found the cluster. */
   readonly serverIds: readonly number[];
+  /** Defaults to plain-text passwords, which only simulated clients store. */
+  readonly passwords?: typeof plainPasswords;
 }
 
 /**
@@ -188,7 +190,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
   }
 
   protected override opened(surroundings: Surroundings, { clock }: SimProcess): OpenReplica<KvStateMachine> {
-    const { serverId, serverIds, world } = this.#options;
+    const { serverId, serverIds, world, passwords = plainPasswords } = this.#options;
     const { transport } = surroundings;
     const own = this.place;
     // As the first configuration says, which nobody changes.
@@ -207,7 +209,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     });
     transport.finds = (server, host) => open.places.addressesOf(server).some((place) => place.host === host);
     this.member = open.replica.node.id;
-    this.#service = new Service({ ...open, clock, passwords: plainPasswords(clock) });
+    this.#service = new Service({ ...open, clock, passwords: passwords(clock) });
     this.#rpc = this.#rpcService(open, this.#service, clock);
     return open;
   }
