@@ -45,7 +45,12 @@ export class MixedCluster {
     }
     monitors?.startMonitors(...servers.ids);
     servers.startAll();
-    await cluster.whole();
+    try {
+      await cluster.whole();
+    } catch (error) {
+      await cluster[Symbol.asyncDispose]();
+      throw error;
+    }
     return cluster;
   }
 

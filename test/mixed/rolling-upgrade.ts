@@ -3,6 +3,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { join } from 'node:path';
 import { RELEASE, versionFor } from '#dist/base/releases.js';
+import { exitCodes } from '#dist/cli/exit-codes.js';
 import { connect, type Client } from '#dist/client/index.js';
 import type { Operation } from '#dist/verification/linearizability/index.js';
 import { kvraft, Program, type CommandResult } from '../support/command.ts';
@@ -49,14 +50,6 @@ const start: Step = { name: 'the released version', play: assertNotFinished };
 const lastSteps: readonly Step[] = [
   { name: 'the upgrade is finished', play: finish },
   { name: 'server 1 cannot go back any more', play: (stage) => refuse(stage, 1) },
-  {
-    name: 'all are killed at once, and started',
-    isOutage: true,
-    play: async ({ cluster: { servers } }) => {
-      await servers.kill('SIGKILL', ...servers.ids);
-      servers.startAll();
-    },
-  },
 ];
 
 /** Upgrades all servers, rolls all of them back, and upgrades them again. */
@@ -68,19 +61,27 @@ export const fullPlan: Plan = {
     ...[2, 0, 1].map((id) => change(id, 'released')),
     ...[1, 2, 0].map((id) => change(id, 'today')),
     ...lastSteps,
+    {
+      name: 'all are killed at once, and started',
+      isOutage: true,
+      play: async ({ cluster: { servers } }) => {
+        await servers.kill('SIGKILL', ...servers.ids);
+        servers.startAll();
+      },
+    },
   ],
 };
 
-/** Has each version lead the other, and rolls one server back, with few restarts. */
+/** Never loses the quorum. An old server leads after the first restart, and an upgraded one during the rollback. */
 export const shortPlan: Plan = {
   calls: 10,
   steps: [
     start,
     change(0, 'today'),
     { name: 'the upgrade cannot be finished yet', play: finishTooEarly },
-    { name: 'the upgraded server leads', play: ({ cluster }) => cluster.lead(0) },
-    change(0, 'released'),
-    ...[1, 2, 0].map((id) => change(id, 'today')),
+    ...[1, 2].map((id) => change(id, 'today')),
+    change(2, 'released'),
+    change(2, 'today'),
     ...lastSteps,
   ],
 };
@@ -107,7 +108,11 @@ const runFinish = ({ servers }: MixedCluster): Promise<CommandResult> =>
 /** A leader of release 2 or later replies that it has nothing to finish. The command must not report that as success. */
 async function finishTooEarly(stage: Stage): Promise<void> {
   // A leader of release 1 ignores the request, and the command would only time out.
-  if (stage.release > 1) assert.equal((await runFinish(stage.cluster)).code, 1);
+  if (stage.release > 1) {
+    const { code, stderr } = await runFinish(stage.cluster);
+    assert.equal(code, exitCodes.unreachable, stderr);
+    assert.ok(stderr.includes(`to run kvraft ${versionFor(RELEASE)}`), stderr);
+  }
   await assertNotFinished(stage);
 }
 
