@@ -2,7 +2,7 @@ import type { Address, ClusterKeys } from '../net/tcp-sockets.ts';
 import type { ClusterConfig, ServerConfig } from './config.ts';
 import type { MonitorConfig } from './config-monitors.ts';
 
-/** Where the others and the command line reach a server. */
+/** The peer address (LogPort) of a server, used by the other servers and the command line. */
 export const serverAddress = (
   { hostname, logPort }: Pick<ServerConfig, 'hostname' | 'logPort'>,
   { tls, secret }: ClusterKeys,
@@ -13,7 +13,7 @@ export const serverAddress = (
   secret,
 });
 
-/** Where all others and the command line reach a monitor. */
+/** The address of a monitor, used by servers, other monitors and the command line. */
 export const monitorAddress = (
   { hostname, port }: Pick<MonitorConfig, 'hostname' | 'port'>,
   { tls, secret }: ClusterKeys,
@@ -24,7 +24,7 @@ export const monitorAddress = (
   secret,
 });
 
-/** Where the other servers than this one are. */
+/** The peer addresses of all configured servers except this one. */
 export const otherServers = ({
   config,
   serverId,

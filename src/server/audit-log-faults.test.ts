@@ -5,7 +5,7 @@ import { silentLogger } from '../base/logger.ts';
 import { exploreFaults } from '../verification/fault-injection.test-support.ts';
 import { AuditLog } from './audit-log.ts';
 
-/** What a full disk left before the restart. */
+/** A partial line that a full disk left in the file before a restart. */
 const TORN_LINE = '{"time":"1970-';
 const entry = {
   atMs: 0,

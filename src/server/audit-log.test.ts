@@ -24,7 +24,7 @@ interface Opened {
   readonly log: AuditLog;
   readonly file: string;
   readonly clock: ManualClock;
-  /** The lines that are in the file. */
+  /** Parses the complete lines of the file. */
   readonly lines: () => Record<string, unknown>[];
 }
 
@@ -47,7 +47,7 @@ function open(t: TestContext, logger: Logger = silentLogger): Opened {
   return { log, file, clock, lines };
 }
 
-test('each entry is a line of JSON, in a file that only its owner reads', options, async (t) => {
+test('each entry is a JSON line in a file that only its owner can read', options, async (t) => {
   const { log, file, lines } = open(t);
   log.record(entry);
   log.record({
@@ -65,7 +65,7 @@ test('each entry is a line of JSON, in a file that only its owner reads', option
   assert.equal(statSync(file).mode & 0o777, 0o600);
 });
 
-test('reads and writes are for the log if their key begins as the configuration says', options, (t) => {
+test('reads and writes are audited if their key has a configured prefix', options, (t) => {
   const { log } = open(t);
   assert.deepEqual(
     ['secrets/a', 'xyz', 'a', null].map((key) => [log.concerns('read', key), log.concerns('write', key)]),
@@ -79,7 +79,7 @@ test('reads and writes are for the log if their key begins as the configuration 
 });
 
 test(
-  'a file that was moved away is followed by a new one, and none of the entries is lost',
+  'after a rotation, the audit log opens a new file and loses no entries',
   options,
   async (t) => {
     const { log, file, lines } = open(t);
@@ -93,10 +93,10 @@ test(
   },
 );
 
-test('what cannot be written waits, and what finds no room is counted', options, async (t) => {
+test('entries are buffered while the file is unwritable, and those that overflow the buffer are counted', options, async (t) => {
   const errors: string[] = [];
   const { log, file, clock, lines } = open(t, { ...silentLogger, error: (_, text) => errors.push(text) });
-  // Nobody can write to a folder.
+  // A directory at the file's path makes every write fail.
   mkdirSync(file);
   log.record(entry);
   await until(() => errors.length === 1);
@@ -111,7 +111,7 @@ test('what cannot be written waits, and what finds no room is counted', options,
   assert.deepEqual(said, [entry.target.length, ...Array<number>(4).fill(1_000_000), 2]);
 });
 
-test('strangers cannot fill the disk', options, async (t) => {
+test('entries for denied unauthenticated requests are rate-limited', options, async (t) => {
   const { log, clock, lines } = open(t);
   const wrong = { ...entry, user: '', action: 'login', allowed: false };
   for (let i = 0; i < 1_000; i++) log.record(wrong);
@@ -123,7 +123,7 @@ test('strangers cannot fill the disk', options, async (t) => {
   await until(() => lines().length === 103);
 });
 
-test('what was recorded before the end is in the file behind it', options, async (t) => {
+test('close flushes the buffered entries', options, async (t) => {
   const { log, lines } = open(t);
   log.record(entry);
   await log.close();

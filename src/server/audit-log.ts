@@ -7,16 +7,16 @@ import { ReasonLog } from '../base/reason-log.ts';
 import type { Audit, AuditEntry } from '../service/access/audit.ts';
 import type { AuditConfig } from './config-audit.ts';
 
-/** What waits for a slow or full disk at most, in characters; further entries are lost, and counted. */
+/** The buffer limit for a slow or full disk, in characters. Further entries are dropped and counted. */
 const WAITING_CHARS_MAX = 4 * 1024 * 1024;
 const RETRY_MS = 1_000;
 const NEWLINE = 0x0a;
-/** Entries a second of those whom nobody knows: they must not be able to fill the disk. */
+/** The limit of entries per second for denied unauthenticated requests, so that they cannot fill the disk. */
 const STRANGERS_MAX = 100;
 
 /**
- * Lines of JSON at the end of a file. They are written in the background, one piece after the other, and the server never waits for them.
- * The file is opened anew when it has been moved away, as logrotate does it.
+ * Appends JSON lines to a file. Batches are written in the background, one at a time, and the server never
+ * waits for them. The file is reopened after it has been renamed, for example by logrotate.
  */
 export class AuditLog implements Audit {
   readonly #config: Omit<AuditConfig, 'fileAsNamed'>;
@@ -25,7 +25,7 @@ export class AuditLog implements Audit {
   readonly #reasons: ReasonLog;
   #waiting: string[] = [];
   #waitingChars = 0;
-  /** Not told in the file yet. */
+  /** The number of dropped entries not yet reported in the file. */
   #lostNow = 0;
   #lost = 0;
   #strangers = { second: 0, entries: 0 };
@@ -43,7 +43,7 @@ export class AuditLog implements Audit {
     this.#reasons = new ReasonLog(clock);
   }
 
-  /** Entries that found no room, since the start. */
+  /** The number of entries dropped since the server started. */
   get lost(): number {
     return this.#lost;
   }
@@ -55,7 +55,7 @@ export class AuditLog implements Audit {
 
   record(entry: AuditEntry): void {
     const { atMs, target, ...rest } = entry;
-    // Bytes that are no UTF-8 show as what stands for them.
+    // Invalid UTF-8 in the target becomes the replacement character.
     const said = { time: isoTime(atMs), ...rest, target: Buffer.from(target, 'latin1').toString() };
     const line = `${JSON.stringify(said)}\n`;
     if (this.#waitingChars + line.length > WAITING_CHARS_MAX || this.#isFlood(entry)) {
@@ -65,7 +65,7 @@ export class AuditLog implements Audit {
     if (!this.#isClosed) this.#writing ??= this.#write();
   }
 
-  /** Writes what waits, unless the disk does not take it. */
+  /** Flushes the buffered entries and closes the file. Gives up if the write fails. */
   async close(): Promise<void> {
     this.#isClosing = true;
     this.#retryNow?.();
@@ -87,7 +87,7 @@ export class AuditLog implements Audit {
   }
 
   async #write(): Promise<void> {
-    // What is recorded in this turn goes together.
+    // Batch all entries recorded in this event-loop iteration.
     await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));
     let bytes = this.#take();
     let offset = 0;
@@ -96,7 +96,7 @@ export class AuditLog implements Audit {
       try {
         const previous = this.#file;
         const file = await this.#current();
-        // A line that was written in part starts again in a newly opened file.
+        // After reopening the file, write a partially written line again from its start.
         if (file !== previous) offset = bytes.subarray(0, offset).lastIndexOf(NEWLINE) + 1;
         offset += (await file.write(bytes, offset)).bytesWritten;
         if (offset === bytes.length) [bytes, offset] = [this.#take(), 0];
@@ -104,7 +104,7 @@ export class AuditLog implements Audit {
       } catch (error) {
         const reason = messageOf(error);
         if (this.#reasons.shouldLog('file', reason))
-          this.#logger.error({}, `the audit log cannot be written, its entries wait: ${reason}`);
+          this.#logger.error({}, `cannot write the audit log; buffering entries: ${reason}`);
         if (isLastAttempt) break;
         if (!this.#isClosing) await this.#waitForRetry();
       }
@@ -133,7 +133,7 @@ export class AuditLog implements Audit {
     return bytes;
   }
 
-  /** The file of this name, also when another program has moved the one that was written to. */
+  /** Returns the file now at the configured path, reopening it if another program has renamed the old one. */
   async #current(): Promise<FileHandle> {
     const { file: path } = this.#config;
     if (this.#file !== null) {

@@ -4,7 +4,7 @@ import { portSharing } from '../listeners/threads/shared-ports.ts';
 import { checkClientThreads, usualClientThreads } from './client-threads.ts';
 import { coresOfQuota } from './process-limits.ts';
 
-test('threads for clients are there where a server has cores for them', () => {
+test('the default number of client threads follows the cores available to each server', () => {
   const usual = (hosts: readonly string[]): number[] =>
     [1, 2, 3, 4, 6, 8, 12, 64].map((cores) =>
       usualClientThreads(hosts, { system: 'linux', cores, filesMax: 1_024 }),
@@ -17,12 +17,12 @@ test('threads for clients are there where a server has cores for them', () => {
   assert.equal(usualClientThreads(['a'], { system: 'linux', cores: 64, filesMax: 320 }), 0);
 });
 
-test('the limit of a container counts, in whole cores', () => {
+test('the CPU quota of a container is rounded up to whole cores', () => {
   const texts = ['50000 100000\n', '250000 100000\n', 'max 100000\n', ''];
   assert.deepEqual(texts.map(coresOfQuota), [1, 3, Infinity, Infinity]);
 });
 
-test('threads share a port by what Node.js and the system have; without anything, there is one at most', () => {
+test('the port sharing method depends on Node.js and the OS; without one, only one client thread is allowed', () => {
   const versions = ['20.20.2', '22.11.0', '22.12.0', '23.0.0', '23.1.0', '26.1.0'];
   assert.deepEqual(
     versions.map((version) => portSharing(version, 'linux')),

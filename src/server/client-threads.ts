@@ -3,11 +3,11 @@ import type { PortSharing } from '../listeners/threads/shared-ports.ts';
 import { isLoopback } from '../net/server-address.ts';
 import { coresMax, openFilesMax } from './process-limits.ts';
 
-/** So many threads for clients keep the serving thread busy, whatever clients speak. */
+/** This many client threads saturate the serving thread with any protocol. */
 const USUAL_MAX = 4;
-/** With fewer, the threads of a server would only take turns. */
+/** With fewer cores, the threads of a server would only compete for them. */
 const CORES_MIN = 3;
-/** With fewer, the files that threads need would be missed by clients. */
+/** With a lower open-file limit, client threads would take descriptors that connections need. */
 const FILES_MIN = 1_024;
 
 interface Machine {
@@ -23,8 +23,9 @@ const thisMachine = (): Machine => ({
 });
 
 /**
- * How many threads for clients the servers at these hosts have, unless it is said. They get half of the cores that fall to a server:
- * the others are for the serving thread, the store and the collector of garbage. Other systems than Linux are for development.
+ * The default number of client threads for servers on these hosts: half of each server's share of the cores.
+ * The rest is left for the serving thread, the store and the garbage collector. Systems other than Linux are
+ * only for development and get none.
  */
 export function usualClientThreads(
   hostnames: readonly string[],
@@ -37,9 +38,9 @@ export function usualClientThreads(
   return Math.min(USUAL_MAX, Math.floor(own / 2));
 }
 
-/** Throws `INVALID_CONFIG` where so many threads cannot hold the sockets of clients. */
+/** Throws `INVALID_CONFIG` if this system cannot share a port among `count` client threads. */
 export function checkClientThreads(count: number, sharing: PortSharing): void {
   if (count <= 1 || sharing !== 'none') return;
-  const message = `clientThreads: ${count} threads cannot listen at one port on this system; there can be 1`;
+  const message = `clientThreads: ${count} threads cannot share a port on this system; the maximum is 1`;
   throw new KvraftError('INVALID_CONFIG', message);
 }

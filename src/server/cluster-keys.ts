@@ -5,7 +5,10 @@ import type { TlsFiles } from '../tls/tls-files.ts';
 import { openSecret } from './cluster-secret.ts';
 import type { SecretConfig } from './config-secret.ts';
 
-/** Reads what the members of a cluster know one another by. Rejects with `INVALID_CONFIG`. */
+/**
+ * Loads the TLS files and the secret with which cluster members authenticate one another. Rejects with
+ * `INVALID_CONFIG`.
+ */
 export async function openClusterKeys(
   { tls, secret }: { readonly tls: TlsFiles | null; readonly secret: SecretConfig | null },
   logger?: Logger,

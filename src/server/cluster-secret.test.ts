@@ -30,7 +30,7 @@ function memoryLogger(): { logger: Logger; lines: string[] } {
   return { logger: { debug: write, info: write, warn: write, error: write }, lines };
 }
 
-test('a secret stands in a file, in the configuration or in the environment', () => {
+test('the cluster secret can come from a file, the configuration or the environment', () => {
   assert.equal(parsed({}), null);
   const fromFile = parsed({ clusterSecretFile: 'cluster-secret' });
   assert.deepEqual([fromFile?.file, fromFile?.isRequired], ['/etc/kvraft/cluster-secret', true]);
@@ -45,7 +45,7 @@ test('a secret stands in a file, in the configuration or in the environment', ()
   );
 });
 
-test('a secret that is no good is refused, and not told', (t) => {
+test('an invalid secret is rejected without appearing in the error', (t) => {
   const file = join(folder(t), 'secret');
   const refused = (text: string, message: RegExp): void => {
     writeFileSync(file, text);
@@ -67,7 +67,7 @@ test('a secret that is no good is refused, and not told', (t) => {
   assert.throws(() => openSecret(parsed({ clusterSecretFile: file })), /clusterSecretFile: .*ENOENT/);
 });
 
-test('the file of a secret is changed while servers run; what is not in order is not taken', (t) => {
+test('the secret file is reloaded at run time, and invalid contents are ignored', (t) => {
   const file = join(folder(t), 'secret');
   const { logger, lines } = memoryLogger();
   const clock = new ManualClock();
@@ -89,7 +89,7 @@ test('the file of a secret is changed while servers run; what is not in order is
   assert.match(lines[1] ?? '', /stays as it was, as its file is not in order: .* holds no secret/);
 });
 
-test('a secret that every user of the machine can read is told of', (t) => {
+test('a world-readable secret file causes a warning', (t) => {
   const file = join(folder(t), 'secret');
   const { logger, lines } = memoryLogger();
   writeFileSync(file, OLD);

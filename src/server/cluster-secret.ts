@@ -7,14 +7,14 @@ import { ReasonLog } from '../base/reason-log.ts';
 import { secretKey, type ClusterSecret, type SecretKey } from '../net/cluster-secret.ts';
 import type { SecretConfig } from './config-secret.ts';
 
-/** Whoever hears two servers introduce themselves can try shorter ones in peace. */
+/** An eavesdropper on a handshake could brute-force a shorter secret offline. */
 const SECRET_CHARS_MIN = 32;
 const SECRETS_MAX = 8;
-/** At most so often it is looked whether the file has changed. */
+/** The minimum interval between checks for a changed secret file. */
 const READ_EVERY_MS = 1_000;
 const READABLE_BY_ALL = 0o004;
 
-/** Null gives null. Throws `INVALID_CONFIG`. */
+/** Loads the cluster secret, or returns null if none is configured. Throws `INVALID_CONFIG`. */
 export function openSecret(
   config: SecretConfig | null,
   logger: Logger = silentLogger,
@@ -27,7 +27,7 @@ export function openSecret(
   return { current: () => keys, isRequired };
 }
 
-/** A secret that is changed while whoever uses it runs. As long as the file is not in order, the former one is used on. */
+/** A secret file that is reloaded at run time. While the file is invalid, the previous secret stays in use. */
 class SecretFile implements ClusterSecret {
   readonly isRequired: boolean;
   readonly #file: string;
@@ -50,7 +50,7 @@ class SecretFile implements ClusterSecret {
     this.#keys = parse(this.#text, place);
     this.#readMs = clock.monotonicMs();
     if ((statSync(file).mode & READABLE_BY_ALL) !== 0)
-      logger.warn({}, `${place} can be read by every user of this machine: chmod 600 ${file}`);
+      logger.warn({}, `${place} is readable by all users of this machine: run chmod 600 ${file}`);
   }
 
   current(): readonly SecretKey[] {
@@ -68,13 +68,13 @@ class SecretFile implements ClusterSecret {
       if (text !== this.#text) {
         this.#keys = parse(text, this.#place);
         this.#text = text;
-        this.#logger.info({}, 'the file of the cluster secret has changed: new connections use it');
+        this.#logger.info({}, 'reloaded the cluster secret file; new connections use the new secret');
       }
       this.#reasons.settle('file');
     } catch (error) {
       const reason = messageOf(error);
       if (!this.#reasons.shouldLog('file', reason)) return;
-      this.#logger.warn({}, `the cluster secret stays as it was, as its file is not in order: ${reason}`);
+      this.#logger.warn({}, `keeping the previous cluster secret because its file is invalid: ${reason}`);
     }
   }
 }
@@ -87,13 +87,13 @@ function read(file: string, place: string): string {
   }
 }
 
-/** One, or several of which any will do. No error tells anything of them. */
+/** Parses one or more whitespace-separated secrets, any of which is accepted. Errors never include a secret. */
 function parse(text: string, place: string): readonly SecretKey[] {
   const secrets = text.split(/\s+/).filter((each) => each !== '');
-  const make = 'make one with: openssl rand -base64 32';
-  if (secrets.length === 0) throw invalid(place, `holds no secret: ${make}`);
+  const make = 'generate one with: openssl rand -base64 32';
+  if (secrets.length === 0) throw invalid(place, `contains no secret: ${make}`);
   if (secrets.length > SECRETS_MAX)
-    throw invalid(place, `holds ${secrets.length} secrets, which are more than ${SECRETS_MAX}`);
+    throw invalid(place, `contains ${secrets.length} secrets; the maximum is ${SECRETS_MAX}`);
   if (secrets.some(({ length }) => length < SECRET_CHARS_MIN))
     throw invalid(place, `a secret must have at least ${SECRET_CHARS_MIN} characters: ${make}`);
   return secrets.map(secretKey);

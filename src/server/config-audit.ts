@@ -1,25 +1,25 @@
 import { resolve } from 'node:path';
 import type { TopFields } from './config-fields.ts';
 
-/** What is written down of what clients and operators do. */
+/** The settings of the audit log, which records actions of clients and operators. */
 export interface AuditConfig {
-  /** Absolute. */
+  /** The absolute path of the audit log. */
   readonly file: string;
-  /** As the configuration names it. */
+  /** The path as written in the configuration. */
   readonly fileAsNamed: string;
-  /** The beginnings of keys of which every read, or write, is written down. */
+  /** The key prefixes for which every read, or every write, is recorded. */
   readonly reads: readonly string[];
   readonly writes: readonly string[];
 }
 
 const PREFIXES_MAX = 100;
 
-/** Null where nothing is written down. Relative paths start at `folder`. */
+/** Returns null if no audit log is configured. Relative paths are resolved against `directory`. */
 export function parseAudit(top: TopFields, folder: string): AuditConfig | null {
   const fields = top.object('auditLog', ['file']);
   if (fields === null) return null;
   const file = fields.path('file', '');
-  if (file === '') throw fields.fault('file', 'is missing: name the file to write to');
+  if (file === '') throw fields.fault('file', 'required setting is missing: give the path of the audit log');
   // Keys are bytes, one per character.
   const prefixes = (name: string): string[] =>
     fields.texts(name, PREFIXES_MAX).map((prefix) => Buffer.from(prefix).toString('latin1'));

@@ -1,21 +1,21 @@
 import { isLoopback } from '../net/server-address.ts';
 import type { ConfigFields } from './config-fields.ts';
 
-/** What the entry of a server or a monitor says of where it is; empty where it says nothing. */
+/** The host settings in the entry of a server or monitor. An omitted setting is an empty string. */
 export interface HostEntry {
   readonly hostname: string;
   readonly bind: string;
 }
 
-/** Where a server or a monitor is. */
+/** The resolved host settings of a server or monitor. */
 export interface Place {
-  /** Others reach it here. */
+  /** The name or address that peers and clients connect to. */
   readonly hostname: string;
-  /** The address or name of its machine that it listens at; null: all of them. */
+  /** The local address or name to listen on, or null for all interfaces. */
   readonly bind: string | null;
 }
 
-/** `bind` is what holds for the whole cluster; `name` that of the field for the host. */
+/** `bind` is the cluster-wide default, and `name` is the name of the host setting. */
 export function parseHost(fields: ConfigFields, bind: string, name = 'Hostname'): HostEntry {
   return {
     hostname: fields.host(name, ''),
@@ -24,8 +24,9 @@ export function parseHost(fields: ConfigFields, bind: string, name = 'Hostname')
 }
 
 /**
- * `all`: the entries of all servers and monitors. Where each of them is written to be on this machine, nobody else has a reason to
- * call, and a server listens at its own host alone. What is left out says nothing: the host may be a container.
+ * Applies the defaults to an entry. `all` holds the entries of all servers and monitors. If they all name a
+ * loopback host, no other machine needs to connect, so each listens only on its own host. An omitted hostname
+ * does not count as loopback, because the server may run in a container.
  */
 export function placeOf({ hostname, bind }: HostEntry, all: readonly HostEntry[]): Place {
   const isLocal = all.every((entry) => isLoopback(entry.hostname));

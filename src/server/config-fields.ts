@@ -6,20 +6,22 @@ import { parseDuration } from '../base/parse-duration.ts';
 import type { ConfigInput } from './config-input.ts';
 import { variableName, Variables } from './config-variables.ts';
 
-/** What stands in no name of a machine: as in `http://a`, `a:8000`, `a,b`. */
+/** Characters that no host name contains. They catch mistakes such as `http://a`, `a:8000` and `a,b`. */
 const NO_HOST = /[\s:/,;@[\]]/;
 
 /**
- * The fields of one object of a configuration file. Names are matched whatever their case; each accessor takes a
- * field, and `done` refuses what nobody took. Every error is one line: file, place, fault.
+ * The fields of one object in a configuration file. Names are case-insensitive. Each accessor consumes a
+ * field, and `done` rejects the fields that are left. Every error is one line with the file, the setting's
+ * path and the problem.
  *
- * `variables` may take the place of any field but a list of objects. `Field` are the names that may be taken.
+ * Environment `variables` can override any field except a list of objects. `Field` is the union of valid
+ * names.
  */
 export class ConfigFields<Field extends string = string> {
   readonly #file: string;
   readonly #place: string;
   readonly #variables: Variables;
-  /** The fields whose place a variable has taken. */
+  /** The fields that an environment variable has overridden. */
   readonly #replaced = new Set<string>();
   readonly #values = new Map<string, { readonly name: string; readonly value: unknown }>();
   readonly #known: string[] = [];
@@ -29,15 +31,17 @@ export class ConfigFields<Field extends string = string> {
     this.#place = place;
     this.#variables = variables;
     if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-      throw this.fault('', `${describe(value)} is not an object { … }`);
+      throw this.fault('', `expected an object { … }, got ${describe(value)}`);
     }
     for (const [name, field] of Object.entries(value)) {
-      if (this.#values.has(name.toLowerCase())) throw this.fault(name, 'stands here twice');
+      if (this.#values.has(name.toLowerCase())) throw this.fault(name, 'duplicate setting');
       this.#values.set(name.toLowerCase(), { name, value: field });
     }
   }
 
-  /** The error that a caller throws for a field, with its place in the file. */
+  /**
+   * Creates the error for an invalid field, prefixed with its location in the file or with its environment variable.
+   */
   fault(name: string, message: string): KvraftError {
     if (this.#replaced.has(name))
       return new KvraftError('INVALID_CONFIG', `${variableName(this.#place, name)}: ${message}`);
@@ -49,34 +53,37 @@ export class ConfigFields<Field extends string = string> {
     return this.#text(name, fallback, this.#take(name));
   }
 
-  /** The path of a file or a folder. A relative one begins at the folder of the file, or that of a variable at the working folder. */
+  /**
+   * Reads a file or directory path. A relative path is relative to the configuration file, or to the working
+   * directory if it comes from an environment variable.
+   */
   path(name: Field, fallback: string): string {
     return this.#text(name, fallback, this.#take(name, resolve));
   }
 
   #text(name: string, fallback: string, value: unknown): string {
     if (value === undefined) return fallback;
-    if (typeof value !== 'string') throw this.fault(name, `${describe(value)} is not a text in quotes`);
+    if (typeof value !== 'string') throw this.fault(name, `expected a string, got ${describe(value)}`);
     return value;
   }
 
-  /** The name or the address of a machine, without the blanks and brackets that people put around it. */
+  /** Reads a host name or IP address, stripping surrounding whitespace and brackets. */
   host(name: Field, fallback: string): string {
     const value = this.#take(name);
     if (value === undefined) return fallback;
     const host = typeof value === 'string' ? value.trim().replace(/^\[(.*)\]$/s, '$1') : '';
     if (host !== '' && (!NO_HOST.test(host) || isIPv6(host))) return host;
-    throw this.fault(name, `${describe(value)} is neither the name nor the address of a machine`);
+    throw this.fault(name, `expected a host name or IP address, got ${describe(value)}`);
   }
 
   flag(name: Field, fallback: boolean): boolean {
     const value = this.#take(name, readFlag);
     if (value === undefined) return fallback;
-    if (typeof value !== 'boolean') throw this.fault(name, `${describe(value)} is neither true nor false`);
+    if (typeof value !== 'boolean') throw this.fault(name, `expected true or false, got ${describe(value)}`);
     return value;
   }
 
-  /** An object in this one; null where there is none, and no variable for one of its `names` either. */
+  /** Reads a nested object. Returns null if it is absent and no environment variable sets one of its `names`. */
   object(name: Field, names: readonly string[] = []): ConfigFields | null {
     const value = this.#takeWritten(name);
     const place = this.#place === '' ? name : `${this.#place}.${name}`;
@@ -85,61 +92,61 @@ export class ConfigFields<Field extends string = string> {
     return new ConfigFields(this.#file, place, value === undefined ? {} : value, this.#variables);
   }
 
-  /** One of the `names`. */
+  /** Reads a string that must be one of `names`. */
   choice<Name extends string>(name: Field, names: readonly Name[], fallback: Name): Name {
     const text = this.text(name, fallback);
     const choice = names.find((each) => each === text);
     if (choice === undefined)
-      throw this.fault(name, `${JSON.stringify(text)} is none of ${names.join(', ')}`);
+      throw this.fault(name, `expected one of ${names.join(', ')}, got ${JSON.stringify(text)}`);
     return choice;
   }
 
-  /** Without a fallback the field must be there. */
+  /** Reads an integer. Without a `fallback`, the field is required. */
   integer(name: Field, min: number, max: number, fallback?: number): number {
     const value = this.#take(name, readInteger);
     if (value === undefined) {
       if (fallback !== undefined) return fallback;
       throw this.#missing(name);
     }
-    if (!Number.isInteger(value)) throw this.fault(name, `${describe(value)} is not a whole number`);
+    if (!Number.isInteger(value)) throw this.fault(name, `expected an integer, got ${describe(value)}`);
     return this.#within(name, value as number, min, max);
   }
 
-  /** A number of milliseconds, or a text that says the unit. */
+  /** Reads a duration: a number of milliseconds, or a string with a unit. */
   milliseconds(name: Field, min: number, max: number, fallback: number): number {
     const value = this.#take(name);
     if (value === undefined) return fallback;
     const duration = typeof value === 'string' ? parseDuration(value, 1) : value;
     if (Number.isInteger(duration)) return this.#within(name, duration as number, min, max);
-    throw this.fault(name, `${describe(value)} is no duration, as 500 (milliseconds) or "30s"`);
+    throw this.fault(name, `expected a duration such as 500 (milliseconds) or "30s", got ${describe(value)}`);
   }
 
   #within(name: string, number: number, min: number, max: number): number {
     if (number >= min && number <= max) return number;
-    throw this.fault(name, `${number} is not from ${min} to ${max}`);
+    throw this.fault(name, `must be between ${min} and ${max}, got ${number}`);
   }
 
-  /** The texts of a list with at most `max` items; without the field there are none. */
+  /** Reads a list of at most `max` strings. An absent field gives an empty list. */
   texts(name: Field, max: number): string[] {
     const value = this.#take(name, readList);
     if (value === undefined) return [];
-    if (!Array.isArray(value)) throw this.fault(name, `${describe(value)} is not a list [ … ]`);
-    if (value.length > max) throw this.fault(name, `${value.length} are more than ${max}`);
+    if (!Array.isArray(value)) throw this.fault(name, `expected a list [ … ], got ${describe(value)}`);
+    if (value.length > max) throw this.fault(name, `has ${value.length} items; the maximum is ${max}`);
     return value.map((item: unknown, at) => {
       if (typeof item === 'string') return item;
-      throw this.fault(`${name}[${at}]`, `${describe(item)} is not a text in quotes`);
+      throw this.fault(`${name}[${at}]`, `expected a string, got ${describe(item)}`);
     });
   }
 
-  /** The objects of a list with at least `min` and at most `max` items; with a `min` of 0 it may be missing. */
+  /** Reads a list of `min` to `max` objects. If `min` is 0, the field is optional. */
   list(name: Field, min: number, max: number): ConfigFields[] {
     const value = this.#takeWritten(name);
     if (value === undefined && min === 0) return [];
     if (value === undefined) throw this.#missing(name);
-    if (!Array.isArray(value)) throw this.fault(name, `${describe(value)} is not a list [ … ]`);
-    if (value.length < min) throw this.fault(name, 'names no server');
+    if (!Array.isArray(value)) throw this.fault(name, `expected a list [ … ], got ${describe(value)}`);
+    if (value.length < min) throw this.fault(name, 'must list at least one server');
     if (value.length > max)
-      throw this.fault(name, `${value.length} are more than the ${max} that a cluster can have`);
+      throw this.fault(name, `has ${value.length} entries; the maximum for a cluster is ${max}`);
     const place = this.#place === '' ? name : `${this.#place}.${name}`;
     return value.map((item: unknown, at) => new ConfigFields(this.#file, `${place}[${at}]`, item));
   }
@@ -152,18 +159,18 @@ export class ConfigFields<Field extends string = string> {
       )[0];
       throw this.fault(
         name,
-        `is not a known name${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
+        `unknown setting${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
       );
     }
   }
 
-  /** It may be there under another name: of those that nobody knows yet, the nearest is told if it is near enough. */
+  /** Creates the error for a missing field, and points out a likely misspelling among the fields not yet consumed. */
   #missing(name: string): KvraftError {
     const unknown = [...this.#values.values()].filter((field) => !this.#isKnown(field.name));
     const near = unknown.find((field) => distance(field.name.toLowerCase(), name.toLowerCase()) <= 2);
     return this.fault(
       name,
-      `is missing${near === undefined ? '' : `; is it what ${near.name} is meant to be?`}`,
+      `required setting is missing${near === undefined ? '' : `; is ${near.name} a misspelling of it?`}`,
     );
   }
 
@@ -171,7 +178,7 @@ export class ConfigFields<Field extends string = string> {
     return this.#known.some((known) => known.toLowerCase() === name.toLowerCase());
   }
 
-  /** What `read` makes of the variable for a field; without one, what is written in the file. */
+  /** Returns the field's environment variable, parsed by `read`, or else the value in the file. */
   #take(name: string, read: (text: string) => unknown = String): unknown {
     const written = this.#takeWritten(name);
     const text = this.#variables.find(this.#place, name);
@@ -186,10 +193,10 @@ export class ConfigFields<Field extends string = string> {
   }
 }
 
-/** The fields of a whole configuration: each that is read stands in `ConfigInput`. */
+/** The top-level fields of a configuration. Only names declared in `ConfigInput` can be read. */
 export type TopFields = ConfigFields<keyof ConfigInput>;
 
-// What variables mean. A text that is none of the kind is left as it is, and refused as one in a file.
+// Parsers for environment variables. Invalid text is passed through, so that it is rejected like a value in the file.
 const readFlag = (text: string): unknown => ({ true: true, false: false })[text] ?? text;
 const readInteger = (text: string): unknown => (/^\d+$/.test(text) ? Number(text) : text);
 const readList = (text: string): unknown => text.split(/[,\s]+/).filter((item) => item !== '');

@@ -1,14 +1,14 @@
 import type { EngineName } from '../replica/members/identity.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 
-/** An object whose names may begin with a capital, as they do in many a `config.json`. */
+/** An object whose property names may be capitalized, as is common in `config.json`. */
 type EitherCase<T> = T | { readonly [Name in keyof T as Capitalize<Name & string>]: T[Name] };
 
-/** One server of the cluster, as a configuration names it. */
+/** The configuration of one server. */
 export interface ServerInput {
   readonly id: number;
   readonly hostname?: string;
-  /** The address of its machine that the server listens at, `*` for all; takes the place of the cluster's. */
+  /** The local address to listen on, or `*` for all interfaces. Overrides the cluster-wide `bind`. */
   readonly bind?: string;
   readonly clientPort: number;
   readonly logPort: number;
@@ -17,7 +17,7 @@ export interface ServerInput {
   readonly httpPort?: number;
   readonly etcdPort?: number;
   readonly dialect?: TextDialectName;
-  /** Further ports, each as `<dialect or protocol>:<port>`. */
+  /** Additional client ports, each as `<dialect or protocol>:<port>`. */
   readonly listen?: readonly string[];
 }
 
@@ -25,39 +25,43 @@ export interface ServerInput {
 export interface MonitorInput {
   readonly id: number;
   readonly hostname?: string;
-  /** As of a server. */
+  /** The local address to listen on, or `*` for all interfaces. Overrides the cluster-wide `bind`. */
   readonly bind?: string;
   readonly port: number;
 }
 
-/** What a configuration may say; what is left out has a default. */
+/** The settings of a cluster. Every optional setting has a default. */
 export interface ConfigInput {
-  /** The data folder; every server has a folder of its own in it. */
+  /** The data directory. Each server uses its own subdirectory. */
   readonly path?: string;
   readonly servers: readonly EitherCase<ServerInput>[];
-  /** What replicates: `raft` without it. */
+  /** The replication engine. Default: `raft`. */
   readonly engine?: EngineName;
-  /** Of the view service that the engine `primary-backup` needs: one, or better three. */
+  /** The monitors that the `primary-backup` engine requires: at least one, preferably three. */
   readonly monitors?: readonly EitherCase<MonitorInput>[];
-  /** How often a server tells the view service that it lives. */
+  /** The interval at which a server sends heartbeats to the view service. */
   readonly pingIntervalMs?: number;
-  /** Silent intervals after which a server is replaced. */
+  /** The number of missed heartbeats after which the view service replaces a server. */
   readonly deadPings?: number;
   /**
-   * The address that servers listen at: `localhost` for programs of this machine alone, `*` for all. Without it they listen at the
-   * `hostname` of their entry where all of those are this machine, else everywhere.
+   * The address that servers listen on: `localhost` for local clients only, or `*` for all interfaces. By
+   * default, each server listens on its `hostname` if all configured hosts are loopback addresses, and on all
+   * interfaces otherwise.
    */
   readonly bind?: string;
-  /** Names that browsers may call an `httpPort` by, besides the `hostname` of each server; `*` for any. */
+  /** Host names accepted at an `httpPort` in addition to each server's `hostname`. `*` accepts any name. */
   readonly httpHosts?: readonly string[];
   readonly publicMetrics?: boolean;
-  /** Of every text port that names none of its own. */
+  /** The dialect of text ports that do not specify their own. */
   readonly dialect?: TextDialectName;
   readonly requestTimeoutMs?: number;
   readonly keyBytesMax?: number;
   readonly valueBytesMax?: number;
   readonly connectionsMax?: number;
-  /** How many threads hold the sockets of clients, beside the one that serves; `0`: none. Left out: as the cores of the machine allow. */
+  /**
+   * The number of threads that handle client sockets, in addition to the serving thread. `0` disables them.
+   * The default depends on the number of cores.
+   */
   readonly clientThreads?: number;
   readonly heartbeatIntervalMs?: number;
   readonly electionTimeoutMs?: number;
@@ -65,46 +69,52 @@ export interface ConfigInput {
   readonly logBytesMax?: number;
   readonly unflushedBytesMax?: number;
   readonly uncommittedBytesMax?: number;
-  /** How long earlier values of keys are kept, and how much they may take on the disk of each server. */
+  /** How long earlier values of keys are retained, and how much disk space they may use on each server. */
   readonly historyMsMax?: number;
   readonly historyBytesMax?: number;
-  /** `false`: a compaction by a client of etcd forgets nothing. */
+  /** If `false`, compaction requests from etcd clients discard no history. */
   readonly etcdCompacts?: boolean;
   /**
-   * Who must have met before a new cluster begins: `all` servers, or a `majority` if the others have not been met for
-   * five seconds. With `all`, servers that lost their data never found a second cluster beside the one that stands.
+   * Which servers must be in contact to bootstrap a new cluster: `all`, or a `majority` after waiting five
+   * seconds for the rest. With `all`, servers that have lost their data can never bootstrap a second cluster
+   * next to the existing one.
    */
   readonly founding?: 'majority' | 'all';
-  /** Whether the cluster finishes an upgrade by itself, or waits for `kvraft upgrade --finish`. */
+  /** Whether the cluster finishes an upgrade automatically or waits for `kvraft upgrade --finish`. */
   readonly finishUpgrade?: 'automatic' | 'manual';
-  /** With it, servers speak TLS with one another and with clients. */
+  /** Enables TLS between servers and for clients. */
   readonly tls?: TlsInput;
-  /** The file of the secret that servers know one another by; several, parted by blanks, while it is being changed. */
+  /**
+   * The file with the secret that servers use to authenticate one another. During a rotation it holds several
+   * secrets, separated by whitespace.
+   */
   readonly clusterSecretFile?: string;
-  /** The secret itself, instead of a file. */
+  /** The cluster secret itself, as an alternative to `clusterSecretFile`. */
   readonly clusterSecret?: string;
-  /** `false` while not all servers have the secret yet. Without it, who does not know the secret is turned away. */
+  /**
+   * Set to `false` while the secret is being rolled out. By default, peers that do not know the secret are rejected.
+   */
   readonly clusterSecretRequired?: boolean;
-  /** Has servers write down who does what. */
+  /** Enables the audit log. */
   readonly auditLog?: AuditInput;
 }
 
 export interface AuditInput {
-  /** Where lines of JSON are added. Every server needs a file of its own. */
+  /** The file to which JSON lines are appended. Each server needs its own file. */
   readonly file: string;
-  /** The beginnings of keys of which every read is written down, as every change of users and members is. */
+  /** Key prefixes for which every read is recorded. Changes to users and members are always recorded. */
   readonly reads?: readonly string[];
-  /** The same of writes. */
+  /** Key prefixes for which every write is recorded. */
   readonly writes?: readonly string[];
 }
 
-/** Files in PEM. */
+/** The TLS settings. All files are in PEM format. */
 export interface TlsInput {
-  /** Of each server: names its `hostname`. */
+  /** The server's certificate, which must be valid for its `hostname`. */
   readonly cert: string;
   readonly key: string;
-  /** Certificate of the CA that has signed those of all servers. */
+  /** The certificate of the CA that signed all server certificates. */
   readonly ca: string;
-  /** Whether clients must show a certificate of that CA, too. */
+  /** Whether clients must also present a certificate signed by the CA. */
   readonly clientCertAuth?: boolean;
 }

@@ -9,7 +9,7 @@ import {
 } from '../protocols/text/wire/text-dialects.ts';
 import type { ConfigFields } from './config-fields.ts';
 
-/** What a server can speak to clients. */
+/** The client protocols that a server supports. */
 export type Protocol = 'text' | 'rpc' | 'memcached' | 'http' | 'etcd';
 
 /** One port that a server opens for clients. */
@@ -17,7 +17,7 @@ export type ListenerConfig =
   | { readonly protocol: 'text'; readonly dialect: TextDialectName; readonly port: number }
   | { readonly protocol: Exclude<Protocol, 'text'>; readonly port: number };
 
-/** The fields of a server's entry that name a port by itself, in the order in which they are shown. */
+/** The settings in a server's entry that each define one port, in display order. */
 const portFields = {
   RpcPort: 'rpc',
   MemcachedPort: 'memcached',
@@ -28,24 +28,24 @@ const portFields = {
 const LISTENERS_MAX = 16;
 export const PORT_MAX = 65_535;
 
-/** What `listen` calls a listener: the text protocol by its dialect, any other by its protocol. */
+/** The name of a listener in `listen`: the dialect for the text protocol, otherwise the protocol. */
 export const listenerName = (listener: ListenerConfig): string =>
   listener.protocol === 'text' ? listener.dialect : listener.protocol;
 
-/** Whether servers send clients to this very port, if they know of it. */
+/** Whether other servers redirect clients to this listener's port, provided that they know the port. */
 export const isRedirectTarget = (listener: ListenerConfig): boolean =>
   listener.protocol === 'text' && redirectsByAddress(textDialects[listener.dialect]);
 
-/** The names that `listen` knows. */
+/** The names that `listen` accepts. */
 const listenerNames: readonly string[] = [...textDialectNames, ...Object.values(portFields)];
 
-/** The default dialect that an object of a configuration names. */
+/** Reads the `dialect` setting of a configuration object. */
 export const parseDialect = (fields: ConfigFields, fallback: TextDialectName): TextDialectName =>
   fields.choice('dialect', textDialectNames, fallback);
 
 /**
- * The listeners of a server's entry, each with the place in the file that asks for it: its ClientPort first, in the
- * server's own dialect.
+ * Reads the listeners of a server's entry, each with the name of the setting that defines it. The first is
+ * the ClientPort, in the server's own dialect.
  */
 export function parseListeners(
   fields: ConfigFields,
@@ -67,19 +67,19 @@ export function parseListeners(
   return listeners;
 }
 
-/** Reads `<name>:<port>`; gives back what is wrong with it as a text. */
+/** Parses `<name>:<port>`. Returns an error message if the text is invalid. */
 export function parseListen(text: string): ListenerConfig | string {
   const [, name = '', digits = ''] = /^([^:]*):(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);
-  if (digits === '') return `${JSON.stringify(text)} is not of the form <name>:<port>, as redirect:8100`;
-  if (port < 1 || port > PORT_MAX) return `${port} is not from 1 to ${PORT_MAX}`;
+  if (digits === '') return `expected <name>:<port>, such as redirect:8100, got ${JSON.stringify(text)}`;
+  if (port < 1 || port > PORT_MAX) return `the port must be between 1 and ${PORT_MAX}, got ${port}`;
   if (isDialect(name)) return { protocol: 'text', dialect: name, port };
   const protocol = Object.values(portFields).find((protocol) => protocol === name);
-  if (protocol === undefined) return `${JSON.stringify(name)} is none of ${listenerNames.join(', ')}`;
+  if (protocol === undefined) return `expected one of ${listenerNames.join(', ')}, got ${JSON.stringify(name)}`;
   return { protocol, port };
 }
 
-/** The listeners with those of the command line added; these must not take a port that the server has already. */
+/** Appends the listeners from the command line. Throws if one of them uses a port that the server already has. */
 export function addListeners(
   own: { readonly logPort: number; readonly listeners: readonly ListenerConfig[] },
   more: readonly ListenerConfig[],
@@ -90,7 +90,7 @@ export function addListeners(
       const text = `${listenerName(listener)}:${listener.port}`;
       throw new KvraftError(
         'INVALID_CONFIG',
-        `--listen ${text}: this server has port ${listener.port} already`,
+        `--listen ${text}: this server already uses port ${listener.port}`,
       );
     }
     taken.add(listener.port);
@@ -100,7 +100,9 @@ export function addListeners(
 
 const isDialect = (name: string): name is TextDialectName => Object.hasOwn(textDialects, name);
 
-/** Where a server takes RPC connections: its RpcPort, or its ClientPort, which serves them, too. */
+/**
+ * The address at which a server accepts RPC connections: its RpcPort, or else its ClientPort, which also serves RPC.
+ */
 export function rpcAddress({
   id,
   hostname,

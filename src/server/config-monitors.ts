@@ -13,10 +13,10 @@ export interface MonitorConfig extends Place {
   readonly port: number;
 }
 
-/** What a configuration says of the engine. */
+/** The settings of the replication engine. */
 export interface EngineConfig {
   readonly engine: EngineName;
-  /** Those of the view service, where the engine has one; else none. */
+  /** The monitors of the view service. Empty for the Raft engine. */
   readonly monitors: readonly MonitorConfig[];
   readonly timings: PrimaryBackupTimings;
 }
@@ -26,12 +26,12 @@ const MONITOR_ID_MAX = 999;
 const PING_INTERVAL_MS = 100;
 const DEAD_PINGS = 5;
 
-/** The number that a monitor has among all machines that talk with one another. */
+/** A monitor's id in the transport, where servers and monitors share one id space. */
 export const monitorNode = (id: number): number => VIEW_SERVER_IDS_FROM + id;
 
 type MonitorEntry = Omit<MonitorConfig, 'bind'> & HostEntry;
 
-/** `bind` is what holds for the whole cluster. */
+/** Reads the engine settings. `bind` is the cluster-wide default. */
 export function parseEngine(
   top: TopFields,
   bind: string,
@@ -43,12 +43,12 @@ export function parseEngine(
     deadPings: top.integer('deadPings', 2, 1_000, DEAD_PINGS),
   };
   if (engine === 'raft' && monitors.length > 0)
-    throw top.fault('monitors', 'only the engine primary-backup has monitors');
+    throw top.fault('monitors', 'only the primary-backup engine uses monitors');
   if (engine === 'primary-backup' && monitors.length === 0)
-    throw top.fault('monitors', 'is missing: the engine primary-backup needs one monitor, or better three');
+    throw top.fault('monitors', 'required setting is missing: the primary-backup engine needs at least one monitor, preferably three');
   for (const [at, { id }] of monitors.entries()) {
     const twin = monitors.findIndex((other) => other.id === id);
-    if (twin < at) throw top.fault(`monitors[${at}].Id`, `${id} is also the Id of monitors[${twin}]`);
+    if (twin < at) throw top.fault(`monitors[${at}].Id`, `${id} is already the Id of monitors[${twin}]`);
   }
   return { engine, monitors, timings };
 }

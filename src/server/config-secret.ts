@@ -2,30 +2,33 @@ import { resolve } from 'node:path';
 import { ConfigFields, type TopFields } from './config-fields.ts';
 import { Variables, type Environment } from './config-variables.ts';
 
-/** By what the servers of a cluster know one another, beside certificates. */
+/** The shared secret with which servers authenticate one another, independently of certificates. */
 export interface SecretConfig {
-  /** Absolute; null where the configuration itself holds the secret. */
+  /** The absolute path of the secret file, or null if the configuration contains the secret itself. */
   readonly file: string | null;
   readonly text: string;
-  /** What people call the place where it stands. */
+  /** The source of the secret, as named in messages. */
   readonly place: string;
-  /** Whether servers turn away who does not know it. */
+  /** Whether servers reject peers that do not know the secret. */
   readonly isRequired: boolean;
 }
 
-/** Null where there is none. Relative paths start at `folder`. */
+/** Returns null if no secret is configured. Relative paths are resolved against `directory`. */
 export function parseSecret(top: TopFields, folder: string): SecretConfig | null {
   const text = top.text('clusterSecret', '');
   const path = top.path('clusterSecretFile', '');
   const isRequired = top.flag('clusterSecretRequired', true);
   if (text !== '' && path !== '')
-    throw top.fault('clusterSecretFile', 'stands there beside clusterSecret: take one of them');
+    throw top.fault('clusterSecretFile', 'conflicts with clusterSecret: set only one of them');
   if (text !== '') return { file: null, text, place: 'clusterSecret', isRequired };
   if (path === '') return null;
   const file = resolve(folder, path);
   return { file, text: '', place: `clusterSecretFile: ${file}`, isRequired };
 }
 
-/** The same for those who have no configuration. Relative paths start at the working folder. */
+/**
+ * Reads the secret from the environment, for callers without a configuration. Relative paths are resolved
+ * against the working directory.
+ */
 export const secretOfEnvironment = (environment: Environment): SecretConfig | null =>
   parseSecret(new ConfigFields('the environment', '', {}, new Variables(environment)), '');

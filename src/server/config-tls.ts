@@ -2,13 +2,13 @@ import { resolve } from 'node:path';
 import type { TlsFiles } from '../tls/tls-files.ts';
 import type { ConfigFields, TopFields } from './config-fields.ts';
 
-/** How the servers of a cluster show who they are, and what they want to be shown; absolute paths. */
+/** The TLS settings of a cluster, with absolute paths. */
 export interface TlsConfig extends Required<TlsFiles> {
-  /** Whether clients must show a certificate, too. */
+  /** Whether clients must also present a certificate. */
   readonly clientCertAuth: boolean;
 }
 
-/** Null where nobody speaks TLS. Relative paths start at `folder`. */
+/** Returns null if TLS is not configured. Relative paths are resolved against `directory`. */
 export function parseTls(top: TopFields, folder: string): TlsConfig | null {
   const fields = top.object('tls', ['cert', 'key', 'ca']);
   if (fields === null) return null;
@@ -17,16 +17,18 @@ export function parseTls(top: TopFields, folder: string): TlsConfig | null {
   return tls;
 }
 
-/** All three: servers are called by one another, and must show themselves on both ends. */
+/** Reads the certificate, key and CA paths. All three are required, because servers use mutual TLS with one another. */
 export function parseTlsFiles(fields: ConfigFields, folder: string): Required<TlsFiles> {
   const file = (name: string): string => {
     const path = fields.path(name, '');
-    if (path === '') throw fields.fault(name, 'is missing: name a file in PEM');
+    if (path === '') throw fields.fault(name, 'required setting is missing: give the path of a PEM file');
     return resolve(folder, path);
   };
   return { cert: file('cert'), key: file('key'), ca: file('ca') };
 }
 
-/** What clients need of it: the key is none of their business unless they have to show themselves. */
+/**
+ * The TLS files that a client needs. The certificate and key are included only if clients must present a certificate.
+ */
 export const clientFiles = ({ clientCertAuth, ca, cert, key }: TlsConfig): TlsFiles =>
   clientCertAuth ? { ca, cert, key } : { ca };

@@ -1,20 +1,20 @@
-/** Of a process. */
+/** The environment variables of a process. */
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * Variables that take the place of fields of a configuration: `requestTimeoutMs` is KVRAFT_REQUEST_TIMEOUT_MS, and `tls.cert`
- * KVRAFT_TLS_CERT. One that is empty counts as none.
+ * Environment variables that override settings: KVRAFT_REQUEST_TIMEOUT_MS for `requestTimeoutMs`,
+ * KVRAFT_TLS_CERT for `tls.cert`, and so on. An empty variable counts as unset.
  */
 export class Variables {
   readonly #environment: Environment;
-  /** The names of those that were found. */
+  /** The names of the variables that `find` has found. */
   readonly found = new Set<string>();
 
   constructor(environment: Environment) {
     this.#environment = environment;
   }
 
-  /** The text of the variable for a field, by the places of the field's object and its own. */
+  /** The value of the variable for a field. `location` is the path of the object that contains the field. */
   find(place: string, field: string): string | undefined {
     const name = variableName(place, field);
     const text = this.#environment[name];
@@ -24,7 +24,7 @@ export class Variables {
   }
 }
 
-/** Words are joined by `_`. */
+/** The name of the variable for a field, in upper snake case. */
 export const variableName = (place: string, field: string): string =>
   ['kvraft', place, field]
     .filter((part) => part !== '')

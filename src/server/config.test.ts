@@ -21,7 +21,7 @@ function fault(text: string): string {
   return assert.fail('the configuration was accepted');
 }
 
-test('a configuration with comments, trailing commas and a path of dots is valid as it stands', () => {
+test('comments, trailing commas and the placeholder path "..." are accepted', () => {
   const config = parseConfig(
     `{
     "path" : "...", // Unused for now
@@ -45,7 +45,7 @@ test('a configuration with comments, trailing commas and a path of dots is valid
   });
 });
 
-test('names are matched whatever their case', () => {
+test('setting names are case-insensitive', () => {
   const config = parseConfig(
     '{"Path": "x", "Servers": [{"id": 7, "HOSTNAME": "h", "clientport": 1, "logPort": 2}]}',
     'config.json',
@@ -65,7 +65,7 @@ test('ids need not be sequential and hosts need not be local', () => {
   );
 });
 
-test('a hostname is understood with blanks and brackets around it, and else refused at once', () => {
+test('whitespace and brackets around a hostname are stripped, and malformed hostnames are rejected', () => {
   const withHost = (host: string): string =>
     JSON.stringify({ servers: [{ Id: 0, Hostname: host, ClientPort: 1, LogPort: 2 }] });
   const understood = [
@@ -83,7 +83,7 @@ test('a hostname is understood with blanks and brackets around it, and else refu
   assert.match(fault(`{${monitor}, ${withHost('a').slice(1)}`), /monitors\[0\]\.Hostname: "" is neither/);
 });
 
-test('an unknown name is refused with the nearest known one', () => {
+test('an unknown setting is rejected with a suggestion of the closest name', () => {
   assert.match(fault('{"serverz": []}'), /servers: is missing/);
   assert.match(
     fault(`{"servers": [${server(0, 1, 2, ', "LogPrt": 3')}]}`),
@@ -91,7 +91,7 @@ test('an unknown name is refused with the nearest known one', () => {
   );
 });
 
-test('duplicate ids and ports are refused and both places named', () => {
+test('duplicate ids and ports are rejected, and the error names both settings', () => {
   assert.match(
     fault(withServers(server(1, 1, 2), server(1, 3, 4))),
     /servers\[1\]\.Id: 1 is also the Id of servers\[0\]/,
@@ -102,7 +102,7 @@ test('duplicate ids and ports are refused and both places named', () => {
   );
 });
 
-test('ports out of range, missing ones and values of the wrong kind are refused', () => {
+test('out-of-range ports, missing ports and values of the wrong type are rejected', () => {
   assert.match(fault(withServers(server(1, 0, 2))), /servers\[0\]\.ClientPort: 0 is not from 1 to 65535/);
   assert.match(fault(withServers(server(1, 70_000, 2))), /70000 is not from 1 to 65535/);
   assert.match(fault('{"servers": [{"Id": 1, "ClientPort": 5}]}'), /servers\[0\]\.LogPort: is missing$/);
@@ -116,7 +116,7 @@ test('ports out of range, missing ones and values of the wrong kind are refused'
   assert.match(fault('[]'), /\[\] is not an object/);
 });
 
-test('a server listens where its entry says, its ClientPort first and in the dialect of the cluster or its own', () => {
+test('a server has the listeners of its entry, starting with the ClientPort', () => {
   const ports = ', "HttpPort": 5, "rpcport": 3, "MemcachedPort": 4, "listen": ["kvraft:6", "rpc:7"]';
   const [first] = parseConfig(withServers(server(1, 1, 2, ports)), 'config.json').servers;
   assert.deepEqual(first?.listeners, [
@@ -129,7 +129,7 @@ test('a server listens where its entry says, its ClientPort first and in the dia
   ]);
 });
 
-test('listeners that cannot be are refused', () => {
+test('invalid and conflicting listeners are rejected', () => {
   const listen = (text: string): string => fault(withServers(server(1, 1, 2, `, "listen": ${text}`)));
   assert.match(listen('["kvraft"]'), /servers\[0\]\.listen\[0\]: "kvraft" is not of the form <name>:<port>/);
   assert.match(listen('["kvraft:5", "gopher:70"]'), /listen\[1\]: "gopher" is none of kvraft, /);
@@ -148,36 +148,36 @@ test('listeners that cannot be are refused', () => {
   );
 });
 
-test('no servers and too many are refused', () => {
+test('an empty or too long list of servers is rejected', () => {
   assert.match(fault('{"servers": []}'), /servers: names no server/);
   const ten = Array.from({ length: 10 }, (_, i) => server(i, 100 + i, 200 + i));
   assert.match(fault(withServers(...ten)), /10 are more than the 9/);
 });
 
-test('what is not JSON is refused with its line and column', () => {
+test('invalid JSON is rejected with its line and column', () => {
   assert.match(fault('{\n  "servers" [\n'), /line 2, column 13: not JSON/);
 });
 
-test('brackets in brackets without end are refused', () => {
+test('excessively nested JSON is rejected', () => {
   assert.match(fault('['.repeat(1_000_000)), /too many brackets in brackets/);
 });
 
-test('durations are milliseconds, or as the command line takes them', () => {
+test('a duration is a number of milliseconds or a string with a unit', () => {
   const parse = (text: string): ClusterConfig =>
     parseConfig(`{${text}, ${withServers(server(0, 1, 2)).slice(1)}`, 'config.json');
   assert.equal(parse('"requestTimeoutMs": 2500').requestTimeoutMs, 2_500);
-  assert.equal(parse('"requestTimeoutMs": "2500"').requestTimeoutMs, 2_500, 'the name says the unit');
+  assert.equal(parse('"requestTimeoutMs": "2500"').requestTimeoutMs, 2_500, 'the default unit is milliseconds');
   const config = parse('"requestTimeoutMs": "1 min", "electionTimeoutMs": "2s", "diskStallMsMax": "5s"');
   assert.equal(config.requestTimeoutMs, 60_000);
   assert.deepEqual([config.replica.electionTimeoutMs, config.replica.diskStallMsMax], [2_000, 5_000]);
   assert.throws(() => parse('"requestTimeoutMs": "soon"'), {
-    message: 'config.json: requestTimeoutMs: "soon" is no duration, as 500 (milliseconds) or "30s"',
+    message: 'config.json: requestTimeoutMs: expected a duration such as 500 (milliseconds) or "30s", got "soon"',
   });
   assert.throws(() => parse('"requestTimeoutMs": 1.5'), /1.5 is no duration/);
   assert.throws(() => parse('"requestTimeoutMs": "2h"'), /7200000 is not from 1 to 3600000/);
 });
 
-test('variables take the place of what the file says, in the form that such a thing has in a shell', () => {
+test('environment variables override the settings in the file', () => {
   const text = `{"path": "a", "keyBytesMax": 10, "tls": {"cert": "a.pem", "key": "a.key"}, ${withServers(server(0, 1, 2)).slice(1)}`;
   const parse = (environment: Record<string, string>): ClusterConfig =>
     parseConfig(text, '/etc/kvraft/config.json', { environment });
@@ -189,7 +189,7 @@ test('variables take the place of what the file says, in the form that such a th
     KVRAFT_TLS_CA: 'ca.pem',
     KVRAFT_TLS_CLIENT_CERT_AUTH: 'true',
     KVRAFT_BIND: '',
-    // They are for others, or of nobody: a service of Kubernetes that is called kvraft-tls has the last one made.
+    // These are not settings and must be ignored. Kubernetes sets the last one for a service named kvraft-tls.
     KVRAFT_SERVERS: 'localhost:8000',
     KVRAFT_TLS_PORT: 'tcp://10.0.0.1:8000',
   });
@@ -206,8 +206,8 @@ test('variables take the place of what the file says, in the form that such a th
     'KVRAFT_TLS_CLIENT_CERT_AUTH',
   ]);
   const refused = [
-    [{ KVRAFT_KEY_BYTES_MAX: '1e3' }, 'KVRAFT_KEY_BYTES_MAX: "1e3" is not a whole number'],
-    [{ KVRAFT_FOUNDING: 'none' }, 'KVRAFT_FOUNDING: "none" is none of majority, all'],
+    [{ KVRAFT_KEY_BYTES_MAX: '1e3' }, 'KVRAFT_KEY_BYTES_MAX: expected an integer, got "1e3"'],
+    [{ KVRAFT_FOUNDING: 'none' }, 'KVRAFT_FOUNDING: expected one of majority, all, got "none"'],
     [
       { KVRAFT_TLS_CA: 'a', KVRAFT_TLS_CLIENT_CERT_AUTH: 'yes' },
       /^KVRAFT_TLS_CLIENT_CERT_AUTH: "yes" is neither/,
@@ -221,16 +221,16 @@ test('variables take the place of what the file says, in the form that such a th
   );
 });
 
-test('an election timeout that a lost heartbeat would exceed is refused', () => {
+test('an election timeout below four heartbeat intervals is rejected', () => {
   const text = `{"electionTimeoutMs": 100, "heartbeatIntervalMs": 50, "servers": [${server(0, 1, 2)}]}`;
   assert.match(fault(text), /electionTimeoutMs: 100 is less than four times heartbeatIntervalMs/);
 });
 
-test('a file that is not there says how to name one', () => {
+test('the error for a missing configuration file mentions --config', () => {
   assert.throws(() => readConfig('/nowhere/config.json'), /ENOENT.*--config/);
 });
 
-test('an engine with a view service is read with its monitors', () => {
+test('the primary-backup engine is parsed with its monitors and timings', () => {
   const input: ConfigInput = {
     engine: 'primary-backup',
     pingIntervalMs: 50,
@@ -250,7 +250,7 @@ test('an engine with a view service is read with its monitors', () => {
   assert.deepEqual(timings, { pingIntervalMs: 50, deadPings: 4 });
 });
 
-test('engines and monitors that cannot be used are refused, with their place', () => {
+test('invalid engines and monitors are rejected with the path of the setting', () => {
   const server = '"servers": [{"Id": 0, "ClientPort": 8000, "LogPort": 9000}]';
   const refused: [string, RegExp][] = [
     [`{${server}, "engine": "paxos"}`, /: engine: "paxos" is none of raft, primary-backup$/],
@@ -269,7 +269,7 @@ test('engines and monitors that cannot be used are refused, with their place', (
     assert.throws(() => parseConfig(text, 'config.json'), { code: 'INVALID_CONFIG', message });
 });
 
-test('the files for TLS lie beside the configuration, and all three are needed', () => {
+test('TLS paths are relative to the configuration file, and all three are required', () => {
   const tls = (text: string): string => `{"tls": ${text}, ${withServers(server(0, 1, 2)).slice(1)}`;
   const config = parseConfig(
     tls('{"cert": "a.pem", "key": "/keys/a", "ca": "ca.pem"}'),

@@ -20,9 +20,9 @@ import { parseTls, type TlsConfig } from './config-tls.ts';
 /** One server of the cluster. */
 export interface ServerConfig extends Place {
   readonly id: number;
-  /** It listens at all addresses of its machine, and nothing in the configuration shows that this is meant. */
+  /** True if the server listens on all interfaces only because neither `hostname` nor `bind` is set. */
   readonly isOpenUnasked: boolean;
-  /** Clients speak the text protocol here: the first of the listeners. */
+  /** The port of the first listener, which serves the text protocol. */
   readonly clientPort: number;
   /** All ports for clients, the ClientPort first. */
   readonly listeners: readonly ListenerConfig[];
@@ -32,32 +32,32 @@ export interface ServerConfig extends Place {
 
 /** A whole configuration, with all defaults filled in. */
 export interface ClusterConfig extends EngineConfig {
-  /** Absolute; every server keeps its data in a folder of its own below it. */
+  /** The absolute path of the data directory. Each server uses its own subdirectory. */
   readonly path: string;
   readonly servers: readonly ServerConfig[];
   readonly requestTimeoutMs: number;
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
   readonly connectionsMax: number;
-  /** Threads that hold the sockets of clients; 0: the serving thread does. */
+  /** The number of threads that handle client sockets. With 0, the serving thread handles them. */
   readonly clientThreads: number;
-  /** Names that clients call a server's HttpPort by, besides those of the servers; `*`: any. */
+  /** Host names accepted at an HttpPort in addition to the servers' own. `*` accepts any name. */
   readonly httpHosts: readonly string[];
-  /** Whoever reaches a server's HttpPort gets its metrics, also where users are asked for. */
+  /** Whether metrics are served without authentication, even if authentication is enabled. */
   readonly publicMetrics: boolean;
   readonly segmentBytes: number;
-  /** How long, and how much of it, the leader has all servers remember what keys were. */
+  /** The age and size limits for earlier values of keys. The leader's limits apply to all servers. */
   readonly history: HistoryLimits;
-  /** Whether a compaction by a client of etcd forgets what the keys were, for everybody. */
+  /** Whether a compaction request from an etcd client discards history, which affects all clients. */
   readonly etcdCompacts: boolean;
   readonly replica: ReplicaOptions;
-  /** Null: nobody speaks TLS. */
+  /** Null if TLS is disabled. */
   readonly tls: TlsConfig | null;
-  /** Null: whoever reaches a LogPort can act as a server there. */
+  /** Null if there is no cluster secret. Without TLS, any process that reaches a LogPort can then act as a server. */
   readonly secret: SecretConfig | null;
-  /** Null: nobody writes down who does what. */
+  /** Null if the audit log is disabled. */
   readonly audit: AuditConfig | null;
-  /** The names of the variables by which the environment takes the place of what the file says. */
+  /** The names of the environment variables that override settings in the file. */
   readonly variables: readonly string[];
 }
 
@@ -68,27 +68,29 @@ const HTTP_HOSTS_MAX = 100;
 const CLIENT_THREADS_MAX = 64;
 const MIB = 1024 * 1024;
 const YEAR_MS = 365 * 24 * 3_600_000;
-/** Who must have met before a new cluster begins. */
+/** The choices for which servers must be in contact to bootstrap a new cluster. */
 const FOUNDINGS = ['majority', 'all'] as const;
 const FINISHES = ['automatic', 'manual'] as const;
 
-/** What holds beside the file. */
+/** Inputs to the configuration other than the file. */
 export interface ConfigSurroundings {
-  /** Where the file names no dialect. */
+  /** The dialect to use if the file sets none. */
   readonly dialect?: TextDialectName | undefined;
-  /** Its variables come before what the file says; none without it. */
+  /** Environment variables that override the file. Default: none. */
   readonly environment?: Environment;
 }
 
-/** The folder that a server keeps its data in. */
+/** The data directory of a server. */
 export const dataFolder = (config: ClusterConfig, serverId: number): string =>
   resolve(config.path, `server-${serverId}`);
 
-/** The folder that a monitor keeps its data in. */
+/** The data directory of a monitor. */
 export const monitorFolder = (config: ClusterConfig, monitorId: number): string =>
   resolve(config.path, `monitor-${monitorId}`);
 
-/** Reads a configuration file. Throws an `INVALID_CONFIG` error of one line that names the place and the fault. */
+/**
+ * Reads a configuration file. Throws `INVALID_CONFIG` with a one-line message that names the setting and the problem.
+ */
 export function readConfig(file: string, surroundings: ConfigSurroundings = {}): ClusterConfig {
   let text: string;
   try {
@@ -96,14 +98,16 @@ export function readConfig(file: string, surroundings: ConfigSurroundings = {}):
   } catch (cause) {
     throw new KvraftError(
       'INVALID_CONFIG',
-      `${file}: ${messageOf(cause)}; name a file with --config, or start where a config.json is`,
+      `${file}: ${messageOf(cause)}; specify a file with --config, or run in a directory that has a config.json`,
       { cause },
     );
   }
   return parseConfig(text, file, surroundings);
 }
 
-/** The same for text; `file` gives errors a place, and relative paths start at its folder. */
+/**
+ * Parses the text of a configuration. `file` appears in errors, and relative paths are resolved against its directory.
+ */
 export function parseConfig(
   text: string,
   file: string,
@@ -117,7 +121,7 @@ export function parseConfig(
     const place = `line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`;
     throw new KvraftError(
       'INVALID_CONFIG',
-      `${file}: ${place}: not JSON: ${printParseErrorCode(error.error)}`,
+      `${file}: ${place}: invalid JSON: ${printParseErrorCode(error.error)}`,
     );
   }
   const variables = new Variables(surroundings.environment ?? {});
@@ -169,15 +173,15 @@ function parseJson(text: string, file: string, errors: ParseError[]): unknown {
   try {
     return parse(text.replace(/^\uFEFF/, ''), errors, { allowTrailingComma: true });
   } catch (cause) {
-    // The parser calls itself for every bracket.
+    // The parser is recursive, so deep nesting overflows the stack.
     if (!(cause instanceof RangeError)) throw cause;
-    throw new KvraftError('INVALID_CONFIG', `${file}: not a configuration: too many brackets in brackets`, {
+    throw new KvraftError('INVALID_CONFIG', `${file}: invalid configuration: the JSON is nested too deeply`, {
       cause,
     });
   }
 }
 
-/** Where a server's entry names the ports that it takes, beside the ports. */
+/** The ports of one server, each with the name of the setting that defines it. */
 type ServerAddresses = readonly { readonly place: string; readonly port: number }[];
 
 type ServerEntry = Omit<ServerConfig, 'bind' | 'isOpenUnasked'> & HostEntry;
@@ -209,7 +213,7 @@ function parseReplicaOptions(top: TopFields): ReplicaOptions {
   );
   const electionTimeoutMs = top.milliseconds('electionTimeoutMs', 50, 600_000, defaults.electionTimeoutMs);
   if (electionTimeoutMs < 4 * heartbeatIntervalMs) {
-    throw top.fault('electionTimeoutMs', `${electionTimeoutMs} is less than four times heartbeatIntervalMs`);
+    throw top.fault('electionTimeoutMs', `must be at least four times heartbeatIntervalMs, got ${electionTimeoutMs}`);
   }
   return {
     tickMs: Math.min(defaults.tickMs, heartbeatIntervalMs),
@@ -226,7 +230,7 @@ function parseReplicaOptions(top: TopFields): ReplicaOptions {
   };
 }
 
-/** Ids must differ, and so must the addresses that servers and monitors listen at. */
+/** Checks that server ids are unique, and that no two listeners of servers or monitors share an address. */
 function checkServers(
   top: TopFields,
   { engine, servers, monitors }: ClusterConfig,
@@ -237,17 +241,17 @@ function checkServers(
   const take = (hostname: string, port: number, place: string): void => {
     const address = `${hostname.toLowerCase()}:${port}`;
     const other = addresses.get(address);
-    if (other !== undefined) throw top.fault(place, `${port} on ${hostname} is also ${other}`);
+    if (other !== undefined) throw top.fault(place, `port ${port} on ${hostname} is already used by ${other}`);
     addresses.set(address, place);
   };
   for (const [at, { id, hostname }] of servers.entries()) {
     const twin = ids.get(id);
-    if (twin !== undefined) throw top.fault(`servers[${at}].Id`, `${id} is also the Id of servers[${twin}]`);
+    if (twin !== undefined) throw top.fault(`servers[${at}].Id`, `${id} is already the Id of servers[${twin}]`);
     ids.set(id, at);
     if (engine === 'primary-backup' && id >= VIEW_SERVER_IDS_FROM)
       throw top.fault(
         `servers[${at}].Id`,
-        `${id} is not below ${VIEW_SERVER_IDS_FROM}, as this engine wants it`,
+        `must be below ${VIEW_SERVER_IDS_FROM} with the primary-backup engine, got ${id}`,
       );
     for (const { place, port } of places[at] ?? []) take(hostname, port, `servers[${at}].${place}`);
   }

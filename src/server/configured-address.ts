@@ -2,17 +2,17 @@ import { portOf, type ServerEndpoints } from '../net/server-address.ts';
 import { listenerName, parseListen, type ListenerConfig } from './config-listeners.ts';
 import type { ServerConfig } from './config.ts';
 
-/** A server as all others know it. */
+/** The part of a server's configuration that the other servers know. */
 export type NamedServer = Pick<ServerConfig, 'id' | 'hostname' | 'clientPort' | 'logPort' | 'listeners'>;
 
-/** Where a server of the configuration is. */
+/** The endpoints of a configured server. */
 export const placeOf = ({ hostname, logPort, listeners }: Omit<NamedServer, 'id'>): ServerEndpoints => ({
   host: hostname,
   logPort,
   clients: listeners.map((listener) => `${listenerName(listener)}:${listener.port}`),
 });
 
-/** A newer server may speak at its ports what this one has never heard of. */
+/** Converts endpoints to a server entry. Tolerates unknown protocols, which a newer server may offer. */
 export function serverAt(id: number, { host, logPort, clients }: ServerEndpoints): NamedServer {
   const [first = '', ...others] = clients;
   const clientPort = portOf(first);
@@ -31,9 +31,9 @@ function clientListener(name: string, port: number): ListenerConfig {
   return typeof listener === 'string' ? { protocol: 'text', dialect: 'kvraft', port } : listener;
 }
 
-/** What a server listens at that is to run at another place than its entry in the configuration says. */
+/** The configuration of a server that must run at other endpoints than those in its entry. */
 export function configuredAt(own: ServerConfig, place: ServerEndpoints): ServerConfig {
   const server = serverAt(own.id, place);
-  // Where it listens at its host alone, that is the new one.
+  // A server that was bound to its own host is now bound to the new host.
   return { ...own, ...server, bind: own.bind === own.hostname ? place.host : own.bind };
 }

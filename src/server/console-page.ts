@@ -5,10 +5,10 @@ import type { HttpExchange } from '../protocols/http/http-exchange.ts';
 import { route, type HttpRoute } from '../protocols/http/http-route.ts';
 import { installed, PageFile, pageTypes } from './page-file.ts';
 
-/** What the build makes of `src/web/console`: it stands beside the folder, or the bundle, that this file is compiled into. */
+/** The build output of `src/web/console`, next to the directory or bundle that this file is compiled into. */
 const FOLDER = join(import.meta.dirname, '..', 'console');
 
-/** The page runs its own files alone, and talks with nobody but this server. Pictures are made of stored values. */
+/** The page may run only its own scripts and connect only to this server. `blob:` images preview stored values. */
 const policy = [
   "default-src 'none'",
   "script-src 'self'",
@@ -19,7 +19,7 @@ const policy = [
   "base-uri 'none'",
   "form-action 'none'",
   "frame-ancestors 'none'",
-  // No text becomes markup, whatever a library does with it.
+  // Prevent any library from turning strings into markup.
   "require-trusted-types-for 'script'",
   'trusted-types kvraft',
 ].join('; ');
@@ -31,9 +31,12 @@ function readFiles(): ReadonlyMap<string, PageFile> {
   return new Map(names.map((name) => [name, new PageFile(join(FOLDER, name), policy)]));
 }
 
-/** The console: a page that asks the routes of this server for all that it shows. Everybody gets it; what it asks for needs a user. */
+/**
+ * The routes that serve the console's static files. These need no authentication, but the API routes that the
+ * console calls do.
+ */
 export function consolePage(): readonly HttpRoute[] {
-  // Read when somebody comes: most servers never show it.
+  // Loaded on the first request, because most servers never serve the console.
   let files: ReadonlyMap<string, PageFile> | null = null;
   const answer = (name: string, exchange: HttpExchange): void => {
     files ??= readFiles();
@@ -46,18 +49,18 @@ export function consolePage(): readonly HttpRoute[] {
       name: 'showConsole',
       method: 'GET',
       path: '/',
-      about: 'The console, for browsers',
+      about: 'Open the web console',
       needs: 'nothing',
-      answers: { 200: { about: 'a page', type: 'text/html' } },
+      answers: { 200: { about: 'the HTML page', type: 'text/html' } },
       answer: (exchange) => answer('index.html', exchange),
     }),
     route({
       name: 'readConsoleFile',
       method: 'GET',
       path: '/console/{file}',
-      about: 'What the page of the console consists of',
+      about: 'Get a static file of the web console',
       needs: 'nothing',
-      parameter: { about: 'the name of a file', example: 'main.js' },
+      parameter: { about: 'the file name', example: 'main.js' },
       answers: { 200: { about: 'the file', type: 'text/javascript' } },
       answer: (exchange, { parameter }) => answer(parameter, exchange),
     }),

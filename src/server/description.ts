@@ -2,20 +2,22 @@ import type { MonitorConfig } from './config-monitors.ts';
 import type { ClusterConfig, ServerConfig } from './config.ts';
 import type { ServerStatus } from './status.ts';
 
-/** Who belongs to a cluster, as far as a command for operators has to know it. */
+/** The members of a cluster, with the details that administrative commands need. */
 export interface Members extends Pick<ClusterConfig, 'engine'> {
   readonly servers: readonly Pick<ServerConfig, 'id' | 'hostname' | 'logPort'>[];
   readonly monitors: readonly Pick<MonitorConfig, 'id' | 'hostname' | 'port'>[];
 }
 
-/** What a server tells at its ports for clients, for a command line that has no configuration. */
+/**
+ * A server's description of itself and its cluster, served at client ports for a command line without a configuration.
+ */
 export interface ServerDescription {
   readonly status: ServerStatus;
-  /** As the server knows them. */
+  /** The members as known to this server. */
   readonly members: Members;
 }
 
-/** `servers` are those that the server knows, wherever they are. */
+/** `servers` is the server's current list of members, which can differ from the configuration. */
 export const membersOf = (
   { engine, monitors }: Pick<ClusterConfig, 'engine' | 'monitors'>,
   servers: Members['servers'],

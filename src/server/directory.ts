@@ -12,11 +12,14 @@ export interface DirectoryOptions {
   readonly config: ClusterConfig;
   readonly keys: ClusterKeys;
   readonly clock: Pick<Clock, 'defer'>;
-  /** Null under the engine primary-backup: there the configuration holds. */
+  /** Null under the primary-backup engine, which takes all addresses from the configuration. */
   readonly places: AddressBook | null;
 }
 
-/** Where all servers are, for everything in a server that has to know it. Servers may come, go and move at any time. */
+/**
+ * The current addresses of all servers, shared by all components of a server. Servers can be added, removed
+ * or moved at any time.
+ */
 export class Directory {
   readonly #options: DirectoryOptions;
   #servers: readonly NamedServer[];
@@ -31,7 +34,7 @@ export class Directory {
     places.onChange = () => {
       if (this.#isOutdated) return;
       this.#isOutdated = true;
-      // Changes come one by one, some of them while a connection is being judged.
+      // Defer the update: changes arrive one at a time, some in the middle of a connection's handshake check.
       clock.defer(() => {
         this.#isOutdated = false;
         this.#servers = this.#read();
@@ -40,18 +43,18 @@ export class Directory {
     };
   }
 
-  /** Where clients and the command line find them, by their ids. */
+  /** The servers with the addresses that clients and the command line use. */
   get servers(): readonly NamedServer[] {
     return this.#servers;
   }
 
-  /** Everywhere where servers look for one another and for the monitors. */
+  /** All candidate addresses of the other servers and the monitors, for the transport. */
   get peers(): Peers {
     const { config, keys, places } = this.#options;
     return peersOf(config, keys, places?.addresses);
   }
 
-  /** The same for people, with what is to come. */
+  /** The addresses of all servers for status output, including pending additions and moves. */
   get places(): KnownAddress[] {
     const { places } = this.#options;
     if (places?.isReplicated === true) return [...places.entries].map(([id, entry]) => ({ id, ...entry }));
@@ -64,7 +67,7 @@ export class Directory {
     return named && serverAddress(named, this.#options.keys);
   }
 
-  /** Where the configuration of this server says something else than the cluster, for people. */
+  /** One message for each server whose configured address differs from the address that the cluster has recorded. */
   get differences(): string[] {
     const { config, places } = this.#options;
     if (places?.isReplicated !== true) return [];
@@ -74,11 +77,11 @@ export class Directory {
       const [known, said] = [server, configured].map(textOf);
       return known === said
         ? []
-        : [`config.json has server ${server.id} at ${said}, but it is at ${known}, which holds`];
+        : [`config.json has server ${server.id} at ${said}, but the cluster uses its recorded address ${known}`];
     });
   }
 
-  /** Calls back after every change. */
+  /** Registers a callback that runs after every change of the addresses. */
   watch(watcher: () => void): void {
     this.#watchers.push(watcher);
   }
@@ -89,7 +92,7 @@ export class Directory {
   }
 }
 
-/** `places` are those of the replicated state; without them, those of the configuration. */
+/** The transport's peers. `addresses` comes from the replicated state, and defaults to the configuration. */
 export function peersOf(
   config: ClusterConfig,
   keys: ClusterKeys,

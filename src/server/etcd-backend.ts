@@ -2,14 +2,14 @@ import { memberIdOf, revisionOf, type EtcdBackend } from '../protocols/etcd/etcd
 import { etcdCluster } from './etcd-cluster.ts';
 import type { ListenerContext } from './listener-context.ts';
 
-/** Hexadecimal digits of the cluster's id that fit into a number. */
+/** The number of hexadecimal digits of the cluster id that fit into a safe integer. */
 const ID_DIGITS = 13;
 
-/** What the clients of etcd get their answers from. */
+/** Creates the backend that serves the etcd API. */
 export function etcdBackend(context: ListenerContext): EtcdBackend {
   const { clock, machine, service, replicator, own, config } = context;
   const memberId = memberIdOf(own.id);
-  /** 0 as long as the cluster is not founded. */
+  /** 0 until the cluster is bootstrapped. */
   let clusterId = 0;
   return {
     ...{ clock, service, requestTimeoutMs: config.requestTimeoutMs },

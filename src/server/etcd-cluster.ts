@@ -2,7 +2,7 @@ import type { EtcdCluster } from '../protocols/etcd/etcd-cluster.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from './program-version.ts';
 
-/** Gives the etcd API its rows of the table of administrative requests. */
+/** Connects the etcd API's cluster methods to the administrative requests. */
 export const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): EtcdCluster => ({
   scheme: config.tls === null ? 'http' : 'https',
   async status(caller) {

@@ -7,14 +7,17 @@ import { grpcMetricsOf } from './grpc-metrics.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { PrometheusText } from './prometheus-text.ts';
 
-/** Those who ask whether a server is healthy give up after a second, as a rule. */
+/** The timeout of a health check. Probes usually give up after one second. */
 const HEALTH_MS_MAX = 900;
 
-/** What etcd tells of itself beside its API: for load balancers, dashboards, and clients that look at the version. */
+/**
+ * The HTTP endpoints that etcd serves besides its API, for load balancers, dashboards and clients that check
+ * the version.
+ */
 export function etcdPages(context: ListenerContext, counts: GrpcCounts): ReadonlyMap<string, GatewayPage> {
   const { replicator, clock, status, metrics, measured, config } = context;
 
-  /** Calls back with why the server is not healthy; empty: it is. */
+  /** Calls `done` with the reason why the server is unhealthy, or with an empty string if it is healthy. */
   function examine(isLocal: boolean, exclusions: readonly string[], done: (reason: string) => void): void {
     if (!exclusions.includes('NOSPACE') && status().refusal !== '') return done('ALARM NOSPACE');
     if (isLocal) return done('');
@@ -42,7 +45,7 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
           ),
       },
     ],
-    // Whoever answers lives: a server that cannot go on ends its process.
+    // Any response proves liveness, because a server exits on a fatal error.
     ['/livez', { needsName: false, answer: (reply) => answerText(reply, 200, 'ok\n') }],
     ['/readyz', checked],
     [

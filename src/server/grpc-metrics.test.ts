@@ -5,7 +5,7 @@ import { openStore, serve } from '../protocols/etcd/etcd.test-support.ts';
 import { GrpcCounts } from '../protocols/etcd/grpc/grpc-counts.ts';
 import { grpcMetricsOf } from './grpc-metrics.ts';
 
-test('requests by gRPC are counted by their methods, and by how they ended', async (t) => {
+test('gRPC requests are counted by method and status code', async (t) => {
   const counts = new GrpcCounts();
   const client = await serve(
     t,

@@ -17,18 +17,18 @@ export interface HttpPagesContext {
   readonly config: Pick<ClusterConfig, 'publicMetrics'>;
 }
 
-/** Those who ask whether a server is ready give up after a second, as a rule. */
+/** The timeout of a readiness check. Probes usually give up after one second. */
 const READY_MS_MAX = 900;
 
-/** For load balancers and others that watch whether the server runs: they know neither its names nor its users. */
+/** Options for health routes. Load balancers and probes know neither the server's host names nor any credentials. */
 const open = { method: 'GET', needs: 'nothing', isForAnyHost: true } as const;
 
 const readiness = {
-  about: 'Whether this server can answer linearizable requests, which it tries',
-  answers: { 200: { about: 'it can; otherwise 503', json: record({ ready: flag }).schema } },
+  about: 'Check readiness by performing a linearizable read',
+  answers: { 200: { about: 'the server is ready; otherwise the status is 503', json: record({ ready: flag }).schema } },
 };
 
-/** What a server tells over HTTP of itself, also when it has no room for clients. */
+/** The health and metrics routes. They are served even when the server is at its connection limit. */
 export function httpPages({
   replicator,
   clock,
@@ -47,9 +47,9 @@ export function httpPages({
       ...open,
       name: 'isAlive',
       path: '/livez',
-      about: 'Whether the process runs',
-      answers: { 200: { about: 'it does', json: record({ alive: flag }).schema } },
-      // Whoever answers lives: a server that cannot go on ends its process.
+      about: 'Check that the process is running',
+      answers: { 200: { about: 'the process is running', json: record({ alive: flag }).schema } },
+      // Any response proves liveness, because a server exits on a fatal error.
       answer: (exchange) => exchange.answerJson({ alive: true }),
     }),
     route({ ...open, ...readiness, name: 'isReady', path: '/readyz', answer: answerReady }),
@@ -58,10 +58,10 @@ export function httpPages({
       name: 'readMetrics',
       method: 'GET',
       path: '/metrics',
-      about: 'Metrics for Prometheus',
+      about: 'Get the Prometheus metrics',
       needs: config.publicMetrics ? 'anybody' : 'name',
       isForAnyHost: true,
-      answers: { 200: { about: 'in its text format', type: 'text/plain' } },
+      answers: { 200: { about: 'the metrics in the Prometheus text format', type: 'text/plain' } },
       answer: (exchange) =>
         exchange.answer(
           200,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { closeMember, type MemberParts } from './lifecycle.ts';
 
-test('a folder is let go with its log closed, but not where the log failed', async () => {
+test('the data directory is unlocked after closing, unless closing the log failed', async () => {
   for (const failure of [null, new Error('EIO')]) {
     const calls: string[] = [];
     const closing = (name: string, error: Error | null = null) => ({

@@ -5,10 +5,10 @@ import type { Store } from '../store/store.ts';
 import type { DirectoryLock } from '../wal/directory-lock.ts';
 import type { Wal } from '../wal/wal-types.ts';
 
-/** How long a leader waits for another one to take over before it stops all the same. */
+/** How long a stopping leader waits for a successor before it stops anyway. */
 const HAND_OVER_MS_MAX = 1_000;
 
-/** What a member of a group consists of, be it a server or another one. */
+/** The components of any group member: a server, a monitor or a library replica. */
 export interface MemberParts {
   readonly replica: { stop(): void };
   readonly transport: Transport;
@@ -17,7 +17,7 @@ export interface MemberParts {
   readonly lock: DirectoryLock;
 }
 
-/** The part of a replica that leadership concerns. */
+/** The part of a replica that a leadership transfer uses. */
 interface Leading {
   readonly isLeader: boolean;
   onLeaderChange: (leaderServer: number | null) => void;
@@ -25,14 +25,14 @@ interface Leading {
   handOver(): boolean;
 }
 
-/** Opens the port for the other members. Comes first: who cannot have its port fails before it touches its data. */
+/** Opens the peer port. Call this first, so that a member whose port is taken fails before it touches its data. */
 export function listen(transport: TcpTransport): Promise<void> {
   return new Promise((resolve, reject) => {
     transport.listen((error) => (error === null ? resolve() : reject(error)));
   });
 }
 
-/** A leader lets another member lead, and waits for a while until one does. */
+/** If this member is the leader, transfers leadership and waits a limited time for the new leader. */
 export function handOver(replica: Leading): Promise<void> {
   return new Promise((resolve) => {
     const patience = nodeClock.setTimer(HAND_OVER_MS_MAX, resolve);
@@ -48,14 +48,14 @@ export function handOver(replica: Leading): Promise<void> {
 }
 
 /**
- * Ends what is in flight and closes everything. A log that failed may still have something under way: its folder stays locked
- * until the process ends.
+ * Ends requests in flight and closes all components. A failed log may still have I/O in flight, so the data
+ * directory then stays locked until the process exits.
  */
 export async function closeMember({ replica, transport, wal, store, lock }: MemberParts): Promise<void> {
   replica.stop();
   await new Promise<void>((resolve) => transport.close(resolve));
   const failure = await new Promise<Error | null>((resolve) => wal.close(resolve));
-  // What the state on disk holds need not be replayed at the next start.
+  // Checkpoint, so that the next start has less of the log to replay.
   store.setLogDurable(wal.durableIndex);
   store.checkpoint();
   await new Promise<void>((resolve) => store.close(() => resolve()));

@@ -14,15 +14,15 @@ import type { ServerStatus } from './status.ts';
 import type { RpcServiceOptions } from '../protocols/rpc/rpc-call.ts';
 import type { ServiceSetup } from '../service/service.ts';
 
-/** What the listeners of a server are made from. */
+/** The dependencies of a server's listeners. */
 export interface ListenerContext {
   readonly config: ClusterConfig;
   readonly directory: Directory;
-  /** This server's own entry. */
+  /** This server's entry in the configuration. */
   readonly own: ServerConfig;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** One for all listeners of the server. */
+  /** Admission control, shared by all listeners of the server. */
   readonly admission: Admission;
   readonly service: KvService;
   readonly rpc: RpcService;
@@ -32,12 +32,12 @@ export interface ListenerContext {
       readonly isRefusing: boolean;
     };
   readonly machine: KvStateMachine;
-  /** In Prometheus' text format. */
+  /** Renders the metrics in the Prometheus text format. */
   readonly metrics: (principal: Principal | null) => string;
-  /** What these are read from. */
+  /** The components that the metrics are read from. */
   readonly measured: () => MeasuredParts;
   readonly status: () => ServerStatus;
   readonly admin: Admin;
-  /** Null: clients do not speak TLS. */
+  /** Null if clients connect without TLS. */
   readonly tls: Tls | null;
 }

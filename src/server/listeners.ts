@@ -28,9 +28,9 @@ import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
 import type { ListenerStatus } from './status.ts';
 
-/** What the makers get. */
+/** The context passed to the listener factories. */
 interface MakerContext extends ListenerContext {
-  /** One for all listeners of the server. */
+  /** Tracks the leader for all listeners of the server. */
   readonly watch: LeaderWatch;
 }
 
@@ -40,7 +40,7 @@ type Maker<P extends Protocol> = (
   context: MakerContext,
 ) => Listener;
 
-/** How a listener of each protocol is made. */
+/** The listener factory of each protocol. */
 const makers: { readonly [P in Protocol]: Maker<P> } = {
   text: ({ dialect: name }, options, context) => {
     const dialect = textDialects[name];
@@ -73,13 +73,16 @@ const makers: { readonly [P in Protocol]: Maker<P> } = {
   },
 };
 
-/** By which clients call the servers. */
+/** The host names that clients may use for the servers. */
 const namesOf = ({ httpHosts }: ClusterConfig, { servers }: Directory): string[] => [
   ...servers.map(({ hostname }) => hostname),
   ...httpHosts,
 ];
 
-/** What clients in a dialect that redirects are told of each server: where it speaks the same, else its ClientPort. */
+/**
+ * Builds the redirects for a dialect that has them. Each points to the server's port for the same dialect, or
+ * else to its ClientPort.
+ */
 function redirectsOf(dialect: TextDialect, { directory, own, watch }: MakerContext): Redirects | null {
   const { redirect } = dialect;
   if (redirect === null) return null;
@@ -95,7 +98,7 @@ function redirectsOf(dialect: TextDialect, { directory, own, watch }: MakerConte
   return redirects;
 }
 
-/** All listeners of one server, under one admission. */
+/** All listeners of one server, with shared admission control. */
 export class Listeners {
   readonly #logger: Logger;
   readonly #entrance: TlsEntrance | null;
@@ -141,7 +144,7 @@ export class Listeners {
     });
   }
 
-  /** Resolves once clients can connect everywhere. Rejects with INVALID_CONFIG if one of the ports cannot be had. */
+  /** Resolves once all ports accept connections. Rejects with `INVALID_CONFIG` if a port cannot be bound. */
   async start(): Promise<void> {
     for (const { config, listener } of this.#listeners) {
       await listener.start();
@@ -150,7 +153,7 @@ export class Listeners {
     await this.#threads?.share();
   }
 
-  /** May be called again. */
+  /** Stops all listeners. Safe to call more than once. */
   stop(): Promise<unknown> {
     this.#entrance?.close();
     this.#stopped ??= Promise.all(
@@ -159,7 +162,7 @@ export class Listeners {
     return this.#stopped;
   }
 
-  /** In the order of the configuration. */
+  /** The status of each listener, in configuration order. */
   status(): ListenerStatus[] {
     return this.#listeners.map(({ config, listener }) => ({
       name: listenerName(config),

@@ -8,7 +8,7 @@ import type { ClusterConfig } from './config.ts';
 const MS_PER_S = 1_000;
 const US_PER_S = 1_000_000;
 
-/** Seconds as memcached prints the time that a process has used. */
+/** Formats CPU time as memcached does: seconds with six decimals. */
 const seconds = (us: number): string => (us / US_PER_S).toFixed(6);
 
 interface FactsContext {
@@ -18,7 +18,7 @@ interface FactsContext {
   readonly machine: KvStateMachine;
 }
 
-/** What the `stats` of a memcached port tells of the server behind it, in memcached's names. */
+/** The server statistics that the memcached `stats` command reports, under memcached's names. */
 export function memcachedFacts(port: number, context: FactsContext): MemcachedFacts {
   const { config, clock, admission, machine } = context;
   const startedMs = clock.monotonicMs();

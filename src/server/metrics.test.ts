@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { memberId } from '../raft/types.ts';
 import { lagsOf } from './metrics.ts';
 
-test('a server that is being rebuilt is told of once, as what it is now', () => {
+test('the lag of a server that is being rebuilt is reported once, for its newest incarnation', () => {
   const members = [
     { member: memberId(1, 1), matchIndex: 3 },
     { member: memberId(1, 0), matchIndex: 9 },

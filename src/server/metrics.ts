@@ -13,7 +13,7 @@ import type { Wal } from '../wal/wal-types.ts';
 import type { AuditLog } from './audit-log.ts';
 import { PrometheusText } from './prometheus-text.ts';
 
-/** The parts of a server that something is told of. */
+/** The components of a server that metrics are read from. */
 export interface MeasuredParts {
   readonly replica: Replica<Reply>;
   readonly machine: KvStateMachine;
@@ -45,45 +45,48 @@ export function metricsOf(parts: MeasuredParts, principal: Principal | null): st
 function addConsensus(to: PrometheusText, { replica, store }: MeasuredParts): void {
   const { node } = replica;
   const hasLeader = replica.leaderServer() !== null;
-  to.gauge('kvraft_is_leader', 'Whether this server leads.', Number(replica.isLeader));
-  to.gauge('kvraft_has_leader', 'Whether this server hears a leader.', Number(hasLeader));
-  to.gauge('kvraft_term', 'Term, or number of the view: it grows with each new leader.', node.term);
-  to.gauge('kvraft_commit_index', 'Last log entry that is known to be committed.', node.commitIndex);
-  to.gauge('kvraft_applied_index', 'Last log entry that was executed here.', store.position.index);
-  to.gauges('kvraft_follower_lag_entries', 'Of the leader: log entries that a follower lacks.', 'server', [
+  to.gauge('kvraft_is_leader', 'Whether this server is the leader.', Number(replica.isLeader));
+  to.gauge('kvraft_has_leader', 'Whether this server is in contact with a leader.', Number(hasLeader));
+  to.gauge('kvraft_term', 'Current term or view number, which increases with each new leader.', node.term);
+  to.gauge('kvraft_commit_index', 'Index of the last log entry known to be committed.', node.commitIndex);
+  to.gauge('kvraft_applied_index', 'Index of the last log entry applied on this server.', store.position.index);
+  to.gauges('kvraft_follower_lag_entries', 'Number of log entries that each follower lacks, as seen by the leader.', 'server', [
     ...lagsOf(node),
   ]);
 }
 
-/** What a leader knows of the logs of all members. */
+/** The leader's view of the replication progress of all members. */
 interface FollowedLog {
   readonly id: MemberId;
   readonly lastIndex: number;
   progress(): readonly { readonly member: MemberId; readonly matchIndex: number }[];
 }
 
-/** Log entries that the others lack, by server. One that is being rebuilt is a member twice: its later life counts. */
+/**
+ * The lag of each follower in log entries, by server id. A server that is being rebuilt has two incarnations;
+ * the newer one counts.
+ */
 export function lagsOf(node: FollowedLog): ReadonlyMap<number, number> {
   const others = node.progress().filter(({ member }) => serverOf(member) !== serverOf(node.id));
   const byLife = others.toSorted((a, b) => a.member - b.member);
   return new Map(byLife.map(({ member, matchIndex }) => [serverOf(member), node.lastIndex - matchIndex]));
 }
 
-/** A proposal holds all that clients wrote at a moment, a read is for all that one of them asked. */
+/** A proposal is a batch of concurrent writes, and a read covers all keys of one request. */
 function addRequests(
   to: PrometheusText,
   { replica, machine, wal, admission, exceptions }: MeasuredParts,
 ): void {
   const { proposals, reads } = replica.measures;
-  to.gauge('kvraft_proposals_pending', 'Proposals of writes that are under way.', proposals.count);
-  to.counter('kvraft_proposals_failed_total', 'Proposals of writes that failed.', proposals.failed);
-  to.histogram('kvraft_proposal_duration_seconds', 'Writes until they were executed.', proposals.durations);
-  to.counter('kvraft_keys_read_total', 'Keys that were read at this server.', machine.readCount);
-  to.counter('kvraft_reads_failed_total', 'Linearizable reads that failed.', reads.failed);
-  to.histogram('kvraft_read_duration_seconds', 'Linearizable reads until their answer.', reads.durations);
-  to.histogram('kvraft_log_sync_duration_seconds', 'Log writes until they are durable.', wal.syncDurations);
-  to.gauge('kvraft_connections', 'Connections of clients, on all ports.', admission.connections);
-  to.gauge('kvraft_client_bytes', 'Requests and answers in memory.', admission.inFlightBytes);
+  to.gauge('kvraft_proposals_pending', 'Number of write proposals in flight.', proposals.count);
+  to.counter('kvraft_proposals_failed_total', 'Number of failed write proposals.', proposals.failed);
+  to.histogram('kvraft_proposal_duration_seconds', 'Time until a write is applied.', proposals.durations);
+  to.counter('kvraft_keys_read_total', 'Number of keys read on this server.', machine.readCount);
+  to.counter('kvraft_reads_failed_total', 'Number of failed linearizable reads.', reads.failed);
+  to.histogram('kvraft_read_duration_seconds', 'Latency of linearizable reads.', reads.durations);
+  to.histogram('kvraft_log_sync_duration_seconds', 'Time until a log write is durable.', wal.syncDurations);
+  to.gauge('kvraft_connections', 'Number of client connections on all ports.', admission.connections);
+  to.gauge('kvraft_client_bytes', 'Memory held by requests and responses.', admission.inFlightBytes);
   to.counter(
     'kvraft_handler_exceptions_total',
     'Unexpected exceptions that closed a connection.',
@@ -93,21 +96,21 @@ function addRequests(
 
 function addState(to: PrometheusText, { replica, machine, wal, store }: MeasuredParts): void {
   const takesChanges = Number(replica.status().refusal === '');
-  to.gauge('kvraft_takes_changes', 'Whether the disk of this server takes changes.', takesChanges);
-  to.counter('kvraft_changes_total', 'Changes of keys since the cluster began.', machine.version);
-  to.gauge('kvraft_keys', 'Keys.', machine.keyCount);
-  to.gauge('kvraft_sessions', 'Sessions of clients and servers.', machine.sessionCount);
-  to.gauge('kvraft_log_memory_bytes', 'Log in memory.', replica.node.logBytes);
-  to.gauge('kvraft_log_disk_bytes', 'Log on disk.', wal.bytesOnDisk);
-  to.gauge('kvraft_store_unflushed_bytes', 'State that only the log has on disk.', store.dirtyBytes);
-  to.gauge('kvraft_store_cache_bytes', 'State that is on disk and in memory, too.', store.cachedBytes);
-  to.gauge('kvraft_store_disk_bytes', 'State on disk.', store.bytesOnDisk);
-  to.gauge('kvraft_change_log_bytes', 'Changes in memory, for watches that go on.', machine.changeLogBytes);
+  to.gauge('kvraft_takes_changes', 'Whether the disk of this server accepts writes.', takesChanges);
+  to.counter('kvraft_changes_total', 'Number of key changes since the cluster was created.', machine.version);
+  to.gauge('kvraft_keys', 'Number of keys.', machine.keyCount);
+  to.gauge('kvraft_sessions', 'Number of client and server sessions.', machine.sessionCount);
+  to.gauge('kvraft_log_memory_bytes', 'Size of the log in memory.', replica.node.logBytes);
+  to.gauge('kvraft_log_disk_bytes', 'Size of the log on disk.', wal.bytesOnDisk);
+  to.gauge('kvraft_store_unflushed_bytes', 'Size of the changes not yet flushed to the store.', store.dirtyBytes);
+  to.gauge('kvraft_store_cache_bytes', 'Size of the store cache in memory.', store.cachedBytes);
+  to.gauge('kvraft_store_disk_bytes', 'Size of the store on disk.', store.bytesOnDisk);
+  to.gauge('kvraft_change_log_bytes', 'Size of the recent changes kept in memory for resuming watches.', machine.changeLogBytes);
 }
 
 function addBackup(to: PrometheusText, { machine }: MeasuredParts): void {
   const takenAtS = (machine.lastBackupMs ?? 0) / MS_PER_S;
-  to.gauge('kvraft_backup_timestamp_seconds', 'When the last backup was taken; 0: none was.', takenAtS);
+  to.gauge('kvraft_backup_timestamp_seconds', 'Unix time of the last backup, or 0 if there was none.', takenAtS);
 }
 
 /** Only the quotas that `kvraft quota list` shows to the same user. */
@@ -118,10 +121,10 @@ function addQuotas(to: PrometheusText, { machine }: MeasuredParts, principal: Pr
   const limits = (what: 'keys' | 'bytes'): [string, number][] =>
     quotas.flatMap(({ of, limits }) => (limits[what] === undefined ? [] : [[of, limits[what]]]));
   const used = (what: 'keys' | 'bytes'): [string, number][] => quotas.map(({ of, used }) => [of, used[what]]);
-  to.gauges('kvraft_quota_keys', 'Keys that count against a quota.', 'prefix', used('keys'));
-  to.gauges('kvraft_quota_keys_max', 'Keys that a quota allows.', 'prefix', limits('keys'));
-  to.gauges('kvraft_quota_bytes', 'Bytes that count against a quota.', 'prefix', used('bytes'));
-  to.gauges('kvraft_quota_bytes_max', 'Bytes that a quota allows.', 'prefix', limits('bytes'));
+  to.gauges('kvraft_quota_keys', 'Number of keys counted against a quota.', 'prefix', used('keys'));
+  to.gauges('kvraft_quota_keys_max', 'Key limit of a quota.', 'prefix', limits('keys'));
+  to.gauges('kvraft_quota_bytes', 'Bytes counted against a quota.', 'prefix', used('bytes'));
+  to.gauges('kvraft_quota_bytes_max', 'Byte limit of a quota.', 'prefix', limits('bytes'));
 }
 
 /** Prefixes are bytes, one per character. */
@@ -131,23 +134,23 @@ function addCertificate(to: PrometheusText, { tls }: MeasuredParts): void {
   const expiresAtMs = tls?.expiresAtMs ?? null;
   if (expiresAtMs === null) return;
   const name = 'kvraft_certificate_expiry_timestamp_seconds';
-  to.gauge(name, 'When the certificate of this server expires.', expiresAtMs / MS_PER_S);
+  to.gauge(name, 'Unix time at which the certificate of this server expires.', expiresAtMs / MS_PER_S);
 }
 
 function addAudit(to: PrometheusText, { audit }: MeasuredParts): void {
   if (audit === null) return;
-  const help = 'Entries of the audit log that were lost, as it could not be written.';
+  const help = 'Number of audit log entries that were dropped.';
   to.counter('kvraft_audit_entries_lost_total', help, audit.lost);
 }
 
-/** Under the names that such metrics have for every program, where there are any. */
+/** Adds process metrics, under their conventional names where those exist. */
 function addProcess(to: PrometheusText): void {
   const { user, system } = process.cpuUsage();
   const { rss, heapUsed, external } = memoryUsage();
   const busyS = performance.eventLoopUtilization().active / MS_PER_S;
-  to.counter('process_cpu_seconds_total', 'Processor time of all threads.', (user + system) / US_PER_S);
-  to.gauge('process_resident_memory_bytes', 'Resident memory.', rss);
+  to.counter('process_cpu_seconds_total', 'CPU time of all threads.', (user + system) / US_PER_S);
+  to.gauge('process_resident_memory_bytes', 'Resident memory size.', rss);
   to.gauge('nodejs_heap_size_used_bytes', 'JavaScript heap in use.', heapUsed);
-  to.gauge('nodejs_external_memory_bytes', 'Memory of buffers and libraries.', external);
-  to.counter('kvraft_event_loop_busy_seconds_total', 'Time in which the event loop was busy.', busyS);
+  to.gauge('nodejs_external_memory_bytes', 'Memory used by buffers and native libraries.', external);
+  to.counter('kvraft_event_loop_busy_seconds_total', 'Time that the event loop has been busy.', busyS);
 }

@@ -4,19 +4,19 @@ import { checkOpenFiles, clientCapacity } from './open-files.ts';
 
 const config = { connectionsMax: 20_000, clientThreads: 0 };
 
-test('there is room for as many clients as are configured, unless the process may not open so many files', () => {
+test('the connection limit is connectionsMax, or lower if the open-file limit requires it', () => {
   assert.equal(clientCapacity(config, Infinity).connectionsMax, 20_000);
   assert.match(clientCapacity(config, Infinity).fullMessage, /20000 are connected, and connectionsMax/);
   const { connectionsMax, fullMessage } = clientCapacity(config, 1_024);
   assert.ok(connectionsMax > 500 && connectionsMax < 800, `${connectionsMax} clients`);
   assert.ok(
     clientCapacity({ ...config, clientThreads: 4 }, 1_024).connectionsMax < connectionsMax - 50,
-    'threads need some',
+    'client threads use descriptors',
   );
   assert.match(fullMessage, /may open only 1024 files and sockets: raise that limit \(`ulimit -n`/);
 });
 
-test('a process that may open too few files for a server is told so, and one that may open enough takes clients', () => {
+test('a server refuses to start if the open-file limit is too low', () => {
   assert.throws(() => checkOpenFiles(config, 64), {
     code: 'INVALID_CONFIG',
     message: /may open only 64 files and sockets, a server needs 320: raise that limit/,

@@ -6,19 +6,19 @@ import type { ClusterConfig } from './config.ts';
 import { openFilesMax } from './process-limits.ts';
 
 /*
- * Files and sockets take descriptors, of which a process may have so many. Clients never get those that the server itself needs:
- * without them it could make no segment of its log, write no state to disk, and reach no other server.
+ * Divides the process's limited file descriptors between the server and its clients. Clients never get the
+ * descriptors that the server needs to create log segments, write its state and connect to other servers.
  */
 
 /**
- * What a server opens at most: for whoever calls at its LogPort, for whoever watches it by HTTP while it is full, and 96 for its log,
- * its state, the other servers and Node.
+ * The descriptors reserved for the server: LogPort connections, HTTP health checks beyond the connection
+ * limit, and 96 for the log, the store, the other servers and Node.js.
  */
 const OWN_MAX = 96 + beyondMax + netLimits.pendingHandshakesMax + netLimits.adminConnectionsMax;
-/** Of a thread for clients: for its event loop, and at each address of each port. */
+/** The descriptors of one client thread: for its event loop, and for each address of each port. */
 const FILES_PER_THREAD = 20;
 const FILES_MIN = OWN_MAX + 64;
-/** What threads for clients must leave of those. */
+/** The minimum number of descriptors that client threads must leave for connections. */
 const CLIENTS_MIN = 16;
 
 type Settings = Pick<ClusterConfig, 'connectionsMax' | 'clientThreads'>;
@@ -27,15 +27,15 @@ const ownFiles = ({ clientThreads }: Settings): number => OWN_MAX + clientThread
 
 const REMEDY = 'raise that limit (`ulimit -n`, `LimitNOFILE=` of systemd, `--ulimit nofile=` of Docker)';
 
-/** Throws `INVALID_CONFIG` where a server has no room for itself and a few clients. */
+/** Throws `INVALID_CONFIG` if the open-file limit is too low for the server and a few clients. */
 export function checkOpenFiles(settings: Settings, filesMax = openFilesMax()): void {
   const filesMin = Math.max(FILES_MIN, ownFiles(settings) + CLIENTS_MIN);
   if (filesMax >= filesMin) return;
-  const message = `this process may open only ${filesMax} files and sockets, a server needs ${filesMin}: ${REMEDY}`;
+  const message = `the open-file limit of this process is ${filesMax}, but a server needs ${filesMin}: ${REMEDY}`;
   throw new KvraftError('INVALID_CONFIG', message);
 }
 
-/** How many clients may be connected, and what the log says when there are more. */
+/** The effective connection limit, and the message to log when it is reached. */
 export interface ClientCapacity {
   readonly connectionsMax: number;
   readonly fullMessage: string;
@@ -47,7 +47,7 @@ export function clientCapacity(settings: Settings, filesMax = openFilesMax()): C
   const connectionsMax = Math.min(configured, room);
   const why =
     room < configured
-      ? `this process may open only ${filesMax} files and sockets: ${REMEDY}`
-      : 'connectionsMax of the configuration allows no more';
-  return { connectionsMax, fullMessage: `clients are refused: ${connectionsMax} are connected, and ${why}` };
+      ? `the open-file limit of this process is ${filesMax}: ${REMEDY}`
+      : 'the connectionsMax setting allows no more';
+  return { connectionsMax, fullMessage: `refusing new clients: ${connectionsMax} are connected, and ${why}` };
 }

@@ -17,18 +17,21 @@ export function ownConfig({ config, serverId, logger, listen = [] }: OwnSetup): 
   const configured = config.servers.find(({ id }) => id === serverId);
   if (configured === undefined) {
     const ids = config.servers.map(({ id }) => id).join(', ');
-    throw new KvraftError('INVALID_CONFIG', `the configuration has no server ${serverId}, only ${ids}`);
+    throw new KvraftError('INVALID_CONFIG', `the configuration has no server ${serverId}; its servers are ${ids}`);
   }
   const own = { ...configured, listeners: addListeners(configured, listen) };
   for (const listener of listen.filter(isRedirectTarget)) {
     const name = listenerName(listener);
-    const message = `the other servers redirect clients to port ${configured.clientPort}, not to ${name}:${listener.port}: that stands in no configuration`;
+    const message = `the other servers redirect clients to port ${configured.clientPort}, because ${name}:${listener.port} is not in the configuration`;
     logger.warn({ port: listener.port }, message);
   }
   return own;
 }
 
-/** The same for the address that the cluster has recorded for this server. */
+/**
+ * This server's entry, adjusted to the endpoints that the cluster has recorded, with the listeners of the
+ * command line added.
+ */
 export function ownAt(
   place: ServerEndpoints,
   configured: ServerConfig,

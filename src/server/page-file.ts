@@ -4,7 +4,7 @@ import { extname } from 'node:path';
 import { KvraftError } from '../base/errors.ts';
 import type { HttpExchange } from '../protocols/http/http-exchange.ts';
 
-/** Files of other types are no part of a page. */
+/** The content types by file extension. Files with other extensions are not served. */
 export const pageTypes: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
   '.js': 'text/javascript; charset=utf-8',
@@ -12,18 +12,21 @@ export const pageTypes: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 };
 
-/** What is read of the pages. Where kvraft was put into a bundle without them, that is no reason to end the server. */
+/**
+ * Runs `read`, and turns a failure into `NOT_FOUND`: kvraft may have been bundled without its web pages,
+ * which must not stop the server.
+ */
 export function installed<T>(read: () => T): T {
   try {
     return read();
   } catch (cause) {
-    throw new KvraftError('NOT_FOUND', 'the pages for browsers are not installed with this server', {
+    throw new KvraftError('NOT_FOUND', 'the web pages are not installed on this server', {
       cause,
     });
   }
 }
 
-/** A file that browsers get as it is, with what they may do with it. */
+/** A static file, served with its security and caching headers. */
 export class PageFile {
   readonly #headers: Readonly<Record<string, string>>;
   readonly #body: Buffer;
@@ -35,7 +38,7 @@ export class PageFile {
       'Content-Security-Policy': policy,
       'X-Content-Type-Options': 'nosniff',
       'Referrer-Policy': 'no-referrer',
-      // Another version of the server has other files of these names.
+      // Always revalidate, because another server version has different files under the same names.
       'Cache-Control': 'no-cache',
       ETag: `"${createHash('sha256').update(this.#body).digest('base64url').slice(0, 22)}"`,
     };

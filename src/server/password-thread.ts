@@ -23,12 +23,12 @@ const PROGRAM = `
   });`;
 
 /**
- * The limit of N * r * p, about 13 times the default. Users can store their own hash, and a costlier one would block all other logins,
- * so it matches no password.
+ * The maximum of the scrypt cost N * r * p, about 13 times the default. Users can store their own hash, and a
+ * costlier one would block all other logins, so such a hash matches no password.
  */
 const WORK_MAX = 2 ** 23;
 
-/** Null: the thread failed. */
+/** Receives the derived key, or null if the thread failed. */
 type Derived = (key: Uint8Array | null) => void;
 
 /**
@@ -67,7 +67,7 @@ export class PasswordThread implements PasswordHasher {
     );
   }
 
-  /** Jobs in flight never call back. */
+  /** Stops the thread. Jobs in flight never call back. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#pending.length = 0;

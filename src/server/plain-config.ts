@@ -1,4 +1,4 @@
-/** The entry of a server in a configuration that kvraft makes, in the names that people read there. */
+/** A server's entry in a generated configuration, with the names capitalized as in the file. */
 export interface PlainServer {
   readonly Id: number;
   readonly Hostname: string;
@@ -7,10 +7,10 @@ export interface PlainServer {
   readonly HttpPort: number;
 }
 
-/** The ports of a server that is alone on its machine; further ones there have the next. */
+/** The ports of the first server on a machine. Further servers on that machine use the following ports. */
 export const FIRST_PORTS = { ClientPort: 8_000, LogPort: 9_000, HttpPort: 8_100 } as const;
 
-/** Servers with Ids from 0 on, one for each of the hosts, which may be the same. */
+/** Creates one server entry per host, with ids from 0. A host may appear more than once. */
 export const plainServers = (hosts: readonly string[]): PlainServer[] =>
   hosts.map((host, id) => {
     const before = hosts.slice(0, id).filter((other) => other === host).length;

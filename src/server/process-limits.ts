@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 
-/* What the system lets this process use. */
+/* The resource limits that the operating system imposes on this process. */
 
-/** Empty where the system has no such file, or does not show it. */
+/** Reads a system file. Returns an empty string if the file is missing or unreadable. */
 function textOf(file: string): string {
   try {
     return readFileSync(file, 'latin1');
@@ -12,16 +12,19 @@ function textOf(file: string): string {
   }
 }
 
-/** How many files and sockets this process may have open: Node has raised that as far as the system lets it. */
+/** The open-file limit of this process. Node.js has already raised it to the hard limit. */
 export const openFilesMax = (): number =>
   Number(/^Max open files +(\d+)/m.exec(textOf('/proc/self/limits'))?.[1] ?? Infinity);
 
-/** The cores that a text of `cpu.max` allows a control group: microseconds, and in how many. */
+/** The number of cores that a cgroup's `cpu.max` allows. The file holds a quota and a period, both in microseconds. */
 export function coresOfQuota(cpuMax: string): number {
   const [quota, period] = cpuMax.split(' ').map(Number);
   return Math.ceil((quota ?? NaN) / (period ?? NaN)) || Infinity;
 }
 
-/** Older versions of Node.js do not heed the limit of a container. */
+/**
+ * The cores available to this process. Reads the cgroup quota too, because older Node.js versions ignore
+ * container limits.
+ */
 export const coresMax = (): number =>
   Math.min(availableParallelism(), coresOfQuota(textOf('/sys/fs/cgroup/cpu.max')));

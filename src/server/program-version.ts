@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * The version of this kvraft, as its package has it. Read once: another version may be installed while this one runs,
- * and a server that can open no more files still tells how it is.
+ * The version in kvraft's package.json. It is read once, because another version may be installed while this
+ * one runs, and a server that has run out of file descriptors must still report its status.
  */
 export const programVersion: string = (
   JSON.parse(readFileSync(join(import.meta.dirname, '..', '..', 'package.json'), 'utf8')) as {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Durations } from '../base/durations.ts';
 import { PrometheusText } from './prometheus-text.ts';
 
-test('a histogram counts each duration in every bucket that it fits in, in seconds', () => {
+test('histogram buckets are cumulative and measured in seconds', () => {
   const durations = new Durations();
   for (const ms of [0, 1, 1.5, 31_000]) durations.add(ms);
   const to = new PrometheusText();
@@ -23,7 +23,7 @@ test('a histogram counts each duration in every bucket that it fits in, in secon
   assert.deepEqual(lines.slice(-3), ['x_seconds_sum 31.0025', 'x_seconds_count 4', '']);
 });
 
-test('what a label says may be any text', () => {
+test('label values are escaped', () => {
   const to = new PrometheusText();
   to.gauges('x', 'All.', 'prefix', [
     ['a/', 1],

@@ -2,7 +2,10 @@ import { durationBoundsMs, type Durations } from '../base/durations.ts';
 
 const MS_PER_S = 1_000;
 
-/** Metrics in Prometheus' text format (version 0.0.4). Names, labels and help are kvraft's own, and need no escapes; what labels say may. */
+/**
+ * Writes metrics in the Prometheus text format (version 0.0.4). Only label values are escaped: names and help
+ * texts are constants.
+ */
 export class PrometheusText {
   static readonly type = 'text/plain; version=0.0.4; charset=utf-8';
   #text = '';
@@ -11,7 +14,7 @@ export class PrometheusText {
     return this.#text;
   }
 
-  /** A value that only grows, but for restarts. */
+  /** Adds a counter: a value that only increases, except at a restart. */
   counter(name: string, help: string, value: number): void {
     this.#head(name, 'counter', help);
     this.#text += `${name} ${value}\n`;
@@ -22,7 +25,7 @@ export class PrometheusText {
     this.#text += `${name} ${value}\n`;
   }
 
-  /** One value for each of what the label names. */
+  /** Adds a gauge with one sample per value of `label`. */
   gauges(
     name: string,
     help: string,
@@ -33,7 +36,7 @@ export class PrometheusText {
     for (const [of, value] of values) this.#text += `${name}{${label}="${escaped(String(of))}"} ${value}\n`;
   }
 
-  /** One that grows for each of what the labels name. */
+  /** Adds a counter with one sample per set of labels. */
   counters(
     name: string,
     help: string,
@@ -46,7 +49,7 @@ export class PrometheusText {
     }
   }
 
-  /** Durations, in seconds. */
+  /** Adds a histogram of durations, in seconds. */
   histogram(name: string, help: string, { counts, sumMs }: Durations): void {
     this.#head(name, 'histogram', help);
     let count = 0;

@@ -3,5 +3,5 @@ import { createPrng, type Prng } from '../base/prng.ts';
 
 const SEEDS = 2 ** 48 - 1;
 
-/** Random numbers for one part of a real server, from a seed that is its own. */
+/** Creates a randomly seeded generator for one component of a production server. */
 export const randomPrng = (): Prng => createPrng(randomInt(SEEDS));

@@ -12,25 +12,25 @@ function reachOf(fields: object, hasUsers = false, Hostname = '10.0.0.1'): Reach
   return { ...config, ...servers[0]!, hasUsers };
 }
 
-test('one line says who can connect to a server, how, and what for', () => {
+test('one log line describes who can connect to a server, how, and with what access', () => {
   const lines: [Reach, string][] = [
     [
       reachOf({}),
-      'open to any machine: port 9000 for servers without any proof; kvraft:8000 http:8100 for clients, which connect without TLS and may read and write all keys',
+      'reachable from any machine: port 9000 for servers without authentication; kvraft:8000 http:8100 for clients, which connect without TLS and can read and write all keys',
     ],
     [
       reachOf({ clusterSecret: SECRET, bind: 'localhost' }, true),
-      'open to this machine alone: port 9000 for servers with the cluster secret; kvraft:8000 http:8100 for clients, which connect without TLS and may do what their user may',
+      'reachable from this machine only: port 9000 for servers with the cluster secret; kvraft:8000 http:8100 for clients, which connect without TLS and must authenticate',
     ],
     [
       reachOf({ tls: { ...tls, clientCertAuth: true }, clusterSecret: SECRET, bind: '10.0.0.1' }),
-      'open to whoever reaches 10.0.0.1: port 9000 for servers with a certificate and with the cluster secret; kvraft:8000 http:8100 for clients, which connect by TLS, with a certificate and may read and write all keys',
+      'reachable at 10.0.0.1: port 9000 for servers with a certificate and with the cluster secret; kvraft:8000 http:8100 for clients, which connect with mutual TLS and can read and write all keys',
     ],
   ];
   for (const [reach, line] of lines) assert.equal(describeReach(reach), line);
 });
 
-test('who can act as a server without proof is warned of, unless it takes a program of the same machine', () => {
+test('an unauthenticated peer port causes a warning unless it is bound to loopback', () => {
   const open = /whoever reaches port 9000 can act as a server .* clusterSecretFile/;
   assert.match(warningsOf(reachOf({})).join(), open);
   assert.match(warningsOf(reachOf({ bind: '*' }, true, 'localhost')).join(), open);

@@ -4,17 +4,17 @@ import { listenerName, type ListenerConfig } from './config-listeners.ts';
 import type { SecretConfig } from './config-secret.ts';
 import type { TlsConfig } from './config-tls.ts';
 
-/** What a configuration says of who may connect to a server. */
+/** The settings that determine who can connect to a server. */
 export interface Reach {
-  /** The address that it listens at; null: all of its machine. */
+  /** The address that the server listens on, or null for all interfaces. */
   readonly bind: string | null;
   readonly logPort: number;
   readonly listeners: readonly ListenerConfig[];
-  /** Nothing in the configuration shows that it is meant to listen at all addresses. */
+  /** True if the server listens on all interfaces only because neither `hostname` nor `bind` is set. */
   readonly isOpenUnasked: boolean;
   readonly tls: TlsConfig | null;
   readonly secret: SecretConfig | null;
-  /** Whether clients have to say who they are, and may do no more than that user. */
+  /** Whether authentication is enabled, so that clients are limited to their user's permissions. */
   readonly hasUsers: boolean;
 }
 
@@ -23,14 +23,14 @@ export function tellReach(reach: Reach, logger: Logger): void {
   for (const warning of warningsOf(reach)) logger.warn({}, warning);
 }
 
-/** One line for the log: who can connect to which port, what it takes, and what they may do. */
+/** One log line that states who can connect to each port, with which credentials, and with what access. */
 export function describeReach({ bind, logPort, listeners, tls, secret, hasUsers }: Reach): string {
   const from =
-    bind === null ? 'any machine' : isLoopback(bind) ? 'this machine alone' : `whoever reaches ${bind}`;
+    bind === null ? 'from any machine' : isLoopback(bind) ? 'from this machine only' : `at ${bind}`;
   const ports = listeners.map((listener) => `${listenerName(listener)}:${listener.port}`).join(' ');
-  const wire = tls === null ? 'without TLS' : tls.clientCertAuth ? 'by TLS, with a certificate' : 'by TLS';
-  const rights = hasUsers ? 'may do what their user may' : 'may read and write all keys';
-  return `open to ${from}: port ${logPort} for servers ${proofOf({ tls, secret })}; ${ports} for clients, which connect ${wire} and ${rights}`;
+  const wire = tls === null ? 'without TLS' : tls.clientCertAuth ? 'with mutual TLS' : 'with TLS';
+  const rights = hasUsers ? 'must authenticate' : 'can read and write all keys';
+  return `reachable ${from}: port ${logPort} for servers ${proofOf({ tls, secret })}; ${ports} for clients, which connect ${wire} and ${rights}`;
 }
 
 function proofOf({ tls, secret }: Pick<Reach, 'tls' | 'secret'>): string {
@@ -38,10 +38,10 @@ function proofOf({ tls, secret }: Pick<Reach, 'tls' | 'secret'>): string {
     ...(tls === null ? [] : ['with a certificate']),
     ...(secret?.isRequired === true ? ['with the cluster secret'] : []),
   ];
-  return proofs.length === 0 ? 'without any proof' : proofs.join(' and ');
+  return proofs.length === 0 ? 'without authentication' : proofs.join(' and ');
 }
 
-/** What is open that should not be, and what to do. Nobody is warned of what programs of the same machine can do. */
+/** Warnings about unprotected ports, each with a remedy. Access from the same machine causes no warning. */
 export function warningsOf(reach: Reach): string[] {
   const { isOpenUnasked, tls, hasUsers } = reach;
   const isMeant = !isOpenUnasked || tls?.clientCertAuth === true || hasUsers;
@@ -49,9 +49,9 @@ export function warningsOf(reach: Reach): string[] {
 }
 
 const openToClients =
-  'whoever reaches this machine can read and write all keys: with "bind": "localhost" in the configuration only its own programs can, "bind": "*" says that this is meant';
+  'any client that can reach this machine can read and write all keys: set "bind": "localhost" in the configuration to allow only local clients, or "bind": "*" if this is intended';
 
-/** The same of a port for servers alone. */
+/** The warning about an unprotected peer port, if one applies. */
 export function serverPortWarnings({
   bind,
   logPort,
@@ -59,8 +59,8 @@ export function serverPortWarnings({
   secret,
 }: Pick<Reach, 'bind' | 'logPort' | 'secret'> & { readonly tls: object | null }): string[] {
   if ((bind !== null && isLoopback(bind)) || tls !== null || secret?.isRequired === true) return [];
-  const open = `whoever reaches port ${logPort} can act as a server of this cluster, and read and change everything`;
+  const open = `any process that can reach port ${logPort} can act as a server of this cluster, and read and change all data`;
   return secret === null
-    ? [`${open}: give all servers a clusterSecretFile (docs/security.md says how)`]
-    : [`${open}, until "clusterSecretRequired": false is taken out of the configuration`];
+    ? [`${open}: set clusterSecretFile on all servers (see docs/security.md)`]
+    : [`${open}, until "clusterSecretRequired": false is removed from the configuration`];
 }

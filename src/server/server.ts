@@ -46,7 +46,7 @@ import { placeOf } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
 import { visibleStatus, type ServerStatus } from './status.ts';
 
-/** Of a server that a cluster has not had yet, or not with this folder. */
+/** The identity of a server that joins a cluster for the first time, or with a new data directory. */
 export interface NewIncarnation {
   readonly clusterId: string;
   readonly generation: number;
@@ -56,42 +56,51 @@ export interface ServerSetup {
   readonly config: ClusterConfig;
   readonly serverId: number;
   readonly logger: Logger;
-  /** Ports for clients besides those of the configuration; other servers do not know of them. */
+  /** Client ports in addition to those in the configuration. The other servers do not know about them. */
   readonly listen?: readonly ListenerConfig[];
-  /** Start over with empty data, as a new member that gets everything from the others. */
+  /** Discard the data and rejoin as a new member that copies everything from the others. */
   readonly rebuild: boolean;
-  /** What it begins with where its folder is empty: it joins a cluster that expects it. */
+  /** The identity to use if the data directory is empty, for joining a cluster that expects this server. */
   readonly joins?: NewIncarnation;
-  /** The server cannot go on; nothing more is acknowledged. The process (or worker) must end. */
+  /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
   readonly onFatal: (error: Error) => void;
 }
 
-/** What a server is opened with, more than once perhaps. */
+/** The setup with the TLS files and secret loaded. A server can be opened with it more than once. */
 export interface OpenSetup extends ServerSetup, ClusterKeys {}
 
 export interface RunningServer {
   status(): ServerStatus;
-  /** Bytes of the log, of the state and of changes that are in memory because they are needed there. */
+  /** The bytes of memory held by the log, the store and the change log. */
   readonly heldBytes: number;
-  /** Serves the RPC protocol on a stream that no socket carries; null when there is no room. */
+  /**
+   * Serves the RPC protocol on an in-process stream. Returns null if the server is at its connection limit or
+   * is stopping.
+   */
   accept(stream: ConnectionStream): AcceptedConnection | null;
-  /** Hands leadership over, finishes what is in flight and closes everything. */
+  /** Transfers leadership, finishes the requests in flight and closes everything. */
   stop(): Promise<void>;
 }
 
-/** A server with its data folder open. */
+/** A server whose data directory is open. */
 export interface OpenServer extends RunningServer {
-  /** Whether it is in its first life and was never given a log entry, in the engine raft: nobody counts on it. */
+  /**
+   * True for a Raft server of generation 0 that has never received a log entry, so no other server depends on its data.
+   */
   readonly isBlank: boolean;
   readonly hearsLeader: boolean;
-  /** What it waits for, as found out from outside; empty where it knows itself. */
+  /**
+   * What the server is waiting for according to the membership check. If empty, the status uses the replica's
+   * own reason.
+   */
   waiting: string;
-  /** Where the others are, or may be. */
+  /** All known and candidate addresses of the other members. */
   readonly others: readonly Address[];
 }
 
 /**
- * Opens the data folder of a server and has it serve. `newIncarnation` takes the place of what a folder holds that nobody counts on.
+ * Opens a server's data directory and starts serving. `newIncarnation` replaces the identity of a blank
+ * server (see `isBlank`).
  */
 export async function openServer(
   setup: OpenSetup,
@@ -129,7 +138,7 @@ export async function openServer(
   }
 }
 
-/** Null under the engine primary-backup: there the configuration holds. */
+/** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
 function knownAddresses({ config, serverId, logger }: ServerSetup, folder: string): KnownAddresses | null {
   if (config.engine !== 'raft') return null;
   const configured = new Map(config.servers.map((server) => [server.id, placeOf(server)]));
@@ -175,11 +184,11 @@ type OpenEngine = OpenReplica<KvStateMachine> | OpenPrimaryBackup<KvStateMachine
 
 const placesOf = (open: OpenEngine): AddressBook | null => ('places' in open ? open.places : null);
 
-/** What a server runs by, besides its setup. */
+/** What `openServer` prepares for a server in addition to its setup. */
 interface ServerGround {
   readonly own: ServerConfig;
   readonly folder: string;
-  /** Null under the engine primary-backup. */
+  /** Null under the primary-backup engine. */
   readonly known: KnownAddresses | null;
   readonly exceptions: ExceptionLog;
 }
@@ -195,7 +204,7 @@ function openEngine(
     folder,
     vfs: nodeVfs,
     openStore: (path: string) => openLmdbStore(path, { clock: nodeClock, prng: randomPrng() }),
-    // Never with limits of a configuration: servers that differ in them would come apart.
+    // Never pass configured limits to the state machine: servers with different limits would diverge.
     makeMachine: (storage: StateStorage) =>
       new KvStateMachine(storage, { valueBytesMax: limits.valueBytesCeiling }, config.history),
     transport,
@@ -226,10 +235,10 @@ class Server implements OpenServer {
   readonly #rpc: RpcService;
   readonly #listeners: Listeners;
   readonly #startedMs = nodeClock.monotonicMs();
-  /** Connections that no listener knows. */
+  /** In-process connections, which belong to no listener. */
   readonly #accepted = new Set<ClientConnection>();
   #isStopping = false;
-  /** Null under the engine primary-backup. */
+  /** Null under the primary-backup engine. */
   #addressProbe: AddressProbe | null = null;
   #waiting = '';
 
@@ -320,7 +329,7 @@ class Server implements OpenServer {
     };
   }
 
-  /** From now on this server finds the others wherever they go, and tells its clients. */
+  /** Keeps the transport's peers and the clients up to date as servers are added, moved or removed. */
   #followPlaces(known: KnownAddresses | null): void {
     const places = placesOf(this.#open);
     if (places === null) return;
@@ -330,7 +339,7 @@ class Server implements OpenServer {
     };
     follow();
     const { serverId } = this.#setup;
-    // They connect again, and are told where it is.
+    // Drop the peer connections, so that the peers reconnect and learn this server's new address.
     const onFound = (): void => {
       for (const server of this.#directory.peers.keys()) this.#transport.dismiss(server);
     };
@@ -362,9 +371,9 @@ class Server implements OpenServer {
     if (replica.engine.isReplaced) this.#letClientsGo();
   }
 
-  /** They find the others by themselves, and what they have asked here is answered before. */
+  /** Closes the client ports after answering the requests in flight. The clients fail over to the other servers. */
   #letClientsGo(): void {
-    this.#setup.logger.warn({}, 'this server runs elsewhere, with all data: stop this one');
+    this.#setup.logger.warn({}, 'this server has moved and its replacement has all data: stop this process');
     void this.#listeners.stop();
   }
 
@@ -411,10 +420,10 @@ class Server implements OpenServer {
     return this.#waiting;
   }
 
-  /** Clients are told at once: they would wait in vain. */
+  /** While a reason is set, client requests are rejected at once, because waiting could not help them. */
   set waiting(reason: string) {
     this.#waiting = reason;
-    const message = `this server waits ${reason}; ask another one`;
+    const message = `this server is waiting ${reason}; try another server`;
     this.#open.replica.refuse(
       reason === '' ? null : new KvraftError('NOT_LEADER', message, { retryable: true }),
     );

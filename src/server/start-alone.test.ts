@@ -4,10 +4,10 @@ import { refusedBySystem } from '../base/errors.ts';
 import { startAlone } from './start-alone.ts';
 import type { ServerStatus } from './status.ts';
 
-const running = { status: (): ServerStatus => assert.fail('nobody asks') };
+const running = { status: (): ServerStatus => assert.fail('unexpected call') };
 const taken = refusedBySystem('cannot listen', Object.assign(new Error('listen'), { code: 'EADDRINUSE' }));
 
-test('a port that somebody had for a moment only is tried again, but not for ever', async () => {
+test('a start that fails because a port is in use is retried a limited number of times', async () => {
   let tries = 0;
   const { server } = await startAlone({}, async () => {
     if (++tries === 1) throw taken;

@@ -6,7 +6,7 @@ import { FIRST_PORTS, plainServers, type PlainServer } from './plain-config.ts';
 import type { ServerStatus } from './status.ts';
 
 export interface AloneOptions {
-  /** Holds the folder of the server; `./data` when left out. */
+  /** The directory that contains the server's data directory. Default: `./data`. */
   readonly dataDir?: string;
   readonly environment?: Environment;
 }
@@ -14,12 +14,15 @@ export interface AloneOptions {
 /** The Id of a server without a configuration. */
 export const ALONE = 0;
 
-/** Others may look for free ports at the same moment, and have each for as long as they look. */
+/**
+ * The limit of start attempts. Other processes may be probing for free ports at the same time, and hold each
+ * one briefly.
+ */
 const TRIES_MAX = 20;
 
 /**
- * Starts a server without a configuration: it is the only one of its cluster, serves programs of this machine, and listens at the next
- * free ports where the usual ones are taken.
+ * Starts a single-server cluster without a configuration. It serves only local clients, and uses the next
+ * free ports if the default ones are taken.
  */
 export async function startAlone<Started extends { status(): ServerStatus | Promise<ServerStatus> }>(
   options: AloneOptions,
@@ -35,7 +38,7 @@ export async function startAlone<Started extends { status(): ServerStatus | Prom
   }
 }
 
-/** Whether a server could not start as another process had taken a port in the meantime. */
+/** Whether the start failed because another process took a port after it was probed. */
 async function isForPort(error: unknown, config: ClusterConfig): Promise<boolean> {
   if (!(error instanceof KvraftError) || error.code !== 'INVALID_CONFIG' || !error.retryable) return false;
   const { code } = (error.cause ?? {}) as { readonly code?: unknown };
@@ -43,20 +46,23 @@ async function isForPort(error: unknown, config: ClusterConfig): Promise<boolean
   return code === 'EADDRINUSE' || isPortTaken(config);
 }
 
-/** What is wrong where the folder holds a server that is not the only one of its cluster: it would wait for the others for ever. */
+/**
+ * Returns an error if the data directory belongs to a multi-server cluster, in which case the server would
+ * wait for the others forever.
+ */
 export function companyFault(config: ClusterConfig, { voters }: ServerStatus): KvraftError | null {
   if (voters.every((id) => id === ALONE)) return null;
   return new KvraftError(
     'INVALID_CONFIG',
-    `${dataFolder(config, ALONE)} belongs to a cluster of the servers ${voters.toSorted((a, b) => a - b).join(', ')}: ` +
-      'start those by their configuration, or this one in another folder',
+    `${dataFolder(config, ALONE)} belongs to a cluster with the servers ${voters.toSorted((a, b) => a - b).join(', ')}: ` +
+      'start them with their configuration, or use another data directory',
   );
 }
 
 async function configAlone({ dataDir, environment = {} }: AloneOptions): Promise<ClusterConfig> {
   const configWith = (server: PlainServer): ClusterConfig => {
     const text = JSON.stringify({ ...(dataDir !== undefined && { path: dataDir }), servers: [server] });
-    return parseConfig(text, 'the configuration of a server alone', { environment });
+    return parseConfig(text, 'the single-server configuration', { environment });
   };
   const [usual] = plainServers(['localhost']) as [PlainServer];
   const { bind = null } = configWith(usual).servers[0] ?? {};
@@ -66,7 +72,7 @@ async function configAlone({ dataDir, environment = {} }: AloneOptions): Promise
   return configWith({ ...usual, ...ports });
 }
 
-/** Whether somebody has one of its ports. */
+/** Whether any port of the configuration is in use. */
 async function isPortTaken({ servers }: ClusterConfig): Promise<boolean> {
   for (const { bind, logPort, listeners } of servers)
     for (const port of [logPort, ...listeners.map((listener) => listener.port)])

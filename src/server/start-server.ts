@@ -16,7 +16,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
 
   /** Reopens the server as a later incarnation, which the others admit like a rebuilt one. Generation 0 is for the founders. */
   async function join(clusterId: string): Promise<void> {
-    logger.info({ clusterId }, 'a cluster stands that never had this server: joining it');
+    logger.info({ clusterId }, 'found an existing cluster that has never had this server; joining it');
     try {
       await server.stop();
       const incarnation = server.isBlank ? { clusterId, generation: 1 } : null;
@@ -30,8 +30,8 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
   async function onState(state: MembershipState): Promise<void> {
     if (state.kind === 'removed' && server.waiting === '') {
       const message =
-        `this server was removed from the cluster: stop it, or have it come back with ${REBUILD_OPTION}, ` +
-        'after "kvraft member add" if the configuration of the others does not name it any more';
+        `this server was removed from the cluster: stop it, or rejoin with ${REBUILD_OPTION} ` +
+        '(run "kvraft member add" first if the other servers no longer have it in their configuration)';
       logger.warn({}, message);
     }
     server.waiting = state.kind === 'removed' ? REMOVED : '';

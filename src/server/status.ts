@@ -1,67 +1,72 @@
 import type { ServerEntry } from '../replica/envelope.ts';
 import type { Principal } from '../service/access/principal.ts';
 
-/** One port for clients. */
+/** The status of one client port. */
 export interface ListenerStatus {
-  /** The text protocol's dialect, or another protocol: what `listen` calls it. */
+  /** The listener's name as in `listen`: the dialect for the text protocol, otherwise the protocol. */
   readonly name: string;
   readonly port: number;
   readonly connections: number;
 }
 
-/** Where a server is. */
+/** A server's current address and the target of its pending addition or move. */
 export interface KnownAddress extends ServerEntry {
   readonly id: number;
 }
 
-/** What a server tells of itself when asked. Indexes are of log entries; ids are those of the configuration. */
+/** The status that a server reports. Indexes refer to log entries, and ids are those in the configuration. */
 export interface ServerStatus {
   readonly id: number;
   readonly role: string;
   readonly term: number;
-  /** null while no leader is known. */
+  /** Null while no leader is known. */
   readonly leaderId: number | null;
   readonly commitIndex: number;
   readonly lastApplied: number;
   readonly keys: number;
   readonly pid: number;
   readonly clusterId: string;
-  /** Digest of the state at `lastApplied`: servers that stand at the same index show the same. */
+  /** A digest of the state at `lastApplied`. Servers with the same `lastApplied` have the same digest. */
   readonly stateHash: string;
   readonly voters: readonly number[];
   readonly learners: readonly number[];
-  /** All members, and the earlier lives of rebuilt ones: 65536 × how often the server was rebuilt + its id. */
+  /** The ids of all members, including earlier incarnations of rebuilt servers: 65536 × generation + server id. */
   readonly members: readonly number[];
   readonly version: number;
   readonly logBytes: number;
   readonly walBytesOnDisk: number;
   readonly unflushedBytes: number;
-  /** Of clients, on all listeners. */
+  /** The number of client connections on all listeners. */
   readonly connections: number;
-  /** Of the typed clients of the whole cluster, and of its servers. */
+  /** The number of sessions in the whole cluster, held by typed clients and by servers. */
   readonly sessions: number;
   readonly listeners: readonly ListenerStatus[];
   readonly rssBytes: number;
-  /** What the disk of its data has left; null: the system does not say. Absent: a version before 0.2.0. */
+  /** Free space on the data disk, or null if the system does not report it. Absent before version 0.2.0. */
   readonly diskFreeBytes?: number | null;
   readonly uptimeMs: number;
-  /** Why the disk takes no changes: they are refused while this server leads. Empty when it does. */
+  /**
+   * Why the disk is not accepting writes, or empty if it is. While this server is the leader, such writes are rejected.
+   */
   readonly refusal: string;
-  /** What must happen before this server can serve, or before the next view; empty when nothing is in the way. */
+  /** What must happen before this server can serve, or before the next view can start. Empty if nothing is blocking. */
   readonly waiting: string;
-  /** The version of kvraft that it runs. Absent: one before 0.2.0. */
+  /** The kvraft version that the server runs. Absent before version 0.2.0. */
   readonly program?: string;
-  /** At which the cluster stands, as this server has applied it: see docs/operations.md. Absent: 1. */
+  /** The cluster version, as applied by this server (see docs/operations.md). Absent means 1. */
   readonly release?: number;
-  /** What the cluster waits for before it rises to the newest release that this server knows; empty when it has. */
+  /**
+   * What the cluster is waiting for before it upgrades to the newest release that this server supports. Empty
+   * once it has.
+   */
   readonly upgrade?: string;
-  /** Whether records of an earlier release are still being rewritten in the form of this one. */
+  /** Whether records of an earlier release are still being migrated to the current format. */
   readonly migrating?: boolean;
-  /** Where all servers are, as this one knows it. */
+  /** The addresses of all servers, as known to this server. */
   readonly places?: readonly KnownAddress[];
-  /** Whether all servers go by these, or each by its own configuration. */
+  /** True if all servers use the replicated addresses; false if each uses its own configuration. */
   readonly arePlacesReplicated?: boolean;
-  /** Where the configuration that it has read has servers at other places than the cluster. */
+  /** One message for each server whose address in this server's configuration differs from the cluster's record. */
   readonly differences?: readonly string[];
 }
 
@@ -73,16 +78,19 @@ export type StatusRow<Status = ServerStatus> =
 export const visibleStatus = <S extends ServerStatus>(status: S, { rights }: Pick<Principal, 'rights'>): S =>
   rights === null || rights.mayAll('manage') ? status : { ...status, stateHash: '' };
 
-/** What a monitor tells of itself when asked. Ids are those of the configuration. */
+/** The status that a monitor reports. Ids are those in the configuration. */
 export interface MonitorStatus {
   readonly id: number;
-  /** In the Raft group of the monitors. */
+  /** The monitor's role in the Raft group of the monitors. */
   readonly role: string;
   readonly term: number;
   readonly leaderId: number | null;
   readonly commitIndex: number;
   readonly clusterId: string;
-  /** All members of the group, and the earlier lives of rebuilt ones: 65536 × how often one was rebuilt + 64000 + its id. */
+  /**
+   * The ids of all members, including earlier incarnations of rebuilt monitors: 65536 × generation + 64000 +
+   * monitor id.
+   */
   readonly members: readonly number[];
   /** The number of the current view, 0 before the first. */
   readonly view: number;
@@ -90,11 +98,11 @@ export interface MonitorStatus {
   readonly backup: number | null;
   readonly acknowledged: boolean;
   readonly inSync: boolean;
-  /** Why no view can follow, as the leading monitor knows it; empty when nothing is in the way. */
+  /** Why the next view cannot start, as known to the leading monitor. Empty if nothing is blocking. */
   readonly waiting: string;
   readonly pid: number;
   readonly uptimeMs: number;
-  /** As of a server; the monitors rise by themselves. */
+  /** As in `ServerStatus`. The monitors upgrade their group independently of the servers. */
   readonly program?: string;
   readonly release?: number;
   readonly upgrade?: string;

@@ -26,12 +26,12 @@ import type { MonitorStatus } from './status.ts';
 
 export interface ViewServerSetup {
   readonly config: ClusterConfig;
-  /** Null where the configuration has only one. */
+  /** May be null if the configuration has only one monitor. */
   readonly monitorId: number | null;
   readonly logger: Logger;
-  /** Start over with empty data, and get the views from the other view servers. */
+  /** Discard the data and copy the views from the other monitors. */
   readonly rebuild: boolean;
-  /** The view server cannot go on: the process must end. */
+  /** Called on a fatal error. The process must exit. */
   readonly onFatal: (error: Error) => void;
 }
 
@@ -102,7 +102,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   }
 }
 
-/** Its views are those of the others. */
+/** Prepares the data directory so that this monitor copies the views from the other monitors. */
 function rebuild(
   { config, logger, ...keys }: ViewServerSetup & ClusterKeys,
   own: MonitorConfig,
@@ -112,7 +112,7 @@ function rebuild(
   const others = config.monitors.filter(({ id }) => id !== own.id);
   if (others.length === 0) {
     const message =
-      'there is no other monitor that knows the views: this one cannot be rebuilt, give it back its data folder';
+      'cannot rebuild the only monitor, because no other one has the views: restore its data directory';
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   const addresses = others.map((monitor) => monitorAddress(monitor, keys));
@@ -124,12 +124,12 @@ function ownViewServer({ config, monitorId }: ViewServerSetup): MonitorConfig {
   const { monitors } = config;
   const ids = monitors.map(({ id }) => id).join(', ');
   if (monitors.length === 0)
-    throw new KvraftError('INVALID_CONFIG', 'the configuration has no monitors: its engine is raft');
+    throw new KvraftError('INVALID_CONFIG', 'the configuration has no monitors, because it uses the raft engine');
   if (monitorId === null && monitors.length > 1)
-    throw new KvraftError('INVALID_ARGUMENT', `which monitor? The configuration has ${ids}`);
+    throw new KvraftError('INVALID_ARGUMENT', `specify a monitor id; the configuration has ${ids}`);
   const own = monitorId === null ? monitors[0] : monitors.find(({ id }) => id === monitorId);
   if (own === undefined)
-    throw new KvraftError('INVALID_CONFIG', `the configuration has no monitor ${monitorId}, only ${ids}`);
+    throw new KvraftError('INVALID_CONFIG', `the configuration has no monitor ${monitorId}; its monitors are ${ids}`);
   return own;
 }
 

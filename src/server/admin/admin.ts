@@ -8,7 +8,7 @@ import { randomPrng } from '../random-prng.ts';
 import { answerClient, answerPeer, type ClientRow } from './dispatch.ts';
 import { adminRequests, type AdminHost } from './requests.ts';
 
-/** A server that takes longer counts as down: a request that asks all servers waits for the slowest. */
+/** A server that takes longer to respond counts as down, because a request to all servers waits for the slowest. */
 const ANSWER_MS_MAX = 800;
 
 export type AdminParts = Omit<DiagnosticsParts, 'ask'> &
@@ -41,12 +41,12 @@ export class Admin {
     this.#audit = parts.audit;
   }
 
-  /** Starts to answer at the LogPort. Scripts take an answer there to mean that clients can connect. */
+  /** Starts answering requests at the LogPort. Scripts take a response there to mean that clients can connect. */
   open(): void {
     this.#onOpen();
   }
 
-  /** A message at the LogPort from the address `from`. Only a bug rejects. */
+  /** Handles a LogPort message from the address `from`. Rejects only because of a bug. */
   async answer(message: unknown, from: string): Promise<unknown> {
     await this.#opened;
     return answerPeer(adminRequests, this.#host, message, (entry) =>
@@ -54,7 +54,7 @@ export class Admin {
     );
   }
 
-  /** A request of a client. Rejects only with a `KvraftError`. */
+  /** Handles a client's administrative request. Rejects only with a `KvraftError`. */
   request<Name extends ClientRequestName>(
     name: Name,
     request: RequestOf<Name>,

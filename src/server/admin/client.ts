@@ -8,7 +8,7 @@ import type { ServerStatus, StatusRow } from '../status.ts';
 
 const ASK_MS_MAX = 2_000;
 const ASK_EVERY_MS = 100;
-/** Long enough for an election, or for a server that is starting. */
+/** The timeout of a membership change: long enough for an election, or for a server to finish starting. */
 const CHANGE_MS_MAX = 5_000;
 
 /** Sends a request to one member. Rejects as `askAdmin` does. */
@@ -56,11 +56,11 @@ export interface ServerResponse<T> {
 /** A server whose part of a response is missing. */
 export interface Silent {
   readonly server: number;
-  /** Completes a sentence that starts with the name of the server. */
+  /** The reason, worded to complete a sentence that starts with the server's name. */
   readonly why: string;
 }
 
-/** Asks all servers. A response counts if it has `field`. */
+/** Sends a request to all servers. A response that lacks `field` comes from an older version. */
 export async function askAll<T>(
   servers: readonly number[],
   ask: (server: number) => Promise<unknown>,
@@ -99,7 +99,10 @@ export async function askToFinish(
   return last;
 }
 
-/** Makes a change through the LogPorts of these servers. The affected server is asked last, because it is often down. */
+/**
+ * Requests a membership change at the LogPorts of these servers. The affected server is asked last, because
+ * it is often down.
+ */
 export const askServers = (
   change: MemberChange,
   servers: readonly (Address & { readonly id: number })[],
@@ -127,17 +130,17 @@ export async function askLeader(change: MemberChange, asks: readonly Ask[]): Pro
     if (answer?.state === 'done') return [];
     if (answer?.state === 'refused') throw new KvraftError('INVALID_ARGUMENT', answer.reason);
     if (answer?.state === 'not-yet') ({ reason } = answer);
-    // A leader's reason takes precedence: a removed server, for example, never hears a leader.
+    // A leader's reason takes precedence, because a removed server, for example, always reports that there is no leader.
     if (answer?.state === 'no-leader')
-      reason ||= 'the servers have no leader: a majority of those that vote must run';
+      reason ||= 'the cluster has no leader: a majority of the voters must be running';
     mayHappen ||= answer?.state === 'begun';
     await pause();
   }
   if (mayHappen) {
-    const message = `the change of server ${server} may have been made, or may yet be: ask again to know`;
+    const message = `the outcome of the change to server ${server} is unknown: repeat the command to find out`;
     throw new KvraftError('TIMEOUT', message, { outcome: 'unknown' });
   }
-  if (reason === '') throw new KvraftError('UNREACHABLE', 'none of the servers answers');
+  if (reason === '') throw new KvraftError('UNREACHABLE', 'no server is responding');
   const nothingDone = kind === 'remove' ? `server ${server} was not removed` : 'nothing was changed';
   throw new KvraftError('TIMEOUT', `${nothingDone}: ${reason}`);
 }
@@ -147,7 +150,7 @@ async function attempt(ask: Ask, message: object): Promise<ChangeAnswer | null> 
   try {
     const answer = await ask(message);
     if (answer === null || has(answer, 'state')) return answer as ChangeAnswer | null;
-    const reason = 'a server runs a version of kvraft that cannot do this: upgrade all servers first';
+    const reason = 'a server runs a kvraft version that does not support this change: upgrade all servers first';
     return { state: 'refused', reason };
   } catch (error) {
     return error instanceof KvraftError && error.outcome === 'unknown' ? { state: 'begun' } : null;

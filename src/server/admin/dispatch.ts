@@ -1,6 +1,7 @@
 /**
- * Executes a row of the table in `requests.ts`. There are two entries: `answerPeer` for the LogPort, where the transport has checked
- * the cluster secret, and `answerClient` for the client ports, where the caller is a user.
+ * Executes a row of the table in `requests.ts`. There are two entry points: `answerPeer` for the LogPort,
+ * where the transport has checked the cluster secret, and `answerClient` for the client ports, where the
+ * caller is a user.
  */
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError, messageOf } from '../../base/errors.ts';
@@ -37,24 +38,26 @@ export interface AuditedAction {
 export interface PeerRow<Host, Request, Response> {
   readonly needs: 'secret';
   readonly shape: Shape<Request>;
-  /** Only the Raft leader handles it. Other members forward it, once. */
+  /** Only the Raft leader handles this request. Other members forward it, at most once. */
   readonly leader?: true;
-  /** The sender repeats the request until the response is final. Returns null before that. */
+  /**
+   * Builds the audit record. The sender repeats the request until the response is final; until then this returns null.
+   */
   readonly audit?: (request: Request, response: Response) => (AuditedAction & { allowed: boolean }) | null;
   readonly handle: (host: Host, request: Request) => Response | Promise<Response>;
 }
 
-/** A request of a client. */
+/** An administrative request that a client sends to a client port. */
 export interface ClientRow<Host, Request, Response> {
-  /** With authentication enabled: any user, or one who manages all keys. */
+  /** With authentication enabled, `login` admits any user, and `manage` requires the manage permission on all keys. */
   readonly needs: 'login' | 'manage';
   readonly shape: Shape<Request>;
-  /** What to record of the permission check, if anything. */
+  /** Builds the audit record of the permission check, or returns null to record nothing. */
   readonly audit?: (request: Request, allowed: boolean) => AuditedAction | null;
   readonly handle: (host: Host, request: Request, principal: Principal) => Response | Promise<Response>;
 }
 
-/** Rows of any request type. Those for clients are not served at the LogPort. */
+/** A table of requests of any type. Client requests are not served at the LogPort. */
 type Rows<Host> = Readonly<
   Record<
     string,
@@ -82,7 +85,7 @@ export async function answerPeer<Host extends Member>(
   if (row.leader !== true || host.replica.isLeader || !(host.replica.engine instanceof RaftEngine))
     response = await row.handle(host, request);
   else response = passedOn === true ? NO_LEADER : await forward(host, { ask, ...request, passedOn: true });
-  // The server that was asked first records it.
+  // Only the server that first received the request writes the audit record.
   const entry = passedOn === true ? null : row.audit?.(request, response);
   if (entry != null) record?.(entry);
   return response;

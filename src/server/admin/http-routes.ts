@@ -38,7 +38,7 @@ const port = optional(whole(1, 65_535));
 const changeShape = record({
   change: oneOf('add', 'move', 'remove', 'transfer'),
   id: serverId,
-  /** Of `add` and `move`: the machine, and the ports there. */
+  /** For `add` and `move`: the server's host and its ports. */
   host: optional(text),
   clientPort: port,
   logPort: port,
@@ -46,9 +46,9 @@ const changeShape = record({
   memcachedPort: port,
   httpPort: port,
   etcdPort: port,
-  /** Of `add`: it copies the data, and never votes. */
+  /** For `add`: add a read replica, which never votes. */
   copy: optional(flag),
-  /** Nothing is done. */
+  /** Dry run: report the effects without changing anything. */
   isTrial: optional(flag),
 });
 
@@ -57,12 +57,12 @@ const number = (about: string): QueryField<number | undefined> => ({
   schema: { type: 'integer', minimum: 0 },
   read(text) {
     if (text === undefined || /^\d{1,15}$/.test(text)) return text === undefined ? undefined : Number(text);
-    throw new KvraftError('INVALID_ARGUMENT', `a whole number is expected, not ${text}`);
+    throw new KvraftError('INVALID_ARGUMENT', `expected a non-negative integer, got ${text}`);
   },
 });
 
 const what: QueryField<KindOfHolding> = {
-  about: 'locks, leases with their keys, sessions, or connected clients',
+  about: 'the kind of item to list: locks, leases with their keys, sessions, or connected clients',
   schema: { enum: kindsOfHolding },
   isRequired: true,
   example: 'clients',
@@ -105,9 +105,9 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       name: 'readStatus',
       method: 'GET',
       path: '/status',
-      about: 'The state of this server, as in kvraft status --json',
+      about: 'Get the status of this server, as in kvraft status --json',
       needs: 'name',
-      answers: { 200: { about: 'a row of it', json: { type: 'object' } } },
+      answers: { 200: { about: 'the status of this server', json: { type: 'object' } } },
       answer: (exchange) =>
         respond(exchange, async (caller) => ({ ...(await admin.request('status', {}, caller)), up: true })),
     }),
@@ -115,12 +115,12 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       name: 'readCluster',
       method: 'GET',
       path: '/v1/cluster',
-      about: 'All servers and how they are, also without a leader. They are asked once a second at most',
+      about: 'Get the status of all servers. Works without a leader; the servers are polled at most once a second',
       needs: 'name',
       answers: {
         200: {
           about:
-            'the state of each, as in kvraft status --json, with what it waits for; what the cluster can bear; and who is expected to come or to move',
+            'the status of each server (as in kvraft status --json) and what it is waiting for, the fault tolerance of the cluster, and pending additions and moves',
           json: object({
             at: integer,
             answeredBy: integer,
@@ -137,15 +137,15 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       name: 'readSeries',
       method: 'GET',
       path: '/v1/cluster/series',
-      about: 'How a server was doing during the last hour, in points that are some seconds apart',
+      about: 'Get the time series of a server for the last hour, sampled every ten seconds',
       needs: 'name',
       query: {
-        server: number('the id of the server; the one that is asked unless it is said'),
-        since: number('only points behind this one, in milliseconds since 1970'),
+        server: number('the server id; defaults to the server that receives the request'),
+        since: number('return only samples after this time, in milliseconds since the Unix epoch'),
       },
       answers: {
         200: {
-          about: 'rows of points; null where the server stood still',
+          about: 'an array of samples per series; null where there is no value, for example while the server was paused',
           json: object({
             everyMs: integer,
             fromMs: integer,
@@ -163,12 +163,12 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       name: 'readSlowRequests',
       method: 'GET',
       path: '/v1/cluster/slow',
-      about: 'The slowest requests of the last ten minutes, and where their time went',
+      about: 'List the slowest requests of the last ten minutes, with the time spent in each step',
       needs: 'name',
-      query: { server: number('only those that clients sent to this server') },
+      query: { server: number('return only requests that clients sent to this server') },
       answers: {
         200: {
-          about: 'the slowest first; and the servers that did not tell what they know, with the reason',
+          about: 'the requests, slowest first, and the servers whose requests are missing, with the reason',
           json: object({ requests: objects, silent: objects }),
         },
       },
@@ -180,12 +180,12 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       method: 'GET',
       path: '/v1/cluster/holders',
       about:
-        'Locks, leases, sessions or clients. Users other than administrators see their own, and the locks that they can read',
+        'List locks, leases, sessions or clients. Users other than administrators see only their own, and the locks that they can read',
       needs: 'name',
       query: {
         what,
         after: {
-          about: 'the next of the page before',
+          about: 'the cursor in the next field of the previous page',
           schema: { type: 'string' },
           read: (text = '') => text,
         },
@@ -193,7 +193,7 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       answers: {
         200: {
           about:
-            'a page, which may be short although more follow; and the servers that did not tell who their clients are',
+            'a page, which may be short even if more pages follow, and the servers that did not report their clients',
           json: object({ rows: objects, next: { type: ['string', 'null'] }, silent: objects }),
         },
       },
@@ -205,12 +205,12 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       method: 'POST',
       path: '/v1/cluster/members',
       about:
-        'Adds, moves or removes a server, or makes it the leader. With isTrial, it only says what that would cost',
+        'Add, move or remove a server, or transfer leadership to it. With isTrial, only report the effects',
       needs: 'manage',
       body: { shape: changeShape, example: { change: 'add', id: 7, host: 'machine-7', isTrial: true } },
       answers: {
         200: {
-          about: 'what it costs, and what is left to do, in words',
+          about: 'the effects of the change and the remaining steps, as text',
           json: object({ effects: { type: 'array', items: { type: 'string' } } }),
         },
       },
@@ -227,7 +227,7 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
 function kindOf(text: string | undefined): KindOfHolding {
   const kind = kindsOfHolding.find((kind) => kind === text);
   if (kind !== undefined) return kind;
-  throw new KvraftError('INVALID_ARGUMENT', `what is one of ${kindsOfHolding.join(', ')}`);
+  throw new KvraftError('INVALID_ARGUMENT', `the parameter "what" must be one of ${kindsOfHolding.join(', ')}`);
 }
 
 function changeOf(
@@ -236,7 +236,7 @@ function changeOf(
 ): MemberChange {
   if (kind === 'remove' || kind === 'transfer') return { kind, server };
   if (host === undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `to ${kind} a server, host says on which machine it is to be`);
+    throw new KvraftError('INVALID_ARGUMENT', `"host" is required to ${kind} a server`);
   return kind === 'add'
     ? { kind, server, place: newPlace(host, ports, places), copy }
     : { kind, server, place: nextPlace(server, host, ports, places) };

@@ -30,13 +30,13 @@ import { askLeader, type Ask, type FinishResponse } from './client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
 import type { KvService } from '../../service/kv-service.ts';
 
-/** What the handlers use of a server. */
+/** The parts of a server that the handlers use. */
 export interface AdminHost extends Member, PresenceParts, JoinParts {
   readonly replica: Member['replica'];
   readonly clock: Member['clock'];
   readonly service: KvService;
   readonly serverId: number;
-  /** Random, and different for each start of a server. */
+  /** A random id that changes each time the server starts. */
   readonly processId: string;
   readonly status: () => ServerStatus;
   readonly diagnostics: Diagnostics;
@@ -47,7 +47,7 @@ export interface AdminHost extends Member, PresenceParts, JoinParts {
 /** How long a read barrier may take: long enough for an election, and for confirming a known leader. */
 const ELECTION_MS_MAX = 1_500;
 const CONFIRM_MS_MAX = 1_000;
-/** Far more than one page of holders asks for. */
+/** Far more lookups than one page of holders needs. */
 const LOOKUPS_MAX = 10_000;
 const CLIENT_PORTS_MAX = 64;
 
@@ -88,7 +88,7 @@ const actionOf = ({ kind, server }: MemberChange): AuditedAction => ({
   target: String(server),
 });
 
-/** These two infer the types of a row from its shape and handler. */
+/** Identity functions that infer the types of a row from its shape and handler. */
 const peer = <Request, Response, Host = Member>(row: PeerRow<Host, Request, Response>) => row;
 const client = <Request, Response>(row: ClientRow<AdminHost, Request, Response>) => row;
 
@@ -110,7 +110,10 @@ const changeAtLeader = <Request>(shape: Shape<Request>, changeOf: (request: Requ
   });
 
 export const adminRequests = {
-  /** Whether a quorum serves. It takes a read barrier, because a leader that has lost its followers does not know it at once. */
+  /**
+   * Whether a quorum is available. This uses a read barrier, because a leader does not notice at once that it
+   * has lost its followers.
+   */
   serving: peer({
     needs: 'secret',
     shape: none,
@@ -160,7 +163,7 @@ export const adminRequests = {
     handle: clientsOf,
   }),
 
-  /** Also the response to every LogPort request that has no row above. */
+  /** The status is also the response to every LogPort request that has no row above. */
   status: client({
     needs: 'login',
     shape: none,
@@ -195,7 +198,9 @@ export const adminRequests = {
     shape: fields({ what: oneOf(...kindsOfHolding), after: text }),
     handle: ({ diagnostics }, { what, after }, principal) => diagnostics.holders.page(what, after, principal),
   }),
-  /** Plans a change and, unless it is a trial, repeats it until the leader has committed it. Returns its effects as text. */
+  /**
+   * Plans a change and, unless it is a dry run, retries until the leader has committed it. Returns its effects as text.
+   */
   'cluster-change': client({
     needs: 'manage',
     shape: fields({ change: memberChange, isTrial: flag }),
@@ -214,7 +219,7 @@ export const adminRequests = {
 async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boolean): Promise<string[]> {
   const { replica, serverId, diagnostics, ask } = host;
   if (!(replica.engine instanceof RaftEngine)) {
-    const message = 'under the engine primary-backup no server has a vote: change the configuration';
+    const message = 'the primary-backup engine does not support membership changes: edit the configuration instead';
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   const { servers } = await diagnostics.overview();

@@ -4,19 +4,19 @@ import { CounterTimes } from './counter-times.ts';
 
 const SECOND_MS = 1_000;
 
-test('a server knows to the second what was given out just now, to the minute what was earlier, and nothing before its start', () => {
+test('recent values are dated to the second, older ones to the minute, and those from before the start not at all', () => {
   const versions = new CounterTimes(100);
-  // One a second, for a day.
+  // One new version per second, for a day.
   for (let second = 1; second <= 86_400; second++) versions.note(100 + second, second * SECOND_MS);
   const nowMs = 86_400 * SECOND_MS;
   assert.equal(versions.when(100, nowMs), null);
   assert.equal(versions.when(100 + 86_000, nowMs), 86_000 * SECOND_MS);
   const early = versions.when(100 + 5_000, nowMs) ?? 0;
   assert.ok(early >= 5_000 * SECOND_MS && early <= 5_060 * SECOND_MS, String(early));
-  assert.equal(versions.when(100 + 86_401, nowMs), nowMs, 'since the last second');
+  assert.equal(versions.when(100 + 86_401, nowMs), nowMs, 'assigned since the last sample');
 });
 
-test('what was given out before a long rest is known as well', () => {
+test('values assigned before a long idle period keep their times', () => {
   const versions = new CounterTimes(0);
   for (let second = 1; second <= 90; second++) versions.note(second, second * SECOND_MS);
   const day = 86_400;

@@ -1,21 +1,22 @@
 import { Trail } from '../../replica/traces/trail.ts';
 
-/** Twenty minutes of seconds, and a week of minutes. */
+/** The number of samples kept: twenty minutes at one per second, and a week at one per minute. */
 const SECONDS = 1_200;
 const MINUTES = 10_080;
 const MINUTE_MS = 60_000;
 
 /**
- * When numbers were given out that only rise: versions of keys, ids of leases and of sessions. The replicated state has no times for
- * them, so each server remembers when it saw them, to the second for a while and to the minute for a week.
+ * Records when an increasing counter (key versions, lease ids or session ids) reached each value. The
+ * replicated state has no timestamps for these, so each server remembers when it saw them: to the second for
+ * twenty minutes, and to the minute for a week.
  */
 export class CounterTimes {
   readonly #seconds = new Trail(SECONDS);
   readonly #minutes = new Trail(MINUTES);
-  /** Nobody knows when these were given out. */
+  /** The counter's value at startup. The times of values up to this one are unknown. */
   readonly #before: number;
   #last: number;
-  /** When it was noted. */
+  /** When `#last` was sampled. */
   #lastMs = 0;
 
   constructor(last: number) {
@@ -23,7 +24,7 @@ export class CounterTimes {
     this.#last = last;
   }
 
-  /** To be called within a second of each change, with the last number that there is and the time in milliseconds since 1970. */
+  /** Samples the counter's current value at a Unix time in milliseconds. Call this within a second of each change. */
   note(last: number, wallMs: number): void {
     if (last <= this.#last) return;
     this.#seconds.add(last, wallMs);
@@ -32,7 +33,7 @@ export class CounterTimes {
     this.#lastMs = wallMs;
   }
 
-  /** When it was given out; null: that is too long ago, or was before this server started. */
+  /** When the counter reached `number`, or null if that was too long ago or before this server started. */
   when(number: number, wallMs: number): number | null {
     if (number <= this.#before) return null;
     if (number > this.#last) return wallMs;

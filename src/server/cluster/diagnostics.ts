@@ -13,7 +13,7 @@ import { SeriesLog, type Counts, type Series } from './series.ts';
 import { joinRequests, type SlowAnswer, type SlowRequests } from './slow-requests.ts';
 
 const SECOND_MS = 1_000;
-/** An hour of points is large, and grows by only one point every ten seconds. */
+/** How long a time series is cached. An hour of samples is large, and gains only one sample every ten seconds. */
 const SERIES_MS = 5_000;
 
 export interface DiagnosticsParts
@@ -26,7 +26,7 @@ export interface DiagnosticsParts
 /** Samples this server, and collects status, time series and slow requests from all servers. Results are cached briefly. */
 export class Diagnostics {
   readonly holders: Holders;
-  /** As of the last sample; null if unknown. */
+  /** Free disk space as of the last sample, or null if unknown. */
   diskFreeBytes: number | null = null;
   readonly #parts: DiagnosticsParts;
   readonly #series: SeriesLog;
@@ -34,7 +34,7 @@ export class Diagnostics {
   #secondTimer: Timer | null = null;
   readonly #overviews: Shared<Promise<Overview>>;
   readonly #slowRequests: Shared<Promise<SlowRequests>>;
-  /** By server id. */
+  /** Cached time series, by server id. */
   readonly #seriesOf: Shared<Promise<Series>>;
 
   constructor(parts: DiagnosticsParts) {
@@ -77,7 +77,7 @@ export class Diagnostics {
     return this.#seriesOf.get(String(server), async () => {
       const answer = await this.#parts.ask(server, { ask: 'series' });
       if ('series' in Object(answer)) return answer as Series;
-      const message = `server ${server} runs an older kvraft, which remembers nothing`;
+      const message = `server ${server} runs an older version of kvraft that keeps no time series`;
       throw new KvraftError('UNSUPPORTED_VERSION', message);
     });
   }

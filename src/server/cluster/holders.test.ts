@@ -15,7 +15,10 @@ const USER = 7;
 const rights = new Permissions([{ read: ['m/', 'queue/a'], write: [], manage: [] }]);
 const reader = { user: 'reader', userId: USER, rights } as Principal;
 
-/** Every page that the reader gets of a store with the same readable keys, and unreadable ones that depend on the seed. */
+/**
+ * Returns all pages that the reader sees. The readable keys are always the same; the unreadable ones depend
+ * on the seed.
+ */
 async function pagesOf(seed: number): Promise<Record<string, unknown[]>> {
   const prng = createPrng(seed);
   const noise = (max: number): number[] =>

@@ -19,31 +19,33 @@ import {
 export const kindsOfHolding = ['locks', 'leases', 'sessions', 'clients'] as const;
 export type KindOfHolding = (typeof kindsOfHolding)[number];
 
-/** Rows of a page. */
+/** The maximum number of rows per page. */
 const ROWS_MAX = 100;
-/** Names of keys with one lease. */
+/** The maximum number of keys listed per lease. */
 const KEYS_MAX = 100;
 
-/** Somebody who holds something, or waits for it. */
+/** A client that holds a lock, lease, session or connection, or waits for a lock. */
 interface Holder {
-  /** The name of a user; empty where nobody knows it. */
+  /** The user name, or empty if unknown. */
   readonly holder: string;
-  /** Of his machine; null where no server is connected with him, or the reader may not know. */
+  /**
+   * The client's address. Null if the client is not connected to any server, or the reader is not allowed to see it.
+   */
   readonly address: string | null;
-  /** Milliseconds since 1970; null: longer ago than this server remembers. */
+  /** Unix time in milliseconds, or null if that was longer ago than this server remembers. */
   readonly since: number | null;
 }
 
-/** A lock has a name, everything else a number. */
+/** Locks have a `name`; leases, sessions and clients have an `id`. */
 export interface HoldingRow extends Holder {
   readonly name?: string;
   readonly id?: number;
-  /** Milliseconds that are left, unless the holder is heard again. Clients have none. */
+  /** Milliseconds until expiry, unless the holder renews. Absent for clients. */
   readonly ttl?: number;
-  /** Of a lock: the fencing token. */
+  /** The fencing token of a lock. */
   readonly token?: number;
   readonly lease?: number;
-  /** Of a lease: the first hundred that the reader may read. */
+  /** The first 100 keys of a lease that the reader is allowed to read. */
   readonly keys?: readonly string[];
   readonly waiting?: readonly Holder[];
   readonly server?: number;
@@ -52,9 +54,9 @@ export interface HoldingRow extends Holder {
 
 export interface HoldingPage {
   readonly rows: readonly HoldingRow[];
-  /** What the next page is asked for with; null: this is the last one. */
+  /** The cursor for the next page, or null on the last page. */
   readonly next: string | null;
-  /** What only their clients' server knows is missing, of these. */
+  /** Servers that did not report their clients. Details that only they know are missing from the rows. */
   readonly silent: readonly Silent[];
 }
 
@@ -64,13 +66,14 @@ export interface HoldersParts {
   readonly logTimeMs: () => number;
   readonly servers: () => readonly number[];
   readonly times: { readonly [What in 'versions' | 'leases' | 'sessions']: CounterTimes };
-  /** Asks another server, or this one. */
+  /** Sends a LogPort request to any server, including this one. */
   readonly ask: (server: number, message: object) => Promise<unknown>;
 }
 
 /**
- * Who holds what since when. What is held stands in the replicated state; who the holder is only the server knows that he is connected
- * to, so all are asked. Who does not manage the cluster sees what he holds himself, and locks that he may read.
+ * Lists locks, leases, sessions and clients with their holders. The replicated state records what is held,
+ * but only the server that a client is connected to knows its address, so all servers are queried. Users
+ * other than administrators see only their own items and the locks that they can read.
  */
 export class Holders {
   readonly #parts: HoldersParts;
@@ -79,7 +82,7 @@ export class Holders {
     this.#parts = parts;
   }
 
-  /** `after` is the `next` of the page before, or empty. */
+  /** Returns one page. `after` is the `next` cursor of the previous page, or empty for the first page. */
   page(kind: KindOfHolding, after: string, reader: Principal): Promise<HoldingPage> {
     switch (kind) {
       case 'locks':
@@ -175,7 +178,7 @@ export class Holders {
     return { rows, next: nextOf(rows), silent };
   }
 
-  /** Server by server, each connection by its number there. */
+  /** Lists clients server by server, in order of connection number. */
   async #clients(after: string, reader: Principal): Promise<HoldingPage> {
     const [, from = '0', number = '0'] = /^(\d{1,5})\.(\d{1,15})$/.exec(after) ?? [];
     const servers = this.#parts
@@ -204,7 +207,7 @@ export class Holders {
     return { rows, next: next === undefined ? null : `${next}.0`, silent };
   }
 
-  /** What all servers know of their clients. */
+  /** Asks all servers which of their clients use these keys, leases and sessions. */
   async #presence(
     of: Partial<PresenceQuestion>,
   ): Promise<{ readonly presence: Presence; readonly silent: readonly Silent[] }> {
@@ -226,7 +229,7 @@ export class Holders {
     return { presence, silent };
   }
 
-  /** Clients move from one server to another: the last that was heard of him counts. */
+  /** Clients can move between servers, so the most recent report of the lease's holder wins. */
   #holderOf(lease: number, { leases }: Presence, reader: Principal): Pick<Holder, 'holder' | 'address'> {
     const owner = this.#nameOf(this.#parts.machine.lease(lease)?.owner ?? 0);
     const client = leases.find((one) => one.lease === lease);
@@ -266,17 +269,17 @@ const manages = ({ rights }: Principal): boolean => rights === null || rights.ma
 const isOwn = (owner: number, reader: Principal): boolean =>
   manages(reader) || (owner !== 0 && owner === reader.userId);
 
-/** Where people work from is for those to know who manage the cluster, and for themselves. */
+/** A client's address is visible only to administrators and to the same user. */
 const addressFor = (reader: Principal, { address, user }: Client): string | null =>
   manages(reader) || (user !== '' && user === reader.user) ? address : null;
 
 function numberOf(after: string): number {
   if (after === '') return 0;
   if (/^\d{1,15}$/.test(after)) return Number(after);
-  throw new KvraftError('INVALID_ARGUMENT', `after is what stood in next of the page before, not ${after}`);
+  throw new KvraftError('INVALID_ARGUMENT', `invalid cursor ${after}: "after" must be the "next" value of the previous page`);
 }
 
-/** The cursor is made of the last row, so it contains nothing that the reader may not see. */
+/** Builds the cursor from the last row, so that it reveals nothing that the reader is not allowed to see. */
 function nextOf(rows: readonly HoldingRow[], cursorOf = ({ id }: HoldingRow) => String(id)): string | null {
   const last = rows[ROWS_MAX - 1];
   return last === undefined ? null : cursorOf(last);

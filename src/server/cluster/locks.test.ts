@@ -25,7 +25,7 @@ function open() {
   return { service, write, put, found };
 }
 
-test('a lock is a key that had to be absent under a lease, until somebody writes over it', async () => {
+test('a leased key that was set only if absent is a lock until it is overwritten', async () => {
   const { service, put, found } = open();
   service.machine.upgrade(2, service.stampMs);
   put('services/web');
@@ -37,7 +37,7 @@ test('a lock is a key that had to be absent under a lease, until somebody writes
   assert.deepEqual(await found(), ['locks/b']);
 });
 
-test('of keys that release 1 wrote nobody knows it: each may be a lock', async () => {
+test('every leased key written by release 1 is listed as a possible lock', async () => {
   const { service, put, found } = open();
   put('locks/a', undefined, 'absent');
   put('services/web');
@@ -46,7 +46,7 @@ test('of keys that release 1 wrote nobody knows it: each may be a lock', async (
   assert.deepEqual(await found(), ['locks/a', 'services/web']);
 });
 
-test('of the clients of etcd who want a lock, the first has it and the others wait', async () => {
+test('the first etcd client to request a lock holds it, and the others are queued', async () => {
   const { service, write, put } = open();
   service.machine.upgrade(2, service.stampMs);
   const leases = [0xabcden, 0x7n, 0x123n].map((name) => {
@@ -60,7 +60,7 @@ test('of the clients of etcd who want a lock, the first has it and the others wa
   );
 });
 
-test('few locks are found among many keys with leases, page by page', async () => {
+test('a paged scan finds a few locks among many leased keys', async () => {
   const { service, write, put } = open();
   service.machine.upgrade(2, service.stampMs);
   const lease = put('services/first');

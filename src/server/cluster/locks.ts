@@ -7,12 +7,12 @@ import type { RecordView } from '../../kv/records.ts';
 
 /** Entries that a scan reads in one turn of the event loop. */
 const SCAN_CHUNK = 2_000;
-/** Of those who wait for one lock of etcd's. */
+/** The maximum number of waiters listed per etcd lock. */
 const WAITING_MAX = 20;
 
 export interface FoundLock extends LeasedKey {
   readonly record: RecordView;
-  /** Leases of those who wait for it by keys of their own. */
+  /** The leases of the etcd clients that wait for this lock, each with its own key. */
   readonly queue: readonly number[];
 }
 
@@ -68,17 +68,20 @@ function lockOf(machine: KvStateMachine, leased: LeasedKey, rights: Permissions 
       ? { key, lease, record, queue: queue.slice(1).map(({ lease }) => lease) }
       : null;
   }
-  // Whoever writes to the key of a lock takes it away.
+  // Overwriting the key of a lock breaks the lock.
   return record.history?.changes === 1 ? { key, lease, record, queue: [] } : null;
 }
 
-/** Clients of etcd who want a lock or an election each make a key below its name, called by their lease. Null: it is no such key. */
+/**
+ * Each etcd client that requests a lock or joins an election creates the key `<name>/<lease id in hex>`.
+ * Returns the prefix `<name>/`, or null if the key does not have this form.
+ */
 function etcdName(machine: KvStateMachine, { key, lease }: LeasedKey): string | null {
   const own = machine.leaseName(lease).toString(16);
   return key.endsWith(`/${own}`) ? key.slice(0, -own.length) : null;
 }
 
-/** The oldest key has the lock, and the others wait in their order. */
+/** The contenders for an etcd lock in creation order: the oldest key holds the lock, and the others wait. */
 function queueBelow(
   machine: KvStateMachine,
   name: string,

@@ -10,14 +10,14 @@ const status = (id: number, more: Partial<ServerStatus> = {}): ServerStatus =>
     ...more,
   }) as ServerStatus;
 
-/** With an empty folder, the configuration is all that it knows. */
+/** The status of a server with an empty data directory, which knows only its configuration. */
 const emptied = (id: number): ServerStatus =>
   status(id, {
     ...{ term: 0, leaderId: null, commitIndex: 0, lastApplied: 0, clusterId: '' },
     waiting: 'the entries of cluster c',
   });
 
-/** As server 2 finds the others; null: that one does not run. */
+/** The overview as seen by server 2. A null status stands for a server that is down. */
 const overviewOf = (own: ServerStatus, others: readonly (ServerStatus | null)[]): Promise<Overview> =>
   readOverview({
     clock: { wallMs: () => 0 },
@@ -27,7 +27,7 @@ const overviewOf = (own: ServerStatus, others: readonly (ServerStatus | null)[])
     ask: async (server) => others[server],
   });
 
-test('a server that runs without the data of its cluster counts as one that has failed', async () => {
+test('a running server that has lost its data counts as failed', async () => {
   const { bears, servers } = await overviewOf(status(2), [status(0), emptied(1)]);
   assert.equal(bears, '2 of 3 servers that vote answer: of these none may fail');
   assert.deepEqual(
@@ -41,7 +41,7 @@ test('a server that runs without the data of its cluster counts as one that has 
   assert.match(alone.servers[2]?.waiting ?? '', /2 must run, and only 1 does$/);
 });
 
-test('servers that are yet to found their cluster have lost nothing', async () => {
+test('servers of a cluster that is not yet bootstrapped are not reported as having lost data', async () => {
   const { bears, servers } = await overviewOf(emptied(2), [emptied(0), emptied(1)]);
   assert.equal(bears, '3 servers vote, one may fail');
   assert.ok(servers.every(({ isEmptied, waiting }) => !isEmptied && waiting === 'the entries of cluster c'));

@@ -5,7 +5,7 @@ import { whatRemains } from '../members/plan.ts';
 import type { ServerStatus, StatusRow } from '../status.ts';
 import { bearableNow, byKnowledge, isEmptied, majorityOf, votersNow } from './resilience.ts';
 
-/** Entries that a server may lack in a cluster under load. */
+/** The lag, in log entries, that is still normal in a cluster under load. */
 const LAG_USUAL = 10_000;
 
 export interface OverviewParts {
@@ -19,37 +19,40 @@ export interface OverviewParts {
   readonly ask: (server: number, message: object) => Promise<unknown>;
 }
 
-/** A server as the page of the cluster shows it. */
+/** A server as shown on the console's cluster page. */
 export type ShownServer = StatusRow & {
-  /** Log entries that it has not executed, and another one knows to be committed; null: nobody knows. */
+  /**
+   * The number of entries that are known to be committed but not yet applied on this server. Null if the
+   * server is down.
+   */
   readonly lag: number | null;
-  /** What it waits for, or what is wrong with it, in words; empty where nothing is. */
+  /** What the server is waiting for or what is wrong with it, as text. Empty if the server is healthy. */
   readonly waiting: string;
-  /** It runs without the data that its cluster knows it by, and has no vote until it is rebuilt. */
+  /** True if the server runs without the data that it had in this cluster. It cannot vote until it is rebuilt. */
   readonly isEmptied: boolean;
 };
 
 export interface Overview {
-  /** Milliseconds since 1970. */
+  /** When the overview was taken, as Unix time in milliseconds. */
   readonly at: number;
   readonly answeredBy: number;
   readonly leaderId: number | null;
-  /** What the cluster can bear, in words. */
+  /** The fault tolerance of the cluster, as text. */
   readonly bears: string;
   readonly servers: readonly ShownServer[];
-  /** Servers that were added or moved, and have not come yet. */
+  /** Servers that were added or moved but have not yet started at their new address. */
   readonly expected: readonly ExpectedServer[];
 }
 
 export interface ExpectedServer {
   readonly id: number;
-  /** It is a member already, at another place. */
+  /** True if the server is already a member at another address. */
   readonly isMove: boolean;
-  /** What is left to do, in words. */
+  /** The remaining steps for the operator, as text. */
   readonly remains: string;
 }
 
-/** The cluster as one server finds it that asks all others. It needs no leader, and no majority. */
+/** Builds the overview by asking all other servers for their status. This needs neither a leader nor a quorum. */
 export async function readOverview({
   clock,
   engine,
@@ -84,11 +87,11 @@ function expectedOf(servers: readonly StatusRow[], hasSecret: boolean): Expected
 
 function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | null): ShownServer {
   if (!server.up)
-    return { ...server, lag: null, waiting: server.reason ?? 'its process does not run', isEmptied: false };
+    return { ...server, lag: null, waiting: server.reason ?? 'its process is not running', isEmptied: false };
   const committed = Math.max(...byKnowledge(all).map(({ commitIndex }) => commitIndex));
   const lag = Math.max(0, committed - server.lastApplied);
   if (isEmptied(server, all)) {
-    const waiting = 'its data folder is not the one that the others know: it must be given back, or rebuilt';
+    const waiting = 'its data directory is empty or was replaced: restore the directory or rebuild the server';
     return { ...server, lag, waiting, isEmptied: true };
   }
   const waiting = waitingOf(server, lag, leaderId === null ? electionOf(all) : '');
@@ -97,18 +100,18 @@ function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | 
 
 function waitingOf({ waiting, refusal, migrating }: ServerStatus, lag: number, election: string): string {
   if (waiting !== '') return waiting;
-  if (refusal !== '') return `its disk takes no changes: ${refusal}`;
+  if (refusal !== '') return `its disk is not accepting writes: ${refusal}`;
   if (election !== '') return election;
-  if (lag > LAG_USUAL) return `it catches up: ${lag} entries of the log are left`;
-  return migrating === true ? 'it rewrites the records of an earlier release' : '';
+  if (lag > LAG_USUAL) return `catching up: ${lag} log entries behind`;
+  return migrating === true ? 'migrating records from an earlier release' : '';
 }
 
-/** What has to happen before somebody leads. */
+/** Explains why the cluster has no leader. */
 function electionOf(servers: readonly StatusRow[]): string {
   const { voters = [] } = byKnowledge(servers)[0] ?? {};
   const running = votersNow(servers).length;
   const needed = majorityOf(voters.length);
   return running >= needed
     ? 'a leader is being elected'
-    : `no server leads: of the ${voters.length} that vote, ${needed} must run, and only ${running} ${running === 1 ? 'does' : 'do'}`;
+    : `no leader: ${needed} of ${voters.length} voters must be running, but only ${running} ${running === 1 ? 'is' : 'are'}`;
 }

@@ -10,9 +10,9 @@ export interface PresenceQuestion {
   readonly sessions: readonly number[];
 }
 
-/** Somebody at the other end of a connection. Times are how long ago it was, as clocks of machines differ. */
+/** A connected client. Times are relative (`agoMs`), because the clocks of different machines disagree. */
 export interface Client {
-  /** Empty: nobody knows his name. */
+  /** The user name, or empty if the client is not authenticated. */
   readonly user: string;
   readonly address: string;
   readonly agoMs: number;

@@ -2,25 +2,25 @@ import type { StatusRow } from '../status.ts';
 
 type Up = Extract<StatusRow, { readonly up: true }>;
 
-/** How many servers must agree to something. */
+/** The quorum size for this number of voters. */
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1;
 
-/** What a cluster survives in which so many servers vote. */
+/** Describes the fault tolerance of a cluster with this number of voters, all of them up. */
 export function bearable(voters: number): string {
-  const votes = voters === 1 ? 'one server votes' : `${voters} servers vote`;
-  return `${votes}, ${mayFail(voters - majorityOf(voters))}`;
+  const votes = voters === 1 ? '1 voter' : `${voters} voters`;
+  return `the cluster has ${votes} and ${mayFail(voters - majorityOf(voters))}`;
 }
 
 const mayFail = (count: number): string =>
-  count === 0 ? 'none may fail' : count === 1 ? 'one may fail' : `${count} may fail`;
+  count === 0 ? 'tolerates no failure' : count === 1 ? 'tolerates 1 failure' : `tolerates ${count} failures`;
 
-/** The servers that answer, those first that know most. */
+/** The servers that are up, most up-to-date first. */
 export const byKnowledge = (servers: readonly StatusRow[]): readonly Up[] =>
   servers.filter((server) => server.up).toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex);
 
 /**
- * Whether a server runs without the data that its cluster knows it by: its folder is lost, or another one. The others refuse it, and it has
- * no vote until it is rebuilt.
+ * Whether a server runs without the data that it had in this cluster, because its data directory was lost or
+ * replaced. The other servers reject it, and it cannot vote until it is rebuilt.
  */
 export function isEmptied(server: StatusRow, servers: readonly StatusRow[]): boolean {
   const [newest] = byKnowledge(servers);
@@ -28,31 +28,31 @@ export function isEmptied(server: StatusRow, servers: readonly StatusRow[]): boo
   return isOfNone && newest !== undefined && newest.clusterId !== '';
 }
 
-/** Of the servers that have a vote, those that can use it now. */
+/** The voters that are up and have their data. */
 export function votersNow(servers: readonly StatusRow[]): readonly number[] {
   const [newest] = byKnowledge(servers);
   const able = servers.filter((server) => server.up && !isEmptied(server, servers)).map(({ id }) => id);
   return newest?.voters.filter((id) => able.includes(id)) ?? [];
 }
 
-/** What a cluster bears in which only some of the servers that vote can do so: who has failed cannot fail any more. */
+/** Describes the remaining fault tolerance when only `running` of the voters are available. */
 export function bearableWith(running: number, voters: number): string {
   if (running === voters) return bearable(running);
   const spare = running - majorityOf(voters);
-  const answering = `${running} of ${voters} servers that vote ${running === 1 ? 'answers' : 'answer'}`;
-  if (spare >= 0) return `${answering}: of these ${mayFail(spare)}`;
-  return `${answering}, and ${majorityOf(voters)} must: nothing is written, and nothing read but stale data`;
+  const answering = `${running} of ${voters} voters ${running === 1 ? 'is' : 'are'} up`;
+  if (spare >= 0) return `${answering}, so the cluster ${mayFail(spare)}`;
+  return `${answering}, but a quorum needs ${majorityOf(voters)}: writes fail, and only stale reads work`;
 }
 
-/** What a cluster bears as it is now. */
+/** Describes the current fault tolerance of the cluster. */
 export function bearableNow(servers: readonly StatusRow[], engine: 'raft' | 'primary-backup'): string {
   const [newest] = byKnowledge(servers);
-  if (newest === undefined) return 'no server answers';
+  if (newest === undefined) return 'no server is responding';
   const running = votersNow(servers).length;
   if (engine === 'primary-backup') {
     return running === 2
-      ? 'the primary and its backup have all data: one of them may fail'
-      : 'only the primary has all data: it must not fail';
+      ? 'the primary and the backup have all data, so the cluster tolerates 1 failure'
+      : 'only the primary has all data, so the cluster tolerates no failure';
   }
   return bearableWith(running, newest.voters.length);
 }

@@ -24,9 +24,9 @@ function server() {
   return { scheduler, process, counts, log: new SeriesLog(process.clock, () => ({ ...counts })) };
 }
 
-test('a point stands for what happened in its ten seconds', () => {
+test('each sample covers the preceding ten seconds', () => {
   const { scheduler, counts, log } = server();
-  // What it takes over as it starts has not happened now.
+  // Changes replayed at startup do not count as current activity.
   counts.changes = 1_000_000;
   counts.term = 2;
   scheduler.runFor(10_000);
@@ -46,13 +46,13 @@ test('a point stands for what happened in its ten seconds', () => {
   assert.deepEqual(series.elections, [0, 0, 0, 0, 1]);
   assert.deepEqual(series.writeP50Ms, [null, 3.75, null, 3.75, null]);
   assert.deepEqual(series.connections, [3, 3, 3, 3, 3]);
-  // Whoever has seen the fourth gets the fifth.
+  // A client that has seen the fourth sample gets only the fifth.
   const later = pointsSince(log.hour, fromMs + 3 * everyMs + 30);
   assert.deepEqual([later.fromMs, later.series.elections], [WALL_MS + 50_000, [1]]);
   assert.deepEqual(pointsSince(log.hour, later.fromMs).series.writes, []);
 });
 
-test('where the process stood still there are gaps', () => {
+test('a paused process leaves gaps in the series', () => {
   const { scheduler, process, log } = server();
   scheduler.runFor(10_000);
   process.pause(35_000);
@@ -60,7 +60,7 @@ test('where the process stood still there are gaps', () => {
   assert.deepEqual(log.hour.series.connections, [3, null, null, 3, 3]);
 });
 
-test('an hour is kept, and takes no more room after it', () => {
+test('only the last hour of samples is kept', () => {
   const { scheduler, counts, log } = server();
   for (let point = 1; point <= 400; point++) {
     counts.connections = point;
@@ -70,7 +70,7 @@ test('an hour is kept, and takes no more room after it', () => {
   assert.deepEqual([connections.length, connections[0], connections.at(-1)], [360, 41, 400]);
 });
 
-test('percentiles are as exact as the groups of durations', () => {
+test('percentiles are as precise as the histogram buckets', () => {
   const durations = new Durations();
   for (let ms = 1; ms <= 100; ms++) durations.add(ms);
   assert.equal(durationPercentile(durations.counts, 0.5), 50);

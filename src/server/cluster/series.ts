@@ -2,12 +2,12 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { durationPercentile, type Durations } from '../../base/durations.ts';
 
 const EVERY_MS = 10_000;
-/** An hour. */
+/** The number of samples in one hour. */
 const POINTS = 360;
 
-/** What a server has counted since it started, or has now. */
+/** The counters (since startup) and gauges of a server. */
 export interface Counts {
-  /** Changes of keys, by whichever server: every one executes them. */
+  /** Key changes in the whole cluster, since every server applies all of them. */
   readonly changes: number;
   /** Keys that were read at this server. */
   readonly reads: number;
@@ -21,40 +21,40 @@ export interface Counts {
 }
 
 const names = [
-  /** Per second. */
+  /** Rates, per second. */
   ...(['writes', 'reads'] as const),
   ...(['writeP50Ms', 'writeP99Ms', 'readP50Ms', 'readP99Ms', 'syncP50Ms', 'syncP99Ms'] as const),
-  /** Within the time of a point. */
+  /** The number of elections within one sampling interval. */
   'elections',
   ...(['connections', 'memoryBytes', 'diskBytes'] as const),
 ] as const;
 
 type Name = (typeof names)[number];
 
-/** Rows of points that are `everyMs` apart; null where there is none, as the process stood still. */
+/** Arrays of samples taken `everyMs` apart. A missing sample, for example while the process was paused, is null. */
 export interface Series {
   readonly everyMs: number;
-  /** When the first point was taken, in milliseconds since 1970. */
+  /** The Unix time of the first sample, in milliseconds. */
   readonly fromMs: number;
   readonly series: { readonly [N in Name]: readonly (number | null)[] };
 }
 
-/** The points that were taken after `sinceMs`, in milliseconds since 1970. */
+/** The samples taken after the Unix time `sinceMs`. */
 export function pointsSince({ everyMs, fromMs, series }: Series, sinceMs: number): Series {
-  // The clock of a machine is set right by some milliseconds again and again: nobody is to be told a point twice for that.
+  // Round, so that small adjustments of the wall clock do not return the same sample twice.
   const seen = Math.max(0, Math.round((sinceMs - fromMs) / everyMs) + 1);
   const later = Object.entries(series).map(([name, values]) => [name, values.slice(seen)]);
   return { everyMs, fromMs: fromMs + seen * everyMs, series: Object.fromEntries(later) as Series['series'] };
 }
 
-/** Counts as they were at the last point. */
+/** The counters as of the previous sample. */
 interface Before {
   readonly point: number;
   readonly counts: Counts;
   readonly buckets: readonly Float64Array[];
 }
 
-/** A server remembers how it was doing during the last hour: a few numbers every ten seconds, in memory that does not grow. */
+/** Samples a server's counters every ten seconds, and keeps the last hour in fixed-size ring buffers. */
 export class SeriesLog {
   readonly #clock: Clock;
   readonly #read: () => Counts;
@@ -75,7 +75,7 @@ export class SeriesLog {
     this.#timer?.cancel();
   }
 
-  /** All that is remembered. */
+  /** All retained samples. */
   get hour(): Series {
     const { point: last } = this.#before;
     const clock = this.#clock;
@@ -108,7 +108,7 @@ export class SeriesLog {
 
   #take(point: number): void {
     const before = this.#before;
-    // A timer may come a moment early.
+    // A timer can fire slightly early.
     if (point <= before.point) return;
     for (let missed = Math.max(before.point + 1, point - POINTS); missed < point; missed++) {
       for (const row of this.#rows.values()) row[missed % POINTS] = Number.NaN;
@@ -117,13 +117,13 @@ export class SeriesLog {
     this.#before = now;
     const seconds = ((point - before.point) * EVERY_MS) / 1_000;
     const { counts } = now;
-    // In its first seconds, a server takes over what happened before: from its log, and from the others.
+    // In its first interval, a server replays earlier changes from its log and from the other servers.
     const isStarting = before.point === 0;
     const [write, read, sync] = now.buckets.map((buckets, at) =>
       buckets.map((count, i) => count - (before.buckets[at]?.[i] ?? 0)),
     ) as [Float64Array, Float64Array, Float64Array];
     const values: Record<Name, number> = {
-      // A state that was taken over from another server may count less.
+      // The counter can decrease when the state is replaced by another server's snapshot.
       writes: isStarting ? Number.NaN : Math.max(0, counts.changes - before.counts.changes) / seconds,
       reads: (counts.reads - before.counts.reads) / seconds,
       writeP50Ms: durationPercentile(write, 0.5),

@@ -6,26 +6,26 @@ import type { ServerResponse, Silent } from '../admin/client.ts';
 
 const REQUESTS_MAX = 200;
 
-/** What all servers know together. */
+/** The slow requests of all servers, merged. */
 export interface SlowRequests {
-  /** The slowest first. */
+  /** Sorted by duration, slowest first. */
   readonly requests: readonly ExplainedRequest[];
   readonly silent: readonly Silent[];
 }
 
-/** What a server answers who is asked `{ ask: 'slow' }`. */
+/** A server's response to `{ ask: 'slow' }`. */
 export interface SlowAnswer {
   readonly requests: readonly SlowRequest[];
 }
 
 export interface ExplainedRequest extends SlowRequest {
-  /** What it waited for most of its time, in words. */
+  /** What the request spent most of its time waiting for, as text. */
   readonly cause: string;
 }
 
 /**
- * The requests of all servers, the slowest first. What a follower passed on is told twice, by it and by the leader: that becomes
- * one request again.
+ * Merges the requests of all servers, slowest first. A forwarded write is reported by both the follower and
+ * the leader; the two reports are combined into one.
  */
 export function joinRequests(responses: readonly ServerResponse<SlowAnswer>[]): ExplainedRequest[] {
   const nameOf = ({ server, index }: SlowRequest): string => `${server} ${index ?? ''}`;
@@ -67,7 +67,10 @@ export function visibleRequests(
     .map(({ key, ...request }) => (key === undefined ? request : { ...request, key: escapeBytes(key) }));
 }
 
-/** Clocks of two machines cannot be compared: the ways there and back count as equally long. */
+/**
+ * Inserts the leader's steps into the follower's. Their clocks are not comparable, so the network delay is
+ * assumed to be symmetric.
+ */
 function joined(request: SlowRequest, atLeader: SlowRequest): SlowRequest {
   const at = request.steps.findIndex(({ name }) => name === 'leader');
   const way = request.steps[at];

@@ -15,13 +15,14 @@ export interface AddressProbeOptions {
   readonly processId: string;
   readonly places: AddressBook;
   readonly keys: ClusterKeys;
-  /** This server is reached at another place than it has told the others. */
+  /** Called when this server turns out to be reachable at another address than the one it announced. */
   readonly onFound: () => void;
 }
 
 /**
- * A machine may be given another name or address while its server runs. The cluster is told so as of any move; and a server that is
- * expected elsewhere finds out that it is there already, by calling itself.
+ * Detects that this server is already at the target address of its pending move, by sending a request to that
+ * address. This happens when a machine gets a new name or address while its server runs, which the operator
+ * reports as an ordinary move.
  */
 export class AddressProbe {
   readonly #options: AddressProbeOptions;
@@ -33,7 +34,7 @@ export class AddressProbe {
     this.#options = options;
   }
 
-  /** To be called after every change of the places. */
+  /** Starts probing if a move is pending. Call this after every change of the address book. */
   look(): void {
     const place = this.#expected;
     if (place === null || this.#isAsking || this.#isOver) return;
@@ -55,7 +56,10 @@ export class AddressProbe {
     this.#timer?.cancel();
   }
 
-  /** Where this server may be: with other ports it would have to be started anew. */
+  /**
+   * The target of this server's pending move, or null. A target with other ports is ignored, because it needs
+   * a restart.
+   */
   get #expected(): ServerEndpoints | null {
     const { serverId, places } = this.#options;
     const { own } = places;

@@ -9,18 +9,18 @@ import { serverAt } from '../configured-address.ts';
 import { listenerName } from '../config-listeners.ts';
 import { sharedSettings, type ToldConfig } from './shared-settings.ts';
 
-/** What the new server begins with, or why it cannot. */
+/** The response to a join request: the new server's initial settings, or the reason why it cannot join. */
 export type JoinAnswer =
   | {
       readonly state: 'expected';
       readonly clusterId: string;
-      /** Of the life that begins with an empty folder. */
+      /** The generation of the incarnation that starts with an empty data directory. */
       readonly generation: number;
-      /** What all servers must agree on, and where they are. */
+      /** The cluster-wide settings and the addresses of all servers. */
       readonly config: ToldConfig;
     }
   | { readonly state: 'refused'; readonly reason: string }
-  /** Nobody can say it now. */
+  /** The request cannot be granted now, but a retry may succeed. */
   | { readonly state: 'not-yet'; readonly reason: string };
 
 export interface JoinParts {
@@ -38,15 +38,15 @@ export async function answerJoin(
   deadlineMs: number,
 ): Promise<JoinAnswer> {
   const ok = await new Promise((resolve) => replica.readBarrier(deadlineMs, ({ ok }) => resolve(ok)));
-  if (!ok) return { state: 'not-yet', reason: 'no majority of the servers answers' };
+  if (!ok) return { state: 'not-yet', reason: 'a majority of the servers is not responding' };
   const { at = null, to } = places?.entryOf(server) ?? {};
   const place = to ?? at ?? places?.servers.get(server);
   if (places === null || place === undefined) {
-    const reason = `the cluster does not expect server ${server}: say where it is to be with "kvraft member add ${server} <host>"`;
+    const reason = `the cluster does not expect server ${server}: add it first with "kvraft member add ${server} <host>"`;
     return { state: 'refused', reason };
   }
   if (to === undefined && transport.connected(server)) {
-    const reason = `server ${server} runs at ${place.host}: to have it elsewhere, use "kvraft member move ${server} <host>"`;
+    const reason = `server ${server} is already running at ${place.host}: to move it, use "kvraft member move ${server} <host>"`;
     return { state: 'not-yet', reason };
   }
   const others = [...places.servers].filter(([id]) => id !== server);
@@ -57,7 +57,7 @@ export async function answerJoin(
   return { state: 'expected', clusterId, generation, config: { ...sharedSettings(config), servers } };
 }
 
-/** The entry of a configuration for a server at a place. */
+/** The configuration entry for a server with these endpoints. */
 export function entryAt(server: number, place: ServerEndpoints): ServerInput {
   const { id, hostname, clientPort, logPort, listeners } = serverAt(server, place);
   const [first, ...others] = listeners;

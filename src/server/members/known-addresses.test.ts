@@ -10,7 +10,7 @@ const FOLDER = 'data';
 const at = (host: string): ServerEndpoints => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });
 const none: ReadonlySet<number> = new Set();
 
-/** Server 0, started on one disk with one configuration after the other. */
+/** Server 0, which can be restarted on the same disk with different configurations. */
 function server() {
   const vfs = new SimDisk({ prng: createPrng(1), schedule: () => undefined }).mount();
   vfs.makeDirectory(FOLDER);
@@ -23,14 +23,14 @@ function server() {
   };
 }
 
-test('a place that somebody changes in the configuration is a move, an old configuration is none', () => {
+test('an address edited in the configuration is a move, but an outdated configuration is not', () => {
   const { start } = server();
   start('a', 'b').update({ own: undefined, isReplicated: true, unsettled: none });
   const same = start('a', 'b');
   assert.deepEqual([same.own.host, [...same.changed]], ['a', []]);
   const moved = start('x', 'y');
   assert.deepEqual([moved.own.host, [...moved.changed]], ['x', [0, 1]]);
-  // Until the cluster knows of it, the next start is still a move.
+  // Until the cluster has recorded the move, it is still pending after a restart.
   moved.update({ own: undefined, isReplicated: true, unsettled: new Set([1]) });
   const again = start('x', 'y');
   assert.deepEqual([again.own.host, [...again.changed]], ['x', [1]]);
@@ -38,7 +38,7 @@ test('a place that somebody changes in the configuration is a move, an old confi
   assert.deepEqual([...start('x', 'y').changed], []);
 });
 
-test('while servers go by their configurations, nothing is kept, and a damaged file is none', () => {
+test('nothing is stored until addresses are replicated, and a corrupt file is ignored', () => {
   const { start, vfs } = server();
   start('a').update({ own: undefined, isReplicated: false, unsettled: none });
   assert.deepEqual(vfs.list(FOLDER), []);

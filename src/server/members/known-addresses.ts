@@ -8,32 +8,33 @@ import type { Vfs } from '../../wal/vfs.ts';
 const FILE = 'places.json';
 
 interface Known {
-  /** Where this server ran last. */
+  /** The endpoints at which this server last ran. */
   readonly own: ServerEndpoints;
-  /** What the configuration said of all servers when it was last obeyed. */
+  /** The configured endpoints of all servers, as of the last time they were accepted. */
   readonly configured: Readonly<Record<string, ServerEndpoints>>;
 }
 
 export interface KnownAddressesOptions {
   readonly vfs: Vfs;
-  /** The data folder of the server. */
+  /** The server's data directory. */
   readonly folder: string;
   readonly serverId: number;
-  /** What the configuration says now; it names this server. */
+  /** The endpoints in the current configuration, which must include this server. */
   readonly configured: ReadonlyMap<number, ServerEndpoints>;
   readonly logger: Logger;
 }
 
 /**
- * What a server remembers from its last run, once its cluster has the places of servers in the replicated state. By it the server sees
- * which places somebody has changed in the configuration since then: such a change is a move. Any other difference is an old
- * configuration, and the cluster's places hold. Without the file, the configuration holds until the cluster says more.
+ * The addresses that a server remembers from its last run, once the cluster keeps addresses in the replicated
+ * state. An address that was edited in the configuration since that run is a move. Any other difference means
+ * that the configuration is outdated, and the cluster's addresses win. Without the file, the configuration
+ * applies until the cluster reports otherwise.
  */
 export class KnownAddresses {
   readonly #options: KnownAddressesOptions;
   readonly #path: string;
   #known: Known | null;
-  /** Where this server is to run. */
+  /** The endpoints at which this server must listen. */
   readonly own: ServerEndpoints;
 
   constructor(options: KnownAddressesOptions) {
@@ -45,7 +46,7 @@ export class KnownAddresses {
     this.own = this.changed.has(serverId) ? own : (this.#known?.own ?? own);
   }
 
-  /** The servers that somebody has given another place. */
+  /** The servers whose address was edited in the configuration since the last run. */
   get changed(): Set<number> {
     const { configured: before = {} } = this.#known ?? {};
     const isChanged = (server: number, place: ServerEndpoints): boolean =>
@@ -54,12 +55,12 @@ export class KnownAddresses {
     return new Set([...configured].filter(([server, place]) => isChanged(server, place)).map(([id]) => id));
   }
 
-  /** For the replica. */
+  /** The addresses with which the replica starts. */
   get places(): ConfiguredAddresses {
     return { own: this.own, servers: this.#options.configured, changed: this.changed };
   }
 
-  /** The cluster may say something else now. */
+  /** Saves the addresses if they have changed. Call this after every change of the address book. */
   update({ own, isReplicated, unsettled }: Pick<AddressBook, 'own' | 'isReplicated' | 'unsettled'>): void {
     if (!isReplicated) return;
     const before = this.#known?.configured;
@@ -73,13 +74,16 @@ export class KnownAddresses {
     try {
       writeKnown(this.#options.vfs, this.#path, known);
     } catch (error) {
-      // The disk may be full, and this is no reason to end.
+      // The disk may be full, which is no reason to stop the server.
       this.#options.logger.warn({ error: messageOf(error) }, `cannot write ${this.#path}`);
     }
   }
 }
 
-/** Where the server of this data folder ran last; null where its cluster does not know places. */
+/**
+ * The endpoints at which the server with this data directory last ran, or null if its cluster does not
+ * replicate addresses.
+ */
 export const lastPlace = (vfs: Vfs, folder: string): ServerEndpoints | null =>
   readKnown(vfs, `${folder}/${FILE}`)?.own ?? null;
 

@@ -7,17 +7,17 @@ const other = { clusterId: 'c1', leaderId: 0, voters: [0, 1, 2], learners: [], m
 const newOne = { id: 3, lastApplied: 0 };
 const oldOne = { id: 3, lastApplied: 40 };
 
-test('a server that the cluster never had is new to it', () => {
+test('a blank server that was never a member is new', () => {
   assert.deepEqual(membershipOf(newOne, true, [other]), { kind: 'new', clusterId: 'c1' });
 });
 
-test('nobody is new who had a part in the cluster, or whose folder holds something', () => {
+test('a server is not new if it was once a member or has data', () => {
   const knows = { ...other, members: [0, 1, 2, memberId(3, 1)] };
   assert.equal(membershipOf(newOne, true, [other, knows]).kind, 'unclear');
   assert.equal(membershipOf(newOne, false, [other]).kind, 'unclear');
 });
 
-test('nothing is known from servers without a leader or a cluster', () => {
+test('responses from servers without a leader or a cluster id are inconclusive', () => {
   const answers = [
     { ...other, leaderId: null },
     { ...other, clusterId: '' },
@@ -26,7 +26,7 @@ test('nothing is known from servers without a leader or a cluster', () => {
     assert.equal(membershipOf(own, own === newOne, answers).kind, 'unclear');
 });
 
-test('a server that holds something and is no member any more was removed', () => {
+test('a server that has data but is no longer a member was removed', () => {
   const knows = { ...other, members: [0, 1, 2, 3] };
   assert.equal(membershipOf(oldOne, false, [knows]).kind, 'removed');
   assert.equal(membershipOf(oldOne, false, [knows, { ...knows, learners: [3] }]).kind, 'unclear');

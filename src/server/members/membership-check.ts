@@ -5,26 +5,27 @@ import { serverOf } from '../../raft/types.ts';
 import type { ServerStatus } from '../status.ts';
 import { statusesOf } from '../admin/client.ts';
 
-/** What a server that hears no leader can tell of itself from what the others say. */
+/** What a server without a leader can infer about its own membership from the status of the others. */
 export type MembershipState =
-  /** Their cluster never had a server of this id. */
+  /** The cluster has never had a server with this id. */
   | { readonly kind: 'new'; readonly clusterId: string }
-  /** It was a member, and is none any more. */
+  /** The server was a member and has been removed. */
   | { readonly kind: 'removed' }
-  /** It is a member, or is about to be one, or nobody knows. */
+  /** The server is a member, is about to become one, or the responses are inconclusive. */
   | { readonly kind: 'unclear' };
 
 const UNCLEAR: MembershipState = { kind: 'unclear' };
 
-/** What a member that was removed waits for. */
+/** The `waiting` status of a removed member. */
 export const REMOVED = 'to be stopped: it was removed from the cluster';
 
 type OwnStatus = Pick<ServerStatus, 'id' | 'lastApplied'>;
 type OtherStatus = Pick<ServerStatus, 'clusterId' | 'leaderId' | 'voters' | 'learners' | 'members'>;
 
 /**
- * Only who hears a leader knows who is a member. `isBlank` is whether this server never took part in anything, `others`
- * are those that answered.
+ * Infers this server's membership from the `others` that responded. Only servers in contact with a leader
+ * count, since only they know the current members. `isBlank` is true if this server has never participated in
+ * a cluster.
  */
 export function membershipOf(
   own: OwnStatus,
@@ -37,18 +38,21 @@ export function membershipOf(
   if (first === undefined || isMember) return UNCLEAR;
   const isKnown = led.some(({ members }) => members.some((member) => serverOf(member) === own.id));
   if (isBlank && !isKnown) return { kind: 'new', clusterId: first.clusterId };
-  // One that is being rebuilt holds nothing before it is a member again.
+  // A server that is being rebuilt has applied nothing until it is a member again.
   return own.lastApplied > 0 ? { kind: 'removed' } : UNCLEAR;
 }
 
-/** How often a member that hears no leader asks the others, and one that hears one looks whether it still does. */
+/**
+ * The interval between checks: a member without a leader asks the others; one with a leader only checks that
+ * it still has one.
+ */
 const ASK_EVERY_MS = 1_000;
 const LOOK_EVERY_MS = 4_000;
 
 export interface WatchedMember {
   status(): OwnStatus;
   readonly hearsLeader: boolean;
-  /** Whether it never took part in anything. */
+  /** True if the member has never participated in a cluster. */
   readonly isBlank: boolean;
   readonly others: readonly Address[];
 }

@@ -4,7 +4,7 @@ import { listenerName, type ListenerConfig } from '../config-listeners.ts';
 import { FIRST_PORTS } from '../plain-config.ts';
 import type { KnownAddress } from '../status.ts';
 
-/** The ports that somebody has named of a server that is to be at a place. */
+/** The ports that the operator specified when adding or moving a server. */
 export interface NamedPorts {
   readonly clientPort?: number | undefined;
   readonly logPort?: number | undefined;
@@ -15,14 +15,14 @@ export interface NamedPorts {
   readonly listen?: readonly ListenerConfig[];
 }
 
-/** The place of a server that comes. It speaks the same dialect at its ClientPort as the others. */
+/** The endpoints of a new server. Its ClientPort uses the same dialect as the existing servers. */
 export function newPlace(host: string, ports: NamedPorts, places: readonly KnownAddress[]): ServerEndpoints {
   const dialect = places.find(({ at }) => at !== null)?.at?.clients[0]?.replace(/:\d+$/, '') ?? 'kvraft';
   const { clientPort = FIRST_PORTS.ClientPort, logPort = FIRST_PORTS.LogPort } = ports;
   return { host, logPort, clients: [`${dialect}:${clientPort}`, ...furtherPorts(ports)] };
 }
 
-/** The next place of a server: ports that are not named stay as they are. */
+/** The endpoints of a server after a move. Ports that are not specified stay the same. */
 export function nextPlace(
   server: number,
   host: string,
@@ -33,7 +33,7 @@ export function nextPlace(
   const at = known?.at ?? known?.to;
   if (at === undefined) {
     const ids = places.map(({ id }) => id).join(', ');
-    throw new KvraftError('INVALID_ARGUMENT', `the cluster has no server ${server}, only ${ids}`);
+    throw new KvraftError('INVALID_ARGUMENT', `the cluster has no server ${server}; its servers are ${ids}`);
   }
   const [first = '', ...others] = at.clients;
   const nameOf = (client: string): string => client.replace(/:\d+$/, '');

@@ -11,21 +11,21 @@ const told = (host: string, running: readonly number[]): readonly string[] => {
   return [...plan.costs, ...plan.done([0, 1, 2]).split('\n')];
 };
 
-test('who replaces a server that has failed is told how little the cluster bears until then', () => {
+test('the plan for replacing a failed server reports the reduced fault tolerance', () => {
   assert.deepEqual(told('kv-9', [1, 2]), [
-    'until server 0 is there, 2 of 3 servers that vote answer: of these none may fail',
-    'server 0 is expected at kv-9. Unless it is the same machine by another name, run there:',
+    'until server 0 has moved, 2 of 3 voters are up, so the cluster tolerates no failure',
+    'server 0 is expected at kv-9. Unless that is the same machine under a new name, run this there:',
     '  kvraft server 0 --join kv-1:9000',
-    'It gets all data from the others and takes over.',
+    'The new server copies all data from the others and takes over.',
   ]);
   const [costs, ...rest] = told('kv-9', [0, 1, 2]);
-  assert.equal(costs, 'all the time 3 servers vote, one may fail');
+  assert.equal(costs, 'throughout the move, the cluster has 3 voters and tolerates 1 failure');
   assert.match(rest.at(-1) ?? '', /Then stop the server at the old place\.$/);
 });
 
-test('a server that is to move to where it is stays there, and may need to be rebuilt', () => {
+test('moving a server to its current address changes nothing, and suggests a rebuild if it is down', () => {
   assert.deepEqual(told('kv-0', [1, 2]), [
-    'server 0 is there already: it is not moved',
+    'server 0 is already at that address and will not be moved',
     'server 0 stays at kv-0. If it has lost its data, start it there once with:',
     '  kvraft server 0 --rebuild',
   ]);

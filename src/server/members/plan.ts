@@ -5,27 +5,27 @@ import { addressText } from '../../net/tcp-sockets.ts';
 import { takenBy, type MemberChange } from '../../replica/members/changes.ts';
 import type { KnownAddress } from '../status.ts';
 
-/** The members as they are. */
+/** The current members of the cluster. */
 export interface PresentMembers {
   readonly places: readonly KnownAddress[];
-  /** The ids of those that vote, and of those that run. */
+  /** The ids of the voters, and of the servers that are running. */
   readonly voters: readonly number[];
   readonly running: readonly number[];
-  /** Only who knows the secret of the cluster may join it. */
+  /** True if a server needs the cluster secret to join. */
   readonly hasSecret: boolean;
 }
 
-/** A change that can be asked for. */
+/** A validated membership change with its description. */
 export interface ChangePlan {
-  /** What it costs, in words, before anything is done. */
+  /** The effects on availability, as text to show before the change is made. */
   readonly costs: readonly string[];
   /** What to send to the leader. */
   readonly change: MemberChange;
-  /** What is left to do once it is made, in words; `voters` vote after a removal. */
+  /** The remaining steps after the change, as text. `voters` are the voters left after a removal. */
   readonly done: (voters: readonly number[]) => string;
 }
 
-/** Says what a change of the members costs, and how it is asked for. Throws `INVALID_ARGUMENT` for one that cannot be. */
+/** Validates a membership change and describes its effects. Throws `INVALID_ARGUMENT` if the change is impossible. */
 export function planChange(change: MemberChange, members: PresentMembers): ChangePlan {
   const { server } = change;
   const { places, voters, running } = members;
@@ -36,7 +36,7 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
       return {
         costs: [
           copy
-            ? `server ${server} only copies. As before, ${bearable(voters.length)}`
+            ? `server ${server} will be a read replica. As before, ${bearable(voters.length)}`
             : `${bearable(voters.length)}; with server ${server}, ${bearable(voters.length + 1)}`,
         ],
         change,
@@ -49,7 +49,7 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
       refuseTaken(server, place, places);
       if (at !== null && isSameEndpoints(at, place)) {
         return {
-          costs: [`server ${server} is there already: it is not moved`],
+          costs: [`server ${server} is already at that address and will not be moved`],
           change,
           done: () => whatHelpsInPlace(server, place, running),
         };
@@ -57,7 +57,7 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
       const bears = bearableWith(voters.filter((id) => running.includes(id)).length, voters.length);
       return {
         costs: [
-          running.includes(server) ? `all the time ${bears}` : `until server ${server} is there, ${bears}`,
+          running.includes(server) ? `throughout the move, ${bears}` : `until server ${server} has moved, ${bears}`,
         ],
         change,
         done: () => whatRemains(server, { at, to: place }, members),
@@ -65,9 +65,9 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
     }
     case 'transfer':
       return {
-        costs: ['clients wait for some milliseconds at most'],
+        costs: ['clients will wait a few milliseconds at most'],
         change,
-        done: () => `server ${server} leads`,
+        done: () => `server ${server} is the leader`,
       };
     case 'remove':
     case 'forget':
@@ -83,30 +83,30 @@ function planRemoval(server: number, { places, voters }: PresentMembers): Change
     return {
       costs,
       change: { kind: 'forget', server },
-      done: () => `server ${server} is not expected any more: stop it, if it runs`,
+      done: () => `server ${server} is no longer expected: stop it if it is running`,
     };
   }
   return {
     costs,
     change: { kind: 'remove', server },
     done: (voters) =>
-      `server ${server} is no member of the cluster; those that vote: ${voters.join(', ')}. ` +
-      'Stop it, if it runs, and take it out of the configuration.',
+      `server ${server} is not a member of the cluster; voters: ${voters.join(', ')}. ` +
+      'Stop it if it is running, and remove it from the configuration.',
   };
 }
 
-/** Here, so that whoever asks learns it before anything is agreed on; the leader looks again. */
+/** Rejects conflicting ports early, before the operator confirms the change. The leader checks again. */
 function refuseTaken(server: number, place: ServerEndpoints, places: readonly KnownAddress[]): void {
   const ports = [place.logPort, ...place.clients.map(portOf)];
   const twice = ports.find((port, at) => ports.indexOf(port) < at);
   if (twice !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is named for two purposes`);
+    throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is specified twice`);
   const others = places.map(({ id, at, to }) => [id, [at, to]] as const);
   const taken = takenBy(server, place, others);
   if (taken !== null) throw new KvraftError('INVALID_ARGUMENT', taken);
 }
 
-/** Somebody may have meant to replace a server on its own machine, as it has lost its data. */
+/** The advice for a move to the same address. The operator may be trying to replace a server that has lost its data. */
 const whatHelpsInPlace = (server: number, { host }: ServerEndpoints, running: readonly number[]): string =>
   running.includes(server)
     ? `server ${server} stays at ${host}`
@@ -115,7 +115,7 @@ const whatHelpsInPlace = (server: number, { host }: ServerEndpoints, running: re
         `  kvraft server ${server} --rebuild`,
       ].join('\n');
 
-/** What is left to do until a server is where it is expected, in words; commands stand in lines of their own. */
+/** The remaining steps to start a server at its expected address, as text. Each command is on its own line. */
 export function whatRemains(
   server: number,
   { at, to }: { readonly at: ServerEndpoints | null; readonly to: ServerEndpoints },
@@ -123,20 +123,22 @@ export function whatRemains(
 ): string {
   const isMove = at !== null;
   return [
-    `server ${server} is expected at ${to.host}. ${isMove ? 'Unless it is the same machine by another name, run there:' : 'Run there:'}`,
+    `server ${server} is expected at ${to.host}. ${isMove ? 'Unless that is the same machine under a new name, run this there:' : 'Run this there:'}`,
     `  ${joinLine(server, members)}`,
     ...(members.hasSecret
-      ? ['Put the secret of the cluster there first, in a file that KVRAFT_CLUSTER_SECRET_FILE names.']
+      ? ['First copy the cluster secret to a file there, and set KVRAFT_CLUSTER_SECRET_FILE to its path.']
       : []),
     ...(isMove
       ? [
-          `It gets all data from the others and takes over.${members.running.includes(server) ? ' Then stop the server at the old place.' : ''}`,
+          `The new server copies all data from the others and takes over.${members.running.includes(server) ? ' Then stop the server at the old address.' : ''}`,
         ]
       : []),
   ].join('\n');
 }
 
-/** What starts a server that is expected. At a LogPort it needs no user, for the secret of the cluster is enough. */
+/**
+ * The command that starts an expected server. It joins through a LogPort, which needs the cluster secret but no user.
+ */
 function joinLine(server: number, { places, running }: Omit<PresentMembers, 'voters'>): string {
   const at = places.find(({ id, at }) => id !== server && at !== null && running.includes(id))?.at;
   return `kvraft server ${server} --join ${at == null ? '<host:port of any server>' : addressText({ host: at.host, port: at.logPort })}`;

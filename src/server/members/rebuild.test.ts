@@ -12,7 +12,7 @@ import { moveAside, prepareRebuild } from './rebuild.ts';
 import { answerPeer, type Member } from '../admin/dispatch.ts';
 import { adminRequests } from '../admin/requests.ts';
 
-test('old data stays where it is until a majority serves without it, whoever says that it leads', async (t) => {
+test('a rebuild leaves the old data in place until a quorum is available, even if a server claims to be the leader', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-serving-'));
   t.after(() => rmSync(folder, { recursive: true }));
   mkdirSync(join(folder, 'log'));
@@ -38,7 +38,7 @@ test('old data stays where it is until a majority serves without it, whoever say
   assert.deepEqual(readdirSync(folder).sort(), ['identity.json', 'replaced-1']);
 });
 
-test('old data is moved aside also where what an earlier life left was removed', (context) => {
+test('old data is moved to a new directory even if an earlier replaced-N directory was deleted', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-rebuild-'));
   context.after(() => rmSync(folder, { recursive: true }));
   const replace = (): void => {

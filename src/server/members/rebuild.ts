@@ -10,21 +10,22 @@ import { nodeVfs } from '../../wal/node-vfs.ts';
 import { majorityServes, statusesOf } from '../admin/client.ts';
 import type { MonitorStatus, ServerStatus } from '../status.ts';
 
-/** What a server keeps in its data directory. */
+/** The files and directories in a server's data directory. */
 const CONTENT = ['identity.json', 'log', 'state'];
 
-/** What the other members know, asked anew. */
+/** What the other members currently report about this member. */
 interface Known {
   readonly clusterId: string;
-  /** The newest life of this member that any of them knows. */
+  /** The highest generation of this member that any other member knows. */
   readonly generation: number;
 }
 
 /**
- * Makes a data folder the begin of a new life of a member of a Raft group, a server or a monitor: what lies in it is
- * moved aside, and the new identity is of the next generation, which the others make a learner first and a voter when
- * it has caught up. Throws `UNREACHABLE`, and touches nothing, unless a majority serves without it: a rebuilt one has its
- * data from them. The folder is locked, so the member that it was does not count among them.
+ * Prepares a data directory for a new incarnation of a Raft member (a server or a monitor). Moves the old
+ * contents aside and creates an identity with the next generation, which the others add as a learner and
+ * promote once it has caught up. Throws `UNREACHABLE` and changes nothing unless the others have a quorum,
+ * because they must supply the data. The directory is locked, so the old incarnation cannot be part of that
+ * quorum.
  */
 export async function prepareRebuild(
   folder: string,
@@ -38,9 +39,9 @@ export async function prepareRebuild(
 }
 
 /**
- * The same for a server of the engine primary-backup. To empty its folder is all there is to do: it comes as a new one, and
- * the view service does not take it for who it was. Throws `UNREACHABLE`, and touches nothing, unless another server is the
- * primary, by what the view service says and by its own word: that holds everything.
+ * Prepares the rebuild of a server of the primary-backup engine. Emptying the directory is enough, because
+ * the view service then treats the server as new. Throws `UNREACHABLE` and changes nothing unless another
+ * server is the primary, and so has all data, according to both the view service and that server itself.
  */
 export async function startOver(
   folder: string,
@@ -55,26 +56,26 @@ export async function startOver(
   const primary = views.find(({ role }) => role === 'leader')?.primary;
   if (!servers.some(({ id, role }) => role === 'primary' && id === primary)) {
     const message =
-      'no other server is the primary, so this data may be the only copy, and stays as it is: ' +
-      'start the monitors and the other servers first; kvraft status says what they wait for';
+      'cannot rebuild: no other server is the primary, so this data may be the only copy; ' +
+      'start the monitors and the other servers first (kvraft status shows what they are waiting for)';
     throw new KvraftError('UNREACHABLE', message);
   }
   moveAside(folder, logger);
 }
 
-/** Moves what a former life left in a data folder into a folder of its own there. */
+/** Moves the data of the previous incarnation into a new subdirectory, `replaced-<n>`. */
 export function moveAside(folder: string, logger: Logger): void {
   const present = CONTENT.filter((name) => existsSync(join(folder, name)));
   if (present.length === 0) return;
-  // Behind all that are there: earlier ones may have been removed.
+  // Continue from the highest number, because earlier directories may have been deleted.
   const numbers = readdirSync(folder).map((name) => Number(/^replaced-([0-9]+)$/.exec(name)?.[1] ?? 0));
   const aside = join(folder, `replaced-${Math.max(...numbers) + 1}`);
   mkdirSync(aside, PRIVATE_DIRECTORY);
-  // The identity goes last: until then the folder is still the one that it was.
+  // Move the identity last: until then, the directory still belongs to the old incarnation.
   for (const name of present.toReversed()) renameSync(join(folder, name), join(aside, name));
   nodeVfs.syncDirectory(aside);
   nodeVfs.syncDirectory(folder);
-  logger.warn({ aside }, 'rebuilding: the old data was moved aside, remove it when all is well');
+  logger.warn({ aside }, 'rebuilding: the old data was moved aside; delete it once the rebuild has succeeded');
 }
 
 async function askOthers(others: readonly Address[], serverId: number): Promise<Known> {
@@ -92,13 +93,13 @@ async function askOthers(others: readonly Address[], serverId: number): Promise<
   }
   if (clusterId === '') {
     const message =
-      'none of the others answers that holds data, and a rebuilt one has its data from them: start them first';
+      'cannot rebuild: no other member with data is responding; start the others first';
     throw new KvraftError('UNREACHABLE', message);
   }
   if (!isServed) {
     const message =
-      'the others do not serve: a majority must, without this one, to make a rebuilt one a member again. ' +
-      'Start them first; where most of them lost their data, see docs/lost-folders.md';
+      'cannot rebuild: the other members have no quorum, which is needed to readmit this one; ' +
+      'start them first, or see docs/lost-folders.md if most of them have lost their data';
     throw new KvraftError('UNREACHABLE', message);
   }
   return { clusterId, generation };

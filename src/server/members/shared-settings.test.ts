@@ -7,7 +7,7 @@ import { sharedSettings } from './shared-settings.ts';
 
 const servers = [{ id: 0, clientPort: 1, logPort: 2 }];
 
-/** None of them is as it would be without being said. */
+/** All cluster-wide settings, with values other than their defaults where possible. */
 const shared: Required<
   Omit<
     ConfigInput,
@@ -46,7 +46,7 @@ const shared: Required<
   finishUpgrade: 'manual',
 };
 
-test('a server that joins has every setting of the cluster, and its own files', () => {
+test('a joining server gets every cluster-wide setting but uses its own files', () => {
   const config = parseConfig(JSON.stringify({ ...shared, servers, path: '/old/data' }), '/old/config.json');
   const environment = { KVRAFT_TLS_CERT: 'b.pem', KVRAFT_TLS_KEY: 'b.key', KVRAFT_TLS_CA: 'ca.pem' };
   const told = JSON.stringify({ ...sharedSettings(config), servers });
@@ -60,7 +60,7 @@ test('a server that joins has every setting of the cluster, and its own files', 
   });
 });
 
-test('the audit log has the same absolute path on every machine, unless one says another', () => {
+test('an absolute audit log path is shared with a joining server unless its environment overrides it', () => {
   const file = resolve('/var/log/audit.log');
   const config = parseConfig(JSON.stringify({ servers, auditLog: { file } }), '/old/config.json');
   const told = JSON.stringify({ ...sharedSettings(config), servers });

@@ -2,21 +2,21 @@ import type { AuditConfig } from '../config-audit.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
 import type { ClusterConfig } from '../config.ts';
 
-/** What a server that joins is told: of `tls` only what is no file, for its files are of its own machine. */
+/** The configuration sent to a joining server. It omits the TLS files, which are local to each machine. */
 export type ToldConfig = Omit<ConfigInput, 'tls'> & { readonly tls?: Pick<TlsInput, 'clientCertAuth'> };
 
 type SettingName = Exclude<keyof ConfigInput, 'servers'>;
 
-/** Every setting, with what a server that joins is told of it; undefined: nothing. */
+/** For every setting, a function that returns the value to send to a joining server, or undefined to send none. */
 type Settings = {
   readonly [Name in SettingName]: (config: ClusterConfig) => ToldConfig[Name] | undefined;
 };
 
-/** Each machine says it by its own environment. */
+/** Not shared: each machine sets this in its own environment. */
 const ofMachine = (): undefined => undefined;
-/** The entries of the servers say it. */
+/** Not shared separately: the server entries contain this setting. */
 const ofServers = (): undefined => undefined;
-/** Only the engine primary-backup has it, whose servers cannot join. */
+/** Not shared: only the primary-backup engine has this setting, and its servers cannot join. */
 const ofPrimaryBackup = (): undefined => undefined;
 
 const settings: Settings = {
@@ -25,7 +25,8 @@ const settings: Settings = {
   clusterSecretFile: ofMachine,
   clientThreads: ofMachine,
   clusterSecret: ofMachine,
-  // One server after the other begins to require the secret: a word of one that does not yet must not open another.
+  // Servers start to require the secret one at a time. One that does not yet must not turn the requirement
+  // off on another.
   clusterSecretRequired: ofMachine,
   dialect: ofServers,
   monitors: ofPrimaryBackup,
@@ -59,7 +60,7 @@ const auditInput = ({ fileAsNamed, reads, writes }: AuditConfig): AuditInput => 
   return { file: fileAsNamed, reads: texts(reads), writes: texts(writes) };
 };
 
-/** What holds for the whole cluster, and not for one machine. */
+/** The settings that apply to the whole cluster rather than to one machine. */
 export function sharedSettings(config: ClusterConfig): Omit<ToldConfig, 'servers'> {
   const told = Object.entries(settings).map(([name, of]) => [name, of(config)] as const);
   return Object.fromEntries(told.filter(([, value]) => value !== undefined));
