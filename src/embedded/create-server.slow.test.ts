@@ -267,9 +267,9 @@ describe('an embedded server', () => {
       [{ id: 0 }, 'INVALID_ARGUMENT', /config: must be an object or a file path/],
       [{ id: 0, config: cyclic }, 'INVALID_ARGUMENT', /config: .*circular/],
       [{ id: 0, config, dataDir: '' }, 'INVALID_ARGUMENT', /dataDir: must be a directory path/],
-      [{ id: 0, config: { servers: [] } }, 'INVALID_CONFIG', /config: .*names no server/],
+      [{ id: 0, config: { servers: [] } }, 'INVALID_CONFIG', /config: .*must list at least one server/],
       [{ id: 0, config: '/nowhere/config.json' }, 'INVALID_CONFIG', /ENOENT/],
-      [{ id: 9, config, dataDir: dir }, 'INVALID_CONFIG', /has no server 9, only 0/],
+      [{ id: 9, config, dataDir: dir }, 'INVALID_CONFIG', /has no server 9; its servers are 0/],
       [{ id: 0, config: taken, dataDir: dir }, 'INVALID_CONFIG', /cannot listen/],
       [
         { id: 0, config, dataDir: file },
@@ -312,7 +312,7 @@ describe('an embedded server', () => {
     await Promise.all(servers.map((server) => server.close()));
     const refused = {
       code: 'INVALID_CONFIG',
-      message: /server-0 belongs to a cluster of the servers 0, 1: /,
+      message: /server-0 belongs to a cluster with the servers 0, 1: /,
     };
     await assert.rejects(createServer({ dataDir: directory }), refused);
     // The failed start has released the data directory.

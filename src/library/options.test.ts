@@ -10,17 +10,17 @@ const good = { id: 0, servers, dataDir: '/nowhere/that/exists', stateMachine: ne
 test('invalid options are rejected with the option name and the reason', async () => {
   const cases: [object, RegExp][] = [
     [{ id: 3 }, /servers: no server has id 3$/],
-    [{ id: '0' }, /id: "0" is not a whole number$/],
-    [{ servers: [] }, /servers: names no server$/],
-    [{ servers: [{ id: 0 }] }, /servers\[0\]\.port: is missing$/],
+    [{ id: '0' }, /id: expected an integer, got "0"$/],
+    [{ servers: [] }, /servers: must list at least one server$/],
+    [{ servers: [{ id: 0 }] }, /servers\[0\]\.port: required setting is missing$/],
     [{ servers: [...servers, { id: 3, port: 7_001 }] }, /servers: duplicate localhost:7001$/],
     [{ servers: [...servers, { id: 1, port: 7_003 }] }, /servers: duplicate id 1$/],
-    [{ rebuild: 'false' }, /rebuild: "false" is neither true nor false$/],
+    [{ rebuild: 'false' }, /rebuild: expected true or false, got "false"$/],
     [{ dataDir: '' }, /dataDir: must be a directory path$/],
     [{ dataDir: import.meta.filename }, /the data directory is not writable: EEXIST/],
-    [{ electionTimeOutMs: 500, electionTimeoutMs: 500 }, /electionTimeoutMs: stands here twice$/],
-    [{ electionTimeout: 500 }, /electionTimeout: is not a known name; did you mean electionTimeoutMs\?$/],
-    [{ electionTimeoutMs: 100 }, /electionTimeoutMs: 100 is not from 200 to 600000$/],
+    [{ electionTimeOutMs: 500, electionTimeoutMs: 500 }, /electionTimeoutMs: duplicate setting$/],
+    [{ electionTimeout: 500 }, /electionTimeout: unknown setting; did you mean electionTimeoutMs\?$/],
+    [{ electionTimeoutMs: 100 }, /electionTimeoutMs: must be between 200 and 600000, got 100$/],
   ];
   for (const [wrong, message] of cases) {
     const options = { ...good, ...wrong } as OpenReplicaOptions<number>;

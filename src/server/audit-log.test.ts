@@ -78,38 +78,38 @@ test('reads and writes are audited if their key has a configured prefix', option
   );
 });
 
+test('after a rotation, the audit log opens a new file and loses no entries', options, async (t) => {
+  const { log, file, lines } = open(t);
+  log.record(entry);
+  await until(() => lines().length === 1);
+  renameSync(file, `${file}.1`);
+  log.record({ ...entry, user: 'bob' });
+  await until(() => lines().length === 1);
+  assert.equal(lines()[0]?.['user'], 'bob');
+  assert.match(readFileSync(`${file}.1`, 'utf8'), /ada.*\n$/);
+});
+
 test(
-  'after a rotation, the audit log opens a new file and loses no entries',
+  'entries are buffered while the file is unwritable, and those that overflow the buffer are counted',
   options,
   async (t) => {
-    const { log, file, lines } = open(t);
+    const errors: string[] = [];
+    const { log, file, clock, lines } = open(t, { ...silentLogger, error: (_, text) => errors.push(text) });
+    // A directory at the file's path makes every write fail.
+    mkdirSync(file);
     log.record(entry);
-    await until(() => lines().length === 1);
-    renameSync(file, `${file}.1`);
-    log.record({ ...entry, user: 'bob' });
-    await until(() => lines().length === 1);
-    assert.equal(lines()[0]?.['user'], 'bob');
-    assert.match(readFileSync(`${file}.1`, 'utf8'), /ada.*\n$/);
+    await until(() => errors.length === 1);
+    assert.match(errors[0] ?? '', /cannot write the audit log; buffering entries: EISDIR/);
+    const long = { ...entry, target: 'x'.repeat(1_000_000) };
+    for (let i = 0; i < 6; i++) log.record(long);
+    assert.equal(log.lost, 2);
+    rmSync(file, { recursive: true });
+    clock.advance(1_000);
+    await until(() => lines().some((line) => 'lost' in line));
+    const said = lines().map(({ lost, target }) => lost ?? (target as string).length);
+    assert.deepEqual(said, [entry.target.length, ...Array<number>(4).fill(1_000_000), 2]);
   },
 );
-
-test('entries are buffered while the file is unwritable, and those that overflow the buffer are counted', options, async (t) => {
-  const errors: string[] = [];
-  const { log, file, clock, lines } = open(t, { ...silentLogger, error: (_, text) => errors.push(text) });
-  // A directory at the file's path makes every write fail.
-  mkdirSync(file);
-  log.record(entry);
-  await until(() => errors.length === 1);
-  assert.match(errors[0] ?? '', /the audit log cannot be written, its entries wait: EISDIR/);
-  const long = { ...entry, target: 'x'.repeat(1_000_000) };
-  for (let i = 0; i < 6; i++) log.record(long);
-  assert.equal(log.lost, 2);
-  rmSync(file, { recursive: true });
-  clock.advance(1_000);
-  await until(() => lines().some((line) => 'lost' in line));
-  const said = lines().map(({ lost, target }) => lost ?? (target as string).length);
-  assert.deepEqual(said, [entry.target.length, ...Array<number>(4).fill(1_000_000), 2]);
-});
 
 test('entries for denied unauthenticated requests are rate-limited', options, async (t) => {
   const { log, clock, lines } = open(t);

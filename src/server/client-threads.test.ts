@@ -31,5 +31,5 @@ test('the port sharing method depends on Node.js and the OS; without one, only o
   assert.deepEqual([portSharing('26.1.0', 'darwin'), portSharing('26.1.0', 'win32')], ['copy', 'none']);
   checkClientThreads(1, 'none');
   checkClientThreads(5, 'copy');
-  assert.throws(() => checkClientThreads(2, 'none'), { code: 'INVALID_CONFIG', message: /there can be 1/ });
+  assert.throws(() => checkClientThreads(2, 'none'), { code: 'INVALID_CONFIG', message: /the maximum is 1/ });
 });

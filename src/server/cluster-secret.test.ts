@@ -41,7 +41,7 @@ test('the cluster secret can come from a file, the configuration or the environm
   assert.equal(file, '/run/secrets/kvraft');
   assert.throws(
     () => parsed({ clusterSecret: OLD, clusterSecretFile: 'a' }),
-    /beside clusterSecret: take one/,
+    /conflicts with clusterSecret: set only one/,
   );
 });
 
@@ -59,10 +59,10 @@ test('an invalid secret is rejected without appearing in the error', (t) => {
           message.test(error.message) && (text.trim() === '' || !error.message.includes(text.trim())),
       );
   };
-  refused('\n', /holds no secret: make one with: openssl rand -base64 32/);
+  refused('\n', /contains no secret: generate one with: openssl rand -base64 32/);
   refused('letmein', /must have at least 32 characters/);
   refused(`${OLD} letmein`, /must have at least 32 characters/);
-  refused(`${OLD} `.repeat(9), /holds 9 secrets/);
+  refused(`${OLD} `.repeat(9), /contains 9 secrets/);
   rmSync(file);
   assert.throws(() => openSecret(parsed({ clusterSecretFile: file })), /clusterSecretFile: .*ENOENT/);
 });
@@ -86,7 +86,10 @@ test('the secret file is reloaded at run time, and invalid contents are ignored'
   writeFileSync(file, NEW);
   assert.deepEqual(names(), namesOf(NEW));
   assert.equal(lines.length, 3);
-  assert.match(lines[1] ?? '', /stays as it was, as its file is not in order: .* holds no secret/);
+  assert.match(
+    lines[1] ?? '',
+    /keeping the previous cluster secret because its file is invalid: .* contains no secret/,
+  );
 });
 
 test('a world-readable secret file causes a warning', (t) => {
@@ -98,5 +101,5 @@ test('a world-readable secret file causes a warning', (t) => {
     openSecret(parsed({ clusterSecretFile: file }), logger);
   }
   assert.equal(lines.length, 1);
-  assert.match(lines[0] ?? '', /can be read by every user of this machine: chmod 600 /);
+  assert.match(lines[0] ?? '', /is readable by all users of this machine: run chmod 600 /);
 });

@@ -157,10 +157,7 @@ export class ConfigFields<Field extends string = string> {
       const nearest = this.#known.toSorted(
         (a, b) => distance(key, a.toLowerCase()) - distance(key, b.toLowerCase()),
       )[0];
-      throw this.fault(
-        name,
-        `unknown setting${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
-      );
+      throw this.fault(name, `unknown setting${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
     }
   }
 

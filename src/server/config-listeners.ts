@@ -75,7 +75,8 @@ export function parseListen(text: string): ListenerConfig | string {
   if (port < 1 || port > PORT_MAX) return `the port must be between 1 and ${PORT_MAX}, got ${port}`;
   if (isDialect(name)) return { protocol: 'text', dialect: name, port };
   const protocol = Object.values(portFields).find((protocol) => protocol === name);
-  if (protocol === undefined) return `expected one of ${listenerNames.join(', ')}, got ${JSON.stringify(name)}`;
+  if (protocol === undefined)
+    return `expected one of ${listenerNames.join(', ')}, got ${JSON.stringify(name)}`;
   return { protocol, port };
 }
 

@@ -45,7 +45,10 @@ export function parseEngine(
   if (engine === 'raft' && monitors.length > 0)
     throw top.fault('monitors', 'only the primary-backup engine uses monitors');
   if (engine === 'primary-backup' && monitors.length === 0)
-    throw top.fault('monitors', 'required setting is missing: the primary-backup engine needs at least one monitor, preferably three');
+    throw top.fault(
+      'monitors',
+      'required setting is missing: the primary-backup engine needs at least one monitor, preferably three',
+    );
   for (const [at, { id }] of monitors.entries()) {
     const twin = monitors.findIndex((other) => other.id === id);
     if (twin < at) throw top.fault(`monitors[${at}].Id`, `${id} is already the Id of monitors[${twin}]`);

@@ -78,42 +78,54 @@ test('whitespace and brackets around a hostname are stripped, and malformed host
   for (const [host, hostname] of understood)
     assert.equal(parseConfig(withHost(host), 'config.json').servers[0]?.hostname, hostname);
   for (const other of ['', ' ', '[]', 'http://a', 'a:8000', 'a b', 'a, b', '::1/64', '[::1]:8000', 'a:b:c'])
-    assert.match(fault(withHost(other)), /servers\[0\]\.Hostname: ".*" is neither the name nor the address/);
+    assert.match(
+      fault(withHost(other)),
+      /servers\[0\]\.Hostname: expected a host name or IP address, got ".*"/,
+    );
   const monitor = `"engine": "primary-backup", "monitors": [{"Id": 0, "Hostname": "", "Port": 3}]`;
-  assert.match(fault(`{${monitor}, ${withHost('a').slice(1)}`), /monitors\[0\]\.Hostname: "" is neither/);
+  assert.match(
+    fault(`{${monitor}, ${withHost('a').slice(1)}`),
+    /monitors\[0\]\.Hostname: expected a host name or IP address, got ""/,
+  );
 });
 
 test('an unknown setting is rejected with a suggestion of the closest name', () => {
-  assert.match(fault('{"serverz": []}'), /servers: is missing/);
+  assert.match(fault('{"serverz": []}'), /servers: required setting is missing/);
   assert.match(
     fault(`{"servers": [${server(0, 1, 2, ', "LogPrt": 3')}]}`),
-    /^\/etc\/kvraft\/config\.json: servers\[0\]\.LogPrt: is not a known name; did you mean LogPort\?$/,
+    /^\/etc\/kvraft\/config\.json: servers\[0\]\.LogPrt: unknown setting; did you mean LogPort\?$/,
   );
 });
 
 test('duplicate ids and ports are rejected, and the error names both settings', () => {
   assert.match(
     fault(withServers(server(1, 1, 2), server(1, 3, 4))),
-    /servers\[1\]\.Id: 1 is also the Id of servers\[0\]/,
+    /servers\[1\]\.Id: 1 is already the Id of servers\[0\]/,
   );
   assert.match(
     fault(withServers(server(1, 1, 2), server(2, 2, 4))),
-    /servers\[1\]\.ClientPort: 2 on localhost is also servers\[0\]\.LogPort/,
+    /servers\[1\]\.ClientPort: port 2 on localhost is already used by servers\[0\]\.LogPort/,
   );
 });
 
 test('out-of-range ports, missing ports and values of the wrong type are rejected', () => {
-  assert.match(fault(withServers(server(1, 0, 2))), /servers\[0\]\.ClientPort: 0 is not from 1 to 65535/);
-  assert.match(fault(withServers(server(1, 70_000, 2))), /70000 is not from 1 to 65535/);
-  assert.match(fault('{"servers": [{"Id": 1, "ClientPort": 5}]}'), /servers\[0\]\.LogPort: is missing$/);
+  assert.match(
+    fault(withServers(server(1, 0, 2))),
+    /servers\[0\]\.ClientPort: must be between 1 and 65535, got 0/,
+  );
+  assert.match(fault(withServers(server(1, 70_000, 2))), /must be between 1 and 65535, got 70000/);
+  assert.match(
+    fault('{"servers": [{"Id": 1, "ClientPort": 5}]}'),
+    /servers\[0\]\.LogPort: required setting is missing$/,
+  );
   assert.match(
     fault('{"servers": [{"Id": 1, "ClientPort": 5, "LogPrt": 6}]}'),
-    /LogPort: is missing; is it what LogPrt/,
+    /LogPort: required setting is missing; is LogPrt a misspelling/,
   );
-  assert.match(fault('{"servers": [{"Id": "one"}]}'), /servers\[0\]\.Id: "one" is not a whole number/);
-  assert.match(fault('{"servers": [5]}'), /servers\[0\]: 5 is not an object/);
-  assert.match(fault('{"servers": 5}'), /servers: 5 is not a list/);
-  assert.match(fault('[]'), /\[\] is not an object/);
+  assert.match(fault('{"servers": [{"Id": "one"}]}'), /servers\[0\]\.Id: expected an integer, got "one"/);
+  assert.match(fault('{"servers": [5]}'), /servers\[0\]: expected an object .*, got 5/);
+  assert.match(fault('{"servers": 5}'), /servers: expected a list .*, got 5/);
+  assert.match(fault('[]'), /expected an object .*, got \[\]/);
 });
 
 test('a server has the listeners of its entry, starting with the ClientPort', () => {
@@ -131,50 +143,58 @@ test('a server has the listeners of its entry, starting with the ClientPort', ()
 
 test('invalid and conflicting listeners are rejected', () => {
   const listen = (text: string): string => fault(withServers(server(1, 1, 2, `, "listen": ${text}`)));
-  assert.match(listen('["kvraft"]'), /servers\[0\]\.listen\[0\]: "kvraft" is not of the form <name>:<port>/);
-  assert.match(listen('["kvraft:5", "gopher:70"]'), /listen\[1\]: "gopher" is none of kvraft, /);
-  assert.match(listen('["kvraft:70000"]'), /70000 is not from 1 to 65535/);
-  assert.match(listen('["kvraft:0"]'), /0 is not from 1 to 65535/);
-  assert.match(listen('"kvraft:5"'), /listen: "kvraft:5" is not a list/);
-  assert.match(listen('[5]'), /listen\[0\]: 5 is not a text/);
-  assert.match(listen('["kvraft:2"]'), /listen\[0\]: 2 on localhost is also servers\[0\]\.LogPort/);
+  assert.match(listen('["kvraft"]'), /servers\[0\]\.listen\[0\]: expected <name>:<port>, .* got "kvraft"/);
+  assert.match(listen('["kvraft:5", "gopher:70"]'), /listen\[1\]: expected one of kvraft, .*, got "gopher"/);
+  assert.match(listen('["kvraft:70000"]'), /must be between 1 and 65535, got 70000/);
+  assert.match(listen('["kvraft:0"]'), /must be between 1 and 65535, got 0/);
+  assert.match(listen('"kvraft:5"'), /listen: expected a list .*, got "kvraft:5"/);
+  assert.match(listen('[5]'), /listen\[0\]: expected a string, got 5/);
+  assert.match(
+    listen('["kvraft:2"]'),
+    /listen\[0\]: port 2 on localhost is already used by servers\[0\]\.LogPort/,
+  );
   assert.match(
     fault(withServers(server(1, 1, 2, ', "RpcPort": 5'), server(2, 5, 4))),
-    /servers\[1\]\.ClientPort: 5 on localhost is also servers\[0\]\.RpcPort/,
+    /servers\[1\]\.ClientPort: port 5 on localhost is already used by servers\[0\]\.RpcPort/,
   );
   assert.match(
     fault(`{"dialect": "klingon", ${withServers(server(1, 1, 2)).slice(1)}`),
-    /dialect: "klingon" is none of kvraft/,
+    /dialect: expected one of kvraft, .*, got "klingon"/,
   );
 });
 
 test('an empty or too long list of servers is rejected', () => {
-  assert.match(fault('{"servers": []}'), /servers: names no server/);
+  assert.match(fault('{"servers": []}'), /servers: must list at least one server/);
   const ten = Array.from({ length: 10 }, (_, i) => server(i, 100 + i, 200 + i));
-  assert.match(fault(withServers(...ten)), /10 are more than the 9/);
+  assert.match(fault(withServers(...ten)), /has 10 entries; the maximum for a cluster is 9/);
 });
 
 test('invalid JSON is rejected with its line and column', () => {
-  assert.match(fault('{\n  "servers" [\n'), /line 2, column 13: not JSON/);
+  assert.match(fault('{\n  "servers" [\n'), /line 2, column 13: invalid JSON/);
 });
 
 test('excessively nested JSON is rejected', () => {
-  assert.match(fault('['.repeat(1_000_000)), /too many brackets in brackets/);
+  assert.match(fault('['.repeat(1_000_000)), /the JSON is nested too deeply/);
 });
 
 test('a duration is a number of milliseconds or a string with a unit', () => {
   const parse = (text: string): ClusterConfig =>
     parseConfig(`{${text}, ${withServers(server(0, 1, 2)).slice(1)}`, 'config.json');
   assert.equal(parse('"requestTimeoutMs": 2500').requestTimeoutMs, 2_500);
-  assert.equal(parse('"requestTimeoutMs": "2500"').requestTimeoutMs, 2_500, 'the default unit is milliseconds');
+  assert.equal(
+    parse('"requestTimeoutMs": "2500"').requestTimeoutMs,
+    2_500,
+    'the default unit is milliseconds',
+  );
   const config = parse('"requestTimeoutMs": "1 min", "electionTimeoutMs": "2s", "diskStallMsMax": "5s"');
   assert.equal(config.requestTimeoutMs, 60_000);
   assert.deepEqual([config.replica.electionTimeoutMs, config.replica.diskStallMsMax], [2_000, 5_000]);
   assert.throws(() => parse('"requestTimeoutMs": "soon"'), {
-    message: 'config.json: requestTimeoutMs: expected a duration such as 500 (milliseconds) or "30s", got "soon"',
+    message:
+      'config.json: requestTimeoutMs: expected a duration such as 500 (milliseconds) or "30s", got "soon"',
   });
-  assert.throws(() => parse('"requestTimeoutMs": 1.5'), /1.5 is no duration/);
-  assert.throws(() => parse('"requestTimeoutMs": "2h"'), /7200000 is not from 1 to 3600000/);
+  assert.throws(() => parse('"requestTimeoutMs": 1.5'), /expected a duration .*, got 1.5/);
+  assert.throws(() => parse('"requestTimeoutMs": "2h"'), /must be between 1 and 3600000, got 7200000/);
 });
 
 test('environment variables override the settings in the file', () => {
@@ -210,7 +230,7 @@ test('environment variables override the settings in the file', () => {
     [{ KVRAFT_FOUNDING: 'none' }, 'KVRAFT_FOUNDING: expected one of majority, all, got "none"'],
     [
       { KVRAFT_TLS_CA: 'a', KVRAFT_TLS_CLIENT_CERT_AUTH: 'yes' },
-      /^KVRAFT_TLS_CLIENT_CERT_AUTH: "yes" is neither/,
+      /^KVRAFT_TLS_CLIENT_CERT_AUTH: expected true or false, got "yes"/,
     ],
   ] as const;
   for (const [environment, message] of refused)
@@ -223,7 +243,7 @@ test('environment variables override the settings in the file', () => {
 
 test('an election timeout below four heartbeat intervals is rejected', () => {
   const text = `{"electionTimeoutMs": 100, "heartbeatIntervalMs": 50, "servers": [${server(0, 1, 2)}]}`;
-  assert.match(fault(text), /electionTimeoutMs: 100 is less than four times heartbeatIntervalMs/);
+  assert.match(fault(text), /electionTimeoutMs: must be at least four times heartbeatIntervalMs, got 100/);
 });
 
 test('the error for a missing configuration file mentions --config', () => {
@@ -253,16 +273,16 @@ test('the primary-backup engine is parsed with its monitors and timings', () => 
 test('invalid engines and monitors are rejected with the path of the setting', () => {
   const server = '"servers": [{"Id": 0, "ClientPort": 8000, "LogPort": 9000}]';
   const refused: [string, RegExp][] = [
-    [`{${server}, "engine": "paxos"}`, /: engine: "paxos" is none of raft, primary-backup$/],
-    [`{${server}, "engine": "primary-backup"}`, /: monitors: is missing/],
-    [`{${server}, "monitors": [{"Id": 0, "Port": 9100}]}`, /: monitors: only the engine primary-backup/],
+    [`{${server}, "engine": "paxos"}`, /: engine: expected one of raft, primary-backup, got "paxos"$/],
+    [`{${server}, "engine": "primary-backup"}`, /: monitors: required setting is missing/],
+    [`{${server}, "monitors": [{"Id": 0, "Port": 9100}]}`, /: monitors: only the primary-backup engine/],
     [
       `{${server}, "engine": "primary-backup", "monitors": [{"Id": 0, "Port": 9000}]}`,
-      /: monitors\[0\]\.Port: 9000 on localhost is also servers\[0\]\.LogPort$/,
+      /: monitors\[0\]\.Port: port 9000 on localhost is already used by servers\[0\]\.LogPort$/,
     ],
     [
       `{${server}, "engine": "primary-backup", "monitors": [{"Id": 0, "Port": 9100}, {"Id": 0, "Port": 9101}]}`,
-      /: monitors\[1\]\.Id: 0 is also the Id of monitors\[0\]$/,
+      /: monitors\[1\]\.Id: 0 is already the Id of monitors\[0\]$/,
     ],
   ];
   for (const [text, message] of refused)
@@ -282,8 +302,14 @@ test('TLS paths are relative to the configuration file, and all three are requir
     clientCertAuth: false,
   });
   assert.equal(parseConfig(withServers(server(0, 1, 2)), 'config.json').tls, null);
-  assert.match(fault(tls('{"cert": "a", "ca": "b"}')), /tls\.key: is missing: name a file/);
-  assert.match(fault(tls('{"cert": "a", "key": "b", "caFile": "c"}')), /tls\.ca: is missing/);
+  assert.match(
+    fault(tls('{"cert": "a", "ca": "b"}')),
+    /tls\.key: required setting is missing: give the path/,
+  );
+  assert.match(
+    fault(tls('{"cert": "a", "key": "b", "caFile": "c"}')),
+    /tls\.ca: required setting is missing/,
+  );
   const wrong = fault(tls('{"cert": "a", "key": "b", "ca": "c", "clientCertAuth": "yes"}'));
-  assert.match(wrong, /tls\.clientCertAuth: "yes" is neither true nor false/);
+  assert.match(wrong, /tls\.clientCertAuth: expected true or false, got "yes"/);
 });

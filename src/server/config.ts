@@ -213,7 +213,10 @@ function parseReplicaOptions(top: TopFields): ReplicaOptions {
   );
   const electionTimeoutMs = top.milliseconds('electionTimeoutMs', 50, 600_000, defaults.electionTimeoutMs);
   if (electionTimeoutMs < 4 * heartbeatIntervalMs) {
-    throw top.fault('electionTimeoutMs', `must be at least four times heartbeatIntervalMs, got ${electionTimeoutMs}`);
+    throw top.fault(
+      'electionTimeoutMs',
+      `must be at least four times heartbeatIntervalMs, got ${electionTimeoutMs}`,
+    );
   }
   return {
     tickMs: Math.min(defaults.tickMs, heartbeatIntervalMs),
@@ -241,12 +244,14 @@ function checkServers(
   const take = (hostname: string, port: number, place: string): void => {
     const address = `${hostname.toLowerCase()}:${port}`;
     const other = addresses.get(address);
-    if (other !== undefined) throw top.fault(place, `port ${port} on ${hostname} is already used by ${other}`);
+    if (other !== undefined)
+      throw top.fault(place, `port ${port} on ${hostname} is already used by ${other}`);
     addresses.set(address, place);
   };
   for (const [at, { id, hostname }] of servers.entries()) {
     const twin = ids.get(id);
-    if (twin !== undefined) throw top.fault(`servers[${at}].Id`, `${id} is already the Id of servers[${twin}]`);
+    if (twin !== undefined)
+      throw top.fault(`servers[${at}].Id`, `${id} is already the Id of servers[${twin}]`);
     ids.set(id, at);
     if (engine === 'primary-backup' && id >= VIEW_SERVER_IDS_FROM)
       throw top.fault(

@@ -77,7 +77,9 @@ export class Directory {
       const [known, said] = [server, configured].map(textOf);
       return known === said
         ? []
-        : [`config.json has server ${server.id} at ${said}, but the cluster uses its recorded address ${known}`];
+        : [
+            `config.json has server ${server.id} at ${said}, but the cluster uses its recorded address ${known}`,
+          ];
     });
   }
 

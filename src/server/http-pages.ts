@@ -25,7 +25,9 @@ const open = { method: 'GET', needs: 'nothing', isForAnyHost: true } as const;
 
 const readiness = {
   about: 'Check readiness by performing a linearizable read',
-  answers: { 200: { about: 'the server is ready; otherwise the status is 503', json: record({ ready: flag }).schema } },
+  answers: {
+    200: { about: 'the server is ready; otherwise the status is 503', json: record({ ready: flag }).schema },
+  },
 };
 
 /** The health and metrics routes. They are served even when the server is at its connection limit. */

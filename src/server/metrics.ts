@@ -49,10 +49,17 @@ function addConsensus(to: PrometheusText, { replica, store }: MeasuredParts): vo
   to.gauge('kvraft_has_leader', 'Whether this server is in contact with a leader.', Number(hasLeader));
   to.gauge('kvraft_term', 'Current term or view number, which increases with each new leader.', node.term);
   to.gauge('kvraft_commit_index', 'Index of the last log entry known to be committed.', node.commitIndex);
-  to.gauge('kvraft_applied_index', 'Index of the last log entry applied on this server.', store.position.index);
-  to.gauges('kvraft_follower_lag_entries', 'Number of log entries that each follower lacks, as seen by the leader.', 'server', [
-    ...lagsOf(node),
-  ]);
+  to.gauge(
+    'kvraft_applied_index',
+    'Index of the last log entry applied on this server.',
+    store.position.index,
+  );
+  to.gauges(
+    'kvraft_follower_lag_entries',
+    'Number of log entries that each follower lacks, as seen by the leader.',
+    'server',
+    [...lagsOf(node)],
+  );
 }
 
 /** The leader's view of the replication progress of all members. */
@@ -102,15 +109,27 @@ function addState(to: PrometheusText, { replica, machine, wal, store }: Measured
   to.gauge('kvraft_sessions', 'Number of client and server sessions.', machine.sessionCount);
   to.gauge('kvraft_log_memory_bytes', 'Size of the log in memory.', replica.node.logBytes);
   to.gauge('kvraft_log_disk_bytes', 'Size of the log on disk.', wal.bytesOnDisk);
-  to.gauge('kvraft_store_unflushed_bytes', 'Size of the changes not yet flushed to the store.', store.dirtyBytes);
+  to.gauge(
+    'kvraft_store_unflushed_bytes',
+    'Size of the changes not yet flushed to the store.',
+    store.dirtyBytes,
+  );
   to.gauge('kvraft_store_cache_bytes', 'Size of the store cache in memory.', store.cachedBytes);
   to.gauge('kvraft_store_disk_bytes', 'Size of the store on disk.', store.bytesOnDisk);
-  to.gauge('kvraft_change_log_bytes', 'Size of the recent changes kept in memory for resuming watches.', machine.changeLogBytes);
+  to.gauge(
+    'kvraft_change_log_bytes',
+    'Size of the recent changes kept in memory for resuming watches.',
+    machine.changeLogBytes,
+  );
 }
 
 function addBackup(to: PrometheusText, { machine }: MeasuredParts): void {
   const takenAtS = (machine.lastBackupMs ?? 0) / MS_PER_S;
-  to.gauge('kvraft_backup_timestamp_seconds', 'Unix time of the last backup, or 0 if there was none.', takenAtS);
+  to.gauge(
+    'kvraft_backup_timestamp_seconds',
+    'Unix time of the last backup, or 0 if there was none.',
+    takenAtS,
+  );
 }
 
 /** Only the quotas that `kvraft quota list` shows to the same user. */

@@ -17,7 +17,10 @@ export function ownConfig({ config, serverId, logger, listen = [] }: OwnSetup): 
   const configured = config.servers.find(({ id }) => id === serverId);
   if (configured === undefined) {
     const ids = config.servers.map(({ id }) => id).join(', ');
-    throw new KvraftError('INVALID_CONFIG', `the configuration has no server ${serverId}; its servers are ${ids}`);
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      `the configuration has no server ${serverId}; its servers are ${ids}`,
+    );
   }
   const own = { ...configured, listeners: addListeners(configured, listen) };
   for (const listener of listen.filter(isRedirectTarget)) {

@@ -31,11 +31,11 @@ test('one log line describes who can connect to a server, how, and with what acc
 });
 
 test('an unauthenticated peer port causes a warning unless it is bound to loopback', () => {
-  const open = /whoever reaches port 9000 can act as a server .* clusterSecretFile/;
+  const open = /any process that can reach port 9000 can act as a server .* clusterSecretFile/;
   assert.match(warningsOf(reachOf({})).join(), open);
   assert.match(warningsOf(reachOf({ bind: '*' }, true, 'localhost')).join(), open);
   const notYet = reachOf({ clusterSecret: SECRET, clusterSecretRequired: false });
-  assert.match(warningsOf(notYet).join(), /until "clusterSecretRequired": false is taken out/);
+  assert.match(warningsOf(notYet).join(), /until "clusterSecretRequired": false is removed/);
   const closed = [{ clusterSecret: SECRET }, { tls }, { bind: 'localhost' }, { bind: '127.0.0.1' }];
   for (const fields of closed) assert.deepEqual(warningsOf(reachOf(fields)), []);
   assert.deepEqual(warningsOf(reachOf({}, false, 'localhost')), []);

@@ -124,12 +124,18 @@ function ownViewServer({ config, monitorId }: ViewServerSetup): MonitorConfig {
   const { monitors } = config;
   const ids = monitors.map(({ id }) => id).join(', ');
   if (monitors.length === 0)
-    throw new KvraftError('INVALID_CONFIG', 'the configuration has no monitors, because it uses the raft engine');
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      'the configuration has no monitors, because it uses the raft engine',
+    );
   if (monitorId === null && monitors.length > 1)
     throw new KvraftError('INVALID_ARGUMENT', `specify a monitor id; the configuration has ${ids}`);
   const own = monitorId === null ? monitors[0] : monitors.find(({ id }) => id === monitorId);
   if (own === undefined)
-    throw new KvraftError('INVALID_CONFIG', `the configuration has no monitor ${monitorId}; its monitors are ${ids}`);
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      `the configuration has no monitor ${monitorId}; its monitors are ${ids}`,
+    );
   return own;
 }
 

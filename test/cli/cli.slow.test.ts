@@ -99,12 +99,18 @@ describe('an unusable configuration', () => {
   test('is rejected by every command with the location and the problem in one line', async () => {
     const server = '{"Id": 0, "ClientPort": 8000, "LogPort": 9000}';
     const cases: [string, RegExp][] = [
-      ['{"servers": [}', /line 1, column 14: not JSON/],
-      ['{}', /servers: is missing/],
-      ['{"servers": []}', /names no server/],
-      [`{"servers": [${server}, ${server}]}`, /servers\[1\]\.Id: 0 is also the Id of servers\[0\]/],
-      ['{"servers": [{"Id": 0, "ClientPort": 8000, "LogPort": 8000}]}', /LogPort: 8000 .* is also/],
-      ['{"servers": [{"Id": 0, "ClientPort": 70000, "LogPort": 8000}]}', /ClientPort: 70000 is not from 1/],
+      ['{"servers": [}', /line 1, column 14: invalid JSON/],
+      ['{}', /servers: required setting is missing/],
+      ['{"servers": []}', /must list at least one server/],
+      [`{"servers": [${server}, ${server}]}`, /servers\[1\]\.Id: 0 is already the Id of servers\[0\]/],
+      [
+        '{"servers": [{"Id": 0, "ClientPort": 8000, "LogPort": 8000}]}',
+        /LogPort: port 8000 .* is already used by/,
+      ],
+      [
+        '{"servers": [{"Id": 0, "ClientPort": 70000, "LogPort": 8000}]}',
+        /ClientPort: must be between 1 and 65535, got 70000/,
+      ],
       [`{"servers": [${server}], "keyByteMax": 10}`, /keyByteMax: .*did you mean keyBytesMax\?/],
     ];
     const runs = cases.map(async ([text, message], at) => {
@@ -120,13 +126,13 @@ describe('an unusable configuration', () => {
     assertRefused(
       await kvraft('status', '--config', path),
       2,
-      /none\.json: ENOENT.*name a file with --config/,
+      /none\.json: ENOENT.*specify a file with --config/,
     );
   });
 
   test('is reported if it lacks the requested server', async () => {
     const path = file('two.json', '{"servers": [{"Id": 3, "ClientPort": 8000, "LogPort": 9000}]}');
-    assertRefused(await kvraft('server', '1', '--config', path), 2, /has no server 1, only 3/);
+    assertRefused(await kvraft('server', '1', '--config', path), 2, /has no server 1; its servers are 3/);
   });
 
   test('is reported if its data directory cannot be created', async () => {

@@ -78,7 +78,7 @@ test('a development server can grow into a cluster and keep its data', async () 
   assert.equal(code, 2);
   assert.match(
     stderr,
-    /data\/server-0 belongs to a cluster of the servers 0, 1, 2: start those by their conf/,
+    /data\/server-0 belongs to a cluster with the servers 0, 1, 2: start them with their conf/,
   );
 });
 
@@ -109,7 +109,7 @@ test('init writes a readable configuration and overwrites it only with --force',
   );
   const refused: [string[], RegExp][] = [
     [[], /^kvraft: config\.json already exists: use --force to overwrite it\n$/],
-    [['a:8000', '--force'], /Hostname: "a:8000" is neither the name nor the address of a machine/],
+    [['a:8000', '--force'], /Hostname: expected a host name or IP address, got "a:8000"/],
     [
       ['a', 'b', '--servers', '3', '--force'],
       /--servers 3 does not match 2 hosts: specify one host per server, or none/,
@@ -150,6 +150,6 @@ test('a server takes its settings and its ID from the environment', async () => 
   const wrong = await kvraftIn({ cwd, env: { ...env, KVRAFT_KEY_BYTES_MAX: 'many' } }, 'server');
   assert.deepEqual(
     [wrong.code, wrong.stderr],
-    [2, 'kvraft: KVRAFT_KEY_BYTES_MAX: "many" is not a whole number\n'],
+    [2, 'kvraft: KVRAFT_KEY_BYTES_MAX: expected an integer, got "many"\n'],
   );
 });

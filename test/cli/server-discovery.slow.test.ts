@@ -36,7 +36,7 @@ test('administrative commands discover the cluster through any of its servers', 
   await cluster.leader();
   const removed = await kvraftIn(named, 'remove', '2');
   assert.equal(removed.code, 0, removed.stderr);
-  assert.match(removed.stdout, /those that vote: 0, 1\./);
+  assert.match(removed.stdout, /voters: 0, 1\./);
   await cluster.kill('SIGKILL', 0, 1);
   const nobody = await kvraft('status', '--servers', address);
   assert.deepEqual([nobody.code, nobody.stdout], [4, '']);

@@ -65,7 +65,10 @@ test('a cluster moves to other machines under load, and no request fails or wait
   for (const id of cluster.ids) {
     const host = `127.0.0.${id + 2}`;
     const told = await done('member', 'move', String(id), host, ...config);
-    assert.match(told, /^all the time 3 servers vote, one may fail\nserver \d is expected at 127/);
+    assert.match(
+      told,
+      /^throughout the move, the cluster has 3 voters and tolerates 1 failure\nserver \d is expected at 127/,
+    );
     runAsTold(context, cluster, told, `moved-${id}`);
     await until(`server ${id} has moved`, async () => {
       const places = await listMembers(...config);
@@ -106,7 +109,10 @@ test('a server that only copies serves reads and never votes; one that was down 
     '--copy',
     ...config,
   );
-  assert.match(told, /server 7 only copies. As before, 3 servers vote, one may fail/);
+  assert.match(
+    told,
+    /server 7 will be a read replica. As before, the cluster has 3 voters and tolerates 1 failure/,
+  );
   runAsTold(context, cluster, told, 'copy');
   const at = ['--servers', `127.0.0.7:${ClientPort}`];
   await until('the copy has all data', async () => (await kvraft('get', 'k', ...at)).stdout.trim() === 'v');

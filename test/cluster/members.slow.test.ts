@@ -57,7 +57,7 @@ test('a server joins once the configuration names it, and is removed dead, leadi
   assert.match(unknown.stderr, /^kvraft: the cluster has no server 9, only 0, 1, 2/);
   for (const { code, stdout, stderr } of twice) {
     assert.equal(code, 0, stderr);
-    assert.match(stdout, /^server 3 is no member of the cluster; those that vote: 0, 1, 2\./);
+    assert.match(stdout, /^server 3 is not a member of the cluster; voters: 0, 1, 2\./);
   }
   assert.doesNotMatch((await kvraft('status', '--config', three)).stdout, /votes/);
 

@@ -50,7 +50,7 @@ test('the only monitor cannot be rebuilt, which touches nothing', async () => {
   await cluster.killMonitors(0);
   const { code, stderr } = await cluster.startMonitor(0, '--rebuild').ended();
   assert.equal(code, 2);
-  assert.match(stderr, /no other monitor that knows the views/);
+  assert.match(stderr, /cannot rebuild the only monitor/);
   assert.ok(existsSync(join(cluster.servers.folder, 'data', 'monitor-0', 'log')));
   cluster.startMonitor(0);
   await cluster.inSync((status) => status.view === view);

@@ -63,9 +63,9 @@ test('a listener that cannot be had ends the server before it serves, with one l
   await refused(
     `kvraft:${LogPort}`,
     2,
-    new RegExp(`--listen kvraft:${LogPort}: this server has port ${LogPort}`),
+    new RegExp(`--listen kvraft:${LogPort}: this server already uses port ${LogPort}`),
   );
-  await refused('gopher:70', 2, /"gopher" is none of kvraft/);
+  await refused('gopher:70', 2, /expected one of kvraft, .*, got "gopher"/);
 });
 
 /** An address at which other machines reach this one. */
@@ -105,7 +105,7 @@ test(
       const { ClientPort, LogPort } = cluster.address(0);
       const open = await Promise.all([ClientPort, LogPort, RpcPort, MemcachedPort, HttpPort].map(isOpen));
       assert.deepEqual(open, new Array(5).fill('bind' in extra));
-      assert.doesNotMatch(cluster.logs.get(0) ?? '', /whoever reaches this machine/);
+      assert.doesNotMatch(cluster.logs.get(0) ?? '', /any client that can reach this machine/);
     }
   },
 );
@@ -117,7 +117,7 @@ test('a server of which nothing says who may reach it says who can', async () =>
     'it listens',
     async () => /^.*"listening".*$/ms.exec(cluster.logs.get(0) ?? '')?.[0],
   );
-  assert.match(log, /whoever reaches this machine can read and write all keys: with /);
+  assert.match(log, /any client that can reach this machine can read and write all keys: set /);
 });
 
 test('a web page that posts to a port of clients writes nothing', async () => {

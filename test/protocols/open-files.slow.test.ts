@@ -46,7 +46,7 @@ async function fillWithSilence(clientThreads: number): Promise<void> {
   await writeMany(client, 'a');
   await stateStored(cluster);
   assert.equal(cluster.running.length, 3, 'no server ended');
-  await allSay(cluster, /clients are refused: .* may open only 330 files and sockets/);
+  await allSay(cluster, /refusing new clients: .* open-file limit of this process is 330/);
   for (const socket of silent) socket[Symbol.dispose]();
   await until('there is room again', async () => {
     const next = await cluster.client(0);

@@ -26,7 +26,7 @@ test('any server tells of all, whether one leads or not', async () => {
   });
   assert.deepEqual(
     [whole.answeredBy, whole.leaderId, whole.bears, whole.servers.map(({ id }) => id)],
-    [asked, leader, '3 servers vote, one may fail', [0, 1, 2]],
+    [asked, leader, 'the cluster has 3 voters and tolerates 1 failure', [0, 1, 2]],
   );
   assert.ok(whole.servers.every((server) => server.up && (server.diskFreeBytes ?? 0) > 0));
 
@@ -47,13 +47,13 @@ test('any server tells of all, whether one leads or not', async () => {
     const found = await page(asked);
     return found.servers.some(({ up }) => !up) && found;
   });
-  assert.equal(without.bears, '2 of 3 servers that vote answer: of these none may fail');
+  assert.equal(without.bears, '2 of 3 voters are up, so the cluster tolerates no failure');
   await cluster.kill('SIGKILL', leader);
   const alone = await until('no leader is known', async () => {
     const found = await page(asked);
     return found.leaderId === null && found.servers.filter(({ up }) => up).length === 1 && found;
   });
-  assert.match(alone.bears, /^1 of 3 servers that vote answers, and 2 must: /);
+  assert.match(alone.bears, /^1 of 3 voters is up, but a quorum needs 2: /);
   const own = alone.servers.find(({ id }) => id === asked);
-  assert.equal(own?.waiting, 'no server leads: of the 3 that vote, 2 must run, and only 1 does');
+  assert.equal(own?.waiting, 'no leader: 2 of 3 voters must be running, but only 1 is');
 });

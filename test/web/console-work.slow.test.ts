@@ -144,5 +144,5 @@ test('what is left to do for a new server stays on the page', options, async () 
   await press(page, 'Expect it no more');
   await press(page, 'Remove it');
   await page.getByText(command, { exact: true }).waitFor({ state: 'hidden' });
-  await dialog.getByText('Server 1 is not expected any more: stop it, if it runs.').waitFor();
+  await dialog.getByText('Server 1 is no longer expected: stop it if it is running.').waitFor();
 });

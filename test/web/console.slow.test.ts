@@ -82,7 +82,7 @@ test('without a majority it shows what the server knows, and says so', options, 
   await lab.getByRole('heading', { name: 'A leader is cut off' }).waitFor();
   await lab.close();
   await page.getByRole('link', { name: 'See why' }).click();
-  await seen(page, /1 of 3 servers that vote answers, and 2 must/);
+  await seen(page, /1 of 3 voters is up, but a quorum needs 2/);
 
   cluster.start(1);
   await page.getByText('No server leads.').first().waitFor({ state: 'hidden' });

@@ -110,7 +110,7 @@ test('members are changed over HTTP, after it was said what that costs, by those
   };
   assert.deepEqual(await change({ change: 'remove', id: removed, isTrial: true }), [
     200,
-    `without server ${removed}, 2 servers vote, none may fail`,
+    `without server ${removed}, the cluster has 2 voters and tolerates no failure`,
   ]);
   assert.equal((await cluster.status(leader))?.voters.length, 3, 'it was a trial');
   assert.equal((await change({ change: 'add', id: 7, isTrial: true }))[0], 400, 'without a machine');
@@ -122,7 +122,7 @@ test('members are changed over HTTP, after it was said what that costs, by those
   assert.equal(status, 200, text);
   assert.match(
     text,
-    new RegExp(`^without server ${removed}, .*\nserver ${removed} is no member of the cluster`),
+    new RegExp(`^without server ${removed}, .*\nserver ${removed} is not a member of the cluster`),
   );
   assert.equal((await cluster.status(next))?.voters.length, 2);
 
@@ -154,7 +154,7 @@ test('a server that is asked over HTTP to remove itself reports the outcome', as
       headers: { 'Content-Type': 'application/json' },
       body: JSON.stringify({ change: 'remove', id }),
     });
-    assert.match(await response.text(), new RegExp(`server ${id} is no member of the cluster`));
+    assert.match(await response.text(), new RegExp(`server ${id} is not a member of the cluster`));
   }
   assert.deepEqual((await cluster.status(last))?.voters, [last]);
 });

@@ -150,7 +150,8 @@ async function attempt(ask: Ask, message: object): Promise<ChangeAnswer | null> 
   try {
     const answer = await ask(message);
     if (answer === null || has(answer, 'state')) return answer as ChangeAnswer | null;
-    const reason = 'a server runs a kvraft version that does not support this change: upgrade all servers first';
+    const reason =
+      'a server runs a kvraft version that does not support this change: upgrade all servers first';
     return { state: 'refused', reason };
   } catch (error) {
     return error instanceof KvraftError && error.outcome === 'unknown' ? { state: 'begun' } : null;

@@ -115,7 +115,8 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       name: 'readCluster',
       method: 'GET',
       path: '/v1/cluster',
-      about: 'Get the status of all servers. Works without a leader; the servers are polled at most once a second',
+      about:
+        'Get the status of all servers. Works without a leader; the servers are polled at most once a second',
       needs: 'name',
       answers: {
         200: {
@@ -145,7 +146,8 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       },
       answers: {
         200: {
-          about: 'an array of samples per series; null where there is no value, for example while the server was paused',
+          about:
+            'an array of samples per series; null where there is no value, for example while the server was paused',
           json: object({
             everyMs: integer,
             fromMs: integer,
@@ -227,7 +229,10 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
 function kindOf(text: string | undefined): KindOfHolding {
   const kind = kindsOfHolding.find((kind) => kind === text);
   if (kind !== undefined) return kind;
-  throw new KvraftError('INVALID_ARGUMENT', `the parameter "what" must be one of ${kindsOfHolding.join(', ')}`);
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    `the parameter "what" must be one of ${kindsOfHolding.join(', ')}`,
+  );
 }
 
 function changeOf(
@@ -235,8 +240,7 @@ function changeOf(
   places: readonly KnownAddress[],
 ): MemberChange {
   if (kind === 'remove' || kind === 'transfer') return { kind, server };
-  if (host === undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `"host" is required to ${kind} a server`);
+  if (host === undefined) throw new KvraftError('INVALID_ARGUMENT', `"host" is required to ${kind} a server`);
   return kind === 'add'
     ? { kind, server, place: newPlace(host, ports, places), copy }
     : { kind, server, place: nextPlace(server, host, ports, places) };

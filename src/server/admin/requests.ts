@@ -219,7 +219,8 @@ export const adminRequests = {
 async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boolean): Promise<string[]> {
   const { replica, serverId, diagnostics, ask } = host;
   if (!(replica.engine instanceof RaftEngine)) {
-    const message = 'the primary-backup engine does not support membership changes: edit the configuration instead';
+    const message =
+      'the primary-backup engine does not support membership changes: edit the configuration instead';
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   const { servers } = await diagnostics.overview();

@@ -276,7 +276,10 @@ const addressFor = (reader: Principal, { address, user }: Client): string | null
 function numberOf(after: string): number {
   if (after === '') return 0;
   if (/^\d{1,15}$/.test(after)) return Number(after);
-  throw new KvraftError('INVALID_ARGUMENT', `invalid cursor ${after}: "after" must be the "next" value of the previous page`);
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    `invalid cursor ${after}: "after" must be the "next" value of the previous page`,
+  );
 }
 
 /** Builds the cursor from the last row, so that it reveals nothing that the reader is not allowed to see. */

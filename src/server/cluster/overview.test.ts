@@ -29,20 +29,20 @@ const overviewOf = (own: ServerStatus, others: readonly (ServerStatus | null)[])
 
 test('a running server that has lost its data counts as failed', async () => {
   const { bears, servers } = await overviewOf(status(2), [status(0), emptied(1)]);
-  assert.equal(bears, '2 of 3 servers that vote answer: of these none may fail');
+  assert.equal(bears, '2 of 3 voters are up, so the cluster tolerates no failure');
   assert.deepEqual(
     servers.map(({ isEmptied }) => isEmptied),
     [false, true, false],
   );
-  assert.match(servers[1]?.waiting ?? '', /^its data folder is not the one that the others know/);
+  assert.match(servers[1]?.waiting ?? '', /^its data directory is empty or was replaced/);
 
   const alone = await overviewOf(status(2, { leaderId: null }), [null, emptied(1)]);
-  assert.match(alone.bears, /^1 of 3 servers that vote answers, and 2 must: /);
-  assert.match(alone.servers[2]?.waiting ?? '', /2 must run, and only 1 does$/);
+  assert.match(alone.bears, /^1 of 3 voters is up, but a quorum needs 2: /);
+  assert.match(alone.servers[2]?.waiting ?? '', /2 of 3 voters must be running, but only 1 is$/);
 });
 
 test('servers of a cluster that is not yet bootstrapped are not reported as having lost data', async () => {
   const { bears, servers } = await overviewOf(emptied(2), [emptied(0), emptied(1)]);
-  assert.equal(bears, '3 servers vote, one may fail');
+  assert.equal(bears, 'the cluster has 3 voters and tolerates 1 failure');
   assert.ok(servers.every(({ isEmptied, waiting }) => !isEmptied && waiting === 'the entries of cluster c'));
 });

@@ -91,7 +91,8 @@ function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | 
   const committed = Math.max(...byKnowledge(all).map(({ commitIndex }) => commitIndex));
   const lag = Math.max(0, committed - server.lastApplied);
   if (isEmptied(server, all)) {
-    const waiting = 'its data directory is empty or was replaced: restore the directory or rebuild the server';
+    const waiting =
+      'its data directory is empty or was replaced: restore the directory or rebuild the server';
     return { ...server, lag, waiting, isEmptied: true };
   }
   const waiting = waitingOf(server, lag, leaderId === null ? electionOf(all) : '');

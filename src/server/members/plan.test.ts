@@ -20,7 +20,7 @@ test('the plan for replacing a failed server reports the reduced fault tolerance
   ]);
   const [costs, ...rest] = told('kv-9', [0, 1, 2]);
   assert.equal(costs, 'throughout the move, the cluster has 3 voters and tolerates 1 failure');
-  assert.match(rest.at(-1) ?? '', /Then stop the server at the old place\.$/);
+  assert.match(rest.at(-1) ?? '', /Then stop the server at the old address\.$/);
 });
 
 test('moving a server to its current address changes nothing, and suggests a rebuild if it is down', () => {

@@ -57,7 +57,9 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
       const bears = bearableWith(voters.filter((id) => running.includes(id)).length, voters.length);
       return {
         costs: [
-          running.includes(server) ? `throughout the move, ${bears}` : `until server ${server} has moved, ${bears}`,
+          running.includes(server)
+            ? `throughout the move, ${bears}`
+            : `until server ${server} has moved, ${bears}`,
         ],
         change,
         done: () => whatRemains(server, { at, to: place }, members),
@@ -99,8 +101,7 @@ function planRemoval(server: number, { places, voters }: PresentMembers): Change
 function refuseTaken(server: number, place: ServerEndpoints, places: readonly KnownAddress[]): void {
   const ports = [place.logPort, ...place.clients.map(portOf)];
   const twice = ports.find((port, at) => ports.indexOf(port) < at);
-  if (twice !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is specified twice`);
+  if (twice !== undefined) throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is specified twice`);
   const others = places.map(({ id, at, to }) => [id, [at, to]] as const);
   const taken = takenBy(server, place, others);
   if (taken !== null) throw new KvraftError('INVALID_ARGUMENT', taken);

@@ -31,7 +31,7 @@ test('a rebuild leaves the old data in place until a quorum is available, even i
   });
   const identity = { serverId: 0, foundingServers: [0, 1, 2], prng: createPrng(1) };
   const rebuild = (): Promise<void> => prepareRebuild(folder, identity, [leader.address], silentLogger);
-  await assert.rejects(rebuild(), { code: 'UNREACHABLE', message: /the others do not serve/ });
+  await assert.rejects(rebuild(), { code: 'UNREACHABLE', message: /the other members have no quorum/ });
   assert.deepEqual(readdirSync(folder), ['log']);
   outcome = { ok: true, stampMs: 0 };
   await rebuild();

@@ -75,7 +75,10 @@ export function moveAside(folder: string, logger: Logger): void {
   for (const name of present.toReversed()) renameSync(join(folder, name), join(aside, name));
   nodeVfs.syncDirectory(aside);
   nodeVfs.syncDirectory(folder);
-  logger.warn({ aside }, 'rebuilding: the old data was moved aside; delete it once the rebuild has succeeded');
+  logger.warn(
+    { aside },
+    'rebuilding: the old data was moved aside; delete it once the rebuild has succeeded',
+  );
 }
 
 async function askOthers(others: readonly Address[], serverId: number): Promise<Known> {
@@ -92,8 +95,7 @@ async function askOthers(others: readonly Address[], serverId: number): Promise<
     }
   }
   if (clusterId === '') {
-    const message =
-      'cannot rebuild: no other member with data is responding; start the others first';
+    const message = 'cannot rebuild: no other member with data is responding; start the others first';
     throw new KvraftError('UNREACHABLE', message);
   }
   if (!isServed) {
