@@ -1,10 +1,10 @@
 /**
- * A piece of what a backup holds: entries of the replicated state, one after the other.
+ * A block of a backup: a sequence of entries of the replicated state.
  *
- *     0  key length     u16   from 2 on
+ *     0  key length     u16   at least 2
  *     2  value length   u32
- *     6  key            as in the storage: the letter of its namespace first
- *        value          of a key of users: its record (records.ts)
+ *     6  key            as in the storage, starting with its namespace character
+ *        value          for a client key, its record (records.ts)
  *
  * Numbers are little-endian.
  */
@@ -14,7 +14,7 @@ const HEADER_BYTES = 6;
 
 export type BackupEntry = readonly [key: StateKey, value: Uint8Array];
 
-/** Bytes that an entry takes in a block. */
+/** The size of an entry in a block. */
 export const entryBytes = ([key, value]: BackupEntry): number => HEADER_BYTES + key.length + value.length;
 
 export function encodeBlock(entries: readonly BackupEntry[]): Buffer {
@@ -31,7 +31,7 @@ export function encodeBlock(entries: readonly BackupEntry[]): Buffer {
   return block;
 }
 
-/** Null where the bytes are no block. Values alias them. */
+/** Returns null if the bytes are not a valid block. The values are views of the bytes. */
 export function decodeBlock(bytes: Uint8Array): BackupEntry[] | null {
   const block = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   const entries: BackupEntry[] = [];

@@ -1,7 +1,7 @@
 import type { HeldState } from '../store/store.ts';
 import type { Opened } from './kv.test-support.ts';
 
-/** The state as it is after it was saved at this log time. */
+/** Saves the machine and returns its state as held at this log time. */
 export function heldAt({ machine, storage }: Opened, stampMs: number): HeldState {
   machine.save();
   const state = storage.copy();

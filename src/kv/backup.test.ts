@@ -7,7 +7,7 @@ import { StateBackup } from './backup.ts';
 import { Client, expire, open, remove, set } from './kv.test-support.ts';
 import { decodeRecord } from './records.ts';
 
-/** Keys and values, and when they end. */
+/** Returns the key, value and expiry time of each entry in a backup. */
 function backedUp(held: HeldState, blockBytes = 1): [string, string, number][] {
   const backup = new StateBackup(held);
   const found: [string, string, number][] = [];
@@ -20,7 +20,7 @@ function backedUp(held: HeldState, blockBytes = 1): [string, string, number][] {
   return found;
 }
 
-test('a backup has the keys that are there, and none that is gone and still stored', () => {
+test('a backup contains live keys but not expired or flushed keys that are still stored', () => {
   const opened = open({ expiredKeysMax: 0, purgedRecordsMax: 0 });
   const client = new Client(opened.machine);
   client.batch(10, [set('flushed', 'x'), { op: 'flush' }, set('a', '1'), set('b', '2'), remove('b')]);
@@ -39,7 +39,7 @@ test('a backup has the keys that are there, and none that is gone and still stor
   });
 });
 
-test('a key of a lease ends when that would', () => {
+test('a leased key in a backup expires when its lease would have', () => {
   const opened = open();
   const client = new Client(opened.machine);
   const lease = (ttlMs: number): number => client.do(0, { op: 'lease-grant', ttlMs }).lease ?? 0;

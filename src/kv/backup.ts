@@ -8,23 +8,23 @@ import { changeRecord, recordExpiresAtMs, recordLease, recordVersion } from './r
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from './state-header.ts';
 
-/** What is said of a backup before its first block. */
+/** The metadata of a backup, which precedes its first block. */
 export interface BackupFacts {
-  /** Of the last change that it shows. */
+  /** The version of the last change in the backup. */
   readonly version: number;
-  /** About how many keys it has: those count, too, whose time is over. */
+  /** The approximate number of keys. It includes expired keys that have not been removed yet. */
   readonly keys: number;
-  /** The log time that the ends of keys are counted from. */
+  /** The log time that the expiry times in the backup are relative to. */
   readonly logTimeMs: number;
 }
 
-/** Reads out of a saved state, block by block, what belongs to its users, as it was at that moment. */
+/** Reads the user data of a saved state block by block, as of the moment when the state was saved. */
 export class StateBackup {
   readonly facts: BackupFacts;
   readonly #held: HeldState;
   readonly #entries: Iterator<BackupEntry>;
 
-  /** Throws `RESTORING` where the state is itself only a part of a backup. */
+  /** Throws `RESTORING` if the state is itself a partly restored backup. */
   constructor(held: HeldState) {
     this.#held = held;
     if (held.read(isHalfRestored)) throw halfRestored();
@@ -34,7 +34,7 @@ export class StateBackup {
     this.#entries = held.read((state) => takenEntries(state, stampMs));
   }
 
-  /** The next block, of about so many bytes; null after the last. Throws `SNAPSHOT_EXPIRED`. */
+  /** Returns the next block of about `blockBytes`, or null after the last. Throws `SNAPSHOT_EXPIRED`. */
   next(blockBytes: number): Buffer | null {
     return this.#held.read(() => {
       const entries: BackupEntry[] = [];
@@ -54,8 +54,9 @@ export class StateBackup {
 }
 
 /**
- * What belongs to users: their keys, who they are, and how much they may store. Indexes are made anew; sessions, leases and changes are of the clients of one
- * cluster, and what the replica stores is about its members.
+ * Yields the entries that a backup contains: keys, users and roles, and quotas. Indexes are rebuilt on
+ * restore. Sessions, leases and changes belong to the clients of one cluster, and the replica's own entries
+ * describe its members.
  */
 function* takenEntries(state: SavedState, stampMs: number): Generator<BackupEntry, undefined> {
   const { flushedThrough } = loadHeader(state);
@@ -68,7 +69,7 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<BackupEntr
   return undefined;
 }
 
-/** A key that ends with its lease has the end of that as its own; null for one that is gone and still stored. */
+/** Returns null for a key that is flushed or expired but still stored. A leased key expires no later than its lease. */
 function liveRecord(
   state: SavedState,
   [key, record]: readonly [StateKey, Uint8Array],

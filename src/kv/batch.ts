@@ -1,4 +1,4 @@
-/** Plain and atomic batches: two ways to call the functions of operations on a transaction. */
+/** Plain and atomic batches: the two ways to run operations on a transaction. */
 import { assert } from '../base/assert.ts';
 import { rowOf } from './operations.ts';
 import { type BatchCommand, type Fence, type KeyOp, type Op, isKeyOp } from './ops.ts';
@@ -23,7 +23,10 @@ function isHeld(txn: Txn, { lock, token }: Fence): boolean {
   return record !== undefined && recordVersion(record) === token;
 }
 
-/** Commits each operation by itself. After a deferred one, all others are deferred too, so that a retry keeps their order. */
+/**
+ * Commits each operation separately. After a deferred one, all the rest are deferred too, so that a retry
+ * keeps their order.
+ */
 function runPlain(txn: Txn, ops: readonly Op[]): OpResult[] {
   let last = DONE;
   return ops.map((op) => (last = last.status === 'deferred' ? DEFERRED : runAlone(txn, op)));
@@ -31,7 +34,7 @@ function runPlain(txn: Txn, ops: readonly Op[]): OpResult[] {
 
 function runAlone(txn: Txn, op: Op): OpResult {
   const { run } = rowOf(op);
-  // An operation without a key of its own begins and commits by itself, if it writes keys.
+  // An operation without a single key begins and commits its own transaction if it writes keys.
   if (!isKeyOp(op)) return run(txn, op);
   const isDiscarded = op.op === 'delete' || (op.op === 'set' && op.when === 'always');
   return txn.beginSingle(op.key, isDiscarded) ? txn.commit(run(txn, op)) : DEFERRED;

@@ -1,4 +1,4 @@
-/** Fixed-width numbers, in values (little-endian) and in keys (big-endian, so that they sort by size). */
+/** Fixed-width numbers: little-endian in values, and big-endian in keys so that they sort numerically. */
 
 const WORD = 2 ** 32;
 
@@ -35,7 +35,7 @@ export function writeUint64(bytes: Uint8Array, at: number, value: bigint): void 
 export const readUint64 = (bytes: Uint8Array, at: number): bigint =>
   BigInt(readUint32(bytes, at)) + (BigInt(readUint32(bytes, at + 4)) << 32n);
 
-/** Eight characters that sort as the number does: for keys. */
+/** Encodes a number for use in a key, as eight characters that sort numerically. */
 export function sortableNumber(value: number): string {
   const low = value >>> 0;
   const high = Math.floor(value / WORD);
@@ -51,7 +51,7 @@ export function sortableNumber(value: number): string {
   );
 }
 
-/** The number that `sortableNumber` wrote at `at` of a key. */
+/** Decodes the number that `sortableNumber` wrote at offset `at` of a key. */
 export function parseSortableNumber(key: string, at: number): number {
   let value = 0;
   for (let i = at; i < at + 8; i++) value = value * 256 + key.charCodeAt(i);

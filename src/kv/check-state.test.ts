@@ -21,7 +21,7 @@ const flip = (storage: MemoryStorage, key: string, at: number): void => {
   storage.put(key, bytes);
 };
 
-test('an empty storage is sound', () => {
+test('an empty storage passes the state check', () => {
   const { machine, storage } = open();
   assert.deepEqual(checkState(storage), {
     keyCount: 0,
@@ -30,7 +30,7 @@ test('an empty storage is sound', () => {
   });
 });
 
-test('a saved state gives the hash that was kept up', () => {
+test('the hash recomputed from a saved state equals the incrementally maintained one', () => {
   const opened = open();
   const client = new Client(opened.machine);
   for (let i = 0; i < 100; i++) client.do(i, set(`k${i % 30}`, `${i}`, { ttlMs: i % 3 === 0 ? 20 : 0 }));
@@ -38,7 +38,7 @@ test('a saved state gives the hash that was kept up', () => {
   checkSaved(opened);
 });
 
-test('a damaged value names its key', () => {
+test('the error for a damaged value names its key', () => {
   for (const [key, at] of [
     ['a', 33],
     ['b', 38],
@@ -53,7 +53,7 @@ test('a damaged value names its key', () => {
   assert.throws(() => checkState(storage), { code: 'STORE_DAMAGED', message: /key "c\xff"/ });
 });
 
-test('damage that still looks right shows in the hash', () => {
+test('damage that leaves the entries well-formed changes the state hash', () => {
   const changes: ((storage: MemoryStorage) => void)[] = [
     (storage) => flip(storage, recordKey('a'), 0),
     (storage) => flip(storage, recordKey('a'), 24),
@@ -77,16 +77,16 @@ test('damage that still looks right shows in the hash', () => {
   }
 });
 
-test('an expiry index that does not fit the records is damage', () => {
+test('an expiry index that does not match the records is reported as damage', () => {
   const missing = saved();
   missing.delete(expiryKey(50, 'b'));
   assert.throws(() => checkState(missing), { code: 'STORE_DAMAGED', message: /expiry of key "b"/ });
   const surplus = saved();
   surplus.put(expiryKey(50, 'z'), Uint8Array.of(0));
-  assert.throws(() => checkState(surplus), { code: 'STORE_DAMAGED', message: /an entry too many/ });
+  assert.throws(() => checkState(surplus), { code: 'STORE_DAMAGED', message: /an extra entry/ });
 });
 
-test('leases are part of the hash, and what points to them and from them is checked', () => {
+test('the state check covers leases and their indexes', () => {
   const opened = open();
   const client = new Client(opened.machine);
   client.do(0, { op: 'lease-grant', ttlMs: 50 });
@@ -106,14 +106,14 @@ test('leases are part of the hash, and what points to them and from them is chec
     [/lease of key "a"/, (storage) => storage.delete(leaseMemberKey(1, 'a'))],
     [/lease of key "a"/, (storage) => storage.delete(leaseKey(1))],
     [
-      /keys of leases has an entry too many/,
+      /index of leased keys has an extra entry/,
       (storage) => storage.put(leaseMemberKey(1, 'b'), Uint8Array.of(0)),
     ],
     [
-      /end of lease/,
+      /expiry of lease/,
       (storage) => storage.put(leaseKey(1), encodeLease({ ttlMs: 50, expiresAtMs: 51, owner: 0 })),
     ],
-    [/ends of leases has an entry too many/, (storage) => storage.put('y12345678', Uint8Array.of(0))],
+    [/lease expiry index has an extra entry/, (storage) => storage.put('y12345678', Uint8Array.of(0))],
     [/lease .* is damaged/, (storage) => storage.put(leaseKey(1), Uint8Array.of(1))],
   ];
   for (const [message, change] of damages) {
@@ -124,7 +124,7 @@ test('leases are part of the hash, and what points to them and from them is chec
   assert.throws(() => open({}, storage), { code: 'STORE_DAMAGED', message: /lease/ });
 });
 
-test('a machine does not start from a damaged state', () => {
+test('a state machine refuses to load a damaged state', () => {
   const changes: ((storage: MemoryStorage) => void)[] = [
     (storage) => storage.put('vheader', Uint8Array.of(1)),
     (storage) => flip(storage, 'vheader', 0),
@@ -148,10 +148,10 @@ test('a machine does not start from a damaged state', () => {
   }
 });
 
-test('a state that was ended and emptied has the counters of its past in its hash', () => {
+test('the state hash covers id counters even after all sessions have ended', () => {
   const { machine } = open();
   const fresh = machine.stateHash();
   const client = new Client(machine);
   run(machine, { command: 'end-session', session: client.session }, 0);
-  assert.notEqual(machine.stateHash(), fresh, 'the last id that was given out');
+  assert.notEqual(machine.stateHash(), fresh, 'the last session id differs');
 });

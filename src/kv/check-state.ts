@@ -13,18 +13,18 @@ import { checkRecord, hasHistory, recordExpiresAtMs, recordLease, recordVersion 
 import { loadSessions } from './session-storage.ts';
 import { StateHash } from './state-hash.ts';
 
-/** What a check of a saved state found. */
+/** The result of checking a saved state. */
 export interface StateCheck {
   readonly keyCount: number;
-  /** Of what the storage holds. */
+  /** The hash recomputed from the contents of the storage. */
   readonly stateHash: string;
-  /** As it was kept up while commands were applied, and saved. */
+  /** The hash that was maintained while commands were applied, and then saved. */
   readonly savedStateHash: string;
 }
 
 /**
- * Reads everything that `save` left in a storage and computes the state hash anew. Throws `STORE_DAMAGED` at the
- * first thing that cannot be; the two hashes tell of damage that still looks right.
+ * Reads everything that `save` wrote and recomputes the state hash. Throws `STORE_DAMAGED` at the first
+ * inconsistency. Damage that leaves the entries well-formed shows as a difference between the two hashes.
  */
 export function checkState(storage: StateStorage): StateCheck {
   const header = loadHeader(storage);
@@ -61,7 +61,7 @@ function addRecords(
     checkRecord(key, record);
     hash.replaceRecord(key, undefined, record);
     if (release >= 2 && migration.dueMs === 0 && !hasHistory(record))
-      throw damaged(`record of key ${show(key)} was left behind by a migration`);
+      throw damaged(`record of key ${show(key)} was missed by a migration`);
     if (recordVersion(record) < flushedThrough) flushedCount++;
     else {
       keyCount++;
@@ -81,7 +81,7 @@ function addRecords(
     }
   }
   countDown(storage, namespaces.expiry, expiring, 'expiry index');
-  countDown(storage, namespaces.leaseKey, leased, 'index of the keys of leases');
+  countDown(storage, namespaces.leaseKey, leased, 'index of leased keys');
   return { keyCount, flushedCount };
 }
 
@@ -98,18 +98,18 @@ function addLeases(storage: StateStorage, hash: StateHash): void {
     const lease = decodeLease(bytes);
     if (lease === null) throw damaged(`lease ${show(key)} is damaged`);
     const entry = expiryKey(lease.expiresAtMs, key.slice(1), namespaces.leaseExpiry);
-    if (storage.get(entry) === undefined) throw damaged(`end of lease ${show(key)} is missing`);
+    if (storage.get(entry) === undefined) throw damaged(`expiry of lease ${show(key)} is missing`);
     hash.addEntry(key, bytes);
     count++;
   }
-  countDown(storage, namespaces.leaseExpiry, count, 'index of the ends of leases');
+  countDown(storage, namespaces.leaseExpiry, count, 'lease expiry index');
 }
 
-/** An index of which `count` entries were found has no others. */
+/** Checks that an index has no entries beyond the `count` that were expected and found. */
 function countDown(storage: StateStorage, namespace: StateKey, count: number, what: string): void {
   let left = count;
   for (const [entry] of storage.range(prefixRange(namespace))) {
-    if (--left < 0) throw damaged(`${what} has an entry too many, up to ${show(entry)}`);
+    if (--left < 0) throw damaged(`${what} has an extra entry at or before ${show(entry)}`);
   }
 }
 

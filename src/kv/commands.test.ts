@@ -85,7 +85,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     .map(([command, access]) => (access === undefined ? command : { ...command, access })),
 );
 
-/** With values as plain byte arrays, to compare. */
+/** Converts byte arrays and bigints to plain values for comparison. */
 const plain = (value: unknown): unknown =>
   JSON.parse(
     JSON.stringify(value, (_name, field: unknown) => {
@@ -94,7 +94,7 @@ const plain = (value: unknown): unknown =>
     }),
   );
 
-/** `Buffer` serializes itself before a replacer sees it. */
+/** Like `plain`, but first unwraps each `Buffer`, whose `toJSON` would run before the replacer. */
 const unbuffered = (command: Command): unknown => {
   if (command.command === 'restore-block') return plain({ ...command, block: [...command.block] });
   if (command.command !== 'batch') return plain(command);
@@ -115,7 +115,7 @@ test('a command decodes to what was encoded', () => {
   fc.assert(property, { seed: 2, numRuns: 500 });
 });
 
-test('a command decodes from a plain Uint8Array at an offset, too', () => {
+test('a command decodes from a plain Uint8Array at an offset', () => {
   const encoded = encodeCommand({
     command: 'batch',
     session: 7,
@@ -141,7 +141,7 @@ const batch = (...replaced: readonly [index: number, field: unknown][]): unknown
 };
 const batchOf = (op: unknown): unknown[] => batch([5, [op]]);
 
-test('the smallest change to a well-formed command that makes it none is noticed', () => {
+test('commands with a single invalid field are rejected as malformed', () => {
   assert.notEqual(decodeCommand(packr.pack(batch())), null);
   const k = bytes('key');
   const v = bytes('value');
@@ -273,7 +273,7 @@ test('apply never throws, and malformed bytes change nothing', () => {
   fc.assert(property, { seed: 3, numRuns: 3_000 });
 });
 
-test('what is stored does not change with the bytes of the command', () => {
+test('stored values do not alias the bytes of the command', () => {
   const { machine } = open({ changeLogBytesMax: 10_000 });
   run(machine, { command: 'register' }, 0);
   const encoded = encodeCommand({

@@ -6,16 +6,16 @@ import { tooNew } from './operations.ts';
 import { type BatchCommand, isKeyOp, type Op } from './ops.ts';
 import { decodePlainBatch, encodePlainBatch, PLAIN_BATCH } from './plain-batch.ts';
 
-/** Stands for the servers themselves where the id of a user is asked for. */
+/** The user id of the servers themselves. */
 export const SERVER = 1;
 
-/** What somebody asks of the store as a whole, and may ask for by his rights. From release 2 on. */
+/** A command that affects the whole store and needs management permission. Available from release 2. */
 interface Managing {
-  /** The version of users and roles when somebody looked whether the sender may do this; absent: there never were any. */
+  /** The version of users and roles at which the sender was authorized. Absent if there have never been any. */
   readonly access?: number;
 }
 
-/** What fills an empty store with a backup. */
+/** The commands that restore a backup into an empty store. */
 export type RestoreCommand = Managing & RestoreStep;
 
 type RestoreStep =
@@ -23,59 +23,64 @@ type RestoreStep =
       readonly command: 'restore-begin';
       /** The id of the backup. */
       readonly backup: string;
-      /** Drawn by whoever begins. */
+      /** A random number that identifies this attempt, chosen by the client. */
       readonly attempt: number;
-      /** Versions go on above this one. */
+      /** New versions continue above this one. */
       readonly version: number;
-      /** The time that the ends of keys in the backup are counted from. */
+      /** The log time that the expiry times in the backup are relative to. */
       readonly logTimeMs: number;
     }
-  /** The blocks are numbered from 0 on; one is as in backup-block.ts. */
+  /** Carries one block (backup-block.ts). Blocks are numbered from 0. */
   | {
       readonly command: 'restore-block';
       readonly backup: string;
       readonly number: number;
       readonly block: Uint8Array;
     }
-  /** There were so many. */
+  /** Completes the restore. `blocks` is the total number of blocks. */
   | { readonly command: 'restore-end'; readonly backup: string; readonly blocks: number }
-  /** Gives up what is under way. */
+  /** Aborts the restore in progress. */
   | { readonly command: 'restore-drop' };
 
 export type ManagingCommand =
   | RestoreCommand
-  /** Somebody has a backup of all that there was at this wall time. */
+  /** Records that a complete backup was taken at this wall-clock time. */
   | (Managing & { readonly command: 'note-backup'; readonly takenAtMs: number })
-  /** Keys of another cluster are about to come: versions go on above this one, where they are not there yet. */
+  /**
+   * Makes new versions continue above `above`, if they do not already, before keys from another cluster are imported.
+   */
   | (Managing & { readonly command: 'raise-versions'; readonly above: number })
-  /** Forgets what the keys were before this version. */
+  /** Discards the history before this version. */
   | (Managing & { readonly command: 'compact'; readonly version: number });
 
 export type Command =
   | BatchCommand
   | ManagingCommand
   /**
-   * Makes a session. Where there are too many, one makes room that was not used for `sparedMs` of log time, or for its time to live.
-   * It belongs to this user; absent or 0: to the first one who uses it.
+   * Creates a session. At the session limit, it evicts one that has been idle for `sparedMs` of log time (by
+   * default, for the session TTL). The session belongs to `user` or, if that is absent or 0, to the first
+   * user who uses it.
    */
   | { readonly command: 'register'; readonly sparedMs?: number; readonly user?: number }
-  /** Keeps a session from ending for want of use. */
+  /** Prevents an idle session from expiring. */
   | { readonly command: 'keep-alive'; readonly session: number; readonly user?: number }
   | { readonly command: 'end-session'; readonly session: number; readonly user?: number }
-  /** Drops what is due at the entry's stamp. */
+  /** Removes whatever has expired by the entry's timestamp. */
   | {
       readonly command: 'expire';
-      /** The leader's storage is not prepared for long walks: work that takes one waits for a later command. From release 2 on. */
+      /**
+       * False if the leader's storage is not ready for long scans, which then wait for a later command. From release 2.
+       */
       readonly walks?: false;
-      /** What the keys were before this version is forgotten. From release 2 on. */
+      /** Discards the history before this version. From release 2. */
       readonly oldest?: number;
-      /** Looks at no more than so many of the records that flushes left behind: fewer than it may. From release 2 on. */
+      /** Lowers the number of records that the purge after a flush examines. From release 2. */
       readonly purges?: number;
     };
 
 export type ExpireCommand = Extract<Command, { command: 'expire' }>;
 
-/** First element of an encoded command: in the log for good, so append only. */
+/** The first element of an encoded command. These codes are stored in logs, so never change or reuse one. */
 const CODE = {
   batch: 1,
   register: 2,
@@ -106,8 +111,9 @@ const newInRelease2: ReadonlySet<Command['command']> = new Set([
 ]);
 
 /**
- * Commands other than plain batches are MessagePack arrays of numbers, booleans, byte strings and arrays, with a fixed
- * meaning for each place. Strings are left out on purpose: decoders disagree over invalid UTF-8, and two replicas must not.
+ * Commands other than plain batches are MessagePack arrays of numbers, booleans, byte strings and arrays,
+ * with a fixed meaning for each position. Strings are deliberately excluded: decoders disagree about invalid
+ * UTF-8, and replicas must not.
  */
 const packr = new Packr({ useRecords: false });
 
@@ -173,8 +179,9 @@ function encodeBatch({ session, number, lowest, atomic, ops, fence, access }: Ba
 }
 
 /**
- * Null if the bytes are no command. Values in it alias `bytes`: what is kept must be copied. An operation that is newer than the
- * release at which the cluster stands makes it none, as it is none to servers of that release.
+ * Returns null if the bytes are not a valid command. Its values are views of `bytes`, so copy any that are
+ * kept. A command with an operation newer than the cluster version is invalid, as it is to servers of that
+ * release.
  */
 export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Command | null {
   if (bytes[0] === PLAIN_BATCH) return known(decodePlainBatch(bytes), clusterRelease);
@@ -182,7 +189,7 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
   try {
     fields = packr.unpack(bytes);
   } catch {
-    // Cut or foreign bytes, or nested deeper than the stack: no command is.
+    // The bytes are truncated, not MessagePack, or nested too deeply for the stack.
     return null;
   }
   const command = Array.isArray(fields) ? parseCommand(fields) : null;
@@ -191,7 +198,7 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
     : known(command, clusterRelease);
 }
 
-/** Users, backups, the history and the fields of expire commands came with release 2. */
+/** Rejects commands that need release 2 (users, backups, history and expire fields) in an older cluster. */
 function known(command: Command | null, clusterRelease: number): Command | null {
   const isNewer =
     command !== null && (newFields.some((name) => name in command) || newInRelease2.has(command.command));
@@ -234,7 +241,7 @@ function parseExpire([walks, oldest, purges, ...more]: readonly unknown[]): Comm
   return isUint(oldest) ? { ...command, oldest, purges } : null;
 }
 
-/** How many fields each has, without its code and `access`. */
+/** The number of fields in each management command, excluding its code and `access`. */
 const managingFields: ReadonlyMap<unknown, number> = new Map([
   [CODE.restoreBegin, 4],
   [CODE.restoreBlock, 3],
@@ -268,7 +275,7 @@ function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[
   return { command: 'restore-begin', backup, attempt: number, version: second, logTimeMs: third };
 }
 
-/** Without a field in logs that were written when only sessions that were due made room. */
+/** The command has no fields in older logs, from when only expired sessions could be evicted. */
 function parseRegister(fields: readonly unknown[]): Command | null {
   const [, sparedMs, user] = fields;
   if (fields.length === 1) return { command: 'register' };
@@ -310,7 +317,7 @@ function parseBatch(fields: readonly unknown[]): BatchCommand | null {
   return isUint(user) && isId(version) ? { ...batch, access: { user, version } } : null;
 }
 
-/** Empty where there is none; null if the fields are not what `encodeBatch` made. */
+/** Returns an empty object if the batch has no fence, or null if the fields are malformed. */
 function parseFence(lock: unknown, token: unknown): Pick<BatchCommand, 'fence'> | null {
   if (lock === undefined || (lock === null && token === 0)) return {};
   const key = decodeKey(lock);

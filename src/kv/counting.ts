@@ -2,12 +2,12 @@ import { KvraftError } from '../base/errors.ts';
 import type { IncrementOp } from './ops.ts';
 
 /**
- * Has a counter go up by this much, or down where it is below 0. One that is not there begins at 0, and gets this time to live; 0: it
- * stays. Throws `INVALID_ARGUMENT`.
+ * Returns the operation that changes a counter by `by`, which may be negative. A missing counter starts at 0
+ * and gets this TTL (0 for none). Throws `INVALID_ARGUMENT`.
  */
 export function countOp(key: string, by: unknown, ttlMs: number): IncrementOp {
   if (!Number.isSafeInteger(by)) {
-    const message = `a counter changes by a whole number of at most ${Number.MAX_SAFE_INTEGER}, not ${String(by)}`;
+    const message = `the counter increment must be an integer of magnitude at most ${Number.MAX_SAFE_INTEGER}, not ${String(by)}`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   const change = BigInt(by as number);

@@ -76,13 +76,13 @@ const step = fc.record({
   ),
 });
 
-/** Of a machine that begins with this state, and so has to find it. */
+/** Returns the next deadline as a freshly loaded machine computes it. */
 function foundAnew({ machine, storage }: Opened, isPrepared: boolean): number | null {
   machine.save();
   return open(options, Object.assign(storage.copy(), { isPrepared })).machine.nextDeadlineMs();
 }
 
-test('the next deadline is never an old one, whatever came or went', () => {
+test('the cached next deadline always equals a freshly computed one', () => {
   let changes = 0;
   const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
     const opened = open(options);
@@ -114,5 +114,5 @@ test('the next deadline is never an old one, whatever came or went', () => {
     }
   });
   fc.assert(property, { seed: 7, numRuns: 150 });
-  assert(changes > 1_000, `only ${changes} changes were met`);
+  assert(changes > 1_000, `the deadline changed only ${changes} times`);
 });

@@ -2,7 +2,7 @@ import type { CommandDescription } from '../base/state-machine.ts';
 import { decodeCommand } from './commands.ts';
 import { isKeyOp } from './ops.ts';
 
-/** What somebody wanted who waited for this command; null if the bytes are none. */
+/** Summarizes a command for reports about the request that waited for it. Returns null if the bytes are malformed. */
 export function describeCommand(bytes: Uint8Array): CommandDescription | null {
   const command = decodeCommand(bytes);
   if (command === null) return null;

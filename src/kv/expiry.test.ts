@@ -5,7 +5,7 @@ import { ExpiryIndex, remainingSeconds } from './expiry.ts';
 import { append, cas, checkSaved, Client, expire, open, remove, set, textOf } from './kv.test-support.ts';
 import { MemoryStorage } from './memory-storage.ts';
 
-test('a key goes at the expire command whose stamp reaches its time, neither earlier nor by reading', () => {
+test('a key is removed by the first expire command at or after its expiry time', () => {
   const { machine, storage } = open();
   const client = new Client(machine, 100);
   client.do(100, set('a', '1', { ttlMs: 50 }));
@@ -19,7 +19,7 @@ test('a key goes at the expire command whose stamp reaches its time, neither ear
   checkSaved({ machine, storage });
 });
 
-test('a key that is due stays readable until an entry drops it', () => {
+test('a key past its expiry time stays readable until a log entry expires it', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 50 }));
@@ -27,7 +27,7 @@ test('a key that is due stays readable until an entry drops it', () => {
   assert.equal(textOf(machine, 'a'), '1');
 });
 
-test('a write finds a key absent that is due at its own stamp', () => {
+test("a write treats a key that has expired by the write's timestamp as absent", () => {
   const due = [
     { op: set('a', '2', { when: 'absent' }), status: 'ok', value: '2' },
     { op: set('a', '2', { when: 'present' }), status: 'not-found', value: undefined },
@@ -45,13 +45,13 @@ test('a write finds a key absent that is due at its own stamp', () => {
       assert.equal(textOf(machine, 'a'), value);
       assert.equal(machine.version, status === 'ok' ? 3 : 2, 'the expiry took version 2');
       assert.equal(machine.get('a')?.flags, status === 'ok' ? 0 : undefined);
-      assert.equal(machine.nextDeadlineMs(), client.session > 0 ? 600_050 : null, 'of the session alone');
+      assert.equal(machine.nextDeadlineMs(), client.session > 0 ? 600_050 : null, 'only the session has a deadline');
       checkSaved({ machine, storage });
     }
   }
 });
 
-test('a write one millisecond earlier finds the key', () => {
+test('a write one millisecond before the expiry time still finds the key', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 50 }));
@@ -59,7 +59,7 @@ test('a write one millisecond earlier finds the key', () => {
   assert.equal(textOf(machine, 'a'), '12');
 });
 
-test('an atomic batch that fails still drops the due keys that it touched', () => {
+test('a failed atomic batch still removes the expired keys that it touched', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 50 }));
@@ -72,7 +72,7 @@ test('an atomic batch that fails still drops the due keys that it touched', () =
   assert.equal(machine.version, 2);
 });
 
-test('a later write takes the time to live away, or gives another', () => {
+test('a later write removes or replaces the TTL', () => {
   const { machine } = open({ sessionTtlMs: 1_000_000 });
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 50 }));
@@ -88,7 +88,7 @@ test('a later write takes the time to live away, or gives another', () => {
   assert.equal(machine.version, 6, 'nothing was left to expire');
 });
 
-test('one expire command drops a bounded number of keys, the first due first; the rest counts as gone and waits, over restarts, too', () => {
+test('an expire command removes a bounded number of keys, oldest first, and the rest stay hidden even after a restart', () => {
   const { machine, storage } = open({ expiredKeysMax: 3 });
   const client = new Client(machine);
   for (const key of ['e', 'd', 'c']) client.do(0, set(key, '1', { ttlMs: 20 }));
@@ -111,7 +111,7 @@ test('one expire command drops a bounded number of keys, the first due first; th
   assert.equal(machine.stateHash(), restarted.stateHash());
 });
 
-test('a time to live beyond all numbers ends at the last one', () => {
+test('a huge TTL is capped at the largest safe timestamp', () => {
   const { machine, storage } = open();
   const client = new Client(machine, 1_000);
   client.do(1_000, set('a', '1', { ttlMs: Number.MAX_SAFE_INTEGER }));
@@ -123,18 +123,18 @@ test('a time to live beyond all numbers ends at the last one', () => {
   checkSaved({ machine, storage });
 });
 
-test('the leader is told of no deadline while nothing can fall due', () => {
+test('an empty state machine has no deadline', () => {
   const { machine } = open();
   assert.equal(machine.nextDeadlineMs(), null);
 });
 
-test('the command for a deadline does what is due', () => {
+test('the deadline command removes the expired keys', () => {
   const { machine } = open();
   new Client(machine).do(0, set('a', '1', { ttlMs: 50 }));
   assert.deepEqual(machine.apply(machine.deadlineCommand(), 50), { status: 'expired', keys: 1, sessions: 0 });
 });
 
-test('the first time of the index is that of a sorted list, whatever was added and removed', () => {
+test('the expiry index reports the earliest time correctly after random additions and removals', () => {
   const entry = fc.record({
     atMs: fc.nat(30).map((n) => n * 2 ** 31),
     key: fc.constantFrom('a', 'b', '\xff'),
@@ -169,7 +169,7 @@ test('the first time of the index is that of a sorted list, whatever was added a
   fc.assert(property, { seed: 4, numRuns: 500 });
 });
 
-test('asking for the first time does not walk over what was deleted before', () => {
+test('finding the earliest expiry time does not rescan deleted entries', () => {
   const storage = new MemoryStorage();
   const starts: string[] = [];
   const index = new ExpiryIndex({
@@ -193,7 +193,7 @@ test('asking for the first time does not walk over what was deleted before', () 
   assert.equal(new Set(starts).size, starts.length);
 });
 
-test('remaining seconds are rounded up, at least 1, and 0 for what does not expire', () => {
+test('remaining seconds are rounded up, are at least 1, and are 0 for a key without a TTL', () => {
   assert.equal(remainingSeconds(300_000, 0), 300);
   assert.equal(remainingSeconds(300_000, 1), 300);
   assert.equal(remainingSeconds(300_000, 1_000), 299);

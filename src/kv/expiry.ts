@@ -3,7 +3,7 @@ import type { StateKey, StateStorage, RangeOptions } from '../store/store.ts';
 import { parseSortableNumber, sortableNumber } from './binary.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 
-/** Index entries have no value; some storages dislike empty ones. */
+/** The placeholder value of index entries. Some storages do not handle empty values well. */
 const NOTHING = Uint8Array.of(0);
 const SUBJECT_AT = 1 + 8;
 
@@ -13,21 +13,22 @@ export interface Due {
 }
 
 /**
- * Which keys expire when, or what else does: in the storage, as entries of one namespace, ordered by (time, key). The
- * leader asks for the next time after every batch.
+ * An index of when keys (or leases) expire, stored in one namespace and ordered by (time, key). The leader
+ * asks for the next expiry time after every batch.
  *
- * Only entries of the log expire keys, and a read never hides a key by the log time that it was confirmed at. Why:
- * a key expires at 99. Leader A confirms a read at log time 100; if that read hid the key, a leader B elected next,
- * whose log time still stands at 95, would serve it again. So the leader appends the expire command before it
- * confirms a read when something is due, the read's index includes it, and what is gone is gone at every index from
- * there on, for every leader, whenever it is removed. A write may go by its own stamp, as stamps never fall along the
- * log: a write that finds a key due drops it for good, in the same entry.
+ * Only log entries expire keys. A read never hides a key based on the log time at which the read was
+ * confirmed. Suppose that a key expires at 99 and leader A confirms a read at log time 100. If that read hid
+ * the key, a new leader B whose log time is still 95 would serve it again. So when something is due, the
+ * leader appends an expire command before it confirms a read, and the read index includes that command. The
+ * key is then gone at every later index and for every leader, whenever its record is actually removed. A
+ * write may use its own timestamp, because timestamps never decrease along the log: a write that finds an
+ * expired key removes it permanently in the same entry.
  */
 export class ExpiryIndex {
   readonly #storage: StateStorage;
   readonly #namespace: StateKey;
   readonly #first: FirstEntries;
-  /** Of those that are still to come while others, which are gone, are being removed. */
+  /** Tracks the first entries that have not expired yet, while expired ones are still being removed. */
   readonly #coming: FirstEntries;
 
   constructor(storage: StateStorage, namespace: StateKey = namespaces.expiry) {
@@ -38,7 +39,7 @@ export class ExpiryIndex {
     this.#coming = new FirstEntries(storage, range);
   }
 
-  /** Forgets what is remembered: the storage changed from outside. */
+  /** Clears the cached entries after the storage was changed externally. */
   reset(): void {
     this.#first.reset();
     this.#coming.reset();
@@ -63,14 +64,14 @@ export class ExpiryIndex {
     return timeOf(this.#first.find(this.#namespace));
   }
 
-  /** The same of those that expire after log time `stampMs`, which never falls. */
+  /** The earliest expiry time after `stampMs`, or null. `stampMs` must never decrease between calls. */
   nextAfterMs(stampMs: number): number | null {
     const nextMs = this.nextMs();
     if (nextMs === null || nextMs > stampMs) return nextMs;
     return timeOf(this.#coming.find(expiryKey(stampMs + 1, '', this.#namespace)));
   }
 
-  /** The first keys that are due at log time `stampMs`, at most `limit`, in order of time and key. */
+  /** Returns up to `limit` keys that are due at log time `stampMs`, ordered by time and key. */
   due(stampMs: number, limit: number): Due[] {
     return this.#first.below(expiryKey(stampMs + 1, '', this.#namespace), limit).map(parseExpiryKey);
   }
@@ -88,24 +89,24 @@ export const parseExpiryKey = (entry: StateKey): Due => ({
 });
 
 /**
- * Whole seconds until a key expires, rounded up, as of a read confirmed at `logTimeMs`; 0 if it does not expire.
- * At least 1: a key that is still there has not expired.
+ * Returns the seconds until a key expires, rounded up, for a read confirmed at `logTimeMs`, or 0 if it has no
+ * TTL. The result is otherwise at least 1, because a key that is still visible has not expired.
  */
 export function remainingSeconds(expiresAtMs: number, logTimeMs: number): number {
   return expiresAtMs === 0 ? 0 : Math.max(1, Math.ceil((expiresAtMs - logTimeMs) / 1_000));
 }
 
-/** So many are remembered at most when others come between them, and then half as many. */
+/** When insertions grow the cache beyond this many entries, it is cut to half. */
 const KNOWN_MAX = 1_000;
 
 /**
- * The first entries of an index from some key on. They are remembered, and so is how far there are no others: what was
- * deleted may still lie below, hidden, and to walk over a hundred thousand such entries takes a good part of a second.
+ * Caches the first entries of an index, and the bound below which there are no others. Tombstones may remain
+ * in the storage, and scanning a hundred thousand of them takes a large part of a second.
  */
 export class FirstEntries {
   readonly #storage: StateStorage;
   readonly #range: RangeOptions;
-  /** All entries below `#bound` that may still be asked for, in order. */
+  /** All entries below `#bound` that can still be requested, in order. */
   #known: StateKey[] = [];
   #bound: StateKey;
 
@@ -115,7 +116,7 @@ export class FirstEntries {
     this.#bound = range.start;
   }
 
-  /** Forgets what is remembered: the storage changed from outside. */
+  /** Clears the cache after the storage was changed externally. */
   reset(): void {
     this.#known = [];
     this.#bound = this.#range.start;
@@ -137,7 +138,7 @@ export class FirstEntries {
     if (this.#known[at] === entry) this.#known.splice(at, 1);
   }
 
-  /** The first entry from `from` on, null if there is none. `from` never falls. */
+  /** Returns the first entry at or after `from`, or null. `from` must never decrease between calls. */
   find(from: StateKey): StateKey | null {
     this.#known.splice(0, lowerBound(this.#known, from));
     if (from > this.#bound) this.#bound = from;
@@ -145,13 +146,13 @@ export class FirstEntries {
     return this.#known[0] ?? null;
   }
 
-  /** Those below `end`, at most `limit`. */
+  /** Returns up to `limit` entries below `end`. */
   below(end: StateKey, limit: number): StateKey[] {
     if (this.#known.length < limit) this.#learn(end, limit - this.#known.length);
     return this.#known.slice(0, Math.min(limit, lowerBound(this.#known, end)));
   }
 
-  /** Takes note of the next entries below `end`, at most `limit`. */
+  /** Loads up to `limit` more entries below `end` into the cache. */
   #learn(end: StateKey, limit: number): void {
     if (this.#bound >= end) return;
     const entries = [...this.#storage.range({ start: this.#bound, end, limit })];

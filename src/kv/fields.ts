@@ -1,4 +1,4 @@
-/** What the fields of commands hold: checks of decoded ones, and how those of operations stand in the log. */
+/** The field types of commands: validators for decoded values, and the log encoding of operation fields. */
 import { bufferOf } from '../base/buffer-of.ts';
 import { limits } from '../base/limits.ts';
 
@@ -6,7 +6,7 @@ import { limits } from '../base/limits.ts';
 export const isUint = (field: unknown): field is number =>
   Number.isSafeInteger(field) && (field as number) >= 0;
 
-/** A time to live in milliseconds: 0 for none, `EXPIRED` for one that is over already. */
+/** A TTL is in milliseconds, with 0 for none and `EXPIRED` for one that has already elapsed. */
 export const EXPIRED = -1;
 
 export const isTtl = (field: unknown): field is number => isUint(field) || field === EXPIRED;
@@ -19,19 +19,20 @@ export const isUint64 = (field: unknown): field is bigint =>
 
 export const isBytes = (field: unknown): field is Uint8Array => field instanceof Uint8Array;
 
-/** A key in its form for commands. */
+/** Encodes a key for use in a command. */
 export const encodeKey = (key: string): Uint8Array => Buffer.from(key, 'latin1');
 
 /**
- * The key of a decoded command; null if it is none. Its length is checked against the ceiling, not the configured
- * limit: that one is for the listeners, and a change of it must not change what old entries did.
+ * Decodes a key, or returns null if it is invalid. The length is checked against the fixed ceiling. The
+ * configured limit is enforced by the listeners, because changing it must not change the effect of old log
+ * entries.
  */
 export function decodeKey(field: unknown): string | null {
   if (!isBytes(field) || field.length === 0 || field.length > limits.keyBytesCeiling) return null;
   return bufferOf(field).toString('latin1');
 }
 
-/** What a sensible value is, for whoever makes operations by chance. */
+/** The kind of a field, which tells random generators what values are sensible. */
 export type FieldKind =
   | 'value'
   | 'change'
@@ -48,20 +49,23 @@ export type FieldKind =
 export interface Field<T> {
   readonly kind: FieldKind;
   encode(value: T): unknown;
-  /** Undefined if `encode` cannot have made this. */
+  /** Returns undefined if `encode` cannot have produced this value. */
   decode(encoded: unknown): T | undefined;
-  /** All values that there are; null where they are too many. */
+  /** All possible values, or null if there are too many to list. */
   readonly choices: readonly T[] | null;
   readonly isNullable: boolean;
-  /** A field is left out of the log where it has this value and nothing stands behind it; undefined: it never is. */
+  /**
+   * The default value. A trailing field with this value is omitted from the log. Undefined if the field is
+   * always written.
+   */
   readonly usual: T | undefined;
-  /** Whether operations leave the field out, too, where it has its usual value. */
+  /** True if the operation object also omits the field when it has its default value. */
   readonly isOptional: boolean;
-  /** Whether the field stands in the log whenever the one before it does. */
+  /** True if the field is written whenever the preceding field is. */
   readonly isPaired: boolean;
 }
 
-/** A field that every operation of its name has. */
+/** A field that is present in every operation of its type. */
 export interface Needed<T> extends Field<T> {
   readonly isOptional: false;
 }
@@ -81,7 +85,7 @@ function field<T>(
   };
 }
 
-/** A field that stands in the log as it is. */
+/** A field that is written to the log unchanged. */
 const plain = <T>(kind: FieldKind, accepts: (encoded: unknown) => encoded is T): Needed<T> =>
   field(kind, {
     encode: (value) => value,
@@ -109,15 +113,15 @@ export const flags = plain('flags', isUint32);
 export const ttl = plain('ttl', isTtl);
 export const version = plain('version', isUint);
 export const lease = plain('lease', isUint);
-/** From 0 to 2^64 − 1. */
+/** An unsigned 64-bit integer. */
 export const number = plain('number', isUint64);
 export const boolean = plain('boolean', (encoded) => typeof encoded === 'boolean');
-/** Milliseconds, from 0 on. */
+/** A duration of 0 or more milliseconds. */
 export const span = plain('duration', isUint);
-/** Milliseconds, from 1 on. */
+/** A duration of 1 or more milliseconds. */
 export const duration = plain('duration', (encoded): encoded is number => isUint(encoded) && encoded > 0);
 
-/** One of the choices, which stands in the log as its place among them: new ones go to the end. */
+/** An enumeration, written to the log as an index into `choices`. Add new choices at the end. */
 export function oneOf<T extends string>(...choices: readonly T[]): Needed<T> {
   const encode = (value: T): number => choices.indexOf(value);
   const decode = (encoded: unknown): T | undefined => (isUint(encoded) ? choices[encoded] : undefined);
@@ -131,7 +135,7 @@ export const orNull = <T>(field: Needed<T>): Needed<T | null> => ({
   isNullable: true,
 });
 
-/** A field that is always there in the operation, but not in the log. */
+/** A field that is always present in the operation, but omitted from the log when it has its default value. */
 export const usually = <T>(field: Needed<T>, usual: T): Needed<T> => ({ ...field, usual });
 
 export const optional = <T>(field: Needed<T>, usual: T): Optional<T> => ({
@@ -140,7 +144,7 @@ export const optional = <T>(field: Needed<T>, usual: T): Optional<T> => ({
   isOptional: true,
 });
 
-/** An optional field that stands in the log with the one before it, or not at all. */
+/** An optional field that is written to the log together with the preceding field, or not at all. */
 export const paired = <T>(field: Needed<T>, usual: T): Optional<T> => ({
   ...optional(field, usual),
   isPaired: true,

@@ -7,7 +7,7 @@ import { MemoryStorage } from './memory-storage.ts';
 const RANGE = { start: 'x', end: 'y' };
 const entryOf = (number: number): string => `x${String(number).padStart(5, '0')}`;
 
-/** A storage that tells what was walked over. */
+/** A storage that records the start of each scan. */
 class WatchedStorage extends MemoryStorage {
   readonly starts: string[] = [];
 
@@ -31,7 +31,7 @@ function open() {
   return { storage, first, add, remove };
 }
 
-test('entries that come and go before others cost no walk over what was deleted between them', () => {
+test('adding and removing entries at the front of the index needs no scan of the storage', () => {
   const { storage, first, add, remove } = open();
   add(90_000);
   assert.equal(first.find('x'), entryOf(90_000));
@@ -48,14 +48,14 @@ test('entries that come and go before others cost no walk over what was deleted 
   assert.deepEqual(storage.starts, []);
 });
 
-test('the first entries are those of a sorted list, whatever comes and goes', () => {
+test('the cached first entries match a sorted list under random additions and removals', () => {
   const { first, add, remove } = open();
   const prng = createPrng(1);
   const model = new Set<number>();
   let from = 0;
   for (let step = 0; step < 30_000; step++) {
     const number = prng.below(10_000);
-    // More and more for a while, then fewer and fewer.
+    // Alternate between phases in which the index grows and shrinks.
     if (prng.chance(step % 10_000 < 5_000 ? 0.9 : 0.1)) {
       add(number);
       model.add(number);

@@ -9,7 +9,7 @@ const flush: Op = { op: 'flush' };
 const records = (storage: MemoryStorage): number => [...storage.range({ start: 'k', end: 'l' })].length;
 const keys = (count: number): Op[] => Array.from({ length: count }, (_, i) => set(`k${100 + i}`, `${i}`));
 
-test('a flush removes all keys at once and touches none of them', () => {
+test('a flush hides all keys at once without touching their records', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.batch(0, [...keys(50), set('due', 'x', { ttlMs: 50 })]);
@@ -24,7 +24,7 @@ test('a flush removes all keys at once and touches none of them', () => {
   checkSaved({ machine, storage });
 });
 
-test('writes after a flush find nothing of what was before', () => {
+test('writes after a flush do not see the flushed keys', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.batch(0, [set('a', '1'), set('b', '1'), set('c', '1'), flush, append('a', '2')]);
@@ -41,7 +41,7 @@ test('writes after a flush find nothing of what was before', () => {
   checkSaved({ machine, storage });
 });
 
-test('what a flush left is purged by bounded commands, which are due at once and then every few milliseconds', () => {
+test('flushed records are purged in bounded batches, starting immediately and repeating every few milliseconds', () => {
   const opened = open({ purgedRecordsMax: 10 });
   const { machine, storage } = opened;
   const client = new Client(machine);
@@ -56,7 +56,7 @@ test('what a flush left is purged by bounded commands, which are due at once and
     checkSaved(opened);
   }
   assert.deepEqual(left, [17, 8, 2]);
-  assert.equal(machine.version, version, 'a purge is no change');
+  assert.equal(machine.version, version, 'a purge takes no version');
   assert.equal(machine.keyCount, 2);
   assert.equal(textOf(machine, 'k110'), 'new');
 });
@@ -65,7 +65,7 @@ for (const [release, recordsMax, restMs] of [
   [1, 1_000, 20],
   [2, 200, 4],
 ] as const) {
-  test(`beside writes, in release ${release} a leader asks for pieces of ${recordsMax} records, ${restMs} ms apart`, () => {
+  test(`during writes, a release ${release} leader purges batches of ${recordsMax} records, ${restMs} ms apart`, () => {
     const { machine, storage } = open();
     machine.upgrade(release, 0);
     const client = new Client(machine);
@@ -80,7 +80,7 @@ for (const [release, recordsMax, restMs] of [
   });
 }
 
-test('while nobody writes, a leader asks for whole pieces', () => {
+test('an idle leader purges full batches', () => {
   const { machine, storage } = open();
   machine.upgrade(2, 0);
   const client = new Client(machine);
@@ -90,7 +90,7 @@ test('while nobody writes, a leader asks for whole pieces', () => {
   assert.equal(records(storage), 500);
 });
 
-test('a purge looks at a bounded number of bytes', () => {
+test('a purge examines a bounded number of bytes', () => {
   const { machine, storage } = open({ purgedBytesMax: 3_000 });
   const client = new Client(machine);
   client.batch(
@@ -102,7 +102,7 @@ test('a purge looks at a bounded number of bytes', () => {
   assert.equal(records(storage), 3);
 });
 
-test('a restart in the middle of a purge goes on where it was', () => {
+test('a purge resumes where it was after a restart', () => {
   const before = open({ purgedRecordsMax: 10 });
   const client = new Client(before.machine);
   client.batch(0, keys(25));
@@ -119,7 +119,7 @@ test('a restart in the middle of a purge goes on where it was', () => {
   assert.equal(after.machine.stateHash(), before.machine.stateHash());
 });
 
-test('a second flush starts the purge anew, and keys that fall due meanwhile are no change', () => {
+test('a second flush restarts the purge, and flushed keys that expire meanwhile take no version', () => {
   const opened = open({ purgedRecordsMax: 1 });
   const { machine, storage } = opened;
   const client = new Client(machine);
@@ -128,7 +128,7 @@ test('a second flush starts the purge anew, and keys that fall due meanwhile are
   client.batch(0, [set('a', '2'), flush]);
   const { version } = machine;
   expire(machine, 5);
-  assert.equal(records(storage), 2, 'a and c are gone, the one purged, the other dropped when it was due');
+  assert.equal(records(storage), 2, 'a was purged, and c was removed when it expired');
   assert.equal(machine.version, version);
   expire(machine, 25);
   expire(machine, 45);
@@ -136,7 +136,7 @@ test('a second flush starts the purge anew, and keys that fall due meanwhile are
   checkSaved(opened);
 });
 
-test('the hash of a state that was flushed is not that of one that was not', () => {
+test('a flushed state has a different hash from an unflushed one', () => {
   const flushed = open();
   const plain = open();
   for (const { machine } of [flushed, plain]) new Client(machine).do(0, set('a', '1'));
@@ -149,17 +149,17 @@ test('the hash of a state that was flushed is not that of one that was not', () 
   assert.equal(checkState(flushed.storage).keyCount, 0);
 });
 
-test('who watches is told of every change, whatever the command that it came with', () => {
+test('onChange fires for every change, whichever command caused it', () => {
   const { machine } = open();
   const client = new Client(machine);
   const told: number[] = [];
   machine.onChange = () => told.push(machine.version);
   client.batch(0, [set('a', '1'), set('b', '1')]);
   client.do(0, { op: 'touch', key: 'a', ttlMs: 0 });
-  assert.deepEqual(told, [2], 'a touch is none');
+  assert.deepEqual(told, [2], 'a touch is not a change');
   client.do(0, { op: 'flush', delayMs: 100 });
   expire(machine, 99);
   assert.deepEqual(told, [2]);
   expire(machine, 100);
-  assert.deepEqual(told, [2, 3], 'a flush that was to come later');
+  assert.deepEqual(told, [2, 3], 'a delayed flush is a change');
 });

@@ -12,15 +12,18 @@ import {
 import { namespaces, prefixRange } from './namespaces.ts';
 import type { Sessions } from './sessions.ts';
 
-/** A key that goes when its lease ends: a lock, an election, or what somebody has announced of himself. */
+/** A key that is deleted when its lease ends, such as a lock, an election or a service registration. */
 export interface LeasedKey {
   readonly lease: number;
   readonly key: string;
-  /** It was made as one; undefined: it is of release 1, where nobody has noted that. */
+  /** True if the key was created as a lock. Undefined for keys from release 1, which did not record this. */
   readonly isLock?: boolean;
 }
 
-/** Who holds what, in pages: read from the storage, where it stands in order, so a page costs the same wherever it begins. */
+/**
+ * Paginated lists of sessions, leases and leased keys. Leases and keys are read in storage order, so every
+ * page costs the same.
+ */
 export class Holdings {
   readonly #storage: StateStorage;
   readonly #leases: Pick<Leases, 'lastId'>;
@@ -36,17 +39,17 @@ export class Holdings {
     this.#sessions = sessions;
   }
 
-  /** The last ids that leases and sessions were given. */
+  /** The most recently assigned lease and session ids. */
   get lastIds(): { readonly lease: number; readonly session: number } {
     return { lease: this.#leases.lastId, session: this.#sessions.lastId };
   }
 
-  /** Sessions above this id, in their order, at most `limit`. */
+  /** Returns up to `limit` sessions with ids above `after`, in id order. */
   sessions(after: number, limit: number): ReturnType<Sessions['page']> {
     return this.#sessions.page(after, limit);
   }
 
-  /** Leases above this id, those that have just ended among them, at most `limit`. */
+  /** Returns up to `limit` leases with ids above `after`, including leases that have just ended. */
   leases(after: number, limit: number): (Lease & { readonly id: number })[] {
     const { end } = prefixRange(namespaces.lease);
     const entries = [...this.#storage.range({ start: leaseKey(after + 1), end, limit })];
@@ -56,10 +59,10 @@ export class Holdings {
     });
   }
 
-  /** Keys that hang on leases, by lease and then by name, behind this one, at most `limit`. */
+  /** Returns up to `limit` leased keys that follow `after`, ordered by lease and then by key. */
   leasedKeys(after: LeasedKey, limit: number): LeasedKey[] {
     const { end } = prefixRange(namespaces.leaseKey);
-    // No key lies between this one and the same with a further byte.
+    // Appending a zero byte gives the smallest key after this one.
     const start = `${leaseMemberKey(after.lease, after.key)}\0`;
     return [...this.#storage.range({ start, end, limit })].map(([key, [entry]]) => {
       const found = { lease: parseSortableNumber(key, 1), key: key.slice(MEMBER_AT) };

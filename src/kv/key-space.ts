@@ -23,19 +23,19 @@ import { onlyKeyOf, type KeyRange } from './transactions/transaction.ts';
 
 const RECORDS = prefixRange(namespaces.record);
 
-/** What a `KeySpace` is saved as, beside the records. */
+/** The saved state of a `KeySpace`, apart from its records. */
 export interface KeySpaceState {
   /** The version of the last change of any key. */
   readonly version: number;
-  /** Keys that are there; those that are due count until they are dropped. */
+  /** The number of keys. Expired keys count until they are removed. */
   readonly keyCount: number;
-  /** The version of the last flush: records of lower versions are gone, though they may still be stored. */
+  /** The version of the last flush. Records with lower versions are invisible, though they may still be stored. */
   readonly flushedThrough: number;
-  /** How many of those are still stored. */
+  /** The number of flushed records that are still stored. */
   readonly flushedCount: number;
-  /** What was due by this log time is gone, though it may still be stored. */
+  /** Keys that expired by this log time are invisible, though they may still be stored. */
   readonly goneThroughMs: number;
-  /** Records that time is to end, written since such ones were last removed. */
+  /** The number of records with a TTL or lease written since expired records were last removed. */
   readonly expiringWrites: number;
 }
 
@@ -50,13 +50,13 @@ interface KeySpaceParts {
 }
 
 /**
- * The keys and their records. Every change of a key goes through here, and with it go the version counter, the
- * number of keys, the expiry index, the keys of leases, the state hash and the log of changes.
+ * The keys and their records. Every change to a key goes through this class, which also updates the version
+ * counter, the key count, the expiry index, the keys of leases, the state hash and the change history.
  *
- * Keys go at one moment, whatever their number: a flush raises `flushedThrough`, and every record is gone; an expire command
- * raises `goneThroughMs`, and all are that time has ended. The records themselves are removed bit by bit (`Removal`), or as
- * soon as a write comes across one. For a key that time has ended, that is the change that takes a version and that watches
- * see; to purge what was flushed is none.
+ * Any number of keys can disappear at once: a flush raises `flushedThrough`, which hides every record, and an
+ * expire command raises `goneThroughMs`, which hides all expired records. The records themselves are removed
+ * incrementally (`Removal`), or when a write encounters one. Removing an expired key is a change that takes a
+ * version and that watches see. Purging a flushed record is not.
  */
 export class KeySpace {
   readonly #storage: StateStorage;
@@ -67,7 +67,6 @@ export class KeySpace {
   readonly #quotas: Quotas;
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
-  /** When which keys expire. */
   readonly expiry: ExpiryIndex;
   #version = 0;
   #count = 0;
@@ -76,11 +75,14 @@ export class KeySpace {
   #goneThroughMs = 0;
   /** See `KeySpaceState`. */
   expiringWrites = 0;
-  /** Whether the machine has to look for its next deadline: whoever changes what has one says so, but for sessions and the history. */
+  /**
+   * True if the next deadline must be recomputed. Code that changes a deadline sets this, except for sessions
+   * and the history.
+   */
   hasNewDeadlines = true;
-  /** The changes that were made together last: those behind one version, up to another. */
+  /** The versions of the latest transaction: those above `after`, up to `last`. */
   readonly #transaction = { after: 0, last: 0 };
-  /** The key that was asked for last, and its name in the storage: the same string is found again faster. */
+  /** Caches the last key and its storage key, because a lookup is faster with the identical string. */
   #lastKey = '';
   #lastRecordKey = recordKey('');
 
@@ -104,7 +106,7 @@ export class KeySpace {
     return this.#count;
   }
 
-  /** How many keys a reader finds; null: time has ended some that still count. */
+  /** The number of visible keys, or null if `count` still includes expired keys. */
   get readableCount(): number | null {
     const isBehind = [this.expiry, this.#leases].some(
       (index) => (index.nextMs() ?? Infinity) <= this.#goneThroughMs,
@@ -112,19 +114,19 @@ export class KeySpace {
     return isBehind ? null : this.#count;
   }
 
-  /** What was due by this log time is gone. */
+  /** Keys that expired by this log time are invisible. */
   get goneThroughMs(): number {
     return this.#goneThroughMs;
   }
 
-  /** The log time at which the next keys or leases are due, or null. */
+  /** The log time at which the next key or lease expires, or null. */
   get nextDueMs(): number | null {
     const keyMs = this.expiry.nextAfterMs(this.#goneThroughMs);
     const leaseMs = this.#leases.nextAfterMs(this.#goneThroughMs);
     return keyMs === null || leaseMs === null ? (keyMs ?? leaseMs) : Math.min(keyMs, leaseMs);
   }
 
-  /** Records that a flush left behind and that are still stored. */
+  /** The number of flushed records that are still stored. */
   get flushedCount(): number {
     return this.#flushedCount;
   }
@@ -140,7 +142,7 @@ export class KeySpace {
     };
   }
 
-  /** Takes over what `state` was when the storage was saved. */
+  /** Restores the `state` that was saved with the storage. */
   load(state: KeySpaceState): void {
     this.#version = state.version;
     this.#count = state.keyCount;
@@ -150,7 +152,7 @@ export class KeySpace {
     this.expiringWrites = state.expiringWrites;
     this.hasNewDeadlines = true;
     this.expiry.reset();
-    this.#pinned.endAll('the server took over another state');
+    this.#pinned.endAll('the server loaded another state');
   }
 
   /** What is stored of the key, and may be gone for readers and writes; `forUpdate` is as in a `StateStorage`. */
@@ -158,27 +160,27 @@ export class KeySpace {
     return this.#storage.get(this.#recordKey(key), forUpdate);
   }
 
-  /** The key's record, due or not. */
+  /** Returns the key's record even if it has expired, but not if it was flushed. */
   read(key: string): Uint8Array | undefined {
     const record = this.stored(key);
     return record === undefined || this.isFlushed(record) ? undefined : record;
   }
 
-  /** The key's record as a reader finds it: undefined if it is gone. */
+  /** Returns the key's record as a reader sees it, or undefined if it is missing, expired or flushed. */
   visible(key: string): Uint8Array | undefined {
     const record = this.stored(key);
     return record !== undefined && this.#isVisible(record) ? record : undefined;
   }
 
-  /** A page of the keys that are there. */
+  /** Returns a page of visible keys. */
   range(query: RangeQuery): RangePage {
     const pin = this.#pinned.pin(this.#version, (record) => this.#isVisible(record));
     const page = pin.range(query);
-    pin.end('it was read');
+    pin.end('the page has been read');
     return page;
   }
 
-  /** The records of the keys in a range that are there, in their order. Nothing may be changed before all are taken. */
+  /** Yields the visible records in a range, in key order. Nothing may be written until the scan ends. */
   *visibleIn(range: KeyRange): Generator<[key: string, record: Uint8Array], undefined> {
     const key = onlyKeyOf(range);
     if (key !== null) {
@@ -193,7 +195,7 @@ export class KeySpace {
     return undefined;
   }
 
-  /** Pins the keys that are there, as long as nobody installs another state. */
+  /** Pins the currently visible keys. The pin ends if another state is installed. */
   pin(): KeyPin {
     const flushedThrough = this.#flushedThrough;
     const goneThroughMs = this.#goneThroughMs;
@@ -205,12 +207,12 @@ export class KeySpace {
     });
   }
 
-  /** Pins that are held, and bytes that they hold. */
+  /** The number of open pins and the bytes that they hold. */
   get pinned(): { readonly count: number; readonly bytes: number } {
     return this.#pinned;
   }
 
-  /** The key's record as a write at log time `stampMs` finds it: a key that is due goes first. `record` is what is stored of it. */
+  /** Returns the stored `record` as a write at `stampMs` sees it. An expired or flushed record is removed first. */
   current(key: string, stampMs: number, record: Uint8Array | undefined): Uint8Array | undefined {
     if (record === undefined) return undefined;
     if (!this.isFlushed(record) && !this.#isDue(record, stampMs)) return record;
@@ -218,14 +220,17 @@ export class KeySpace {
     return undefined;
   }
 
-  /** The next so many changes are made together, and their records name the last one. */
+  /** Groups the next `changes` changes into one transaction, whose records carry the version of the last change. */
   beginTransaction(changes: number): void {
     this.#transaction.after = this.#version;
     this.#transaction.last = this.#version + changes;
     if (changes > 1) this.#history.transaction = this.#transaction.last;
   }
 
-  /** Gives the key, whose record is `old`, a record made for the next version and to follow it. `isLock`: whoever made it holds it. */
+  /**
+   * Replaces the key's record `old` with `record`, which must have the next version. `isLock` marks a put
+   * that acquires a lock.
+   */
   put(key: string, old: Uint8Array | undefined, record: Uint8Array, isLock = false): void {
     this.#nameTransaction(record);
     const version = this.#change('put', key, record, old);
@@ -235,14 +240,14 @@ export class KeySpace {
     this.#replace(key, old, record, isLock);
   }
 
-  /** Gives the key another record of the same version: no change that anybody is told of. */
+  /** Replaces the record with one of the same version. This is not a change, and watches do not see it. */
   touch(key: string, old: Uint8Array, record: Uint8Array): void {
     assert(recordVersion(record) === recordVersion(old), 'a touch keeps the version');
     this.#nameTransaction(record);
     this.#replace(key, old, record);
   }
 
-  /** Gives the key the record that it had in a backup: no change that anybody is told of. */
+  /** Restores a record from a backup. This is not a change, and watches do not see it. */
   restore(key: string, record: Uint8Array): void {
     const old = this.stored(key);
     if (old === undefined) this.#count++;
@@ -250,26 +255,26 @@ export class KeySpace {
     this.#replace(key, old, record);
   }
 
-  /** Of a store without any records: it takes those of a backup, and the next version comes above this one. */
+  /** Prepares an empty store for the records of a backup. New versions continue above `version`. */
   restart(version: number): void {
-    assert(this.#count + this.#flushedCount === 0, 'no record is older than what was flushed');
+    assert(this.#count + this.#flushedCount === 0, 'the store has no records');
     this.#flushedThrough = 0;
     this.#goOnAbove(Math.max(this.#version, version));
   }
 
-  /** The next version comes above this one. */
+  /** Makes new versions continue above this one. */
   raise(version: number): void {
     if (version > this.#version) this.#goOnAbove(version);
   }
 
-  /** Nobody can go on from the changes before: each version would be one. */
+  /** Skips ahead to `version`. The change history restarts, because it needs one change for every version. */
   #goOnAbove(version: number): void {
     this.#version = version;
     this.#changes.restart(version);
     this.beginHistory();
   }
 
-  /** From now on it is remembered what the keys were. */
+  /** Starts recording the history of keys. */
   beginHistory(): void {
     this.#history.begin(this.state);
   }
@@ -287,13 +292,13 @@ export class KeySpace {
     this.#quotas.flushed();
   }
 
-  /** What is due at log time `stampMs` is gone from now on. Its records stay until they are removed. */
+  /** Hides the keys that have expired by `stampMs`. Their records stay until they are removed. */
   expire(stampMs: number): void {
     this.#goneThroughMs = stampMs;
     this.#history.goneThroughMs = stampMs;
   }
 
-  /** Removes a record that is gone. */
+  /** Removes an expired or flushed record. */
   removeGone(key: string, record: Uint8Array): void {
     if (this.isFlushed(record)) this.#purge(key, record);
     else this.#remove(key, record, 'expire');
@@ -321,7 +326,7 @@ export class KeySpace {
     return !this.isFlushed(record) && !this.#isDue(record, this.#goneThroughMs);
   }
 
-  /** Whether time has ended the record, or the lease that it hangs on: by log time `stampMs`, or by revocation. */
+  /** True if the record or its lease has expired by `stampMs`, or the lease was revoked. */
   #isDue(record: Uint8Array, stampMs: number): boolean {
     const expiresAtMs = recordExpiresAtMs(record);
     if (expiresAtMs !== 0 && expiresAtMs <= stampMs) return true;
@@ -343,7 +348,7 @@ export class KeySpace {
     this.#replace(key, old, undefined);
   }
 
-  /** Takes note of a change, and returns the version that it gets. */
+  /** Records a change and returns its version. */
   #change(type: ChangeType, key: string, record: Uint8Array | null, old: Uint8Array | undefined): number {
     this.#version++;
     if (this.#history.isOn) this.#history.append(type, type === 'flush' ? '' : this.#recordKey(key), old);
@@ -366,13 +371,16 @@ export class KeySpace {
     const before = old === undefined ? 0 : recordLease(old);
     if (lease !== before) this.#leases.move(key, before, lease, memberOf(record, isLock));
     this.#hash.replaceRecord(key, old, record);
-    // Last: it may write over `old`.
+    // Write last, because the storage may overwrite `old` in place.
     if (record === undefined) this.#storage.delete(this.#recordKey(key));
     else this.#storage.put(this.#recordKey(key), record);
   }
 }
 
-/** Servers of release 1 must hold the same bytes, as long as there may be some. */
+/**
+ * Returns the value for the key's lease index entry. It must match release 1 for as long as such servers may
+ * be members.
+ */
 const memberOf = (record: Uint8Array | undefined, isLock: boolean): Uint8Array => {
   if (record === undefined || !hasHistory(record)) return member.unsaid;
   return isLock ? member.lock : member.other;

@@ -1,18 +1,19 @@
 /**
- * An entry of a log of changes, as bytes: its type (u8), the length of its key (u16) and of its value (u32, little-endian both), key,
- * value. Entries follow each other; what they mean, and what their types are, the log knows.
+ * The encoding of an entry in a change log: type (u8), key length (u16), value length (u32), key, value.
+ * Lengths are little-endian, and entries are stored back to back. Each log defines its own types and their
+ * meaning.
  */
 import { readUint32, writeUint32 } from './binary.ts';
 
 export const HEADER_BYTES = 7;
-/** A loop writes up to so many characters faster than a call that leaves JavaScript. */
+/** Up to this many characters, a loop is faster than a call into native code. */
 const LOOP_CHARS_MAX = 32;
 
-/** Bytes that `writeEntry` takes. */
+/** The number of bytes that `writeEntry` writes. */
 export const entryBytes = (key: string, value: Uint8Array | null): number =>
   HEADER_BYTES + key.length + (value === null ? 0 : value.length);
 
-/** Writes an entry at `at`, with a copy of the value, and returns where it ends. There must be room. */
+/** Writes an entry at `at`, copying the value, and returns the offset after it. The buffer must be large enough. */
 export function writeEntry(
   bytes: Buffer,
   at: number,
@@ -33,11 +34,11 @@ export function writeEntry(
   return valueAt + valueBytes;
 }
 
-/** Where the key of the entry at `at` ends, and its value begins. */
+/** Returns the offset at which the key of the entry at `at` ends and its value begins. */
 export const keyEnd = (bytes: Uint8Array, at: number): number =>
   at + HEADER_BYTES + ((bytes[at + 1] ?? 0) | ((bytes[at + 2] ?? 0) << 8));
 
-/** Where the entry at `at` ends. */
+/** Returns the offset after the entry at `at`. */
 export const entryEnd = (bytes: Uint8Array, at: number): number =>
   keyEnd(bytes, at) + readUint32(bytes, at + 3);
 

@@ -3,7 +3,10 @@ import type { ChangeLog } from './legacy/change-log.ts';
 import { changedKeys, type ChangesQuery, readChanges } from './history/changes.ts';
 import type { HistoryParts } from './history/old-keys.ts';
 
-/** The changes that watches resume from: what a cluster did in release 1 stands in the change log, and all that came later in the history. */
+/**
+ * The changes that watches resume from. Changes made at release 1 are in the change log, and later ones are
+ * in the history.
+ */
 export class KnownChanges {
   readonly #log: ChangeLog;
   readonly #parts: HistoryParts;
@@ -13,7 +16,7 @@ export class KnownChanges {
     this.#parts = parts;
   }
 
-  /** `compacted` if the first change is not known any more, or not with what was there before. */
+  /** Returns `compacted` if the first change, or its previous record if requested, is no longer available. */
   read(query: ChangesQuery): ChangeEvent[] | 'compacted' {
     const { from, limit, bytesMax, withPrevious } = query;
     const { history } = this.#parts;
@@ -24,7 +27,10 @@ export class KnownChanges {
     return isLogged ? this.#log.read(from, limit, bytesMax) : 'compacted';
   }
 
-  /** The keys of the changes from version `from` on, at most `limit`, empty for a flush; `compacted` if they are not all in one place. */
+  /**
+   * Returns the keys of up to `limit` changes from version `from` (empty for a flush), or `compacted` if
+   * neither source has them all.
+   */
   keys(from: number, limit: number): string[] | 'compacted' {
     const { history } = this.#parts;
     if (from > this.#version) return [];
@@ -32,13 +38,13 @@ export class KnownChanges {
     return from < history.firstChange ? 'compacted' : changedKeys(history, from, limit);
   }
 
-  /** Whoever has seen the changes up to here can resume for a while yet. */
+  /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
   get safeFrom(): number {
     const { history } = this.#parts;
     return history.isOn ? history.safeFrom : this.#log.safeFrom;
   }
 
-  /** Forgets what was before this version, and what the cluster did in release 1. */
+  /** Discards the history before this version, and the change log from release 1. */
   compact(version: number): void {
     const { history } = this.#parts;
     history.compact(version);

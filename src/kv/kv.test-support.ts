@@ -13,7 +13,7 @@ export interface Opened {
   readonly storage: MemoryStorage;
 }
 
-/** Always writes over a value that was given out to be replaced, as the store of a server does where the next one fits. */
+/** Always overwrites a value that was read with `forUpdate`, as the real store does when the next value fits. */
 class SpoilingStorage extends MemoryStorage {
   readonly #toGo = new Map<string, Uint8Array>();
 
@@ -32,7 +32,7 @@ class SpoilingStorage extends MemoryStorage {
   }
 }
 
-/** A machine with what the storage holds. */
+/** Opens a state machine on the storage. */
 export function open(
   options: Partial<KvOptions> = {},
   storage: MemoryStorage = new SpoilingStorage(),
@@ -46,7 +46,7 @@ export function open(
 export const run = (machine: KvStateMachine, command: Command, stampMs: number): Reply =>
   machine.apply(encodeCommand(command), stampMs);
 
-/** What a leader has done then. */
+/** Applies the expire command that a leader would propose at this time. */
 export const expire = (machine: KvStateMachine, stampMs: number): Reply =>
   machine.apply(machine.deadlineCommand(stampMs), stampMs);
 
@@ -56,9 +56,9 @@ export function register(machine: KvStateMachine, stampMs = 0): number {
   return reply.session;
 }
 
-/** A client that has an answer to each request before it makes the next. */
+/** A client that waits for each reply before it sends the next request. */
 export class Client {
-  /** May be replaced by one that goes on from its state. */
+  /** May be replaced by a machine that continues from the same state. */
   machine: KvStateMachine;
   readonly session: number;
   number = 0;
@@ -114,13 +114,13 @@ export const append = (key: string, value: string, more: Partial<AppendOp> = {})
 
 export const remove = (key: string, version = 0): DeleteOp => ({ op: 'delete', key, version });
 
-/** The key's value as text, undefined if it is not there. */
+/** Returns the key's value as text, or undefined if the key is missing. */
 export function textOf(machine: KvStateMachine, key: string): string | undefined {
   const record = machine.get(key);
   return record === undefined ? undefined : Buffer.from(record.value).toString('latin1');
 }
 
-/** Saves, and holds the hash that was kept up against one computed from the storage. */
+/** Saves the machine and checks its incremental hash against one recomputed from the storage. */
 export function checkSaved({ machine, storage }: Opened): void {
   const before = machine.stateHash();
   machine.save();

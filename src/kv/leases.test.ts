@@ -17,7 +17,7 @@ function granted(client: Client, stampMs: number, ttlMs: number): number {
   return lease;
 }
 
-test('the keys of a lease go when it ends, and nothing else', () => {
+test('an expiring lease removes its own keys and no others', () => {
   const opened = open();
   const { machine } = opened;
   const client = new Client(machine);
@@ -49,7 +49,7 @@ test('the keys of a lease go when it ends, and nothing else', () => {
   checkSaved(opened);
 });
 
-test('a lease that is kept alive begins its time anew, by the stamps of the log', () => {
+test('a keep-alive restarts the TTL of a lease from the timestamp of its entry', () => {
   const { machine } = open();
   const client = new Client(machine);
   const lease = granted(client, 0, 100);
@@ -63,7 +63,7 @@ test('a lease that is kept alive begins its time anew, by the stamps of the log'
   assert.deepEqual(client.do(199, keepAlive(lease)), notFound);
 });
 
-test('a write that finds a lease due finds it ended, and its keys gone', () => {
+test('a write treats an expired lease as ended and its keys as absent', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   const lease = granted(client, 0, 100);
@@ -81,12 +81,12 @@ test('a write that finds a lease due finds it ended, and its keys gone', () => {
   );
   assert.equal(textOf(machine, 'b'), '2');
   expire(machine, 100);
-  assert.equal(textOf(machine, 'b'), '2', 'it hangs on no lease any more');
+  assert.equal(textOf(machine, 'b'), '2', 'the key is no longer attached to the lease');
   assert.equal(machine.leaseCount, 0);
   checkSaved({ machine, storage });
 });
 
-test('revoking ends a lease at once, for reads and writes, whatever the number of its keys', () => {
+test('revoking a lease hides all its keys from reads and writes immediately', () => {
   const opened = open({ expiredKeysMax: 4 });
   const { machine } = opened;
   const client = new Client(machine);
@@ -112,7 +112,7 @@ test('revoking ends a lease at once, for reads and writes, whatever the number o
   assert.equal(textOf(machine, 'k9'), 'new');
 });
 
-test('what one expire command cannot drop counts as gone, and goes with the next ones', () => {
+test('leased keys beyond the limit of one expire command are hidden, and removed by later commands', () => {
   const { machine } = open({ expiredKeysMax: 3 });
   const client = new Client(machine);
   const lease = granted(client, 0, 50);
@@ -130,7 +130,7 @@ test('what one expire command cannot drop counts as gone, and goes with the next
   assert.equal(machine.keyCount, 0);
 });
 
-test('a key leaves its lease when it is set without one, deleted or given another', () => {
+test('a key is detached from its lease when it is set without one, deleted or given another', () => {
   const opened = open();
   const { machine } = opened;
   const client = new Client(machine);
@@ -158,7 +158,7 @@ test('a key leaves its lease when it is set without one, deleted or given anothe
   checkSaved(opened);
 });
 
-test('there is room for so many leases, ids are not used again, and a restart remembers both', () => {
+test('the lease limit is enforced and ids are not reused, even after a restart', () => {
   const opened = open({ leasesMax: 2 });
   const client = new Client(opened.machine);
   assert.equal(granted(client, 0, 50), 1);
@@ -189,8 +189,8 @@ test('there is room for so many leases, ids are not used again, and a restart re
   });
 });
 
-test('a leader change gives a lease neither more nor less time: only stamps count', () => {
-  // Two replicas of one log: one was led by whoever wrote it, the other replays it after a restart, in one go.
+test('a leader change neither extends nor shortens a lease, because only log timestamps count', () => {
+  // Two replicas of one log: the leader that wrote it, and a follower that replays it all at once after a restart.
   const led = open();
   const client = new Client(led.machine);
   const lease = granted(client, 1_000, 100);
@@ -223,7 +223,7 @@ test('a leader change gives a lease neither more nor less time: only stamps coun
   assert.equal(led.machine.stateHash(), follower.machine.stateHash());
 });
 
-test('a flush takes the keys of a lease, and leaves the lease', () => {
+test('a flush removes the keys of a lease but keeps the lease', () => {
   const opened = open();
   const { machine } = opened;
   const client = new Client(machine);
@@ -240,7 +240,7 @@ test('a flush takes the keys of a lease, and leaves the lease', () => {
   checkSaved(opened);
 });
 
-test('a client may name its lease: no other living one is called so, and none gets the name as its id', () => {
+test('a client-chosen lease name is unique among live leases and is never assigned as an id', () => {
   const opened = open();
   const { machine } = opened;
   machine.upgrade(2, 0);
@@ -250,7 +250,7 @@ test('a client may name its lease: no other living one is called so, and none ge
   assert.deepEqual(client.do(0, named(name)), { status: 'ok', version: 0, lease: 1 });
   assert.deepEqual(client.do(0, named(name)), { status: 'exists', version: 0 });
   assert.deepEqual(client.do(0, named(3n)), { status: 'ok', version: 0, lease: 2 });
-  assert.equal(granted(client, 0, 100), 4, 'a lease is called 3 already');
+  assert.equal(granted(client, 0, 100), 4, 'id 3 is skipped because a lease has that name');
   assert.deepEqual(client.do(0, named(4n)), { status: 'exists', version: 0 });
   client.batch(0, [set('b', '1', { lease: 1 }), set('a', '1', { lease: 1 }), set('c', '1', { lease: 2 })]);
   for (const restarted of [false, true]) {
@@ -265,6 +265,6 @@ test('a client may name its lease: no other living one is called so, and none ge
   assert.deepEqual([machine.leaseId(name), machine.leases().length], [0, 2]);
   assert.deepEqual(client.do(0, named(name)), { status: 'ok', version: 0, lease: 5 }, 'the name is free');
   expire(machine, 0);
-  assert.equal(machine.leaseId(name), 5, 'the end of the first one takes nothing from the second');
+  assert.equal(machine.leaseId(name), 5, 'removing the first lease does not affect the second');
   checkSaved(opened);
 });

@@ -14,38 +14,38 @@ import { namespaces, prefixRange } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
 import type { StateHash } from './state-hash.ts';
 
-/** A promise of log time that keys hang on. */
+/** A TTL in log time that keys can be attached to. */
 export interface Lease {
   readonly ttlMs: number;
-  /** Log time from which on it is due to end; 0 once it was revoked. */
+  /** The log time at which the lease expires, or 0 once it has been revoked. */
   readonly expiresAtMs: number;
-  /** The id of the user to whom it belongs; 0: to nobody. */
+  /** The id of the user who owns the lease, or 0 for none. */
   readonly owner: number;
-  /** That its client has chosen for it, from 1 to 2^64 − 1. Absent: it is called by its id. */
+  /** The name chosen by the client, from 1 to 2^64 − 1. If absent, the id serves as the name. */
   readonly name?: bigint;
 }
 
 const LEASE_BYTES = 16;
-/** Of one that belongs to somebody. */
+/** The encoded size of a lease with an owner. */
 const OWNED_LEASE_BYTES = 24;
-/** Of one that its client has named. */
+/** The encoded size of a lease with a name. */
 const NAMED_LEASE_BYTES = 32;
-/** What the entry of a key that hangs on a lease says of it: by that, the few locks are found among many other keys. */
+/** The values of lease index entries. They let a scan find the few locks among many other leased keys. */
 export const member = {
-  /** Written by release 1, which does not know it. */
+  /** Written by release 1, which does not record whether a key is a lock. */
   unsaid: Uint8Array.of(0),
   lock: Uint8Array.of(1),
   other: Uint8Array.of(2),
 } as const;
-/** Where the name of a key begins in the entry that says that it hangs on a lease. */
+/** The offset of the key within its lease index entry. */
 export const MEMBER_AT = 1 + 8;
 
 /**
- * The leases, all of them in memory, and each as one entry of the storage, written at once. A record names its lease;
- * which keys hang on a lease stands in the storage, one entry each.
+ * The leases. All are kept in memory, and each is written through to one storage entry. A record names its
+ * lease, and an index in the storage has one entry for each leased key.
  *
- * A lease that is due counts as ended for every write, and its keys as gone. The expire command drops them, and the
- * lease itself when it has none left. Revoking a lease makes it due, whatever the number of its keys.
+ * Every write treats an expired lease as ended and its keys as absent. Expire commands remove the keys, and
+ * then the lease itself. Revoking a lease just marks it as expired, however many keys it has.
  */
 export class Leases {
   readonly #storage: StateStorage;
@@ -53,10 +53,10 @@ export class Leases {
   readonly #history: History;
   readonly #leasesMax: number;
   readonly #leases = new Map<number, Lease>();
-  /** Ids by names that clients have chosen: of several leases of a name, all but the newest have ended. */
+  /** Maps client-chosen names to ids. If several leases share a name, all but the newest have ended. */
   readonly #named = new Map<bigint, number>();
   readonly #expiry: ExpiryIndex;
-  /** Of leases that have ended, where the first key stands: so no search walks over all that were removed before. */
+  /** The first remaining index entry of each ended lease, so that a scan skips the keys already removed. */
   readonly #firstKeys = new Map<number, StateKey>();
   #lastId = 0;
 
@@ -73,12 +73,12 @@ export class Leases {
     this.#expiry = new ExpiryIndex(storage, namespaces.leaseExpiry);
   }
 
-  /** The last id that was given out; ids are never used again. */
+  /** The most recently assigned id. Ids are never reused. */
   get lastId(): number {
     return this.#lastId;
   }
 
-  /** Ids go on above this one. */
+  /** Makes new ids continue above this one. */
   raise(id: number): void {
     this.#lastId = Math.max(this.#lastId, id);
   }
@@ -87,14 +87,14 @@ export class Leases {
     return this.#leases.size;
   }
 
-  /** Takes over the `lastId` that was saved. */
+  /** Loads the leases from the storage, with the saved `lastId`. */
   load(lastId: number): void {
     this.#lastId = lastId;
     this.#leases.clear();
     this.#named.clear();
     this.#firstKeys.clear();
     this.#expiry.reset();
-    // Older ones come first.
+    // Leases load in id order, so the newest lease with a name wins.
     for (const [key, bytes] of this.#storage.range(prefixRange(namespaces.lease))) {
       const id = parseSortableNumber(key, 1);
       const lease = parseLease(bytes);
@@ -107,17 +107,17 @@ export class Leases {
     return this.#leases.get(id);
   }
 
-  /** Whether a write at this log time finds the lease. */
+  /** True if the lease is still alive for a write at this log time. */
   isAlive(id: number, stampMs: number): boolean {
     return this.endsAtMs(id) > stampMs;
   }
 
-  /** The log time from which on the lease is due to end; 0 for one that is revoked or was never there. */
+  /** The log time at which the lease expires, or 0 if it is revoked or does not exist. */
   endsAtMs(id: number): number {
     return this.#leases.get(id)?.expiresAtMs ?? 0;
   }
 
-  /** The id of the lease that is called so, and alive at this log time; 0: there is none. */
+  /** Returns the id of the lease with this name that is alive at this log time, or 0 if there is none. */
   find(name: bigint, stampMs: number): number {
     const named = this.#named.get(name) ?? 0;
     if (this.isAlive(named, stampMs)) return named;
@@ -125,12 +125,12 @@ export class Leases {
     return this.isAlive(id, stampMs) && this.#leases.get(id)?.name === undefined ? id : 0;
   }
 
-  /** What the lease is called. */
+  /** Returns the lease's client-chosen name, or else its id. */
   nameOf(id: number): bigint {
     return this.#leases.get(id)?.name ?? BigInt(id);
   }
 
-  /** The id of a new lease; null if there are too many. No living one may have the name that its client has chosen. */
+  /** Creates a lease and returns its id, or null at the lease limit. No live lease may already have `name`. */
   grant(ttlMs: number, owner: number, stampMs: number, name?: bigint): number | null {
     if (this.#leases.size >= this.#leasesMax) return null;
     do this.#lastId++;
@@ -140,7 +140,7 @@ export class Leases {
     return this.#lastId;
   }
 
-  /** Begins the lease's time anew; false if it has ended. */
+  /** Restarts the lease's TTL. Returns false if the lease has already ended. */
   keepAlive(id: number, stampMs: number): boolean {
     const lease = this.#leases.get(id);
     if (lease === undefined || lease.expiresAtMs <= stampMs) return false;
@@ -148,7 +148,7 @@ export class Leases {
     return true;
   }
 
-  /** Ends the lease; false if it has ended. */
+  /** Ends the lease. Returns false if it has already ended. */
   revoke(id: number, stampMs: number): boolean {
     const lease = this.#leases.get(id);
     if (lease === undefined || lease.expiresAtMs <= stampMs) return false;
@@ -157,28 +157,28 @@ export class Leases {
     return true;
   }
 
-  /** A key moves from one lease to another; 0 is none. `entry`: what it is there, one of `member`. */
+  /** Moves a key from one lease to another (0 for none). `entry` is one of the `member` values. */
   move(key: string, from: number, to: number, entry: Uint8Array): void {
     if (from !== 0) this.#storage.delete(leaseMemberKey(from, key));
     if (to !== 0) this.#storage.put(leaseMemberKey(to, key), entry);
   }
 
-  /** The log time at which the first lease is due to end, or null. */
+  /** The log time at which the first lease expires, or null. */
   nextMs(): number | null {
     return this.#expiry.nextMs();
   }
 
-  /** The same of those that end after log time `stampMs`, which never falls. */
+  /** The earliest lease expiry after `stampMs`, or null. `stampMs` must never decrease between calls. */
   nextAfterMs(stampMs: number): number | null {
     return this.#expiry.nextAfterMs(stampMs);
   }
 
-  /** The leases that are due at this log time and still there, at most `limit`, the first due first. */
+  /** Returns up to `limit` leases that have expired by this log time but are still stored, oldest first. */
   due(stampMs: number, limit: number): number[] {
     return this.#expiry.due(stampMs, limit).map(({ key }) => parseSortableNumber(key, 0));
   }
 
-  /** All leases that are due at this log time and still there. */
+  /** Returns all leases that have expired by this log time but are still stored. */
   endedBy(stampMs: number): ReadonlySet<number> {
     const ended = new Set<number>();
     if ((this.nextMs() ?? Infinity) > stampMs) return ended;
@@ -186,21 +186,21 @@ export class Leases {
     return ended;
   }
 
-  /** Those that are alive at this log time, the first to end first. */
+  /** Returns the leases that are alive at this log time, ordered by expiry. */
   living(stampMs: number): (readonly [id: number, lease: Lease])[] {
     return [...this.#leases]
       .filter(([, { expiresAtMs }]) => expiresAtMs > stampMs)
       .toSorted(([, a], [, b]) => a.expiresAtMs - b.expiresAtMs);
   }
 
-  /** All keys that hang on a lease, in their order; flushes may have left some of them behind. */
+  /** Yields the keys attached to a lease in key order. They may include flushed keys. */
   *membersOf(id: number): Generator<string, undefined> {
     const range = { start: leaseMemberKey(id, ''), end: leaseMemberKey(id + 1, '') };
     for (const [member] of this.#storage.range(range)) yield member.slice(MEMBER_AT);
     return undefined;
   }
 
-  /** Keys that hang on a lease that has ended, at most `limit`, in their order. */
+  /** Returns up to `limit` keys of an ended lease, in key order. */
   keysOf(id: number, limit: number): string[] {
     const start = this.#firstKeys.get(id) ?? leaseMemberKey(id, '');
     const members = [...this.#storage.range({ start, end: leaseMemberKey(id + 1, ''), limit })];
@@ -209,7 +209,7 @@ export class Leases {
     return members.map(([member]) => member.slice(MEMBER_AT));
   }
 
-  /** Forgets a lease that no key hangs on. */
+  /** Removes a lease that has no keys left. */
   remove(id: number): void {
     this.#firstKeys.delete(id);
     const lease = this.#leases.get(id);
@@ -242,7 +242,7 @@ export class Leases {
 
 export const leaseKey = (id: number): StateKey => namespaces.lease + sortableNumber(id);
 
-/** The entry that says that a key hangs on a lease. */
+/** The storage key of the index entry that attaches a key to a lease. */
 export const leaseMemberKey = (id: number, key: string): StateKey =>
   namespaces.leaseKey + sortableNumber(id) + key;
 
@@ -256,10 +256,10 @@ export function encodeLease({ ttlMs, expiresAtMs, owner, name }: Lease): Uint8Ar
   return bytes;
 }
 
-/** The log time from which on a stored lease is due to end; 0 for one that is revoked, or not there. */
+/** The expiry time of an encoded lease, or 0 if it is revoked or absent. */
 export const leaseEndOf = (bytes: Uint8Array): number => decodeLease(bytes)?.expiresAtMs ?? 0;
 
-/** Null if the bytes are no lease. */
+/** Returns null if the bytes are not a valid lease. */
 export function decodeLease(bytes: Uint8Array): Lease | null {
   if (![LEASE_BYTES, OWNED_LEASE_BYTES, NAMED_LEASE_BYTES].includes(bytes.length)) return null;
   const owner = bytes.length === LEASE_BYTES ? 0 : readUint53(bytes, 16);

@@ -10,7 +10,7 @@ import { MemoryStorage } from './memory-storage.ts';
 import { namespaces } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
 
-/** Small enough for every limit to be met within a few dozen commands. */
+/** Small enough that every limit is reached within a few dozen commands. */
 const options: Partial<KvOptions> = {
   valueBytesMax: 5,
   sessionsMax: 3,
@@ -63,7 +63,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   },
   { weight: 2, arbitrary: fc.constant({ command: 'expire' as const }) },
 );
-/** An entry of the log, and what a server happens to do after it. */
+/** A log entry, and whether a server saves or restarts after it. */
 const entry = fc.record({
   command,
   laterMs: fc.constantFrom(0, 0, 1, 15, 90),
@@ -81,8 +81,8 @@ const log = fc
   .map(([first, rest]) => [first, ...rest]);
 
 /**
- * What anybody could tell of a machine. Where more is due than one command drops, nobody reads keys before the next
- * one: what a machine hides until then is not saved.
+ * Returns the observable state of a machine. Keys and leases are left out while more is due than one command
+ * removes: no reads happen until the next command, and what the machine hides until then is not saved.
  */
 const observe = (machine: KvStateMachine, stampMs = 0): unknown => ({
   hash: machine.stateHash(),
@@ -97,7 +97,7 @@ const observe = (machine: KvStateMachine, stampMs = 0): unknown => ({
   changes: [1, machine.version - 3].map((from) => machine.changes(from, 1_000)),
 });
 
-test('replicas that save and restart at different moments do and hold the same', () => {
+test('replicas that save and restart at different points return the same replies and reach the same state', () => {
   const property = fc.property(log, (entries) => {
     const { machine: steady } = open(options);
     const saving = open(options);
@@ -121,7 +121,7 @@ test('replicas that save and restart at different moments do and hold the same',
   fc.assert(property, { seed: 8, numRuns: 60 });
 });
 
-test('the hash that is kept up is the hash of what is stored, after every command', () => {
+test('the incremental hash matches the stored state after every command', () => {
   const property = fc.property(log, (entries) => {
     const opened = open(options);
     let stampMs = 0;
@@ -134,7 +134,7 @@ test('the hash that is kept up is the hash of what is stored, after every comman
   fc.assert(property, { seed: 9, numRuns: 60 });
 });
 
-test('random logs meet every reply and result', () => {
+test('the random logs cover every reply and result status', () => {
   const seen = new Set<string>();
   const property = fc.property(log, (entries) => {
     const { machine } = open(options);
@@ -163,7 +163,7 @@ test('random logs meet every reply and result', () => {
   assert.deepEqual([...seen].toSorted(), expected.toSorted());
 });
 
-test('loading what was installed in its place forgets the state before', () => {
+test('loading an installed state discards all of the previous state', () => {
   const source = open(options);
   const sourceClient = new Client(source.machine, 5);
   sourceClient.do(5, set('a', 'new', { ttlMs: 50 }));
@@ -190,29 +190,29 @@ test('loading what was installed in its place forgets the state before', () => {
   target.machine.save();
   assert.deepEqual(observe(open(options, target.storage).machine), observe(source.machine));
   const segments = [...target.storage.range({ start: 'c', end: 'd' })];
-  assert(segments.length <= 12, 'segments that went were deleted');
+  assert(segments.length <= 12, 'dropped segments were deleted');
 });
 
-test('a stamp below the one before is a broken assertion', () => {
+test('a decreasing timestamp fails an assertion', () => {
   const { machine } = open();
   run(machine, { command: 'expire' }, 10);
   assert.throws(() => run(machine, { command: 'expire' }, 9), { name: 'AssertionError' });
 });
 
-test('a state written by another version is refused, with both formats', () => {
+test('a state in an unsupported format is rejected with an error that names the formats', () => {
   const { machine, storage } = open();
   machine.save();
   const [[key, header] = assert.fail()] = storage.range({ start: 'v', end: 'w' });
   header[0] = 3;
-  // Headers grew with the formats.
+  // Older formats had shorter headers.
   storage.put(key, header.subarray(0, 84));
   assert.throws(() => machine.load(), {
     code: 'STORE_DAMAGED',
-    message: /is of format 3, .* reads formats 4 and 5/,
+    message: /has format 3, .* reads formats 4 and 5/,
   });
 });
 
-test('a write looks for its key once, whether it is there or not', () => {
+test('a write looks up its key once, whether or not the key exists', () => {
   class CountingStorage extends MemoryStorage {
     looks = 0;
 

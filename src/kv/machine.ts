@@ -34,8 +34,9 @@ import { Txn } from './txn.ts';
 import { Upkeep } from './upkeep.ts';
 
 /**
- * The replicated key-value state. Its only inputs are commands and the stamps of their entries, which never fall.
- * Records stand in the storage; sessions, the change log and counters are kept in memory between `load` and `save`.
+ * The replicated key-value state machine. Its only inputs are commands and the timestamps of their entries,
+ * which never decrease. Records live in the storage. Sessions, the change log and counters are kept in memory
+ * between `load` and `save`.
  */
 export class KvStateMachine implements StateMachine<Reply> {
   readonly #storage: StateStorage;
@@ -55,25 +56,25 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly #quotas: Quotas;
   readonly #upkeep: Upkeep;
   readonly #txn: Txn;
-  /** Of the last entry since `load`. */
+  /** The timestamp of the last entry applied since `load`. */
   #stampMs = 0;
   #release = 1;
 
-  /** Called when `version` has changed, within the call that changed it: `apply` or `load`. */
+  /** Called synchronously by `apply` or `load` when `version` has changed. */
   onChange: () => void = () => undefined;
-  /** Whether anybody wants to know of that. */
+  /** True if there is a listener that needs change notifications. */
   isWatched = false;
-  /** Called for each change, in the middle of it: with its version and its key, which is empty for a flush. */
+  /** Called in the middle of each change, with its version and its key (empty for a flush). */
   onKeyChange: (version: number, key: string) => void = () => undefined;
 
   readonly describe = describeCommand;
-  /** Users and what they may do, as of the last applied entry. */
+  /** Users and their permissions, as of the last applied entry. */
   readonly access: AccessView;
-  /** What may be stored under which prefixes, and what is. */
+  /** The quotas on key prefixes, and their current usage. */
   readonly quotas: QuotaView;
-  /** Who holds what, for people. */
+  /** Lists of sessions, leases and leased keys, for operators. */
   readonly holdings: Holdings;
-  /** How many keys were read here, for people. */
+  /** The number of keys read on this server, for statistics. */
   readCount = 0;
 
   /** The state is empty until `load`. */
@@ -126,7 +127,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   apply(bytes: Uint8Array, stampMs: number, beginsEntry = true): Reply {
-    assert(stampMs >= this.#stampMs, 'stamps never fall along the log');
+    assert(stampMs >= this.#stampMs, 'timestamps never decrease along the log');
     this.#stampMs = stampMs;
     this.#history.stampMs = stampMs;
     if (beginsEntry) this.#txn.renewBudgets();
@@ -147,29 +148,29 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#release = Math.max(this.#release, release);
   }
 
-  /** At which the cluster stands: what is newer may not be proposed yet. */
+  /** The cluster version. Commands from newer releases must not be proposed yet. */
   get release(): number {
     return this.#release;
   }
 
-  /** Whether records of an earlier release still wait for the form of this one. */
+  /** True while records from an earlier release are being migrated to the current format. */
   get isMigrating(): boolean {
     return this.#migration.nextMs !== null;
   }
 
-  /** Whether there is only a part of a backup as yet, which is not to be read. */
+  /** True while a backup is only partly restored, and the state must not be read. */
   get isHalfRestored(): boolean {
     return this.#restore.isInFlight;
   }
 
-  /** The wall time of the last backup that somebody has, in milliseconds; null: none is known. */
+  /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
   get lastBackupMs(): number | null {
     return this.#restore.lastBackupMs;
   }
 
   /**
-   * The key as of the last applied entry: see `ExpiryIndex` for why reads do not go by log time. Throws `COMPACTED` for a version that is
-   * not known any more.
+   * Returns the key as of the last applied entry. See `ExpiryIndex` for why reads ignore log time. Throws
+   * `COMPACTED` if `at` is a compacted version.
    */
   get(key: string, { at, withHistory = false }: ReadOptions = NOW): RecordView | undefined {
     this.readCount++;
@@ -178,52 +179,52 @@ export class KvStateMachine implements StateMachine<Reply> {
     return withHistory ? decodeWithHistory(record) : decodeRecord(record);
   }
 
-  /** The same, but also a key whose time is over and that is not removed yet: what an operation has left behind. */
+  /** Like `get`, but also returns an expired key that has not been removed yet, to show what an operation wrote. */
   stored(key: string): RecordView | undefined {
     const record = this.#keys.read(key);
     return record === undefined ? undefined : decodeRecord(record);
   }
 
-  /** A page of the keys as of the last applied entry. Throws as `get` does. */
+  /** Returns a page of keys as of the last applied entry. Throws like `get`. */
   range(query: RangeQuery, { at }: Pick<ReadOptions, 'at'> = NOW): RangePage {
     return this.#keysAt(at).range(query);
   }
 
-  /** Whether it is kept what keys were, as it is from release 2 on. */
+  /** True if the history of keys is kept, as it is from release 2 on. */
   get hasHistory(): boolean {
     return this.#history.isOn;
   }
 
-  /** The lowest version that can be read at, and whose change is known with what was there before. */
+  /** The lowest version that can be read, and whose change is available with its previous record. */
   get oldestVersion(): number {
     return this.#history.isOn ? this.#history.oldestVersion : this.version + 1;
   }
 
-  /** The version that the keys stood at, at a log time; null: that is longer ago than the history. */
+  /** Returns the store's version at a log time, or null if that time is older than the history. */
   versionAt(logTimeMs: number): number | null {
     return this.#history.isOn ? this.#history.versionAt(logTimeMs) : null;
   }
 
-  /** The log time at which the change of this version was made; null: that is longer ago than the history. */
+  /** Returns the log time of the change with this version, or null if it is older than the history. */
   readonly madeAtMs = (version: number): number | null => this.#history.madeAtMs(version);
 
-  /** Pins the keys as of the last applied entry, for reads over many turns; see `PinnedKeys`. */
+  /** Pins the keys as of the last applied entry, for reads that span event-loop iterations. See `PinnedKeys`. */
   pin(): KeyPin {
     const pin = this.#keys.pin();
     return this.#history.isOn ? lastingPin(pin, this.#past) : pin;
   }
 
-  /** Pins that are held, and bytes that they hold. */
+  /** The number of open pins and the bytes that they hold. */
   get pinned(): { readonly count: number; readonly bytes: number } {
     return this.#keys.pinned;
   }
 
-  /** A lease as of the last applied entry. One that was revoked is none. */
+  /** Returns a lease as of the last applied entry, or undefined if it has expired or was revoked. */
   lease(id: number): Lease | undefined {
     return this.#leases.isAlive(id, this.#keys.goneThroughMs) ? this.#leases.get(id) : undefined;
   }
 
-  /** The id of the lease that is called so; 0: there is none. One that its client has not named is called by its id. */
+  /** Returns the id of the lease with this name, or 0 if there is none. An unnamed lease has its id as its name. */
   leaseId(name: bigint): number {
     return this.#leases.find(name, this.#keys.goneThroughMs);
   }
@@ -232,21 +233,21 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#leases.nameOf(id);
   }
 
-  /** All leases, the first to end first. */
+  /** Returns all live leases, ordered by expiry. */
   leases(): readonly (readonly [id: number, lease: Lease])[] {
     return this.#leases.living(this.#keys.goneThroughMs);
   }
 
-  /** The keys that end with a lease. */
+  /** Yields the visible keys attached to a lease. */
   *leaseKeys(id: number): Generator<string, undefined> {
     for (const key of this.#leases.membersOf(id)) if (this.get(key)?.lease === id) yield key;
     return undefined;
   }
 
-  /** The log time from which on the key of this record is due to go, by its own time or with its lease; 0: it stays. */
+  /** Returns the log time at which the record expires through its TTL or its lease, or 0 for never. */
   endsAtMs({ expiresAtMs, lease }: RecordView): number {
     if (lease === 0) return expiresAtMs;
-    // Where the lease has ended since the record was read, the key is due.
+    // If the lease has ended since the record was read, the key has already expired.
     const leaseEndsAtMs = this.lease(lease)?.expiresAtMs ?? 1;
     return expiresAtMs === 0 ? leaseEndsAtMs : Math.min(expiresAtMs, leaseEndsAtMs);
   }
@@ -264,7 +265,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#keys.count;
   }
 
-  /** Of the keys that `range` gives; null: that takes a walk. */
+  /** The number of keys that `range` would return, or null if finding it out needs a scan. */
   get readableCount(): number | null {
     return this.#keys.readableCount;
   }
@@ -278,27 +279,27 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#sessions.count;
   }
 
-  /** How long a session lives without use, in log time. */
+  /** How long an idle session lives, in log time. */
   get sessionTtlMs(): number {
     return this.#options.sessionTtlMs;
   }
 
   /**
-   * What would become of a batch with these numbers now: to refuse it before it is proposed. The limit on replies
-   * holds exactly, the limit on their bytes as far as requests are applied.
+   * Predicts the verdict for a batch with these numbers, so that it can be rejected before it is proposed.
+   * The limit on the number of replies is exact. The limit on their size counts only applied requests.
    */
   preview(session: number, number: number, lowest: number): SessionVerdict['verdict'] {
     return this.#sessions.preview(session, number, lowest);
   }
 
-  /** Of a batch that was executed, as long as its client has no answer; else null. */
+  /** Returns the results of an executed batch until its client acknowledges them, and null otherwise. */
   recordedResults(session: number, number: number): readonly OpResult[] | null {
     return this.#sessions.recorded(session, number);
   }
 
   /**
-   * Changes from version `from` on, at most `limit`; `compacted` if the first of them is no longer kept. On request they come with what was
-   * there before, and which of them were made together.
+   * Returns up to `limit` changes from version `from`, or `compacted` if the first is no longer kept. With
+   * `withPrevious`, each includes its previous record and its transaction.
    */
   changes(
     from: number,
@@ -309,27 +310,33 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#known.read({ from, limit, bytesMax, withPrevious });
   }
 
-  /** The last changes of a key before a version, the newest first, at most `limit`, as far as they are known. */
+  /** Returns up to `limit` retained changes of a key before a version, newest first. */
   changesOf(key: string, before: number, limit: number): KeyChange[] {
     return this.#history.isOn ? changesOfKey(this.#past, key, before, limit) : [];
   }
 
-  /** The versions of the transaction that made a change, which must be between `oldestVersion` and `version`. */
+  /**
+   * Returns the version range of the transaction that made a change. The change must be between
+   * `oldestVersion` and `version`.
+   */
   transactionOf(version: number): ReturnType<History['transactionOf']> {
     return this.#history.transactionOf(version);
   }
 
-  /** The keys of the changes from version `from` on, at most `limit`, empty for a flush; `compacted` if the first of them is no longer kept. */
+  /**
+   * Returns the keys of up to `limit` changes from version `from` (empty for a flush), or `compacted` if the
+   * first is no longer kept.
+   */
   changedKeys(from: number, limit = Infinity): readonly string[] | 'compacted' {
     return this.#known.keys(from, limit);
   }
 
-  /** What the changes count as that are kept in memory. */
+  /** The accounted size of the changes kept in memory. */
   get changeLogBytes(): number {
     return this.#changes.bytes;
   }
 
-  /** Whoever has seen the changes up to here can resume for a while yet. */
+  /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
   get safeFrom(): number {
     return this.#known.safeFrom;
   }
@@ -398,14 +405,14 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   #manage(command: ManagingCommand, stampMs: number): Reply {
-    // Whoever asks for it may have lost the right to it since somebody looked.
+    // The sender may have lost the permission since the command was authorized.
     if ((command.access ?? 0) !== this.#access.version) return { status: 'access-changed' };
     if (command.command !== 'compact') return this.#restore.run(command, stampMs);
     this.#known.compact(command.version);
     return { status: 'compacted', version: this.oldestVersion };
   }
 
-  /** The keys of now, or as they were. */
+  /** Returns the keys at a past version, or the current keys if `version` is undefined. */
   #keysAt(version: number | undefined): Pick<KeySpace, 'visible' | 'range'> {
     if (version === undefined || (version === this.version && !this.#history.isOn)) return this.#keys;
     const refusal = refusalAt(version, this);
@@ -413,7 +420,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     return new OldKeys(this.#past, this.#history.after(version));
   }
 
-  /** Nobody uses another one's session, once everybody is asked who he is. */
+  /** With authentication enabled, only its owner may use a session. */
   #mayUse({ session, user = 0 }: { readonly session: number; readonly user?: number }): boolean {
     return !this.#access.isOn || (user !== 0 && this.#sessions.belongsTo(session, user));
   }
@@ -423,7 +430,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (this.isHalfRestored) return { status: 'half-restored' };
     const { session, number, lowest, access } = batch;
     if (!this.#mayUse({ session, user: access?.user ?? 0 })) {
-      // Who sent it while there were no users may ask again, unless that was done then: nobody could say whose the results are.
+      // A batch sent before there were users can be retried, unless it was already executed: its results have
+      // no known owner.
       const isUndone = this.#sessions.preview(session, number, lowest) === 'execute';
       return { status: access === undefined && isUndone ? 'access-changed' : 'session-expired' };
     }

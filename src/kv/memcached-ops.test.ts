@@ -30,12 +30,12 @@ const increment = (key: string, more: Partial<IncrementOp> = {}): IncrementOp =>
   ...more,
 });
 
-test('a key whose time is over already is stored, and gone for whoever comes next', () => {
+test('a key set with an elapsed TTL is stored, but is absent for the next operation', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   const over = { ttlMs: EXPIRED };
   assert.deepEqual(client.do(70, set('a', '1', over)), { status: 'ok', version: 1 });
-  assert.equal(machine.nextDeadlineMs(), 70, 'a reader has the leader drop it first');
+  assert.equal(machine.nextDeadlineMs(), 70, 'the leader expires the key before serving a read');
   assert.deepEqual(client.batch(70, [set('b', '1', over), set('b', '2', { when: 'absent' })]).at(1), {
     status: 'ok',
     version: 4,
@@ -46,7 +46,7 @@ test('a key whose time is over already is stored, and gone for whoever comes nex
   checkSaved({ machine, storage });
 });
 
-test('append, prepend and increment can name the version that they mean', () => {
+test('append, prepend and increment can require a version', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.batch(0, [set('a', '1'), set('a', '2')]);
@@ -59,7 +59,7 @@ test('append, prepend and increment can name the version that they mean', () => 
   assert.equal(textOf(machine, 'a'), '30');
 });
 
-test('an increment can give another time to live, but keeps that of the key otherwise', () => {
+test("an increment keeps the key's TTL unless it specifies a new one", () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 100 }));
@@ -71,7 +71,7 @@ test('an increment can give another time to live, but keeps that of the key othe
   assert.equal(machine.get('a')?.expiresAtMs, 0);
 });
 
-test('a visit of a key that is not there makes it, if it is to, and the one who made it wins', () => {
+test('a visit with a vivify TTL creates a missing key, and only that visit wins', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   assert.deepEqual(client.do(0, visit('a')), { status: 'not-found', version: 0 });
@@ -89,20 +89,20 @@ test('a visit of a key that is not there makes it, if it is to, and the one who 
   checkSaved({ machine, storage });
 });
 
-test('of those who find a key with too little to live, the first wins', () => {
+test('the first visit to find a key below the recache threshold wins', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 100 }));
-  assert.equal(client.do(50, visit('a', { recacheMs: 50 })).status, 'ok', 'not less than that');
+  assert.equal(client.do(50, visit('a', { recacheMs: 50 })).status, 'ok', 'the remaining TTL is not below the threshold');
   assert.equal(client.do(51, visit('a', { recacheMs: 50 })).status, 'won');
   assert.equal(client.do(52, visit('a', { recacheMs: 50 })).status, 'ok');
   assert.equal(machine.get('a')?.version, 1);
   client.do(53, set('b', '1'));
-  assert.equal(client.do(54, visit('b', { recacheMs: 1e9 })).status, 'ok', 'what never expires is not due');
+  assert.equal(client.do(54, visit('b', { recacheMs: 1e9 })).status, 'ok', 'a key without a TTL needs no recache');
   checkSaved({ machine, storage });
 });
 
-test('a visit gives another time to live, and leaves version, value and flags alone', () => {
+test('a visit can change the TTL without changing the version, value or flags', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { flags: 7, ttlMs: 100 }));
@@ -118,11 +118,11 @@ test('a visit gives another time to live, and leaves version, value and flags al
   client.do(10, visit('a', { ttlMs: EXPIRED }));
   expire(machine, 10);
   assert.equal(machine.get('a'), undefined);
-  assert.equal(machine.version, version + 1, 'only its end was a change');
+  assert.equal(machine.version, version + 1, 'only the expiry was a change');
   checkSaved({ machine, storage });
 });
 
-test('an invalidated key keeps its value under a new version, and its first visitor wins', () => {
+test('an invalidated key keeps its value under a new version, and the first visit to it wins', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.do(0, set('a', 'old', { flags: 3 }));
@@ -134,7 +134,7 @@ test('an invalidated key keeps its value under a new version, and its first visi
   assert.equal(
     client.do(1, visit('a', { recacheMs: null })).status,
     'ok',
-    'who only touches it does not win',
+    'a visit without a recache threshold does not win',
   );
   assert.equal(client.do(1, visit('a')).status, 'won');
   assert.equal(client.do(1, visit('a')).status, 'ok');
@@ -144,7 +144,7 @@ test('an invalidated key keeps its value under a new version, and its first visi
   checkSaved({ machine, storage });
 });
 
-test('a cas that takes later versions leaves the value stale, and the expiry as it was', () => {
+test('a cas with orOlder and an outdated version stores a stale value and keeps the expiry', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 100 }));
@@ -162,11 +162,11 @@ test('a cas that takes later versions leaves the value stale, and the expiry as 
   assert.deepEqual(
     [machine.get('a')?.expiresAtMs, machine.get('a')?.marks],
     [0, undefined],
-    'it is the version',
+    'a matching version acts as a normal cas',
   );
 });
 
-test('a flush can be set for later: by log time, over restarts, and the last one counts', () => {
+test('a delayed flush runs at its log time, survives a restart, and replaces an earlier one', () => {
   const opened = open();
   const { machine, storage } = opened;
   const client = new Client(machine);
@@ -174,7 +174,7 @@ test('a flush can be set for later: by log time, over restarts, and the last one
   assert.equal(machine.nextDeadlineMs(), 100);
   client.do(10, { op: 'flush', delayMs: 200 });
   client.do(150, set('b', '1'));
-  assert.equal(textOf(machine, 'a'), '1', 'the first one is off');
+  assert.equal(textOf(machine, 'a'), '1', 'the first flush was cancelled');
   checkSaved(opened);
   const { machine: again } = open({}, storage);
   assert.equal(again.nextDeadlineMs(), 210);
@@ -182,7 +182,7 @@ test('a flush can be set for later: by log time, over restarts, and the last one
   assert.deepEqual([textOf(again, 'a'), textOf(again, 'b'), again.keyCount], [undefined, undefined, 0]);
 });
 
-test('a write at the time of a flush comes behind it; a flush now calls off the one to come', () => {
+test('a write at the time of a delayed flush runs after it, and an immediate flush cancels a delayed one', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.batch(0, [set('a', '1'), { op: 'flush', delayMs: 100 }]);

@@ -12,7 +12,7 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('delete' as const), key }) },
 );
 
-test('a range holds what a sorted list of the entries holds, both ways', () => {
+test('a range matches a sorted list of the entries, in both directions', () => {
   const ranges = fc.record({
     start: key,
     end: key,
@@ -52,7 +52,7 @@ test('keys compare as bytes', () => {
   assert.deepEqual(keys, ['\x00', 'a', 'ab', '\x80', '\xff']);
 });
 
-test('many keys, put in any order, come out sorted and can all be deleted', () => {
+test('many keys inserted in any order are returned sorted and can all be deleted', () => {
   const storage = new MemoryStorage();
   const name = (i: number): string => String((i * 7_919) % 5_000).padStart(4, '0');
   for (let i = 0; i < 5_000; i++) storage.put(name(i), value(i));
@@ -64,7 +64,7 @@ test('many keys, put in any order, come out sorted and can all be deleted', () =
   assert.deepEqual([...storage.range({ start: '', end: '~' })], []);
 });
 
-test('a value that was given may be used for something else', () => {
+test('put copies the value, so the caller can reuse its buffer', () => {
   const storage = new MemoryStorage();
   const given = value(1);
   storage.put('a', given);

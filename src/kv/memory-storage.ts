@@ -37,7 +37,7 @@ export class MemoryStorage implements StateStorage {
     for (const key of this.#keys.scan(start, end, reverse)) {
       if (left-- <= 0) return;
       const value = this.#values.get(key);
-      assert(value !== undefined, 'a key that is kept in order has a value');
+      assert(value !== undefined, 'every sorted key has a value');
       yield [key, value];
     }
   }

@@ -1,6 +1,6 @@
 /**
- * What the key-value state should do, written as plainly as can be: whole copies instead of undoing, no index, no
- * encoding, no limits. Held against the machine by random tests.
+ * A deliberately simple model of the key-value state machine: full copies instead of rollback, and no
+ * indexes, encodings or limits. Randomized tests compare the real machine against it.
  */
 import { fnv1a } from '../base/fnv1a.ts';
 import type { QuotaLimits } from './access/access-change.ts';
@@ -18,13 +18,13 @@ export interface NaiveRecord {
   version: number;
   expiresAtMs: number;
   lease: number;
-  /** Only where there are any. */
+  /** Present only if the record has marks. */
   marks?: number;
 }
 
 interface NaiveState {
   version: number;
-  /** Of the last expire command. */
+  /** The timestamp of the last expire command. */
   expiredAtMs: number;
   flushAtMs: number;
   lastLease: number;
@@ -32,21 +32,21 @@ interface NaiveState {
   readonly leases: Map<number, { ttlMs: number; expiresAtMs: number; name?: bigint }>;
 }
 
-/** What there was right after a change. */
+/** The state right after a change. */
 interface NaiveMoment {
   readonly expiredAtMs: number;
   readonly stampMs: number;
   readonly keys: ReadonlyMap<string, NaiveRecord>;
   readonly leases: NaiveState['leases'];
-  /** The version of the last change that was made together with that one. */
+  /** The version of the last change in the same transaction. */
   transaction: number;
 }
 
 export class NaiveModel {
   readonly quotas = new Map<string, QuotaLimits>();
-  /** By version. */
+  /** Indexed by version. */
   readonly moments: NaiveMoment[] = [];
-  /** What is known of keys begins with the last change up to this version. */
+  /** The history of each key starts with its last change at or before this version. */
   historyFrom = 0;
   #stampMs = 0;
   state: NaiveState = {
@@ -90,7 +90,7 @@ export class NaiveModel {
     });
   }
 
-  /** The keys that a transaction finds. What was changed behind version `before` is changed by itself. */
+  /** Returns the keys that a transaction sees. Changes after version `before` are the transaction's own. */
   #found(before: number): FoundKey[] {
     const { moments, historyFrom } = this;
     const transactionOf = (version: number): number => {
@@ -153,7 +153,7 @@ export class NaiveModel {
     return { status: 'quota-exceeded', version: 0 };
   }
 
-  /** By quota. */
+  /** Returns the usage of each quota. */
   #sizes(): Usage[] {
     return [...this.quotas.keys()].map((prefix) => {
       const own = [...this.state.keys].filter(([key]) => key.startsWith(prefix));
@@ -162,7 +162,7 @@ export class NaiveModel {
     });
   }
 
-  /** Of each quota that these operations are too much for: the place of the last one that took something of it. */
+  /** For each quota that the operations exceed, returns the index of the last operation that increased its usage. */
   #excess(sizes: readonly Usage[][]): number[] {
     return [...this.quotas.values()].flatMap((limits, quota) => {
       const own = sizes.map((all) => all[quota] as Usage);
@@ -195,7 +195,7 @@ export class NaiveModel {
     for (const [key] of due) this.#remove(key);
   }
 
-  /** The keys that a read sees, now or at a version. */
+  /** Returns the keys that a read sees, now or at a past version. */
   visible(
     { keys, leases, expiredAtMs }: Omit<NaiveMoment, 'transaction' | 'stampMs'> = this.state,
   ): [string, NaiveRecord][] {
@@ -204,14 +204,14 @@ export class NaiveModel {
       .toSorted(([a], [b]) => (a < b ? -1 : 1));
   }
 
-  /** A record became another one of the same version: the version shows it from then on. */
+  /** Replaces a record with one of the same version, in past moments too. */
   #alter(key: string, record: NaiveRecord): void {
     this.state.keys.set(key, record);
     for (const { keys } of this.moments.slice(record.version))
       if (keys.get(key)?.version === record.version) (keys as Map<string, NaiveRecord>).set(key, record);
   }
 
-  /** A change was made. */
+  /** Records the state after a change. */
   #changed(): void {
     const { version, keys, leases, expiredAtMs } = this.state;
     this.moments[version] = {

@@ -15,7 +15,7 @@ import { encodeResult } from './transactions/transaction-codec.ts';
 
 const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 400 : 20_000;
 
-/** Purges in small steps; everything else without limits that the model does not know. */
+/** Purges in small batches, and otherwise avoids limits that the model does not implement. */
 const options: Partial<KvOptions> = { purgedRecordsMax: 2, sessionTtlMs: 1e12 };
 
 const keys = ['a', 'b', 'c', 'd', 'e\xff', 'f\x00'];
@@ -40,7 +40,7 @@ const batch = fc.record({
       ops: fc.array(keyOps(parts, RELEASE), { maxLength: 4, size: 'max' }),
     }),
   ),
-  /** A fence on the key's version as it is (0), or as it was so many changes ago. */
+  /** A fence on the key's current version, minus `off`. */
   fence: fc.option(fc.record({ lock: parts.key, off: fc.constantFrom(0, 0, 1) }), {
     freq: 5,
     nil: undefined,
@@ -76,7 +76,7 @@ const comparable = (results: readonly OpResult[]): unknown =>
     outcome: outcome && Buffer.from(encodeResult(outcome)).toString('latin1'),
   }));
 
-/** Keys and values as somebody knows them who watched all changes. */
+/** Returns the keys and values as reconstructed by a watcher of all changes. */
 function watched(machine: KvStateMachine): Map<string, string> {
   const seen = new Map<string, string>();
   let next = 1;
@@ -86,7 +86,7 @@ function watched(machine: KvStateMachine): Map<string, string> {
     for (const { type, key, record, version } of events) {
       assert.equal(version, next++, 'no change is missing');
       if (type === 'flush') seen.clear();
-      else if (record === null) assert(seen.delete(key), 'what goes was there');
+      else if (record === null) assert(seen.delete(key), 'a removed key existed before');
       else seen.set(key, Buffer.from(record.value).toString('latin1'));
     }
   }
@@ -109,7 +109,7 @@ function compare({ machine }: Opened, model: NaiveModel): void {
   assert.deepEqual(watched(machine), stored);
 }
 
-test('the machine does what a naive model does, whatever the operations, restarts included', () => {
+test('the state machine matches a naive model under random operations and restarts', () => {
   const met = new Set<string>();
   const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
     const model = new NaiveModel();
@@ -138,7 +138,7 @@ test('the machine does what a naive model does, whatever the operations, restart
         // A flush may be due.
         model.batch([], false, stampMs);
         assert.equal(client.do(stampMs, { op: 'access', change }).status, 'ok');
-        // The model knows no time in which keys are counted.
+        // The model counts keys instantly, so wait until the machine has finished counting.
         while ([...opened.machine.quotas].some(({ isCounted }) => !isCounted)) {
           stampMs = Math.max(stampMs, opened.machine.nextDeadlineMs() ?? 0);
           expire(opened.machine, stampMs);
@@ -165,8 +165,8 @@ test('the machine does what a naive model does, whatever the operations, restart
     compare(opened, model);
     checkSaved(opened);
     const stored = [...opened.storage.range({ start: 'k', end: 'l' })].length;
-    assert.equal(stored, opened.machine.keyCount, 'nothing is left of what was flushed');
+    assert.equal(stored, opened.machine.keyCount, 'all flushed records were purged');
   });
   fc.assert(property, { seed: 21, numRuns: runs });
-  assert(met.size >= 50, `only ${met.size} kinds of results were met`);
+  assert(met.size >= 50, `only ${met.size} kinds of results were covered`);
 });

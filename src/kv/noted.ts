@@ -2,11 +2,11 @@ import type { StateKey, StateStorage } from '../store/store.ts';
 import { namespaces } from './namespaces.ts';
 import type { StateHash } from './state-hash.ts';
 
-/** What may be noted. */
+/** The names of all notes. */
 const names = ['backup', 'restore'] as const;
 type Name = (typeof names)[number];
 
-/** All that is noted in a state, as it is stored. */
+/** Yields the storage entries of all notes in a state. */
 export function* notes(state: Pick<StateStorage, 'get'>): IterableIterator<[StateKey, Uint8Array]> {
   for (const name of names) {
     const bytes = state.get(keyOf(name));
@@ -16,14 +16,16 @@ export function* notes(state: Pick<StateStorage, 'get'>): IterableIterator<[Stat
 
 const keyOf = (name: Name): StateKey => namespaces.machine + name;
 
-/** What is noted under the name in a state; null if nothing is. */
+/** Returns the note with this name in a state, or null if there is none. */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the type is the writer's word
 export function notedIn<T>(state: Pick<StateStorage, 'get'>, name: Name): T | null {
   const bytes = state.get(keyOf(name));
   return bytes === undefined ? null : (JSON.parse(Buffer.from(bytes).toString('utf8')) as T);
 }
 
-/** Something small that the machine remembers beside its header: rare, so it stands there as JSON, for people's eyes. */
+/**
+ * A small value that the machine stores next to its header. It changes rarely, so it is stored as human-readable JSON.
+ */
 export class Noted<T> {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;

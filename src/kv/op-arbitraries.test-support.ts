@@ -4,14 +4,14 @@ import { table, type AnyRow, type NamedField, type OpName } from './operations.t
 import type { KeyOp, Op } from './ops.ts';
 import { transactions, type TransactionParts } from './transactions/transactions.test-support.ts';
 
-/** What random operations are made of. */
+/** The generators from which random operations are built. */
 export interface OpParts extends TransactionParts {
   readonly flags: fc.Arbitrary<number>;
   readonly ttlMs: fc.Arbitrary<number>;
   readonly by: fc.Arbitrary<bigint>;
 }
 
-/** How often operations come that make what others need, or leave nothing of it; all others: 3. */
+/** Weights for operations that create or destroy what others need. All others have weight 3. */
 const weights: { readonly [Name in OpName]?: number } = { set: 12, delete: 6, 'lease-grant': 6, flush: 1 };
 
 function arbitraryOf(
@@ -21,7 +21,7 @@ function arbitraryOf(
   const { value, flags, ttlMs, version, by, lease } = parts;
   const arbitrary: fc.Arbitrary<unknown> = {
     value,
-    // Nothing that changes users: they have tests of their own.
+    // Generate no access changes, which have their own tests.
     change: fc.constant(null),
     transaction: transactions(parts),
     flags,
@@ -34,7 +34,7 @@ function arbitraryOf(
     choice: fc.constantFrom(...(choices ?? [null])),
   }[kind];
   const orNull = isNullable ? fc.option(arbitrary, { nil: null, freq: 2 }) : arbitrary;
-  // The usual value of an optional field is said by leaving it out.
+  // An optional field expresses its default value by being omitted.
   if (isOptional) return orNull.filter((drawn) => drawn !== usual);
   return usual === undefined ? orNull : fc.oneof(fc.constant(usual), orNull);
 }
@@ -49,7 +49,7 @@ function opsOf({ name, hasKey, fields }: AnyRow, parts: OpParts): fc.Arbitrary<O
   return fc.record(drawn, { requiredKeys }) as unknown as fc.Arbitrary<Op>;
 }
 
-/** Operations of these rows, each with any fields that it may have. */
+/** Generates operations of the wanted rows, with any valid fields. */
 const opsOfAll = (parts: OpParts, isWanted: (row: AnyRow) => boolean): fc.Arbitrary<Op> =>
   fc.oneof(
     ...table
@@ -57,12 +57,12 @@ const opsOfAll = (parts: OpParts, isWanted: (row: AnyRow) => boolean): fc.Arbitr
       .map((row) => ({ weight: weights[row.name] ?? 3, arbitrary: opsOf(row, parts) })),
   );
 
-/** Those that a cluster knows at this release. */
+/** Generates the operations that a cluster supports at this release. */
 export const allOps = (parts: OpParts, clusterRelease = 1): fc.Arbitrary<Op> =>
   opsOfAll(parts, ({ release }) => release <= clusterRelease);
 
 export const keyOps = (parts: OpParts, clusterRelease = 1): fc.Arbitrary<KeyOp> =>
   opsOfAll(parts, ({ release, hasKey }) => hasKey && release <= clusterRelease) as fc.Arbitrary<KeyOp>;
 
-/** Those that clients may send by RPC. */
+/** Generates the operations that clients may send by RPC. */
 export const publicOps = (parts: OpParts): fc.Arbitrary<Op> => opsOfAll(parts, ({ isPublic }) => isPublic);

@@ -10,7 +10,7 @@ const put = { key: 'k', value, flags: 0, ttlMs: 0 };
 const increment = { op: 'increment', key: 'k', by: 1n, down: false, initial: null, ttlMs: 0 } as const;
 const visit = { op: 'visit', key: 'k', ttlMs: null, vivifyTtlMs: null, recacheMs: null } as const;
 
-/** Every operation in every form that it has in logs, where it stays for good. */
+/** Every encoding of every operation. These are stored in logs and must never change. */
 const stored: readonly (readonly [op: Op, hex: string])[] = [
   [{ op: 'set', ...put, key: 'k\xe9', flags: 128, ttlMs: -1, when: 'always' }, '9601c4026be9c40176cc80ff00'],
   [{ op: 'set', ...put, ttlMs: 60_000, when: 'absent', lease: 7 }, '9701c4016bc4017600cdea600107'],
@@ -58,13 +58,13 @@ const stored: readonly (readonly [op: Op, hex: string])[] = [
   [{ op: 'transaction', transaction: { conditions: [], ifHeld: [], otherwise: [] } }, '9311c0c40493909090'],
 ];
 
-/** The operation alone, under a fence: plain batches have a form of their own. */
+/** Wraps the operation in a fenced batch, which avoids the separate encoding of plain batches. */
 const batchOf = (op: Op): BatchCommand => {
   const fence = { lock: 'l', token: 1 };
   return { command: 'batch', session: 1, number: 1, lowest: 1, atomic: false, ops: [op], fence };
 };
 
-test('the form of each operation that is in logs does not change', () => {
+test('the log encoding of each operation does not change', () => {
   for (const [op, hex] of stored) {
     const bytes = encodeCommand(batchOf(op));
     assert.equal(Buffer.from(bytes).toString('hex'), `9801010101c291${hex}c4016c01`, op.op);
@@ -74,7 +74,7 @@ test('the form of each operation that is in logs does not change', () => {
   assert.deepEqual(
     table.filter(({ name }) => !names.has(name)),
     [],
-    'each operation has its form here',
+    'every operation is listed in this test',
   );
 });
 
@@ -90,11 +90,11 @@ test('a malformed access change or transaction decodes to null and stays malform
   }
 });
 
-test('no two operations share a code, and it tells them apart for good', () => {
+test('every operation has a unique code', () => {
   assert.equal(new Set(table.map(({ code }) => code)).size, table.length);
 });
 
-test('clients send what is for them alone, with numbers as all others are', () => {
+test('clients can send only public operations, and may use plain numbers where the log has bigints', () => {
   for (const [op] of stored) {
     const row = table.find(({ name }) => name === op.op);
     assert.deepEqual(decodeSentOp(encodeOp(op)), row?.isPublic ? op : null);

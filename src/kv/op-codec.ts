@@ -1,6 +1,6 @@
 /**
- * How operations stand in the log, and in what clients send: [code, key, ...fields], with null for the key of one that has
- * none. Fields that have their usual value and stand last are left out.
+ * The encoding of operations in the log and in client requests: [code, key, ...fields], with a null key for
+ * operations without one. Trailing fields with their default value are omitted.
  */
 import { bufferOf } from '../base/buffer-of.ts';
 import { limits } from '../base/limits.ts';
@@ -25,7 +25,7 @@ export function encodeOp(op: Op): unknown[] {
   return encoded;
 }
 
-/** How many of the fields are not left out. */
+/** Returns the number of fields that must be written. */
 function countOf(fields: readonly NamedField[], values: Readonly<Values>): number {
   let count = fields.length;
   for (; count > 0; count--) {
@@ -36,12 +36,12 @@ function countOf(fields: readonly NamedField[], values: Readonly<Values>): numbe
   return fields[count]?.isPaired === true ? count + 1 : count;
 }
 
-/** Rows by their codes. */
+/** Maps operation codes to rows. */
 type Rows = ReadonlyMap<unknown, AnyRow>;
 
 const logged: Rows = new Map(table.map((row) => [row.code, row]));
 
-/** Of operations that clients may send. Where the log has bigints, their numbers are as all others. */
+/** The rows of the operations that clients may send. Clients may use plain numbers where the log has bigints. */
 const sent: Rows = new Map(
   table
     .filter(({ isPublic }) => isPublic)
@@ -58,14 +58,17 @@ function asSent(field: NamedField): NamedField {
   return { ...field, decode: (encoded) => field.decode(isUint(encoded) ? BigInt(encoded) : encoded) };
 }
 
-/** The decoder of the log trusts its input, so a client's bytes are checked first. A level of a transaction takes two of MessagePack. */
+/**
+ * The log decoder trusts its input, so a client's bytes are checked first. Each transaction level takes two
+ * MessagePack levels.
+ */
 const isPlainTransaction = (bytes: Uint8Array): boolean =>
   decoded(() => checkPlain(bufferOf(bytes), 2 * limits.transactionDepthMax + 1)) === undefined;
 
-/** Null if the log cannot have this as an operation. */
+/** Decodes an operation from the log. Returns null if it is malformed. */
 export const decodeOp = (encoded: unknown): Op | null => decode(encoded, logged);
 
-/** Null if this is no operation that a client may send. */
+/** Decodes an operation from a client. Returns null if it is malformed or not public. */
 export const decodeSentOp = (encoded: unknown): Op | null => decode(encoded, sent);
 
 function decode(encoded: unknown, rows: Rows): Op | null {

@@ -7,7 +7,7 @@ import type { Op } from './ops.ts';
 
 const getset: Op = { op: 'getset', key: 'a', value: bytes('new') };
 
-test('what is newer than the cluster is refused before it is proposed, and the error says what to do', () => {
+test('an operation newer than the cluster version is rejected before it is proposed, with upgrade instructions', () => {
   assert.equal(tooNew([set('a', '1')], 1), null);
   assert.equal(tooNew([set('a', '1'), getset], 2), null);
   const refusal = tooNew([set('a', '1'), getset], 1);
@@ -17,11 +17,11 @@ test('what is newer than the cluster is refused before it is proposed, and the e
   );
   assert.match(
     refusal?.message ?? '',
-    /stands at release 1, .*getset.* 0\.2\.0 or newer, run kvraft upgrade/,
+    /cluster version is 1, .*getset.* 0\.2\.0 or newer, run kvraft upgrade/,
   );
 });
 
-test('nothing of a batch is done that holds an operation newer than the cluster, as older servers do not know it', () => {
+test('a logged batch with an operation newer than the cluster version has no effect, as on older servers', () => {
   const opened = open({ sessionTtlMs: 1e9 });
   const { machine } = opened;
   const client = new Client(machine);
@@ -38,6 +38,6 @@ test('nothing of a batch is done that holds an operation newer than the cluster,
   checkSaved(opened);
 });
 
-test('no row asks for a release that nobody knows yet', () => {
+test('no operation requires a future release', () => {
   for (const { name, release } of table) assert(release >= 1 && release <= RELEASE, name);
 });

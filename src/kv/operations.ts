@@ -36,32 +36,33 @@ import type { Txn } from './txn.ts';
 
 export type OpName = Op['op'];
 
-/** What is known of all operations of a name. */
+/** The properties shared by all operations of one type. */
 export interface Traits {
-  /** In the log for good: never given to another operation. From 20 on: those that memcached alone has. */
+  /** Stored in logs, so never reused. Codes from 20 up are for memcached-only operations. */
   readonly code: number;
-  /** The release of the cluster from which on it may be proposed: servers of earlier ones do not know it. */
+  /** The lowest cluster version at which the operation may be proposed. Older servers do not know it. */
   readonly release: number;
-  /** Whether it is about one key, and so may be part of an atomic batch. */
+  /** True if the operation acts on one key, and can therefore be part of an atomic batch. */
   readonly hasKey: boolean;
   readonly right: Right;
-  /** Whether clients may send it by RPC. Others are what memcached's commands are made of. */
+  /** True if clients may send the operation by RPC. The others implement memcached commands. */
   readonly isPublic: boolean;
   /**
-   * What it answers that may be as large as the key's value: the value, in the result, or the key, which the caller reads in
-   * the callback. Such operations are written apart from others, and few at a time.
+   * What the operation returns that can be as large as a value: the `value` in its result, or the `key`,
+   * which the caller reads in the callback. Such operations are proposed separately from others, and few at a
+   * time.
    */
   readonly readsBack: 'nothing' | 'value' | 'key';
-  /** Whether it writes the value anew that is there, however little it brings. */
+  /** True if the operation rewrites the whole existing value, however small the request is. */
   readonly rewrites: boolean;
-  /** Whether it comes too late if it waits for others. */
+  /** True if the operation must not queue behind others. */
   readonly isUrgent: boolean;
 }
 
 interface Row<O extends Op> extends Traits {
   readonly run: (txn: Txn, op: O) => OpResult;
   readonly hasKey: O extends { readonly key: string } ? true : false;
-  /** In their order in the log. New ones go to the end, and are optional. */
+  /** The fields in log order. New fields go at the end and must be optional. */
   readonly fields: {
     readonly [Name in Exclude<keyof O, 'op' | 'key'>]-?: object extends Pick<O, Name>
       ? Optional<Exclude<O[Name], undefined>>
@@ -166,7 +167,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
     hasKey: true,
     right: 'write',
     isPublic: true,
-    // The number that it answers is short.
+    // The returned number is small.
     readsBack: 'nothing',
     rewrites: false,
     isUrgent: false,
@@ -241,7 +242,7 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
     isPublic: true,
     readsBack: 'nothing',
     rewrites: false,
-    // The lease would end meanwhile.
+    // The lease could expire while the keep-alive waits.
     isUrgent: true,
   },
   'lease-revoke': {
@@ -332,10 +333,10 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
 
 export type NamedField = Field<unknown> & { readonly name: string };
 
-/** A row for whoever goes through its fields, whatever these are. */
+/** A row with its fields as a list, for code that handles all operations generically. */
 export interface AnyRow extends Traits {
   readonly name: OpName;
-  /** Takes only operations of this row. */
+  /** Accepts only operations of this row's type. */
   readonly run: (txn: Txn, op: Op) => OpResult;
   readonly fields: readonly NamedField[];
 }
@@ -351,12 +352,12 @@ const byName = new Map(table.map((row) => [row.name, row]));
 
 export const rowOf = ({ op }: Op): AnyRow => byName.get(op) as AnyRow;
 
-// What is asked most; `Traits` says what it means.
+// Shortcuts for the most used `Traits`.
 
 export const readsBack = (op: Op): boolean => rowOf(op).readsBack !== 'nothing';
 export const isUrgent = (op: Op): boolean => rowOf(op).isUrgent;
 
-/** Whether the key that is read back is due behind the operation: then nothing else may be executed in between. */
+/** True if the operation expires the key that it reads back, so nothing else may run before the read. */
 export function leavesNothing(op: Op): boolean {
   const { readsBack, fields } = rowOf(op);
   if (readsBack !== 'key') return false;
@@ -366,13 +367,13 @@ export function leavesNothing(op: Op): boolean {
 
 const newestRelease = Math.max(...table.map(({ release }) => release));
 
-/** Why the operations may not be proposed to a cluster that stands at this release; null: they may. */
+/** Returns the error for operations that are too new for this cluster version, or null if all may be proposed. */
 export function tooNew(ops: readonly Op[], clusterRelease: number): KvraftError | null {
   if (clusterRelease >= newestRelease) return null;
   const newer = ops.map(rowOf).find(({ release }) => release > clusterRelease);
   if (newer === undefined) return null;
   const message =
-    `the cluster stands at release ${clusterRelease}, and ${newer.name} comes with release ${newer.release}: ` +
+    `the cluster version is ${clusterRelease}, but ${newer.name} requires version ${newer.release}: ` +
     `once every server runs kvraft ${versionFor(newer.release)} or newer, run kvraft upgrade --finish`;
   return new KvraftError('UNSUPPORTED_VERSION', message);
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { append, bytes, cas, checkSaved, Client, open, remove, set, textOf } from './kv.test-support.ts';
 
-test('set creates and replaces', () => {
+test('set creates a key and replaces its value', () => {
   const { machine } = open();
   const client = new Client(machine);
   assert.deepEqual(client.do(0, set('a', '1')), { status: 'ok', version: 1 });
@@ -18,7 +18,7 @@ test('set creates and replaces', () => {
   assert.equal(machine.keyCount, 1);
 });
 
-test('set of an absent key only, or of a present one only', () => {
+test('set can require that the key is absent or present', () => {
   const { machine } = open();
   const client = new Client(machine);
   assert.deepEqual(client.do(0, set('a', '1', { when: 'present' })), { status: 'not-found', version: 0 });
@@ -28,7 +28,7 @@ test('set of an absent key only, or of a present one only', () => {
   assert.equal(textOf(machine, 'a'), '3');
 });
 
-test('cas replaces the version that it names, else says the current one', () => {
+test('cas replaces a matching version, and otherwise returns the current one', () => {
   const { machine } = open();
   const client = new Client(machine);
   assert.deepEqual(client.do(0, cas('a', 'x', 0)), { status: 'not-found', version: 0 });
@@ -49,7 +49,7 @@ test('delete removes a key once', () => {
   assert.equal(machine.keyCount, 0);
 });
 
-test('append puts an absent key, and keeps flags and expiry of a present one', () => {
+test('append creates a missing key, and keeps the flags and expiry of an existing one', () => {
   const { machine } = open();
   const client = new Client(machine);
   assert.deepEqual(client.do(0, append('a', 'x')), { status: 'ok', version: 1 });
@@ -60,7 +60,7 @@ test('append puts an absent key, and keeps flags and expiry of a present one', (
   assert.deepEqual(machine.get('b'), { version: 3, flags: 7, expiresAtMs: 1_005, lease: 0, value });
 });
 
-test('no write leaves a value above the limit behind', () => {
+test('no write can create a value above the size limit', () => {
   const { machine } = open({ valueBytesMax: 4 });
   const client = new Client(machine);
   const tooLarge = { status: 'too-large', version: 0 };
@@ -74,7 +74,7 @@ test('no write leaves a value above the limit behind', () => {
   assert.equal(textOf(machine, 'a'), '1234');
 });
 
-test('a key may be any bytes, a value empty', () => {
+test('a key can contain any bytes, and a value can be empty', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   const key = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte)).toString('latin1');
@@ -84,7 +84,7 @@ test('a key may be any bytes, a value empty', () => {
   checkSaved({ machine, storage });
 });
 
-test('every changed key gets the next version, whatever the change; a failed operation takes none', () => {
+test('every change takes the next version, and a failed operation takes none', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.batch(0, [set('a', '1'), cas('a', '2', 9), set('b', '1', { ttlMs: 10 }), remove('a'), remove('a')]);
@@ -96,7 +96,7 @@ test('every changed key gets the next version, whatever the change; a failed ope
   );
 });
 
-test('operations of a batch that is not atomic stand for themselves and see those before', () => {
+test('the operations of a non-atomic batch succeed or fail independently and see earlier ones', () => {
   const { machine } = open();
   const client = new Client(machine);
   const results = client.batch(0, [set('a', '1'), cas('a', '2', 1), cas('a', '3', 1), append('a', '!')]);
@@ -108,7 +108,7 @@ test('operations of a batch that is not atomic stand for themselves and see thos
   assert.deepEqual(client.batch(0, []), []);
 });
 
-test('an atomic batch is applied whole', () => {
+test('a successful atomic batch applies all its operations in order', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.do(0, set('c', 'old'));
@@ -130,7 +130,7 @@ test('an atomic batch is applied whole', () => {
   checkSaved({ machine, storage });
 });
 
-test('an atomic batch with an operation that fails changes nothing and says which ones failed', () => {
+test('an atomic batch with a failing operation changes nothing and reports which ones failed', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1'));
@@ -148,7 +148,7 @@ test('an atomic batch with an operation that fails changes nothing and says whic
   assert.equal(machine.version, 1);
 });
 
-test('a failed atomic batch names versions that were there before it only', () => {
+test('a failed atomic batch reports only versions that existed before it', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1'));
@@ -160,7 +160,7 @@ test('a failed atomic batch names versions that were there before it only', () =
   ]);
 });
 
-test('values of later writes do not share bytes with earlier ones', () => {
+test('a later write does not modify a value that was returned earlier', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', 'one'));

@@ -1,11 +1,11 @@
-/** The operations of a batch, as everybody passes them on. What is known of each stands in `operations.ts`. */
+/** The types of the operations in a batch. Their encodings and traits are in `operations.ts`. */
 import type { AccessChange } from './access/access-change.ts';
 import type { Transaction } from './transactions/transaction.ts';
 
-/** Whether a `set` depends on the key being there. */
+/** Whether a `set` requires the key to be absent or present. */
 export type When = 'always' | 'absent' | 'present';
 
-/** Keys are bytes, one per character, from 1 to `keyBytesCeiling` of them. */
+/** A key has 1 to `keyBytesCeiling` bytes, one per character. */
 interface Keyed {
   readonly key: string;
 }
@@ -13,65 +13,70 @@ interface Keyed {
 interface Put extends Keyed {
   readonly value: Uint8Array;
   readonly flags: number;
-  /** From the entry's stamp on, in log time; 0: does not expire; `EXPIRED`: is gone behind this operation. */
+  /**
+   * The TTL in log time from the entry's timestamp. 0 means no expiry, and `EXPIRED` expires the key right
+   * after this operation.
+   */
   readonly ttlMs: number;
-  /** The key goes when this lease ends; absent or 0: none. */
+  /** The lease to attach the key to. Absent or 0 means none. */
   readonly lease?: number;
 }
 
-/** Gives the key a value; an earlier time to live or lease is gone. */
+/** Sets the key's value, discarding any earlier TTL or lease. */
 export interface SetOp extends Put {
   readonly op: 'set';
   readonly when: When;
 }
 
-/** As `set`, if the key has this version. */
+/** Like `set`, but only if the key has this version. */
 export interface CasOp extends Put {
   readonly op: 'cas';
   readonly version: number;
-  /** A key of a later version gets the value, too, but keeps its expiry, and is marked as stale. Absent: false. */
+  /** If true, a key with a later version is also set, but keeps its expiry and is marked as stale. */
   readonly orOlder?: boolean;
 }
 
 export interface DeleteOp extends Keyed {
   readonly op: 'delete';
-  /** The version that the key must have; 0: whatever it has, and that it is not there fails no atomic batch. */
+  /**
+   * The version that the key must have. 0 accepts any version, and a missing key then does not fail an atomic batch.
+   */
   readonly version: number;
 }
 
 /**
- * Lengthens the value behind or before, keeping the rest of the record. To a key that is not there `always` acts as a
- * plain `set`.
+ * Appends or prepends to the value, keeping the rest of the record. With `always`, a missing key is created
+ * as by a plain `set`.
  */
 export interface AppendOp<Name extends 'append' | 'prepend' = 'append' | 'prepend'> extends Keyed {
   readonly op: Name;
   readonly value: Uint8Array;
   readonly when: 'always' | 'present';
-  /** The version that the key must have if it is there; absent or 0: whatever it has. */
+  /** The version that the key must have if it exists. Absent or 0 accepts any version. */
   readonly version?: number;
 }
 
 /**
- * Adds to the decimal number that the value is, or subtracts from it: unsigned, of 64 bits. It wraps above and stops
- * at 0 below, as memcached has it. The rest of the record stays. The result carries the new value as text.
+ * Adds to or subtracts from a value that holds an unsigned 64-bit decimal number. As in memcached, it wraps
+ * on overflow and stops at 0. The rest of the record is kept. The result carries the new value as text.
  */
 export interface IncrementOp extends Keyed {
   readonly op: 'increment';
   /** From 0 to 2^64 − 1. */
   readonly by: bigint;
   readonly down: boolean;
-  /** What a key that is not there gets, with `ttlMs`; null: nothing is done. */
+  /** The value for a missing key, which is created with `ttlMs`. If null, a missing key is not created. */
   readonly initial: bigint | null;
   readonly ttlMs: number;
-  /** The version that the key must have if it is there; absent or 0: whatever it has. */
+  /** The version that the key must have if it exists. Absent or 0 accepts any version. */
   readonly version?: number;
-  /** The time to live that a key that is there gets; absent or null: it keeps its own. */
+  /** A new TTL for an existing key. If absent or null, the key keeps its TTL. */
   readonly newTtlMs?: number | null;
 }
 
 /**
- * Gives the key another time to live. That is no change of the key: it keeps its version, and watches do not see it.
- * The result carries the record's value and flags.
+ * Changes the key's TTL. This does not count as a change: the key keeps its version, and watches do not see
+ * it. The result carries the record's value and flags.
  */
 export interface TouchOp extends Keyed {
   readonly op: 'touch';
@@ -79,52 +84,54 @@ export interface TouchOp extends Keyed {
 }
 
 /**
- * Sets the key to the decimal text of the 32-bit FNV-1a hash of the old value, empty if there was none, followed by
- * the given one. The result carries the old value.
+ * Sets the key to the decimal 32-bit FNV-1a hash of the old value (empty if there was none) concatenated with
+ * the given value. The result carries the old value.
  */
 export interface PutHashOp extends Keyed {
   readonly op: 'put-hash';
   readonly value: Uint8Array;
 }
 
-/** Gives the key a value, and keeps nothing else of the old record. The result carries the old value, if there was one. */
+/** Sets the key's value and discards the rest of the old record. The result carries the old value, if there was one. */
 export interface GetsetOp extends Keyed {
   readonly op: 'getset';
   readonly value: Uint8Array;
 }
 
-/** Changes nothing; fails unless the key has this version, or, with null, is not there. */
+/** Changes nothing, but fails unless the key has this version (or is absent, if `version` is null). */
 export interface CheckOp extends Keyed {
   readonly op: 'check';
   readonly version: number | null;
 }
 
 /**
- * What memcached's meta get may change besides reading: the key's time to live, and who is to make a stale, expiring
- * or missing value anew. No change of the key but for one that it makes. The result is `won` for the one who is to.
+ * The side effects of memcached's meta get: updating the TTL, and electing the one client that must recompute
+ * a stale, expiring or missing value. That client gets the result `won`. A visit counts as a change only if
+ * it creates the key.
  */
 export interface VisitOp extends Keyed {
   readonly op: 'visit';
-  /** The time to live that a key that is there gets; null: it keeps its own. */
+  /** A new TTL for an existing key, or null to keep its TTL. */
   readonly ttlMs: number | null;
-  /** A key that is not there is made, empty, with this time to live; null: it is not. */
+  /** If not null, a missing key is created with an empty value and this TTL. */
   readonly vivifyTtlMs: number | null;
   /**
-   * The visitor wins if the key is stale or has less than this to live, and nobody has won it yet; null: not even then.
+   * The client wins if the key is stale or has less than this TTL left, and no other client has won yet. With
+   * null it never wins an existing key.
    */
   readonly recacheMs: number | null;
 }
 
-/** Marks the value as stale, under a new version: the first visitor is to make it anew. */
+/** Marks the value as stale under a new version. The first client to visit the key must recompute it. */
 export interface InvalidateOp extends Keyed {
   readonly op: 'invalidate';
-  /** The version that the key must have; 0: whatever it has. */
+  /** The version that the key must have, or 0 for any. */
   readonly version: number;
-  /** As of `visit`. */
+  /** A new TTL for the key, or null to keep its TTL. */
   readonly ttlMs: number | null;
 }
 
-/** An operation on one key: what an atomic batch may hold. */
+/** An operation on one key. Atomic batches may contain only these. */
 export type KeyOp =
   | SetOp
   | CasOp
@@ -142,27 +149,29 @@ export type KeyOp =
 /** Removes all keys at once. Watches see it as one change, under one version. */
 export interface FlushOp {
   readonly op: 'flush';
-  /** When it happens, from the entry's stamp on; absent or 0: now. Either way a flush that was to come is off. */
+  /** The delay from the entry's timestamp. Absent or 0 means now. Either way, an earlier delayed flush is cancelled. */
   readonly delayMs?: number;
 }
 
-/** Makes a lease, whose keys go when it ends: `ttlMs` of log time after it was granted or last kept alive. */
+/**
+ * Creates a lease, which expires together with its keys `ttlMs` of log time after it was granted or last kept alive.
+ */
 export interface LeaseGrantOp {
   readonly op: 'lease-grant';
   /** At least 1. */
   readonly ttlMs: number;
-  /** Who may keep it alive and revoke it: the id of a user; absent or 0: whoever may write. */
+  /** The id of the user who may renew and revoke the lease. Absent or 0 allows any user with write permission. */
   readonly owner?: number;
 }
 
-/** Makes a lease under a name that its client has chosen; `exists`: there is one. */
+/** Creates a lease with a client-chosen name. The result is `exists` if a live lease already has that name. */
 export interface LeaseOpenOp extends Omit<LeaseGrantOp, 'op'> {
   readonly op: 'lease-open';
   /** From 1 to 2^64 − 1. */
   readonly name: bigint;
 }
 
-/** Begins the time of a lease anew, or ends it now. */
+/** Restarts the TTL of a lease, or revokes it. */
 export interface LeaseOp<Name extends 'lease-keep-alive' | 'lease-revoke'> {
   readonly op: Name;
   readonly lease: number;
@@ -176,8 +185,9 @@ export interface AccessOp {
 }
 
 /**
- * Does several reads and writes as one, by conditions. The result carries what they found, and has the version of the last change. `not-found`: a
- * key was to keep what it does not have.
+ * Runs several reads and writes atomically, depending on conditions. The result carries what they found and
+ * the version of the last change. It is `not-found` if a put tried to keep the value or lease of a missing
+ * key.
  */
 export interface TransactionOp {
   readonly op: 'transaction';
@@ -205,30 +215,30 @@ export interface Fence {
   readonly token: number;
 }
 
-/** Operations of a session, executed at most once per (session, number), as one. */
+/** A batch of operations from a session, executed at most once per (session, number). */
 export interface BatchCommand {
   readonly command: 'batch';
   readonly session: number;
-  /** From 1, never used for anything else. */
+  /** The request number, starting at 1 and never reused within the session. */
   readonly number: number;
-  /** The lowest number that the client has no answer for, at most `number`: replies below are dropped. */
+  /** The lowest number that the client has no reply for, at most `number`. Recorded replies below it are dropped. */
   readonly lowest: number;
   /**
-   * Whether nothing is done unless every operation can be; all are operations on keys then. Otherwise each one stands
-   * for itself, in order.
+   * If true, either all operations succeed or none is applied, and all must be key operations. If false, they
+   * run in order and succeed or fail independently.
    */
   readonly atomic: boolean;
   readonly ops: readonly Op[];
-  /** Nothing is done unless this lock is held under this token: every result is `fenced` then. */
+  /** If this lock is not held under this token, nothing is applied and every result is `fenced`. */
   readonly fence?: Fence;
-  /** Absent: there were no users when it was sent. */
+  /** Absent if there were no users when the batch was sent. */
   readonly access?: CheckedAccess;
 }
 
-/** Who sends a batch, and when somebody looked whether he may do that. */
+/** The sender of a batch, and the access version at which the batch was authorized. */
 export interface CheckedAccess {
-  /** The owner of the session: the id of a user, `SERVER`, or 0 for somebody whom nobody knows. */
+  /** The owner of the session: a user id, `SERVER`, or 0 for an anonymous client. */
   readonly user: number;
-  /** Of users and roles; where they have changed since, nothing is done, nor ever will be. At least 1. */
+  /** The version of users and roles, at least 1. If they have changed since, the batch is never executed. */
   readonly version: number;
 }

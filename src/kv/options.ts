@@ -1,38 +1,40 @@
 import { limits } from '../base/limits.ts';
 
 /**
- * What decides replies and state at apply, and so must be the same on all servers of a cluster: replicas with
- * different values would come apart.
+ * Options that affect replies and state when an entry is applied. They must be the same on all servers of a
+ * cluster, or the replicas would diverge.
  */
 export interface KvOptions {
-  /** Longest value that a write may leave behind. */
+  /** The maximum size of a value after a write. */
   readonly valueBytesMax: number;
   readonly sessionsMax: number;
-  /** A session that was not used for this long, in log time, ends. */
+  /** A session expires after being idle for this long, in log time. */
   readonly sessionTtlMs: number;
-  /** How far above the lowest unanswered number of its session a request may be. */
+  /** How far a request number may be above the lowest unanswered number of its session. */
   readonly sessionRepliesMax: number;
   /**
-   * A session whose recorded replies take this much gets no further request executed but the lowest that it has no
-   * answer for. Also the bytes of all values that one batch answers; a single value may be larger.
+   * Once a session's recorded replies reach this size, only its lowest unanswered request is executed. This
+   * also limits the total size of the values that one batch returns, though a single value may be larger.
    */
   readonly sessionReplyBytesMax: number;
   readonly leasesMax: number;
-  /** Longer values cost something to be written anew. */
+  /** Rewriting a value above this size is charged to the rewrite budget. */
   readonly longValueBytes: number;
   /**
-   * Bytes of long values that one log entry writes anew, as appends do, replaces or removes at most, so that it stalls nobody for long.
-   * One operation always may. Atomic batches of one entry may write as many again anew; none of them may need more.
+   * The maximum bytes of large values that one log entry may rewrite (as appends do), replace or remove, so
+   * that it does not stall other requests. The first operation is always allowed. The atomic batches of an
+   * entry share a second budget of the same size, and no single one may exceed it.
    */
   readonly rewrittenBytesMax: number;
   readonly changeLogBytesMax: number;
   /**
-   * Keys and leases that one expire command removes at most, and bytes of their records, so that no entry stalls the
-   * servers for long; while more wait, also as many as were written since the last one with an end to come.
+   * The maximum number of keys and leases, and bytes of records, that one expire command removes, so that no
+   * entry stalls the servers. While there is a backlog, the count grows by the number of expiring records
+   * written since the last command.
    */
   readonly expiredKeysMax: number;
   readonly expiredBytesMax: number;
-  /** Records and bytes that one expire command looks at, at most, to remove what a flush left behind. */
+  /** The maximum number of records and bytes that one expire command examines when purging flushed records. */
   readonly purgedRecordsMax: number;
   readonly purgedBytesMax: number;
 }

@@ -12,7 +12,7 @@ import type { OpResult } from './replies.ts';
 const many = (count: number, more: Parameters<typeof set>[2], prefix = 'k'): Op[] =>
   Array.from({ length: count }, (_, i) => set(`${prefix}${100 + i}`, 'x', more));
 
-test('keys that expire together are gone together, and are removed piece by piece, with time for others between', () => {
+test('keys that expire together disappear together, and are removed in batches with pauses in between', () => {
   const opened = open({ expiredKeysMax: 10 });
   const { machine } = opened;
   new Client(machine).batch(0, many(35, { ttlMs: 50 }));
@@ -43,7 +43,7 @@ test('keys that expire in quick succession are removed no faster than those that
   assert(machine.keyCount >= 300 - 6 * 10, `${machine.keyCount} keys are left`);
 });
 
-test('the end of a lease that was filled just before is no piece of work larger than others', () => {
+test('revoking a lease that was just filled does not enlarge the removal batch', () => {
   const { machine } = open({ expiredKeysMax: 10 });
   const client = new Client(machine);
   const { lease = 0 } = client.do(0, { op: 'lease-grant', ttlMs: 1_000 });
@@ -53,7 +53,7 @@ test('the end of a lease that was filled just before is no piece of work larger 
   assert(machine.keyCount >= 90);
 });
 
-test('keys are removed as fast as they are written while some wait, so no more and more do', () => {
+test('removal keeps up with the write rate, so the backlog of expired keys stays bounded', () => {
   const { machine } = open({ expiredKeysMax: 10 });
   const client = new Client(machine);
   let most = 0;
@@ -68,7 +68,7 @@ test('keys are removed as fast as they are written while some wait, so no more a
   assert(most <= 300, `${most} keys were stored, though 150 lived at once`);
 });
 
-test('a lease with many keys does not hold up the end of one that a lock hangs on', () => {
+test('a lease with many keys does not delay the expiry of a lock on another lease', () => {
   const { machine } = open({ expiredKeysMax: 10 });
   const client = new Client(machine);
   const grant: Op = { op: 'lease-grant', ttlMs: 50 };
@@ -83,7 +83,7 @@ test('a lease with many keys does not hold up the end of one that a lock hangs o
   assert(events.some(({ type, key }) => type === 'expire' && key === 'lock'));
 });
 
-test('a removal of long values stops after so many bytes', () => {
+test('a removal batch of large values stops at its byte limit', () => {
   const { machine } = open({ expiredBytesMax: 3_000 });
   const client = new Client(machine);
   client.batch(
@@ -101,7 +101,7 @@ const ops = allOps({
   value: fc.constantFrom('', '7', 'x').map(bytes),
   flags: fc.constant(0),
   ttlMs: fc.constantFrom(0, 1, 5, 20, 20),
-  // None has it: versions differ, as each removal takes one when it comes.
+  // A version that no key has. Real versions differ between the machines, because each removal takes one.
   version: fc.constant(1_000_000),
   by: fc.constantFrom(1n, 9n),
   lease: fc.constantFrom(1, 2, 3, 4),
@@ -119,14 +119,14 @@ const step = fc.record({
 const withoutVersions = (results: readonly OpResult[]): unknown =>
   results.map((each) => ({ ...each, version: 0 }));
 
-/** What a reader finds. */
+/** Returns what a reader sees. */
 const seen = (machine: KvStateMachine): unknown => [
   keys.map((key) => [textOf(machine, key), machine.get(key)?.expiresAtMs]),
   machine.range({ start: '', end: null, limit: 100, bytesMax: 1e6 }).entries.map(({ key }) => key),
   [1, 2, 3, 4].map((lease) => machine.lease(lease)),
 ];
 
-/** What somebody saw of each key who watched all changes; how a key went is not told apart. */
+/** Returns the values that a watcher of all changes saw for each key, without distinguishing how a key was removed. */
 function watched(machine: KvStateMachine): Map<string, string[]> {
   const events = machine.changes(1, Infinity);
   assert(events !== 'compacted');
@@ -140,7 +140,7 @@ function watched(machine: KvStateMachine): Map<string, string[]> {
   return histories;
 }
 
-test('however slowly keys are removed, readers, writers and watchers notice nothing, and restarts change nothing', () => {
+test('the pace of removal is invisible to readers, writers and watchers, even across restarts', () => {
   const options: Partial<KvOptions> = { sessionTtlMs: 1e12, purgedRecordsMax: 1 };
   let waited = 0;
   const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {

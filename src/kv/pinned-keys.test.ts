@@ -17,7 +17,7 @@ const shown = ({ entries }: RangePage): string[] =>
     ({ key, record }) => `${key}=${Buffer.from(record.value).toString('latin1')}@${record.version}`,
   );
 
-/** All pages, as `shown` shows them. */
+/** Reads all pages and formats their entries with `shown`. */
 function walk(source: Pick<KeyPin, 'range'>, query: RangeQuery): string[] {
   const seen: string[] = [];
   let from: RangeQuery = query;
@@ -29,14 +29,14 @@ function walk(source: Pick<KeyPin, 'range'>, query: RangeQuery): string[] {
   }
 }
 
-test('the end of a prefix lies behind everything that begins with it', () => {
+test('the end of a prefix sorts after every key with that prefix', () => {
   assert.equal(prefixEnd('ab'), 'ac');
   assert.equal(prefixEnd('a\xff\xff'), 'b');
   assert.equal(prefixEnd('\xff'), null);
   assert.equal(prefixEnd(''), null);
 });
 
-test('ranges go up and down between their bounds, page by page', () => {
+test('ranges are paginated within their bounds in both directions', () => {
   const { machine } = open();
   const client = new Client(machine);
   const keys = ['a', 'b', 'b\x00', 'b\xff', 'c', 'd', '\xff'];
@@ -56,7 +56,7 @@ test('ranges go up and down between their bounds, page by page', () => {
   assert.equal(machine.range({ ...all, bytesMax: 1 }).entries.length, 1);
 });
 
-test('a page looks at a bounded number of records, though all were flushed', () => {
+test('a page examines a bounded number of records even if all were flushed', () => {
   const { machine } = open({ purgedRecordsMax: 1 });
   const client = new Client(machine);
   client.batch(
@@ -70,7 +70,7 @@ test('a page looks at a bounded number of records, though all were flushed', () 
   assert.deepEqual(walk(machine, all), ['z=y@5002']);
 });
 
-test('a page reads a bounded number of bytes that it does not return, and the next one goes on behind them', () => {
+test('a page skips a bounded number of bytes, and the next page continues after them', () => {
   const { machine } = open({ purgedRecordsMax: 1 });
   const client = new Client(machine);
   const value = 'x'.repeat(1024 * 1024);
@@ -87,7 +87,7 @@ test('a page reads a bounded number of bytes that it does not return, and the ne
   assert.deepEqual(walk(machine, { ...all, reverse: true }), ['z=y@12', 'a=y@11']);
 });
 
-test('a pin shows what was there, whatever is done later, and ends when it is let go', () => {
+test('a pin is isolated from later changes until it is released', () => {
   const { machine } = open({ purgedRecordsMax: 2 });
   const client = new Client(machine);
   const { lease } = client.do(0, { op: 'lease-grant', ttlMs: 50 });
@@ -109,7 +109,7 @@ test('a pin shows what was there, whatever is done later, and ends when it is le
   assert.deepEqual([pin.version, later.version], [4, 7]);
   later.end('enough');
   assert.throws(() => later.range(all), { code: 'SNAPSHOT_EXPIRED', message: /enough/ });
-  assert.deepEqual(walk(pin, all), before, 'what the newer one kept is not lost');
+  assert.deepEqual(walk(pin, all), before, 'the records kept by the newer pin pass to the older one');
   pin.end('enough');
   pin.end('again');
   assert.equal(machine.pinned.bytes, 0);
@@ -124,7 +124,7 @@ test('pins end when the state is replaced', () => {
   assert.throws(() => pin.get('a'), { code: 'SNAPSHOT_EXPIRED', message: /another state/ });
 });
 
-test('what pins keep is bounded: the oldest goes first', () => {
+test('the memory held by pins is bounded, and the oldest pin ends first', () => {
   const storage = new MemoryStorage();
   const pinned = new PinnedKeys(storage, 10_000);
   const old = new Uint8Array(3_000);
@@ -136,14 +136,14 @@ test('what pins keep is bounded: the oldest goes first', () => {
   assert(pinned.bytes > 9_000 && pinned.bytes <= 10_000);
   pinned.changes('c', old);
   pinned.changes('d', old);
-  assert.throws(() => first.get('a'), { code: 'SNAPSHOT_EXPIRED', message: /too much was changed/ });
+  assert.throws(() => first.get('a'), { code: 'SNAPSHOT_EXPIRED', message: /too much data has changed/ });
   assert.equal(second.get('e'), undefined);
   for (let i = 0; i < 10; i++) pinned.changes(`k${i}`, old);
   assert.throws(() => second.get('a'), { code: 'SNAPSHOT_EXPIRED' });
   assert.equal(pinned.bytes, 0);
 });
 
-test('any number of pins, made and let go in any order, show the keys as they were', () => {
+test('any number of pins, created and released in any order, each show the keys as they were', () => {
   const keys = ['a', 'b', 'c', 'd', 'e\xff'];
   const op = allOps({
     key: fc.constantFrom(...keys),

@@ -9,27 +9,27 @@ import { takePage } from './range.ts';
 import { decodeRecord, recordKey } from './records.ts';
 import type { RecordView } from './records.ts';
 
-/** Stands for a key that was not there. Records are never empty. */
+/** Marks a key that did not exist. Real records are never empty. */
 const ABSENT = new Uint8Array(0);
-/** What a kept record costs beside its key and bytes, about: an entry of a map and one of a sorted list. */
+/** The approximate overhead of a kept record: one map entry and one sorted list entry. */
 const OVERHEAD_BYTES = 160;
 const RECORDS_END = String.fromCharCode(namespaces.record.charCodeAt(0) + 1);
 
-/** What decides, at one moment, whether a stored record shows. */
+/** Decides whether a stored record was visible at one point in time. */
 export type Visibility = (record: Uint8Array) => boolean;
 
 /**
- * The keys as they were at some moments, for reads that take longer than a turn.
+ * Point-in-time views of the keys, for reads that span event-loop iterations.
  *
- * A pin costs nothing by itself. While there are any, the newest one keeps, of each key that changes, the record from
- * before its first change; a key's record at the moment of a pin is the one that it or the next newer pin kept, and
- * else the current one. So a pin holds no page on the disk and no layer of the store in memory, only what was changed
- * since, and that is bounded: when it is too much, the oldest pin ends.
+ * A pin by itself costs nothing. While pins exist, the newest one keeps each key's record from before its
+ * first change. A pin reads a key from its own kept records, then from those of newer pins, and finally from
+ * the storage. It therefore holds no disk pages and no store layers, only the records changed since. Their
+ * size is bounded: at the limit, the oldest pin ends.
  */
 export class PinnedKeys {
   readonly #storage: StateStorage;
   readonly #bytesMax: number;
-  /** Oldest first. */
+  /** The open pins, oldest first. */
   readonly #pins: Pin[] = [];
   #bytes = 0;
 
@@ -42,12 +42,12 @@ export class PinnedKeys {
     return this.#pins.length;
   }
 
-  /** Bytes of the records that are kept. */
+  /** The total size of the kept records. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Pins the keys as they are. */
+  /** Pins the current keys. */
   pin(version: number, isVisible: Visibility): KeyPin {
     const pin: Pin = { kept: new MemoryStorage(), bytes: 0, ended: null };
     this.#pins.push(pin);
@@ -67,7 +67,7 @@ export class PinnedKeys {
     };
   }
 
-  /** A key's record is about to change from `old`, undefined if there is none. */
+  /** Call before a key's record changes. `old` is its current record, or undefined if it has none. */
   changes(key: string, old: Uint8Array | undefined): void {
     const newest = this.#pins.at(-1);
     if (newest !== undefined) this.#keep(newest, recordKey(key), old ?? ABSENT);
@@ -81,18 +81,18 @@ export class PinnedKeys {
   #keep(pin: Pin, storageKey: string, record: Uint8Array): void {
     if (pin.kept.get(storageKey) !== undefined) return;
     const bytes = storageKey.length + record.length + OVERHEAD_BYTES;
-    // Copied there: a view may hold a whole chunk of the store in memory.
+    // `put` copies the record. Keeping a view could pin a whole chunk of the store in memory.
     pin.kept.put(storageKey, record);
     pin.bytes += bytes;
     this.#bytes += bytes;
     while (this.#bytes > this.#bytesMax) {
       const [oldest] = this.#pins;
       if (oldest === undefined) return;
-      this.#end(oldest, 'too much was changed since it was made');
+      this.#end(oldest, 'too much data has changed since it was created');
     }
   }
 
-  /** What a pin in the middle kept is what the one before it saw, too, unless that has something older. */
+  /** Ends a pin and passes its kept records to the next older pin, unless that one has an older record for the key. */
   #end(pin: Pin, reason: string): void {
     const at = this.#pins.indexOf(pin);
     if (at === -1) return;
@@ -132,13 +132,13 @@ export class PinnedKeys {
   }
 }
 
-/** The keys at one moment. Every read throws `SNAPSHOT_EXPIRED` once the pin has ended. */
+/** The keys at one point in time. Every read throws `SNAPSHOT_EXPIRED` once the pin has ended. */
 export interface KeyPin {
-  /** Of the last change that shows. */
+  /** The version of the last visible change. */
   readonly version: number;
   get(key: string): RecordView | undefined;
   range(query: RangeQuery): RangePage;
-  /** Lets go; `reason` is told to who reads on. Idempotent. */
+  /** Releases the pin. Later reads fail with `reason` in their error. Idempotent. */
   end(reason: string): void;
 }
 

@@ -56,7 +56,7 @@ function encode(command: BatchCommand): Buffer {
   return Buffer.from(encoded);
 }
 
-/** Of one operation, to be taken apart. */
+/** Wraps one operation in a batch. */
 const one = (op: Op): BatchCommand => {
   return { command: 'batch', session: 1, number: 2, lowest: 2, atomic: false, ops: [op] };
 };
@@ -71,7 +71,7 @@ test('a plain batch decodes to what was encoded, and its values are views of the
   fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
-test('the form of a batch that is in logs does not change', () => {
+test('the log encoding of a plain batch does not change', () => {
   const value = Buffer.from('v');
   const command: BatchCommand = {
     ...{ command: 'batch', session: 5, number: 300, lowest: 298, atomic: false },
@@ -97,7 +97,7 @@ test('the form of a batch that is in logs does not change', () => {
   assert.deepEqual(decodeCommand(Buffer.from(stored, 'hex')), command);
 });
 
-test('a batch that was cut, or has bytes behind it, is none', () => {
+test('a plain batch that is truncated or has trailing bytes is rejected', () => {
   const property = fc.property(batch, (command) => {
     const encoded = encode(command);
     for (let length = 1; length < encoded.length; length++) {
@@ -108,7 +108,7 @@ test('a batch that was cut, or has bytes behind it, is none', () => {
   fc.assert(property, { seed: 2, numRuns: 100 });
 });
 
-/** A batch has one form only: what is read otherwise than it was written would be another one. */
+/** A batch has exactly one encoding, so whatever decodes must encode back to the same bytes. */
 function decodesToItselfOrNothing(bytes: Buffer): boolean {
   const decoded = decodePlainBatch(bytes);
   if (decoded === null) return false;
@@ -122,7 +122,7 @@ function decodesToItselfOrNothing(bytes: Buffer): boolean {
   return true;
 }
 
-test('every flipped bit makes it another batch or none', () => {
+test('flipping any bit yields either another valid batch or a rejection', () => {
   let others = 0;
   const property = fc.property(batch, (command) => {
     const encoded = encode(command);
@@ -136,14 +136,14 @@ test('every flipped bit makes it another batch or none', () => {
   assert.ok(others > 0);
 });
 
-test('bytes by chance are a batch or none', () => {
+test('random bytes are either a valid batch or rejected', () => {
   const property = fc.property(fc.uint8Array({ maxLength: 60 }), (rest) => {
     decodesToItselfOrNothing(Buffer.concat([Buffer.of(PLAIN_BATCH), rest]));
   });
   fc.assert(property, { seed: 4, numRuns: 5_000 });
 });
 
-test('numbers that no batch may have make it malformed', () => {
+test('out-of-range or non-canonical numbers make a batch malformed', () => {
   const header = [PLAIN_BATCH, 1, 2, 0, 1];
   const remove = [5, 1, 0x6b, 0];
   const tooLong = [...Buffer.from('80808080808080808000', 'hex')];
@@ -174,7 +174,7 @@ test('numbers that no batch may have make it malformed', () => {
   }
 });
 
-test('what is not plain takes the other form, and both mean the same', () => {
+test('a batch that is not plain uses the MessagePack encoding, with the same effect', () => {
   const value = Buffer.from('v');
   const unusual: readonly Op[] = [
     { op: 'set', key: 'k', value, flags: 0, ttlMs: -1, when: 'always' },
@@ -204,7 +204,7 @@ test('what is not plain takes the other form, and both mean the same', () => {
   assert.deepEqual(plain.get('k'), mixed.get('k'));
 });
 
-test('a version that is none is never made into another one', () => {
+test('an invalid version is never encoded as a different, valid one', () => {
   for (const version of [0.5, NaN, -1, 2 ** 53]) {
     const ops = [{ op: 'delete', key: 'k', version } as const];
     assert.equal(

@@ -1,27 +1,27 @@
 /**
- * The form that most log entries have: a batch of plain operations on keys, which are `set`, `cas`, `delete` and
- * `append` without anything unusual. To encode one of these takes 0.4 µs, where MessagePack takes 2. Batches of others stand
- * in the log as MessagePack, see `commands.ts`.
+ * The encoding of most log entries: a batch of plain key operations, which are `set`, `cas`, `delete` and
+ * `append` without unusual options. Encoding one takes 0.4 µs, compared with 2 µs for MessagePack. All other
+ * batches are logged as MessagePack; see `commands.ts`.
  *
- *     0xc1                      no MessagePack begins so
+ *     0xc1                      never the first byte of MessagePack
  *     session     uint
  *     number      uint          at least 1
- *     back        uint          number − lowest, less than the number
- *     operations  uint          how many follow
- *     user        uint          behind the operations, with the next one, or none of the two
- *     version     uint          of users and roles, at least 1; nothing stands behind it
+ *     back        uint          number − lowest; less than number
+ *     operations  uint          the number of operations that follow
+ *     user        uint          after the operations; user and version are both present or both absent
+ *     version     uint          of users and roles, at least 1; nothing follows it
  *
- * and each operation
+ * Each operation is:
  *
  *     kind        u8            see `KIND`
- *     key         uint length, from 1 to `keyBytesCeiling`, and bytes
- *     version     uint          of a `cas` and a `delete`
- *     flags       uint          of a `set` and a `cas`, below 2^32
- *     ttlMs       uint          of a `set` and a `cas`
- *     value       uint length and bytes; of a `delete` none
+ *     key         uint length (1 to `keyBytesCeiling`), then the bytes
+ *     version     uint          only for `cas` and `delete`
+ *     flags       uint          only for `set` and `cas`; below 2^32
+ *     ttlMs       uint          only for `set` and `cas`
+ *     value       uint length, then the bytes; absent for `delete`
  *
- * A uint is an integer below 2^53 in groups of seven bits, the lowest first, all but the last with the high bit set
- * (LEB128), in as few bytes as it takes. So a batch has one form only.
+ * A uint is an integer below 2^53 in LEB128: groups of seven bits, lowest first, with the high bit set in all
+ * but the last. It must use as few bytes as possible, so every batch has exactly one encoding.
  */
 import { bufferOf } from '../base/buffer-of.ts';
 import { limits } from '../base/limits.ts';
@@ -30,21 +30,21 @@ import type { BatchCommand, Op, When } from './ops.ts';
 
 export const PLAIN_BATCH = 0xc1;
 
-/** In the log for good: never given to another operation. */
+/** These codes are stored in logs, so never reuse one. */
 const KIND = { setAlways: 1, setAbsent: 2, setPresent: 3, cas: 4, delete: 5, append: 6 } as const;
 
 const kindOfSet = { always: KIND.setAlways, absent: KIND.setAbsent, present: KIND.setPresent } as const;
 
 const UINT_BYTES_MAX = 8;
-/** With the fields behind the operations. */
+/** Includes the two fields that follow the operations. */
 const HEADER_BYTES_MAX = 1 + 6 * UINT_BYTES_MAX;
-/** Of an operation, beside key and value: kind, two lengths, and the longest fields. */
+/** The maximum size of an operation without its key and value: the kind, two lengths, and the longest set of fields. */
 const OP_BYTES_MAX = 1 + 5 * UINT_BYTES_MAX;
-/** Kind, the length of the key, a byte of it, and one more field. */
+/** The minimum size of an operation: the kind, the key length, one key byte, and one more field. */
 const OP_BYTES_MIN = 4;
 const FLAGS_MAX = 0xffff_ffff;
 
-/** Null if the batch is not plain. */
+/** Returns null if the batch is not plain. */
 export function encodePlainBatch(batch: BatchCommand): Uint8Array | null {
   if (batch.atomic || batch.fence !== undefined) return null;
   let bytesMax = HEADER_BYTES_MAX;
@@ -66,7 +66,10 @@ export function encodePlainBatch(batch: BatchCommand): Uint8Array | null {
   return writer.written();
 }
 
-/** Null if the bytes, which begin with `PLAIN_BATCH`, are no batch. Values in it alias them. */
+/**
+ * Decodes bytes that start with `PLAIN_BATCH`, or returns null if they are malformed. The values are views of
+ * the bytes.
+ */
 export function decodePlainBatch(bytes: Uint8Array): BatchCommand | null {
   const reader = new Reader(bytes, 1);
   const session = reader.uint();
@@ -130,7 +133,7 @@ function writeOp(writer: Writer, op: PlainOp): void {
   }
 }
 
-/** Of no use if the reader has failed. Null if there is no such operation. */
+/** Returns null for an unknown kind. The result is meaningless if the reader has failed. */
 function readOp(reader: Reader): Op | null {
   const kind = reader.byte();
   const key = reader.key();
@@ -166,7 +169,7 @@ class Writer {
   readonly #bytes: Buffer;
   #at = 0;
 
-  /** Of room for so many bytes; more must not be written. */
+  /** The caller must not write more than `bytesMax` bytes. */
   constructor(bytesMax: number) {
     this.#bytes = Buffer.allocUnsafe(bytesMax);
   }
@@ -188,7 +191,7 @@ class Writer {
     this.#bytes[this.#at++] = rest;
   }
 
-  /** Characters of one byte each. */
+  /** Writes a length-prefixed string with one byte per character. */
   text(text: string): void {
     const { length } = text;
     this.uint(length);
@@ -203,7 +206,7 @@ class Writer {
   }
 }
 
-/** Reads fields one after the other. Where one is not what it must be, the reader has failed, and says so when asked. */
+/** Reads fields in sequence. An invalid field sets `failed` instead of throwing. */
 class Reader {
   readonly #bytes: Buffer;
   #at: number;
@@ -214,7 +217,7 @@ class Reader {
     this.#at = at;
   }
 
-  /** Bytes that were not read. */
+  /** The number of unread bytes. */
   get left(): number {
     return this.#bytes.length - this.#at;
   }
@@ -235,7 +238,7 @@ class Reader {
       value += (byte & 0x7f) * unit;
       unit *= 0x80;
       if (byte >= 0x80) continue;
-      // A last group of zero could have been left out.
+      // A trailing zero group is not the shortest encoding.
       if (byte === 0 || value > Number.MAX_SAFE_INTEGER) break;
       return value;
     }
@@ -261,7 +264,7 @@ class Reader {
     return this.#bytes.subarray(start, this.#at);
   }
 
-  /** Where so many bytes begin; none if they are not there. */
+  /** Skips `length` bytes and returns their start offset. Fails without skipping if there are too few. */
   #skip(length: number): number {
     const start = this.#at;
     if (this.failed || length > this.left) this.failed = true;

@@ -7,7 +7,7 @@ import type { KvStateMachine } from './machine.ts';
 import type { Op } from './ops.ts';
 import type { OpResult } from './replies.ts';
 
-/** A cluster of today's release, whose servers count two keys at a time. */
+/** A release 2 state machine that counts two keys per batch. */
 class Bench {
   opened: Opened = open({ purgedRecordsMax: 2, expiredKeysMax: 1, sessionTtlMs: 1e12 });
   readonly client: Client;
@@ -39,7 +39,7 @@ class Bench {
     return this.do({ op: 'access', change });
   }
 
-  /** One expire command, if any is due. */
+  /** Applies one expire command if any is due. */
   step(): boolean {
     const dueMs = this.machine.nextDeadlineMs() ?? Infinity;
     if (dueMs > 1e11) return false;
@@ -66,7 +66,7 @@ class Bench {
   }
 }
 
-test('past a quota no key comes in, and every way out and every smaller value stays open', () => {
+test('a full quota rejects new keys and larger values, but allows deletes and smaller values', () => {
   const bench = new Bench();
   bench.quota('a/', { keys: 2, bytes: 20 });
   bench.settle();
@@ -91,7 +91,7 @@ test('past a quota no key comes in, and every way out and every smaller value st
   bench.restart();
 });
 
-test('quotas on prefixes of prefixes all hold', () => {
+test('quotas on nested prefixes are all enforced', () => {
   const bench = new Bench();
   bench.quota('', { keys: 4 });
   bench.quota('a/', { keys: 3 });
@@ -105,7 +105,7 @@ test('quotas on prefixes of prefixes all hold', () => {
   assert.deepEqual(bench.used('')?.keys, 4);
 });
 
-test('of an atomic batch it counts what it leaves, not the order of its operations', () => {
+test('an atomic batch is checked against quotas by its net effect, regardless of operation order', () => {
   const bench = new Bench();
   bench.quota('a/', { keys: 2 });
   bench.settle();
@@ -117,7 +117,7 @@ test('of an atomic batch it counts what it leaves, not the order of its operatio
   assert.deepEqual(bench.used('a/'), { keys: 2, bytes: 6 });
 });
 
-test('a flush, an expiry and the end of a lease make room', () => {
+test('a flush, a key expiry and a lease expiry all free quota', () => {
   const bench = new Bench();
   bench.quota('a/', { keys: 2 });
   bench.settle();
@@ -154,7 +154,7 @@ const action = fc.oneof(
   { weight: 4, arbitrary: fc.constantFrom('step' as const, 'restart' as const) },
 );
 
-test('while keys are counted piece by piece, every change counts once, and none gets past a quota', () => {
+test('during incremental counting, every change is counted once and no write exceeds a quota', () => {
   const property = fc.property(fc.array(action, { maxLength: 60, size: 'max' }), (actions) => {
     const bench = new Bench();
     for (const action of actions) {
@@ -171,7 +171,7 @@ test('while keys are counted piece by piece, every change counts once, and none 
           assert(used.bytes <= Math.max(old.bytes, limits.bytes ?? Infinity), `bytes of '${prefix}'`);
         }
       }
-      // What is counted of what is stored, by the storage itself.
+      // Recounts the usage from the storage and compares it.
       checkSaved(bench.opened);
     }
     bench.settle();

@@ -1,6 +1,6 @@
 /**
- * Limits on what is stored under prefixes of keys, and what counts against them. That is kept up with each change of a key, in
- * memory between `load` and `save`.
+ * Limits on the data stored under key prefixes, and the usage that counts against them. Usage is updated on
+ * every change to a key, and kept in memory between `load` and `save`.
  */
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../base/errors.ts';
@@ -18,25 +18,25 @@ import { prefixEnd } from './range.ts';
 import { recordKey, valueBytes } from './records.ts';
 import type { OpStatus } from './replies.ts';
 
-/** What is there: keys, and the bytes of them and their values. Those whose time has ended count until they are removed. */
+/** The number of keys and the total size of keys and values. Expired keys count until they are removed. */
 export interface Usage {
   readonly keys: number;
   readonly bytes: number;
 }
 
-/** A quota, and what counts against it. */
+/** A quota and its usage. */
 export interface Quota {
   readonly prefix: string;
   readonly limits: QuotaLimits;
   keys: number;
   bytes: number;
-  /** Only keys below this one are counted as yet; null: all are. */
+  /** Only keys below this one have been counted so far. Null once all have been. */
   cursor: string | null;
-  /** The log time at which more of them are to be counted. */
+  /** The log time at which the next batch of keys is counted. */
   dueMs: number;
 }
 
-/** A key's record before and after a change; undefined where there is none. */
+/** A key's record before and after a change, or undefined if the key is absent. */
 export interface RecordChange {
   readonly key: string;
   readonly old: Uint8Array | undefined;
@@ -47,22 +47,22 @@ export interface ShownQuota {
   readonly prefix: string;
   readonly limits: QuotaLimits;
   readonly used: Usage;
-  /** Whether all keys that were there before the quota are counted. */
+  /** True once all keys that existed before the quota have been counted. */
   readonly isCounted: boolean;
 }
 
-/** How long the counting rests after each piece, in log time: others go between. */
+/** The pause after counting each batch, in log time, which lets other requests run. */
 const INTERVAL_MS = 20;
 const RECORDS = prefixRange(namespaces.record);
 
 export class Quotas {
   readonly #storage: StateStorage;
-  /** By prefix, in their order. */
+  /** Keyed and sorted by prefix. */
   #quotas = new Map<string, Quota>();
-  /** Of the prefixes, each once, ascending. */
+  /** The distinct prefix lengths in ascending order. */
   #lengths: readonly number[] = [];
   readonly #unsaved = new Set<Quota>();
-  /** Infinity: never; undefined where that is to be found out. */
+  /** The log time of the next counting batch, Infinity if there is none, or undefined if it must be recomputed. */
   #nextMs: number | undefined = undefined;
 
   constructor(storage: StateStorage) {
@@ -78,7 +78,7 @@ export class Quotas {
       yield { prefix, limits, used: { keys, bytes }, isCounted: cursor === null };
   }
 
-  /** Those that hold for the key. */
+  /** Returns the quotas that apply to the key. */
   matching(key: string): readonly Quota[] {
     const found: Quota[] = [];
     for (const length of this.#lengths) {
@@ -97,7 +97,7 @@ export class Quotas {
     this.#arrange();
   }
 
-  /** Forgets all of them. */
+  /** Removes all quotas. */
   clear(): void {
     for (const prefix of this.#quotas.keys()) this.#storage.delete(keyOf(prefix));
     this.#unsaved.clear();
@@ -111,7 +111,7 @@ export class Quotas {
     this.#unsaved.clear();
   }
 
-  /** `too-large`: there are too many. What is there stays, however little the quota allows. */
+  /** Returns `too-large` if there are too many quotas. Existing keys are kept even if they exceed the new limits. */
   change(change: QuotaChange, stampMs: number): OpStatus {
     const { action, prefix } = change;
     const old = this.#quotas.get(prefix);
@@ -162,7 +162,7 @@ export class Quotas {
     return exceeding.length === 0 ? null : Math.min(...exceeding);
   }
 
-  /** The key's record `old` became `next`; undefined where there is none. */
+  /** Updates usage after a key's record changed from `old` to `next` (undefined if absent). */
   changed(key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): void {
     const { keys, bytes } = growthOf(key, old, next);
     for (const quota of this.matching(key)) {
@@ -173,14 +173,14 @@ export class Quotas {
     }
   }
 
-  /** There are no keys any more. */
+  /** Resets all usage after a flush. */
   flushed(): void {
     this.#nextMs = undefined;
     for (const quota of this.#quotas.values())
       this.#unsaved.add(Object.assign(quota, { keys: 0, bytes: 0, cursor: null }));
   }
 
-  /** The log time at which more keys are to be counted, or null. */
+  /** The log time at which the next batch of keys is counted, or null. */
   get nextMs(): number | null {
     this.#nextMs ??= Math.min(
       ...[...this.#quotas.values()].map(({ cursor, dueMs }) => (cursor === null ? Infinity : dueMs)),
@@ -188,7 +188,7 @@ export class Quotas {
     return this.#nextMs === Infinity ? null : this.#nextMs;
   }
 
-  /** Goes on counting for one quota, if it is time for that, looking at no more than so many records and bytes. */
+  /** Counts the next batch for one quota if it is due, within the record and byte limits of a purge. */
   run(
     stampMs: number,
     { purgedRecordsMax, purgedBytesMax }: KvOptions,
@@ -221,12 +221,12 @@ export class Quotas {
     }
   }
 
-  /** Forgets what it has counted, for who counts anew what is stored. */
+  /** Resets the usage counters, for a caller that recounts the stored keys. */
   forget(): void {
     for (const quota of this.#quotas.values()) Object.assign(quota, { keys: 0, bytes: 0 });
   }
 
-  /** What the state hash covers. */
+  /** The numbers that the state hash covers. */
   get counters(): readonly number[] {
     return [...this.#quotas.values()].flatMap(({ prefix, limits, keys, bytes, cursor, dueMs }) => [
       textSum(prefix),
@@ -235,7 +235,7 @@ export class Quotas {
     ]);
   }
 
-  /** The order must be the same on all servers, whenever they were started. */
+  /** Sorts the quotas, so that their order is the same on all servers regardless of restarts. */
   #arrange(): void {
     this.#quotas = new Map([...this.#quotas].sort(([a], [b]) => (a < b ? -1 : 1)));
     const lengths = new Set([...this.#quotas.keys()].map((prefix) => prefix.length));
@@ -244,16 +244,16 @@ export class Quotas {
   }
 }
 
-/** One that stays the same as long as it is not changed. */
+/** A quota object, which keeps its identity until its limits change. */
 export type HeldQuota = Pick<Quota, 'prefix' | 'limits'>;
 
-/** What may be known of them outside of the state machine. */
+/** The read-only view of `Quotas` for code outside the state machine. */
 export interface QuotaView extends Iterable<ShownQuota> {
   readonly isEmpty: boolean;
   matching(key: string): readonly HeldQuota[];
 }
 
-/** All quotas of a saved state, for its backup, where each is as somebody would set it. */
+/** Yields the quotas of a saved state for a backup, each encoded as a `set-quota` change. */
 export function* quotaEntries(state: SavedState): IterableIterator<[StateKey, Uint8Array]> {
   for (const [key, bytes] of state.range(prefixRange(namespaces.quota))) {
     const { prefix, limits } = parse(bytes);
@@ -261,19 +261,19 @@ export function* quotaEntries(state: SavedState): IterableIterator<[StateKey, Ui
   }
 }
 
-/** Null if this is no quota from a backup: who restores one may send anything. */
+/** Decodes a quota from a backup, which is untrusted input. Returns null if it is invalid. */
 export function quotaOf(key: StateKey, bytes: Uint8Array): QuotaChange | null {
   const change = decodeAccessChange(bytes);
   return change?.action === 'set-quota' && key === keyOf(change.prefix) ? change : null;
 }
 
-/** What takes no more than before always has. */
+/** True if the quota allows this growth. A change that does not increase usage always fits. */
 function hasCapacity({ limits, keys, bytes }: Quota, growth: Usage): boolean {
   if (growth.keys > 0 && limits.keys !== undefined && keys + growth.keys > limits.keys) return false;
   return growth.bytes <= 0 || limits.bytes === undefined || bytes + growth.bytes <= limits.bytes;
 }
 
-/** What is more when the key's record `old` becomes `next`; undefined where there is none. */
+/** Returns the change in usage when a key's record goes from `old` to `next` (undefined if absent). */
 const growthOf = (key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): Usage => ({
   keys: (next === undefined ? 0 : 1) - (old === undefined ? 0 : 1),
   bytes: sizeOf(key, next) - sizeOf(key, old),
@@ -290,7 +290,7 @@ function parse(bytes: Uint8Array): Quota {
   try {
     return JSON.parse(Buffer.from(bytes).toString('utf8')) as Quota;
   } catch (cause) {
-    const message = 'what is stored of a quota is damaged: restore this server from the others';
+    const message = 'a stored quota is damaged: restore this server from the others';
     throw new KvraftError('STORE_DAMAGED', message, { cause });
   }
 }

@@ -1,37 +1,36 @@
 import type { KeyHistory, RecordView } from './records.ts';
 import { decodeRecord, decodeWithHistory, historyOf, valueBytes } from './records.ts';
 
-/** Which keys a read is about. */
 export interface ReadOptions {
-  /** Those that the change of this version left; absent: those of now. */
+  /** Read the keys as they were right after this version. If absent, read the current keys. */
   readonly at?: number;
-  /** The record is to come with its `history`. */
+  /** Include the record's `history`. */
   readonly withHistory?: boolean;
 }
 
-/** Which keys are wanted, and how many of them at once. */
+/** A key range and the limits for one page of it. */
 export interface RangeQuery {
   /** First key, inclusive. */
   readonly start: string;
-  /** Exclusive; null: up to the last key. */
+  /** End key, exclusive, or null for no upper bound. */
   readonly end: string | null;
-  /** From the end downwards. */
+  /** Return the keys in descending order. */
   readonly reverse?: boolean;
-  /** At least 1. */
+  /** The maximum number of entries, at least 1. */
   readonly limit: number;
-  /** Bytes of keys and values; the last entry may exceed it. */
+  /** The maximum size of the keys and values. The last entry may exceed it. */
   readonly bytesMax: number;
-  /** Without the values: they are empty, and count for nothing. */
+  /** Return empty values, which do not count towards `bytesMax`. */
   readonly keysOnly?: boolean;
-  /** With what is known of each key besides. */
+  /** Include the `facts` of each key. */
   readonly withFacts?: boolean;
-  /** Each record is to come with its `history`. */
+  /** Include the `history` of each record. */
   readonly withHistory?: boolean;
 }
 
-/** What is known of a key beside its record. */
+/** Metadata about a key in addition to its record. */
 export interface KeyFacts extends Pick<KeyHistory, 'created' | 'changes'> {
-  /** Of the value, also where that is left out. */
+  /** The size of the value, even if the value is omitted. */
   readonly bytes: number;
 }
 
@@ -43,14 +42,14 @@ export interface RangeEntry {
 
 export interface RangePage {
   readonly entries: readonly RangeEntry[];
-  /** The `start` of the query for what follows, or its `end` when it goes downwards; null: there is nothing more. */
+  /** The `start` for the next page (its `end` in reverse), or null if this is the last page. */
   readonly next: string | null;
 }
 
-/** Keys that one page looks at, at most: those that are gone, but still stored, make none of its entries. */
+/** The maximum number of keys that one page examines, including expired and flushed keys that it does not return. */
 const LOOKED_AT_MAX = 4_096;
 
-/** Bytes of records that one page reads and does not give out; the last one may exceed it. */
+/** The maximum bytes of records that one page reads without returning them. The last record may exceed it. */
 const PASSED_BYTES_MAX = 4 * 1024 * 1024;
 
 const NO_VALUE = new Uint8Array(0);
@@ -60,7 +59,7 @@ function factsOf(record: Uint8Array): KeyFacts {
   return { created, changes, bytes: valueBytes(record) };
 }
 
-/** The end of the range of all keys that begin with the prefix; null if it has none. */
+/** Returns the exclusive end of the range of keys with this prefix, or null if it has no upper bound. */
 export function prefixEnd(prefix: string): string | null {
   let length = prefix.length;
   while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--;
@@ -69,8 +68,8 @@ export function prefixEnd(prefix: string): string | null {
 }
 
 /**
- * Takes a page from a walk over records in the order of the query, null for a key that was deleted; what is not visible
- * is passed over. A page may be empty and not be the last.
+ * Builds a page from a scan of records in query order, where null is a tombstone. Invisible records are
+ * skipped, so a page may be empty without being the last.
  */
 export function takePage(
   records: Iterable<[key: string, record: Uint8Array | null]>,
@@ -84,7 +83,7 @@ export function takePage(
   let last = '';
   for (const [key, record] of records) {
     const isFull = entries.length >= limit || bytes >= bytesMax;
-    // Deleted keys alone make no further page.
+    // Tombstones after a full page do not by themselves cause another page.
     const isLong = lookedAt >= LOOKED_AT_MAX || passedBytes >= PASSED_BYTES_MAX;
     if ((isFull && record !== null) || isLong) {
       return { entries, next: reverse ? last : `${last}\0` };

@@ -8,7 +8,7 @@ interface Item extends Linked<Item> {
   readonly id: number;
 }
 
-test('the oldest item is the first of those pushed and not removed since', () => {
+test('the list keeps its items in push order under random pushes and removals', () => {
   const steps = fc.array(fc.nat(5), { maxLength: 60 });
   const property = fc.property(steps, (ids) => {
     const list = new RecencyList<Item>();
@@ -16,7 +16,7 @@ test('the oldest item is the first of those pushed and not removed since', () =>
     let model: number[] = [];
     for (const id of ids) {
       const item = items[id]!;
-      // An item that is in the list leaves it, and comes back at the end every other time.
+      // Remove an item that is in the list, and push it again about half of the time.
       const present = model.includes(id);
       if (present) list.remove(item);
       model = model.filter((other) => other !== id);

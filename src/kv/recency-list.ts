@@ -1,18 +1,18 @@
-/** What an item of a `RecencyList` carries for it. */
+/** The links that an item needs to be in a `RecencyList`. */
 export interface Linked<T> {
   older: T | null;
   newer: T | null;
 }
 
 /**
- * Items in the order of their last use, linked through themselves. A `Map` keeps an order, too, but finding its
- * first entry takes longer the more of them were moved.
+ * An intrusive linked list of items in order of last use. A `Map` is also ordered, but finding its first
+ * entry gets slower as more entries are moved.
  */
 export class RecencyList<T extends Linked<T>> {
   oldest: T | null = null;
   #newest: T | null = null;
 
-  /** Appends an item that is in no list. */
+  /** Appends an item, which must not be in any list. */
   push(item: T): void {
     item.older = this.#newest;
     if (this.#newest === null) this.oldest = item;
@@ -20,7 +20,7 @@ export class RecencyList<T extends Linked<T>> {
     this.#newest = item;
   }
 
-  /** Takes out an item of this list. */
+  /** Removes an item, which must be in this list. */
   remove(item: T): void {
     const { older, newer } = item;
     if (older === null) this.oldest = newer;

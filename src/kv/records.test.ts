@@ -54,7 +54,7 @@ test('the layout of a record is fixed', () => {
   assert.equal(hex(timed, { hasHistory: false }), [first, ...fields, '01', end, '616263'].join(''));
 });
 
-test('a longer record is what encoding the longer value gives', () => {
+test('appending to a record gives the same bytes as encoding the longer value', () => {
   const property = fc.property(view, fc.uint8Array(), fc.maxSafeNat(), (record, tail, version) => {
     const old = encodeRecord(record);
     const longer = appendToRecord(old, version, tail);
@@ -64,7 +64,7 @@ test('a longer record is what encoding the longer value gives', () => {
   fc.assert(property, { seed: 11, numRuns: 300 });
 });
 
-/** Everything that makes a record long, in all mixtures. */
+/** All combinations of the properties that require the long header. */
 const form = fc.record({
   expiresAtMs: fc.constantFrom(0, 5),
   lease: fc.constantFrom(0, 6),
@@ -72,7 +72,7 @@ const form = fc.record({
   isSameChange: fc.boolean(),
 });
 
-test('a history is exact however long it is, and whatever forms the record has had', () => {
+test("a record's history stays exact for large change counts and across header formats", () => {
   const start = fc.record({
     created: fc.integer({ min: 1, max: 2 ** 52 }),
     changes: fc.constantFrom(1, 2 ** 32 - 1, 2 ** 40, 2 ** 53 - 1 - 20),
@@ -98,7 +98,7 @@ test('a history is exact however long it is, and whatever forms the record has h
   fc.assert(property, { seed: 13, numRuns: 500 });
 });
 
-test('numbers in keys sort by size', () => {
+test('numbers encoded in keys sort numerically', () => {
   const property = fc.property(fc.maxSafeNat(), fc.maxSafeNat(), (a, b) => {
     assert.equal(sortableNumber(a) < sortableNumber(b), a < b);
     assert.equal(sortableNumber(a).length, 8);
@@ -107,7 +107,7 @@ test('numbers in keys sort by size', () => {
   fc.assert(property, { seed: 12, numRuns: 500 });
 });
 
-test('bytes for a record are the same ones as before, and as many as were asked for', () => {
+test('the transient record allocator reuses its buffer and returns the requested length', () => {
   const allocate = passingRecords();
   const first = allocate(40);
   assert.equal(first.length, 40);
@@ -119,7 +119,7 @@ test('bytes for a record are the same ones as before, and as many as were asked 
   assert.notEqual(allocate(1_000_000).buffer, large.buffer);
 });
 
-test('nothing that a batch left or answered changes with the records that are made after it', () => {
+test('later writes do not modify the records or results of an earlier batch', () => {
   for (const atomic of [false, true]) {
     const { machine, storage } = open();
     const client = new Client(machine);

@@ -1,5 +1,6 @@
 /**
- * A key's record as it stands in the storage: a header, then the value. All little-endian. Most keys have a short one:
+ * The storage format of a key's record: a header, then the value. All numbers are little-endian. Most keys
+ * have the short header:
  *
  *            short               long
  *     0      version             version            u64   (to 2^53 − 1)
@@ -13,11 +14,11 @@
  *    48                          modified           u64
  *    56                          value
  *
- * `KeyHistory` says what `created`, `changes` and `modified` are. A short record neither expires nor has a lease, and it is the
- * last change of its transaction. Release 1 knows no history: its records have the long form up to the checksum, and the value
- * behind it. `Migration` gives them a history.
+ * `KeyHistory` defines `created`, `changes` and `modified`. A short record has no expiry and no lease, and is
+ * the last change of its transaction. Release 1 has no history: its records use the long layout up to the
+ * checksum, followed directly by the value. `Migration` adds their history.
  *
- * The checksum stands in the header so that the state hash can take a record out of its sum without reading the value.
+ * The checksum is in the header so that the state hash can subtract a record without reading its value.
  */
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../base/errors.ts';
@@ -33,58 +34,58 @@ const LONG_HEADER_BYTES = 56;
 const SHORT = { created: 8, changes: 16 } as const;
 const LONG = { expiresAtMs: 8, lease: 16, created: 32, changes: 40, modified: 48 } as const;
 
-/** The bits of the marks that tell the form of a record; neither: it is of release 1. */
+/** The bits in the marks byte that give the header format. A release 1 record has neither. */
 const FORM = { short: 0x40, long: 0x80 } as const;
 const FORM_BITS = FORM.short | FORM.long;
 
-/** What may be noted of a value, as bits, and is forgotten when it is replaced. */
+/** Flag bits on a value. They are cleared when the value is replaced. */
 export const mark = {
-  /** It is out of date, and may be used until it is made anew. */
+  /** The value is out of date, but may be served until it is recomputed. */
   stale: 1,
-  /** Somebody has been told to make it anew. */
+  /** A client has been elected to recompute the value. */
   won: 2,
 } as const;
 
-/** Where a record stands among the changes of its key, and of the store. */
+/** The position of a record in the history of its key and of the store. */
 export interface KeyHistory {
-  /** The version of the transaction that made the key. */
+  /** The version of the transaction that created the key. */
   readonly created: number;
-  /** How often the key was changed since, that one included. */
+  /** The number of changes to the key, including its creation. */
   readonly changes: number;
-  /** The version of the last change that was made together with this one, by an atomic batch; else its own. */
+  /** The version of the last change in the same atomic batch, or else the record's own version. */
   readonly modified: number;
 }
 
-/** A record, read. */
+/** A decoded record. */
 export interface RecordView {
   readonly version: number;
   readonly flags: number;
-  /** Log time from which on the key is due to go; 0 if it does not expire. */
+  /** The log time at which the key expires, or 0 for never. */
   readonly expiresAtMs: number;
-  /** 0 if none. */
+  /** The lease id, or 0 for none. */
   readonly lease: number;
-  /** Bits of `mark`; absent: none. */
+  /** Bits of `mark`. Absent if none is set. */
   readonly marks?: number;
-  /** Aliases the stored bytes: not to be written to. */
+  /** A view of the stored bytes, which must not be modified. */
   readonly value: Uint8Array;
-  /** Only where it was asked for. */
+  /** Present only if requested. */
   readonly history?: KeyHistory;
 }
 
 export const recordKey = (key: string): StateKey => namespaces.record + key;
 
-/** Records longer than this are rare, and get bytes of their own. */
+/** Records above this size are rare, and get their own allocation. */
 const ROOM_BYTES = 64 * 1024;
 
-/** Gives so many bytes, of any content, for a record. */
+/** Returns `length` uninitialized bytes for a record. */
 export type RecordAllocator = (length: number) => Uint8Array;
 
-/** Bytes that stay as they are. */
+/** Allocates bytes that are never reused. */
 export const lastingRecord: RecordAllocator = (length) => Buffer.allocUnsafe(length);
 
 /**
- * Gives the same bytes again and again: for a record that is copied where it is to be kept, before the next one is made.
- * So tens of thousands of them a second are no work for the garbage collector.
+ * Returns an allocator that reuses one buffer, for records that are copied to the storage before the next one
+ * is encoded. This spares the garbage collector tens of thousands of allocations per second.
  */
 export function passingRecords(): RecordAllocator {
   const room = new Uint8Array(ROOM_BYTES);
@@ -96,11 +97,11 @@ export function passingRecords(): RecordAllocator {
   };
 }
 
-/** How a record is made. */
+/** Options for encoding a record. */
 export interface RecordMaking {
-  /** Not where servers of release 1 must hold the same bytes. */
+  /** False while release 1 servers must store the same bytes. */
   readonly hasHistory: boolean;
-  /** Other changes may be made together with this one: `nameTransaction` will tell the last of them. */
+  /** True if the record may be part of a larger transaction, whose last version `nameTransaction` fills in. */
   readonly isAtomic: boolean;
   readonly allocate: RecordAllocator;
 }
@@ -108,8 +109,8 @@ export interface RecordMaking {
 const ALONE: RecordMaking = { hasHistory: true, isAtomic: false, allocate: lastingRecord };
 
 /**
- * Makes a record with a copy of the value. It takes the place of `old`, and continues its history; one with the same version
- * is still the same change.
+ * Encodes a record with a copy of the value. It replaces `old` and continues its history. If it has the same
+ * version as `old`, it does not count as another change.
  */
 export function encodeRecord(view: RecordView, old?: Uint8Array, making = ALONE): Uint8Array {
   const { value } = view;
@@ -118,7 +119,7 @@ export function encodeRecord(view: RecordView, old?: Uint8Array, making = ALONE)
   return record;
 }
 
-/** The record with `tail` behind its value; everything but version, value and marks stays. */
+/** Returns the record with `tail` appended to its value. Only the version, value and marks change. */
 export function appendToRecord(
   record: Uint8Array,
   version: number,
@@ -133,7 +134,7 @@ export function appendToRecord(
   return longer;
 }
 
-/** The record with the same value, and what else is given. */
+/** Returns the record with the same value and the given fields changed. */
 export function changeRecord(
   record: Uint8Array,
   changes: Partial<Omit<RecordView, 'value'>>,
@@ -146,7 +147,7 @@ export function changeRecord(
   return changed;
 }
 
-/** All but the value, for which there is room. */
+/** Allocates a record with space for its value, and writes the header. */
 function makeRecord(
   { version, flags, expiresAtMs, lease, marks = 0 }: RecordView,
   length: number,
@@ -175,7 +176,9 @@ function makeRecord(
   return record;
 }
 
-/** Tells a record that was made together with others, behind version `after`, the version of the last one of them. */
+/**
+ * Writes the last `version` of a transaction into one of its records. `after` is the version before the transaction.
+ */
 export function nameTransaction(record: Uint8Array, after: number, version: number): void {
   if (formOf(record) !== FORM.long) return;
   writeUint53(record, LONG.modified, version);
@@ -195,7 +198,7 @@ export function decodeRecord(record: Uint8Array): RecordView {
 }
 
 export function decodeWithHistory(record: Uint8Array): RecordView {
-  // Spelled out: to spread a view takes longer than to make one.
+  // The fields are listed explicitly, because spreading the view is slower than building a new one.
   const { version, flags, expiresAtMs, lease, value, marks = 0 } = decodeRecord(record);
   const view = { version, flags, expiresAtMs, lease, value, history: historyOf(record) };
   return marks === 0 ? view : { ...view, marks };
@@ -203,7 +206,6 @@ export function decodeWithHistory(record: Uint8Array): RecordView {
 
 const formOf = (record: Uint8Array): number => (record[MARKS] ?? 0) & FORM_BITS;
 
-/** Bytes in front of the value. */
 export const headerBytes = (record: Uint8Array): number =>
   formOf(record) === FORM.long ? LONG_HEADER_BYTES : SHORT_HEADER_BYTES;
 
@@ -219,14 +221,14 @@ export const recordMarks = (record: Uint8Array): number => (record[MARKS] ?? 0) 
 
 export const recordFlags = (record: Uint8Array): number => readUint32(record, FLAGS);
 
-/** Aliases the record. */
+/** Returns a view of the record's value. */
 export const recordValue = (record: Uint8Array): Uint8Array => record.subarray(headerBytes(record));
 
 export const valueBytes = (record: Uint8Array): number => record.length - headerBytes(record);
 
 export const hasHistory = (record: Uint8Array): boolean => formOf(record) !== 0;
 
-/** What is known of a key whose record is of release 1 begins with the last change. */
+/** Returns the record's history. For a release 1 record, it starts with the last change. */
 export const historyOf = (record: Uint8Array): KeyHistory => ({
   created: createdBy(record),
   changes: changesOf(record),
@@ -248,17 +250,17 @@ function changesOf(record: Uint8Array): number {
 const modifiedBy = (record: Uint8Array): number =>
   formOf(record) === FORM.long ? readUint53(record, LONG.modified) : recordVersion(record);
 
-/** The marks take the eighth. */
+/** Reads a u56. The eighth byte holds the marks. */
 const readSevenBytes = (record: Uint8Array, at: number): number =>
   readUint32(record, at) + (readUint32(record, at + 4) & 0xff_ffff) * 2 ** 32;
 
-/** Whether the record is one, and its value the one that was written. */
+/** True if the record is well-formed and its value matches the checksum. */
 export const isWhole = (record: Uint8Array): boolean =>
   formOf(record) !== FORM_BITS &&
   record.length >= headerBytes(record) &&
   crc32(recordValue(record)) === readUint32(record, VALUE_CRC);
 
-/** Throws `STORE_DAMAGED`, naming the key, if the record is not what was written. */
+/** Throws `STORE_DAMAGED`, naming the key, if the record is corrupt. */
 export function checkRecord(key: string, record: Uint8Array): void {
   if (isWhole(record)) return;
   const name = JSON.stringify(key);

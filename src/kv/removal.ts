@@ -6,29 +6,29 @@ import { namespaces, prefixRange } from './namespaces.ts';
 import type { KvOptions } from './options.ts';
 import { recordExpiresAtMs, recordKey, recordLease } from './records.ts';
 
-/** What a `Removal` is saved as. */
+/** The saved state of a `Removal`. */
 export interface RemovalState {
-  /** Below this key no record is stored that a flush removed. */
+  /** No flushed record is stored below this key. */
   readonly purgeCursor: string;
   /** The log time of the next purge. */
   readonly purgeDueMs: number;
-  /** The log time from which on more may be removed of what time has ended. */
+  /** The log time at which the next batch of expired keys may be removed. */
   readonly removalDueMs: number;
   /**
-   * The log time since which some of that always waited; 0: none does. Nothing goes by the time itself, but the state hash covers it, and
-   * is the same on servers of release 1.
+   * The log time since which there has been a backlog of expired keys, or 0 if there is none. The exact time
+   * is unused, but the state hash covers it and must match release 1 servers.
    */
   readonly waitingSinceMs: number;
-  /** The log time of a flush that is to come; 0: none is. */
+  /** The log time of a delayed flush, or 0 if there is none. */
   readonly flushAtMs: number;
 }
 
-/** How long the removal of what is gone rests after a whole piece, in log time: others go between. */
+/** The pause after a full removal batch, in log time, which lets other requests run. */
 const REMOVAL_INTERVAL_MS = 20;
 
 const RECORDS = prefixRange(namespaces.record);
 
-/** How much may still be removed at once. */
+/** The remaining budget of a removal batch. */
 interface Room {
   keys: number;
   bytes: number;
@@ -37,8 +37,8 @@ interface Room {
 const isUsedUp = ({ keys, bytes }: Room): boolean => keys <= 0 || bytes <= 0;
 
 /**
- * Removes the records of keys that are gone, a piece with each expire command, so that no log entry holds the servers up
- * for long: those that time has ended, and those that a flush left behind.
+ * Removes the records of expired and flushed keys, one batch per expire command, so that no log entry stalls
+ * the servers.
  */
 export class Removal {
   readonly #storage: StateStorage;
@@ -48,7 +48,7 @@ export class Removal {
   #purgeDueMs = 0;
   #removalDueMs = 0;
   #waitingSinceMs = 0;
-  /** The log time at which all keys are to be removed, by `flush`, before anything else is done then. */
+  /** The log time of a delayed flush. The first entry at or after it calls `flush` before anything else. */
   flushAtMs = Infinity;
 
   constructor(storage: StateStorage, keys: KeySpace, leases: Leases) {
@@ -75,7 +75,7 @@ export class Removal {
     this.flushAtMs = state.flushAtMs === 0 ? Infinity : state.flushAtMs;
   }
 
-  /** The log time at which something is to be done here, or null; but for purges. */
+  /** The log time of the next delayed flush or removal batch, or null. Purges are not included. */
   get nextMs(): number | null {
     const nextMs = Math.min(this.flushAtMs, this.#hasEnded ? this.#removalDueMs : Infinity);
     return nextMs === Infinity ? null : nextMs;
@@ -96,8 +96,8 @@ export class Removal {
   }
 
   /**
-   * What is due at log time `stampMs` is gone from now on, and a piece of all that is gone is removed. Of what flushes left behind, it
-   * looks at no more than `purges` records.
+   * Hides the keys that have expired by `stampMs`, and removes one batch of expired and flushed records. The
+   * purge of flushed records examines at most `purges` records.
    */
   run(stampMs: number, options: KvOptions, purges: number): void {
     this.#keys.expire(stampMs);
@@ -107,7 +107,7 @@ export class Removal {
     if (purges > 0 && stampMs >= (this.nextPurgeMs ?? Infinity)) this.#purge(stampMs, options, purges);
   }
 
-  /** Whether keys or leases are still stored that time has ended. */
+  /** True if expired keys or leases are still stored. */
   get #hasEnded(): boolean {
     const { expiry, goneThroughMs } = this.#keys;
     return (
@@ -116,7 +116,7 @@ export class Removal {
   }
 
   #removeEnded(stampMs: number, { expiredKeysMax, expiredBytesMax }: KvOptions): void {
-    // With as many more as were written, what waits does not grow, however fast keys come and go.
+    // Adding the number of new expiring records keeps the backlog from growing at any write rate.
     const keysMax = expiredKeysMax + this.#keys.expiringWrites;
     const room = { keys: keysMax, bytes: expiredBytesMax };
     this.#endLeases(room);
@@ -130,14 +130,14 @@ export class Removal {
     for (const { atMs, key } of this.#keys.expiry.due(this.#keys.goneThroughMs, room.keys)) {
       if (isUsedUp(room)) return;
       const record = this.#keys.stored(key);
-      assert(record !== undefined && recordExpiresAtMs(record) === atMs, 'the expiry index fits the records');
+      assert(record !== undefined && recordExpiresAtMs(record) === atMs, 'the expiry index matches the records');
       this.#end(key, record, room);
     }
   }
 
   /**
-   * Removes leases that are gone, each after all its keys. None takes more than half of what may still be removed: others
-   * wait to see that a lock is free, whose lease ended after one with very many keys.
+   * Removes ended leases, each after all its keys. No lease uses more than half of the remaining budget, so
+   * that a lease with many keys does not delay the release of a lock on a later one.
    */
   #endLeases(room: Room): void {
     for (const lease of this.#leases.due(this.#keys.goneThroughMs, room.keys)) {
@@ -147,7 +147,7 @@ export class Removal {
       for (const key of keys) {
         if (isUsedUp(room)) return;
         const record = this.#keys.stored(key);
-        assert(record !== undefined && recordLease(record) === lease, 'the keys of a lease name it');
+        assert(record !== undefined && recordLease(record) === lease, 'the lease index matches the records');
         this.#end(key, record, room);
       }
       if (keys.length === share) continue;
@@ -162,7 +162,7 @@ export class Removal {
     this.#keys.removeGone(key, record);
   }
 
-  /** Removes what flushes left behind, looking at no more than so many records and bytes. A smaller piece has a shorter rest. */
+  /** Removes flushed records, within the record and byte limits. A smaller batch is followed by a shorter pause. */
   #purge(stampMs: number, { purgedRecordsMax, purgedBytesMax }: KvOptions, recordsMax: number): void {
     const share = Math.min(1, recordsMax / purgedRecordsMax);
     const flushed: [key: string, record: Uint8Array][] = [];
@@ -184,16 +184,16 @@ export class Removal {
     this.#passOver(start, cursor === '' ? RECORDS.end : recordKey(cursor));
     this.#purgeCursor = this.#keys.flushedCount === 0 ? '' : cursor;
     this.#purgeDueMs = stampMs + Math.ceil(share * REMOVAL_INTERVAL_MS);
-    assert(cursor !== '' || this.#keys.flushedCount === 0, 'the last record that was flushed is found');
+    assert(cursor !== '' || this.#keys.flushedCount === 0, 'a complete purge finds every flushed record');
   }
 
   /**
-   * Walks over what was purged just now, by which the storage learns where nothing lives any more (`Gaps`). After another flush a purge begins
-   * at the first key again, and would else pass over all that were removed before in one go.
+   * Scans the range that was just purged, so that the storage records it as a gap (`Gaps`). After another
+   * flush, the purge restarts at the first key and would otherwise skip all earlier tombstones in one step.
    */
   #passOver(start: string, end: string): void {
     for (const [, record] of this.#storage.range({ start, end })) {
-      assert(!this.#keys.isFlushed(record), 'a purge leaves nothing of what was flushed');
+      assert(!this.#keys.isFlushed(record), 'a purge leaves no flushed record in its range');
     }
   }
 }

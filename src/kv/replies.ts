@@ -2,7 +2,7 @@ import { Packr } from 'msgpackr/pack';
 import { isBytes, isUint, isUint32 } from './fields.ts';
 import type { TransactionResult } from './transactions/transaction.ts';
 
-/** How one operation ended, with its number in storage and state hash: never given to another. */
+/** The statuses of an operation, with their codes in the storage and the state hash. Never reuse a code. */
 const statusCodes = {
   ok: 0,
   deleted: 1,
@@ -24,29 +24,38 @@ const statusCodes = {
 export type OpStatus = keyof typeof statusCodes;
 
 /**
- * The result of one operation of a batch. `version` is, with `deleted`, that of the change; with `ok` the one that the
- * key has now (of a flush, that of the change); with `version-mismatch` and `exists`, the key's current one (0 if only
- * an atomic batch that failed would have made it); else 0.
+ * The result of one operation in a batch. `version` depends on the status:
  *
- * `not-applied` says that the operation could have been done, but another one of its atomic batch could not;
- * `reply-too-large` that the values that its batch answers would take too many bytes: it can be done in another batch.
- * `deferred`: not done, as its log entry had changed enough of long values before it; it can be done in another one.
- * `quota-exceeded`: there would be more under a prefix of the key than its quota allows.
- * `won`, of a visit: it is `ok`, and the visitor is the one who is to make the value anew.
- * `fenced`: the lock that the batch goes by is not held under its token any more, and nothing of the batch was done.
+ * - `deleted`: the version of the change.
+ * - `ok`: the key's version now (for a flush, the version of the change).
+ * - `version-mismatch` and `exists`: the key's current version, or 0 if only the failed atomic batch would
+ *   have created it.
+ * - Otherwise 0.
+ *
+ * The less obvious statuses:
+ *
+ * - `not-applied`: the operation would have succeeded, but another one in its atomic batch failed.
+ * - `reply-too-large`: the values returned by the batch would be too large. Retry in another batch.
+ * - `deferred`: the log entry has used up its budget for large values. Retry in another entry.
+ * - `quota-exceeded`: the write would exceed the quota on a prefix of the key.
+ * - `won`: a visit succeeded, and this client must recompute the value.
+ * - `fenced`: the batch's lock is no longer held under its token, so none of the batch was applied.
  */
 export interface OpResult {
   readonly status: OpStatus;
   readonly version: number;
-  /** With `ok`, of an increment the new value, of a touch the value, of a put-hash and a getset the old one. Not to be written to. */
+  /**
+   * With `ok`: the new value for an increment, the value for a touch, and the old value for a put-hash or
+   * getset. Must not be modified.
+   */
   readonly value?: Uint8Array;
-  /** Where `value` is: of the record. */
+  /** The record's flags, present whenever `value` is. */
   readonly flags?: number;
-  /** With `ok`, of a grant: the lease's id. */
+  /** The id of the new lease, for a successful grant. */
   readonly lease?: number;
-  /** Of a visit and an increment that was done: when the key expires, as of a record. */
+  /** The key's expiry time, for a successful visit or increment. */
   readonly expiresAtMs?: number;
-  /** Of a visit that was done: of the record, absent for none. */
+  /** The record's marks, for a successful visit. Absent if there are none. */
   readonly marks?: number;
   /**
    * With `ok`, the result of a transaction. `value` then holds its encoding, which is what reply limits count, the state hash
@@ -57,51 +66,51 @@ export interface OpResult {
 
 export const failed = (status: OpStatus, version = 0): OpResult => ({ status, version });
 
-/** What a command of a restore answers. */
+/** The reply to a restore command. */
 export type RestoreReply =
-  /** The number of the block that comes next, or came last if all is there. */
+  /** `next` is the number of the next block to send, which equals the block count once the restore is complete. */
   | { readonly status: 'restoring'; readonly next: number; readonly isOver: boolean }
-  /** Only an empty store is filled. `isRestored`: this backup was, to its end, as the last one here. */
+  /** Only an empty store can be restored. `isRestored` is true if this backup was the last one fully restored here. */
   | { readonly status: 'not-empty'; readonly keys: number; readonly isRestored: boolean }
-  /** It is empty, but not rid of all that it had. */
+  /** The store is empty, but flushed records are still being purged. */
   | { readonly status: 'purging'; readonly keys: number }
-  /** There is a part of another backup. */
+  /** Another backup is partly restored. */
   | { readonly status: 'other-restore' }
-  /** None is under way that this belongs to. */
+  /** The command does not belong to a restore in progress. */
   | { readonly status: 'no-restore' }
-  /** The bytes are no command, or no block: nothing was done. */
+  /** The command or its block is malformed, and had no effect. */
   | { readonly status: 'malformed' };
 
-/** What a command answers. */
+/** The reply to a command. */
 export type Reply =
-  /** The batch was executed, now or when its number was seen first: a result for each operation. */
+  /** The batch was executed, either now or when its number was first seen. There is one result per operation. */
   | { readonly status: 'ok'; readonly results: readonly OpResult[] }
   | { readonly status: 'registered'; readonly session: number }
   | { readonly status: 'kept-alive' }
   | { readonly status: 'ended' }
-  /** What an expire command dropped. */
+  /** The number of keys and sessions that an expire command removed. */
   | { readonly status: 'expired'; readonly keys: number; readonly sessions: number }
-  /** There is no such session (any more): nothing was done. */
+  /** The session does not exist or has expired. The command had no effect. */
   | { readonly status: 'session-expired' }
-  /** The client said that it has an answer to this number: it was decided before, and is not executed again. */
+  /** The client has already acknowledged a reply for this number, so the request is not executed again. */
   | { readonly status: 'stale' }
   /**
-   * The session holds too many replies that the client has not confirmed: nothing was done. The number stays
-   * undecided until the client either sends it again or raises its lowest number above it: another copy of the
-   * same request may still be under way.
+   * The session holds too many unacknowledged replies, so the batch was not executed. Its number stays
+   * undecided until the client resends it or raises its lowest number above it, because another copy of the
+   * request may still be in flight.
    */
   | { readonly status: 'window-full' }
   | { readonly status: 'too-many-sessions' }
   /**
-   * Users and roles have changed since somebody looked whether the sender may do this: nothing was done, nor ever will be by a
-   * command that says the same. To be sent again once that was looked at anew.
+   * Users or roles have changed since the command was authorized. Neither it nor any copy of it is ever
+   * executed. Authorize it again and resend it.
    */
   | { readonly status: 'access-changed' }
-  /** There is only a part of a backup as yet: nothing was done. */
+  /** A backup is only partly restored. The command had no effect. */
   | { readonly status: 'half-restored' }
   | RestoreReply
   | { readonly status: 'noted' }
-  /** From this version on there is a history. */
+  /** The history now starts at this version. */
   | { readonly status: 'compacted'; readonly version: number };
 
 const statuses = new Map<unknown, OpStatus>(
@@ -112,7 +121,7 @@ export const statusCode = (status: OpStatus): number => statusCodes[status];
 
 const packr = new Packr({ useRecords: false });
 
-/** A result as an array: status code and version, and behind them what there is more, each in its place. */
+/** Encodes a result as an array: the status code and version, followed by any other fields at fixed positions. */
 export function resultFields(result: OpResult): unknown[] {
   const { status, version, value, flags = 0, lease, expiresAtMs, marks = 0 } = result;
   const code = statusCode(status);
@@ -121,7 +130,7 @@ export function resultFields(result: OpResult): unknown[] {
   return lease === undefined ? [code, version] : [code, version, null, 0, lease];
 }
 
-/** Null if the fields are not what `resultFields` made. */
+/** The inverse of `resultFields`. Returns null if the fields are malformed. */
 export function parseResult(fields: unknown): OpResult | null {
   if (!Array.isArray(fields)) return null;
   const [code, version, value, flags, lease, ...more] = fields as unknown[];
@@ -147,11 +156,11 @@ function parseVisited(
   return isBytes(value) ? { ...visited, value, flags } : null;
 }
 
-/** Results for the storage. */
+/** Encodes results for the storage. */
 export const encodeResults = (results: readonly OpResult[]): Uint8Array =>
   packr.pack(results.map(resultFields));
 
-/** Null if the bytes are not what `encodeResults` wrote. */
+/** The inverse of `encodeResults`. Returns null if the bytes are malformed. */
 export function decodeResults(bytes: Uint8Array): OpResult[] | null {
   let encoded: unknown;
   try {
@@ -171,7 +180,7 @@ export function decodeResults(bytes: Uint8Array): OpResult[] | null {
 
 const RESULT_BYTES = 32;
 
-/** Bytes that recorded results count as: about what they take on the heap, and the same on every server. */
+/** The accounted size of recorded results. It approximates their heap size and is the same on every server. */
 export function resultsBytes(results: readonly OpResult[]): number {
   let bytes = 64;
   for (const { value } of results) bytes += RESULT_BYTES + (value?.length ?? 0);

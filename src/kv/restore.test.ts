@@ -19,7 +19,7 @@ const release2 = (): Opened => {
   return opened;
 };
 
-/** By somebody who may do that now. */
+/** Runs a management command, authorized at the current access version. */
 const manage = (machine: KvStateMachine, command: ManagingCommand, stampMs: number): Reply => {
   const { version } = machine.access;
   return run(machine, { ...command, ...(version > 0 && { access: version }) }, stampMs);
@@ -44,7 +44,7 @@ function blocksOf(opened: Opened, stampMs: number): Uint8Array[] {
   return blocks;
 }
 
-test('keys come back as they were, with their versions and what was left of their time', () => {
+test('restored keys keep their values, versions and remaining TTLs', () => {
   const source = release2();
   const writer = new Client(source.machine);
   writer.batch(1_000, [
@@ -66,14 +66,14 @@ test('keys come back as they were, with their versions and what was left of thei
   checkSaved(target);
 
   const client = new Client(machine, 60);
-  assert.ok(client.session > FAR, 'no session of the time before is taken for another one');
+  assert.ok(client.session > FAR, 'session ids from before the restore are not reused');
   assert.equal(client.do(60, set('new', '1')).version, FAR + 1);
   expire(machine, 450);
   assert.equal(textOf(machine, 'b'), undefined);
   checkSaved(target);
 });
 
-test('as long as a part is missing nobody writes, and only the next block is taken, once', () => {
+test('during a restore, writes are rejected and blocks are accepted only once and in order', () => {
   const source = release2();
   new Client(source.machine).batch(0, [set('a', '1'), set('b', '2'), set('c', '3')]);
   const [a, b, c] = blocksOf(source, 0) as [Uint8Array, Uint8Array, Uint8Array];
@@ -93,11 +93,11 @@ test('as long as a part is missing nobody writes, and only the next block is tak
   assert.deepEqual(block(machine, 0, 0, a), next(1));
   assert.deepEqual(block(machine, 0, 0, a), next(1));
   assert.deepEqual(end(machine, 0, 3), next(1));
-  assert.deepEqual(begin(machine, 0, 2), next(1), 'another attempt with the same backup goes on');
+  assert.deepEqual(begin(machine, 0, 2), next(1), 'another attempt with the same backup resumes');
   assert.deepEqual(begin(machine, 0, 3, 'cd'.repeat(16)), { status: 'other-restore' });
   checkSaved(target);
 
-  // A server that starts again in the middle.
+  // Simulate a server that restarts in the middle of the restore.
   const again = open({}, target.storage.copy());
   assert.equal(again.machine.isHalfRestored, true);
   for (const each of [machine, again.machine]) {
@@ -115,7 +115,7 @@ test('as long as a part is missing nobody writes, and only the next block is tak
   assert.deepEqual(begin(machine, 0, 4), { status: 'not-empty', keys: 4, isRestored: true });
 });
 
-test('a copy of the first command that comes after the end begins nothing', () => {
+test('a duplicate begin command that arrives after the end does not start another restore', () => {
   const { machine } = release2();
   begin(machine, 0, 9);
   end(machine, 0, 0);
@@ -123,7 +123,7 @@ test('a copy of the first command that comes after the end begins nothing', () =
   assert.equal(machine.isHalfRestored, false);
 });
 
-test('the same backup comes back a second time, after all keys were deleted', () => {
+test('the same backup can be restored again after all keys were deleted', () => {
   const source = release2();
   new Client(source.machine).batch(0, [set('a', '1')]);
   const [a] = blocksOf(source, 0) as [Uint8Array];
@@ -133,7 +133,7 @@ test('the same backup comes back a second time, after all keys were deleted', ()
     assert.deepEqual(begin(machine, attempt, attempt), { status: 'restoring', next: 0, isOver: false });
     block(machine, attempt, 0, a);
     end(machine, attempt, 1);
-    assert.equal(textOf(machine, 'a'), '1', `after accident ${attempt}`);
+    assert.equal(textOf(machine, 'a'), '1', `after attempt ${attempt}`);
     new Client(machine, attempt).do(attempt, { op: 'flush' });
     assert.deepEqual(begin(machine, attempt, 100 + attempt), { status: 'purging', keys: 1 });
     expire(machine, attempt);
@@ -141,7 +141,7 @@ test('the same backup comes back a second time, after all keys were deleted', ()
   checkSaved(target);
 });
 
-test('a restore that is given up leaves nothing, and whoever goes on with it is told', () => {
+test('an aborted restore leaves no keys, and cannot be completed afterwards', () => {
   const source = release2();
   new Client(source.machine).batch(0, [set('a', '1')]);
   const [a] = blocksOf(source, 0) as [Uint8Array];
@@ -159,7 +159,7 @@ test('a restore that is given up leaves nothing, and whoever goes on with it is 
   checkSaved(target);
 });
 
-test('a lock that was held is nobody’s: its old token is void, and it is free when its lease would have ended', () => {
+test('a restored lock has no holder: its old token is invalid, and it expires when its lease would have', () => {
   const source = release2();
   const holder = new Client(source.machine);
   const { lease = 0 } = holder.do(0, { op: 'lease-grant', ttlMs: 1_000 });
@@ -192,7 +192,7 @@ function change(machine: KvStateMachine, stampMs: number, ...changes: readonly A
   new Client(machine, stampMs).batch(stampMs, ops);
 }
 
-test('users and roles come back, and everybody is asked who he is once all are there', () => {
+test('users and roles are restored, and authentication is enabled only when the restore completes', () => {
   const source = release2();
   change(source.machine, 100, ada, role, token, { action: 'switch', on: true });
   const blocks = blocksOf(source, 600);
@@ -206,14 +206,14 @@ test('users and roles come back, and everybody is asked who he is once all are t
   const { version } = machine.access;
   end(machine, 0, blocks.length);
   assert.equal(machine.access.isOn, true);
-  assert.ok(machine.access.version > version, 'what was looked up before does not count');
+  assert.ok(machine.access.version > version, 'earlier authorizations are invalidated');
   assert.deepEqual(machine.access.users.get('ada')?.tokens, { t1: { hash: 'aGFzaA==', endsAtMs: 500 } });
   assert.deepEqual([...machine.access.roles], [...source.machine.access.roles]);
   checkSaved(target);
   assert.equal(open({}, target.storage.copy()).machine.stateHash(), machine.stateHash());
 });
 
-test('a cluster that has users of its own keeps them, and one whose restore is given up has none', () => {
+test('a restore keeps the existing users of a cluster, and an aborted restore removes the restored ones', () => {
   const source = release2();
   change(source.machine, 0, ada, role);
   const blocks = blocksOf(source, 0);
@@ -233,7 +233,7 @@ test('a cluster that has users of its own keeps them, and one whose restore is g
   checkSaved(empty);
 });
 
-test('watches of the time before are told that they have missed something', () => {
+test('watches from before a restore are notified and find their versions compacted', () => {
   const { machine } = release2();
   new Client(machine).batch(0, [set('a', '1'), { op: 'flush' }]);
   expire(machine, 100);
@@ -246,7 +246,7 @@ test('watches of the time before are told that they have missed something', () =
   assert.deepEqual(machine.changes(FAR + 1, 10), []);
 });
 
-test('records of release 1 get a history', () => {
+test('restored release 1 records get a history', () => {
   const record = encodeRecord({ version: 5, flags: 0, expiresAtMs: 0, lease: 0, value: Buffer.from('1') });
   const target = release2();
   begin(target.machine, 0);
@@ -256,7 +256,7 @@ test('records of release 1 get a history', () => {
   checkSaved(target);
 });
 
-test('quotas come back and count what came back, unless the cluster has its own', () => {
+test('quotas are restored and count the restored keys, unless the cluster has its own', () => {
   const change = (quota: QuotaChange) => ({ op: 'access', change: quota }) as const;
   const source = release2();
   const ops = [
@@ -289,7 +289,7 @@ test('quotas come back and count what came back, unless the cluster has its own'
   checkSaved(dropped);
 });
 
-test('what is no block of a backup changes nothing', () => {
+test('a malformed backup block changes nothing', () => {
   const { machine } = release2();
   begin(machine, 0);
   const good = encodeRecord({ version: 5, flags: 0, expiresAtMs: 0, lease: 0, value: Buffer.from('1') });
@@ -321,13 +321,13 @@ test('what is no block of a backup changes nothing', () => {
   assert.equal(machine.stateHash(), before);
 });
 
-test('a cluster of release 1 knows none of it', () => {
+test('a release 1 cluster rejects restore and backup commands', () => {
   const { machine } = open();
   assert.deepEqual(begin(machine, 0), { status: 'malformed' });
   assert.deepEqual(run(machine, { command: 'note-backup', takenAtMs: 1 }, 0), { status: 'malformed' });
 });
 
-test('the time of the newest backup is remembered', () => {
+test('the time of the newest backup is stored', () => {
   const target = release2();
   const { machine, storage } = target;
   assert.equal(machine.lastBackupMs, null);
@@ -336,7 +336,7 @@ test('the time of the newest backup is remembered', () => {
   assert.equal(open({}, storage).machine.lastBackupMs, 9);
 });
 
-test('where keys of another cluster come, versions go on above those there, and watches and the history begin anew', () => {
+test('raise-versions continues above the given version, and restarts watches and the history', () => {
   const opened = release2();
   const { machine, storage } = opened;
   const client = new Client(machine);
@@ -347,12 +347,12 @@ test('where keys of another cluster come, versions go on above those there, and 
   assert.equal(machine.changes(3, 10), 'compacted');
   assert.equal(machine.oldestVersion, FAR + 1);
   run(machine, { command: 'raise-versions', above: 5 }, 4);
-  assert.equal(machine.version, FAR + 1, 'versions never fall');
+  assert.equal(machine.version, FAR + 1, 'versions never decrease');
   checkSaved(opened);
   assert.equal(open({}, storage.copy()).machine.stateHash(), machine.stateHash());
 });
 
-test('who has lost the right to since somebody looked brings nothing back', () => {
+test('management commands authorized before an access change are rejected', () => {
   const { machine } = release2();
   const drop = { command: 'restore-drop' } as const;
   new Client(machine).do(0, {

@@ -23,40 +23,40 @@ import type { Removal } from './removal.ts';
 import type { Reply, RestoreReply } from './replies.ts';
 import type { StateHash } from './state-hash.ts';
 
-/** Why nothing is read or written now. */
+/** The error for reads and writes during a restore. */
 export const halfRestored = (): KvraftError =>
   new KvraftError(
     'RESTORING',
-    'only a part of a backup has been restored as yet: wait for the end of kvraft restore, or run it again',
+    'a backup is only partly restored: wait for kvraft restore to finish, or run it again',
     { retryable: true },
   );
 
 const NAME = 'restore';
 
-/** Whether a saved state is a part of a backup. */
+/** True if a saved state is a partly restored backup. */
 export const isHalfRestored = (state: Pick<StateStorage, 'get'>): boolean =>
   notedIn<RestoreState>(state, NAME)?.isOver === false;
 
-/** How far the restore has come that is under way, or which one came to its end last. */
+/** The progress of the current restore, or the final state of the last one. */
 interface RestoreState {
-  /** Of the backup. */
+  /** The id of the backup. */
   readonly backup: string;
-  /** Drawn by the client that began: a copy of its command that comes late begins nothing. */
+  /** Chosen at random by the client, so that a late duplicate of its begin command does not start another restore. */
   readonly attempt: number;
-  /** The number of the block that comes next. */
+  /** The number of the next expected block. */
   readonly next: number;
-  /** What the log time here is ahead of that in the backup. */
+  /** How far this cluster's log time is ahead of the backup's. */
   readonly shiftMs: number;
-  /** Whether users and roles come back, too: those of a cluster that has some stay. */
+  /** Whether users and roles are restored. A cluster that has its own keeps them. */
   readonly takesAccess: boolean;
-  /** The same of quotas. */
+  /** Whether quotas are restored. A cluster that has its own keeps them. */
   readonly takesQuotas: boolean;
-  /** What counts for users and roles once all are there; null: has not come. */
+  /** The access settings to apply when the restore completes, or null until they arrive. */
   readonly access: AccessSettings | null;
   readonly isOver: boolean;
 }
 
-/** What a restore changes. */
+/** The parts of the state machine that a restore changes. */
 interface RestoredParts {
   readonly storage: StateStorage;
   readonly hash: StateHash;
@@ -64,16 +64,16 @@ interface RestoredParts {
   readonly removal: Removal;
   readonly access: Access;
   readonly quotas: Quotas;
-  /** Has ids of sessions and leases go on above this one. */
+  /** Makes new session and lease ids continue above this number. */
   readonly raiseIds: (above: number) => void;
 }
 
 /**
- * Fills an empty store with a backup, block by block, each a command of the log. Until the last one has come the store says that it is
- * being restored, and nobody reads or writes it: a half would pass for the whole.
+ * Restores a backup into an empty store, with one log command per block. Reads and writes are rejected until
+ * the restore completes, so that partial data is never mistaken for the whole.
  *
- * Keys come back with the versions that they had. New ones begin far above all that was written after the backup: who remembers a version
- * or a fencing token from then never finds it with something else.
+ * Keys keep their versions. New versions start far above anything written after the backup was taken, so a
+ * version or fencing token that a client remembers from that time never matches different data.
  */
 export class Restore {
   readonly #parts: RestoredParts;
@@ -86,12 +86,12 @@ export class Restore {
     this.#lastBackup = new Noted(parts.storage, parts.hash, 'backup');
   }
 
-  /** The wall time of the last backup that somebody has, in milliseconds; null: none is known. */
+  /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
   get lastBackupMs(): number | null {
     return this.#lastBackup.value?.takenAtMs ?? null;
   }
 
-  /** Whether there is a part of a backup, and no whole. */
+  /** True while a backup is only partly restored. */
   get isInFlight(): boolean {
     return this.#noted.value?.isOver === false;
   }
@@ -105,7 +105,7 @@ export class Restore {
     const { keys } = this.#parts;
     switch (command.command) {
       case 'note-backup':
-        // Of backups that end at the same time the newest counts.
+        // Concurrent backups may finish in any order, so keep the newest time.
         this.#lastBackup.value = { takenAtMs: Math.max(command.takenAtMs, this.lastBackupMs ?? 0) };
         return { status: 'noted' };
       case 'raise-versions':
@@ -140,7 +140,7 @@ export class Restore {
       };
     }
     if (keys.flushedCount > 0) return { status: 'purging', keys: keys.flushedCount };
-    // One that was to come was about the keys of before.
+    // Cancel any delayed flush, which was meant for the previous keys.
     removal.flushAtMs = Infinity;
     keys.restart(version);
     raiseIds(version);
@@ -157,7 +157,7 @@ export class Restore {
   ): RestoreReply {
     const state = this.#noted.value;
     if (state === null || state.isOver || state.backup !== backup) return { status: 'no-restore' };
-    // A copy, or one that has overtaken others: whoever sent it sees what is missing.
+    // The block is a duplicate or out of order. The reply tells the sender which block is expected.
     if (number !== state.next) return this.#reply();
     const entries = decodeBlock(block);
     if (entries === null || !entries.every((entry) => this.#isSound(entry))) return { status: 'malformed' };
@@ -183,14 +183,14 @@ export class Restore {
     return this.#reply();
   }
 
-  /** Gives up what is under way: the store is empty again. */
+  /** Aborts the restore in progress and empties the store. */
   #drop(stampMs: number): RestoreReply {
     const state = this.#noted.value;
     if (state === null || state.isOver) return { status: 'no-restore' };
     this.#parts.removal.flush(stampMs);
     if (state.takesAccess) this.#parts.access.clear();
     if (state.takesQuotas) this.#parts.quotas.clear();
-    // Whoever still fills it must not take this for the end.
+    // Reset `next`, so that a client that is still sending blocks does not mistake this for completion.
     this.#noted.value = { ...state, next: 0, isOver: true };
     return this.#reply();
   }
@@ -220,12 +220,13 @@ export class Restore {
     const { keys } = this.#parts;
     const storedEndMs = recordExpiresAtMs(stored);
     const endMs = storedEndMs === 0 ? 0 : storedEndMs + shiftMs;
-    // The restore has taken longer than the key had left.
+    // The key has expired during the restore.
     if (endMs !== 0 && endMs <= stampMs) return;
     const isReady = endMs === 0 && hasHistory(stored);
     const record = isReady ? stored : changeRecord(stored, { expiresAtMs: endMs });
     if (recordLease(record) === 0) return keys.restore(key, record);
-    // What hung on a lease, as a lock does, is nobody's: it gets another version, so that the token of whoever held it is void.
+    // A leased key, such as a lock, loses its lease and gets a new version, which invalidates the holder's
+    // fencing token.
     const unheld = { ...decodeRecord(record), lease: 0, version: keys.version + 1 };
     const old = keys.stored(key);
     keys.put(key, old, encodeRecord(unheld, old));

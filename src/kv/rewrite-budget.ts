@@ -36,7 +36,10 @@ export class RewriteBudget {
     this.#bytes += cost;
   }
 
-  /** Spends the cost of several changes if it fits. `deferred`: it fits in another entry; `too-large`: in none. */
+  /**
+   * Spends the cost of several changes if it fits. Returns `deferred` if it would fit in another entry, and
+   * `too-large` if in none.
+   */
   take(cost: number): 'ok' | 'deferred' | 'too-large' {
     if (cost > this.#limits.rewrittenBytesMax) return 'too-large';
     if (this.#bytes + cost > this.#limits.rewrittenBytesMax) return 'deferred';

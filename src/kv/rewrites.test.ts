@@ -8,7 +8,7 @@ import type { OpResult } from './replies.ts';
 const limited = { longValueBytes: 100, rewrittenBytesMax: 1_000 };
 const LONG = 'x'.repeat(400);
 
-test('a log entry appends to long values up to a limit, and defers the others with what stands behind them', () => {
+test('a log entry appends to large values up to its budget, and defers all later operations', () => {
   const { machine } = open(limited);
   const client = new Client(machine);
   client.batch(0, [set('long', LONG), set('short', 'x')]);
@@ -22,11 +22,11 @@ test('a log entry appends to long values up to a limit, and defers the others wi
   const statuses = client.batch(0, ops).map(({ status }) => status);
   assert.deepEqual(statuses, ['ok', 'ok', 'ok', 'deferred', 'deferred']);
   assert.equal(textOf(machine, 'long'), `${LONG}12`);
-  assert.equal(textOf(machine, 'other'), undefined, 'whoever sends them again keeps their order');
-  assert.equal(client.do(0, append('long', '3')).status, 'ok', 'the next entry has room again');
+  assert.equal(textOf(machine, 'other'), undefined, 'a retry keeps the order of the operations');
+  assert.equal(client.do(0, append('long', '3')).status, 'ok', 'the next entry has a new budget');
 });
 
-test('the commands of one entry share the limit, and only changes of long values meet it', () => {
+test('the commands of one entry share the budget, and only changes to large values use it', () => {
   const { machine } = open(limited);
   const session = register(machine);
   let number = 0;
@@ -36,17 +36,17 @@ test('the commands of one entry share the limit, and only changes of long values
     return reply.status === 'ok' ? reply.results[0]?.status : reply.status;
   };
   statusOf(set('long', LONG.repeat(9)), true);
-  assert.equal(statusOf(append('long', '1'), true), 'ok', 'the first one may, however long the value is');
+  assert.equal(statusOf(append('long', '1'), true), 'ok', 'the first operation is allowed at any size');
   assert.equal(statusOf(append('long', '2'), false), 'deferred');
   assert.equal(statusOf(append('short', '1'), false), 'ok');
-  assert.equal(statusOf(set('short', LONG), false), 'ok', 'what counts is the value that was there');
+  assert.equal(statusOf(set('short', LONG), false), 'ok', 'the cost is the size of the old value');
   assert.equal(statusOf(set('long', LONG), false), 'deferred');
   assert.equal(statusOf(set('long', LONG), true), 'ok');
   assert.equal(statusOf(append('long', '2'), true), 'ok');
   assert.equal(textOf(machine, 'long'), `${LONG}2`);
 });
 
-test('operations that read a long value back meet the limit, too: they write it anew with another expiry', () => {
+test('touch and visit use the budget, because a new expiry rewrites a large value', () => {
   const { machine } = open(limited);
   const client = new Client(machine);
   client.do(0, set('long', LONG));
@@ -56,7 +56,7 @@ test('operations that read a long value back meet the limit, too: they write it 
   assert.deepEqual(statuses, ['ok', 'ok', 'deferred', 'deferred']);
 });
 
-test('a log entry removes and replaces so many long values only: each has to be read for that', () => {
+test('deleting or replacing a large value uses the budget, because the value must be read', () => {
   const { machine } = open(limited);
   const client = new Client(machine);
   const keys = Array.from({ length: 5 }, (_, i) => `long-${i}`);
@@ -75,13 +75,13 @@ test('a log entry removes and replaces so many long values only: each has to be 
   fill();
   client.do(0, { op: 'flush' });
   const others = keys.map((key) => set(key, ''));
-  assert.deepEqual(statusesOf(others), ['ok', 'ok', 'deferred', 'deferred', 'deferred'], 'gone, but stored');
+  assert.deepEqual(statusesOf(others), ['ok', 'ok', 'deferred', 'deferred', 'deferred'], 'flushed records also count');
   fill();
   const all = keys.map(() => 'deleted');
-  assert.deepEqual(statusesOf(removals, true), all, 'an atomic batch would fail for good');
+  assert.deepEqual(statusesOf(removals, true), all, 'an atomic batch is exempt, or it could never succeed');
 });
 
-test('what writes nothing takes no room', () => {
+test('an operation that writes nothing uses no budget', () => {
   const { machine } = open(limited);
   const client = new Client(machine);
   client.do(0, set('long', LONG));
@@ -98,7 +98,7 @@ test('what writes nothing takes no room', () => {
   assert.deepEqual(statuses, ['ok', 'version-mismatch', 'ok', 'ok', 'ok', 'ok']);
 });
 
-test('an atomic batch is deferred as a whole where its entry has no room left', () => {
+test('an atomic batch is deferred as a whole when its entry has no budget left', () => {
   const { machine } = open(limited);
   const session = register(machine);
   let number = 0;
@@ -118,12 +118,12 @@ test('an atomic batch is deferred as a whole where its entry has no room left', 
   assert.deepEqual(
     batch(ops, true, false).map(({ status }) => status),
     ['ok', 'ok', 'ok'],
-    'what is not atomic takes nothing of its room',
+    'non-atomic batches use a separate budget',
   );
   assert.deepEqual([textOf(machine, 'long'), textOf(machine, 'short')], [`${LONG}1xx23`, '1']);
 });
 
-test('an atomic batch that no entry has room for is too large, and holds no more than an entry may write', () => {
+test('an atomic batch that exceeds the budget of a whole entry fails as too large', () => {
   const { machine } = open(limited);
   const client = new Client(machine);
   client.do(0, set('long', LONG));
@@ -131,7 +131,7 @@ test('an atomic batch that no entry has room for is too large, and holds no more
   const statuses = client.batch(0, ops, true).map(({ status }) => status);
   assert.deepEqual(statuses, ['not-applied', 'not-applied', 'too-large', 'too-large']);
   assert.equal(textOf(machine, 'long'), LONG);
-  // The same where the value is the batch's own.
+  // The limit also applies to a value that the batch itself wrote.
   client.do(0, set('long', 'short'));
   const own = [set('long', LONG), ...ops];
   assert.equal(client.batch(0, own, true).at(-1)?.status, 'too-large');

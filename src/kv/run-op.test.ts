@@ -21,7 +21,7 @@ const check = (key: string, version: number | null): CheckOp => ({ op: 'check', 
 const carried = ({ value }: OpResult): string | undefined =>
   value === undefined ? undefined : Buffer.from(value).toString('latin1');
 
-test('prepend lengthens before, append behind; both can be for present keys only', () => {
+test('prepend and append extend a value at either end, and can require that the key exists', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   const present = { when: 'present' } as const;
@@ -36,7 +36,7 @@ test('prepend lengthens before, append behind; both can be for present keys only
   checkSaved({ machine, storage });
 });
 
-test('a delete can name the version that it means', () => {
+test('a delete can require a version', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.batch(0, [set('a', '1'), set('a', '2')]);
@@ -45,7 +45,7 @@ test('a delete can name the version that it means', () => {
   assert.deepEqual(client.do(0, remove('a', 2)), { status: 'deleted', version: 3 });
 });
 
-test('increment adds to a decimal number, wraps at 64 bits, and stops at 0 on its way down', () => {
+test('increment adds to a decimal number, wraps at 64 bits, and stops at 0 when decrementing', () => {
   const { machine } = open();
   const client = new Client(machine);
   const max = 2n ** 64n - 1n;
@@ -77,7 +77,7 @@ test('increment adds to a decimal number, wraps at 64 bits, and stops at 0 on it
   }
 });
 
-test('what is no unsigned number of 64 bits is not incremented', () => {
+test('increment rejects a value that is not an unsigned 64-bit number', () => {
   const { machine } = open();
   const client = new Client(machine);
   for (const value of [
@@ -102,7 +102,7 @@ test('what is no unsigned number of 64 bits is not incremented', () => {
   }
 });
 
-test('increment of an absent key makes it only if it is given what with', () => {
+test('increment creates a missing key only if it has an initial value', () => {
   const { machine } = open();
   const client = new Client(machine);
   assert.deepEqual(client.do(0, increment('a', 1n)), { status: 'not-found', version: 0 });
@@ -110,10 +110,10 @@ test('increment of an absent key makes it only if it is given what with', () => 
   assert.deepEqual([result.status, result.version, carried(result)], ['ok', 1, '40']);
   assert.equal(machine.get('a')?.expiresAtMs, 15);
   assert.equal(carried(client.do(6, increment('a', 1n, { initial: 40n, ttlMs: 99 }))), '41');
-  assert.equal(machine.get('a')?.expiresAtMs, 15, 'the time to live is for a new key');
+  assert.equal(machine.get('a')?.expiresAtMs, 15, 'ttlMs applies only to a new key');
 });
 
-test('touch gives another time to live, keeps the version, and is no change to those who watch', () => {
+test('touch changes the TTL, keeps the version, and produces no watch event', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   assert.deepEqual(client.do(0, touch('a', 5)), { status: 'not-found', version: 0 });
@@ -131,13 +131,13 @@ test('touch gives another time to live, keeps the version, and is no change to t
   assert.equal(client.do(104, touch('a', 0)).status, 'ok');
   assert.equal(machine.get('a')?.expiresAtMs, 0);
   client.do(104, touch('a', 1));
-  assert.equal(client.do(105, touch('a', 1)).status, 'not-found', 'it was due');
+  assert.equal(client.do(105, touch('a', 1)).status, 'not-found', 'the key has expired');
 });
 
-/** Of `foobar`. */
+/** The FNV-1a hash of `foobar`. */
 const HASH = '3214735720';
 
-test('a hash of old and new value replaces the old one, which is answered', () => {
+test('put-hash stores the hash of the old and new values, and returns the old value', () => {
   assert.equal(fnv1a(bytes('')), 0x811c9dc5);
   assert.equal(fnv1a(bytes('a')), 0xe40c292c);
   assert.equal(fnv1a(bytes('foo'), bytes(''), bytes('bar')), 0xbf9cf968);
@@ -150,19 +150,19 @@ test('a hash of old and new value replaces the old one, which is answered', () =
   checkSaved({ machine, storage });
 });
 
-test('a getset answers the old value, and keeps nothing else of the old record', () => {
+test('getset returns the old value and discards the rest of the old record', () => {
   const { machine } = open({ valueBytesMax: 5 });
   const client = new Client(machine);
   machine.upgrade(2, 0);
   const getset = (value: string): GetsetOp => ({ op: 'getset', key: 'a', value: bytes(value) });
-  assert.deepEqual(client.do(0, getset('1')), { status: 'ok', version: 1 }, 'there was none');
+  assert.deepEqual(client.do(0, getset('1')), { status: 'ok', version: 1 }, 'there was no old value');
   client.do(0, set('a', '', { flags: 5, ttlMs: 100 }));
   assert.deepEqual(client.do(0, getset('2')), { status: 'ok', version: 3, value: bytes(''), flags: 5 });
   assert.deepEqual(client.do(0, getset('too long')), { status: 'too-large', version: 0 });
   assert.deepEqual(machine.get('a'), { version: 3, flags: 0, expiresAtMs: 0, lease: 0, value: bytes('2') });
 });
 
-test('checks hold or fail an atomic batch, and change nothing', () => {
+test('a check passes or fails its atomic batch without changing anything', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1'));
@@ -188,11 +188,11 @@ test('checks hold or fail an atomic batch, and change nothing', () => {
   assert.deepEqual(
     both.map(({ status }) => status),
     ['ok', 'ok', 'deleted', 'ok'],
-    'each one sees what those before it leave',
+    'each operation sees the effects of earlier ones',
   );
 });
 
-test('in an atomic batch that fails nothing is answered, and what was touched is as it was', () => {
+test('a failed atomic batch returns no values and undoes its touches', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 50 }));
@@ -219,7 +219,7 @@ test('in an atomic batch that fails nothing is answered, and what was touched is
   checkSaved({ machine, storage });
 });
 
-test('a batch whose lock is held under another token does nothing at all', () => {
+test('a batch whose lock is not held under its token has no effect', () => {
   const { machine } = open();
   const client = new Client(machine);
   const { version: token } = client.do(0, set('lock', 'me', { when: 'absent', ttlMs: 100 }));
@@ -228,7 +228,7 @@ test('a batch whose lock is held under another token does nothing at all', () =>
   assert.deepEqual(client.batch(99, [set('a', '2'), set('b', '2')], true, fence)[0]?.status, 'ok');
   const fenced = { status: 'fenced', version: 0 };
   assert.deepEqual(client.batch(100, [set('a', '3'), set('b', '3')], false, fence), [fenced, fenced]);
-  assert.equal(machine.get('lock'), undefined, 'it was due');
+  assert.equal(machine.get('lock'), undefined, 'the lock has expired');
   const { version: next } = client.do(100, set('lock', 'you', { when: 'absent' }));
   assert(next > token);
   for (const atomic of [false, true]) {
@@ -240,7 +240,7 @@ test('a batch whose lock is held under another token does nothing at all', () =>
   assert.equal(textOf(machine, 'a'), '4');
 });
 
-test('a repeated request answers the same values, a restart included', () => {
+test('a retried request returns the same values, even after a restart', () => {
   const opened = open();
   const client = new Client(opened.machine);
   client.do(0, set('a', '41', { flags: 5 }));
@@ -256,7 +256,7 @@ test('a repeated request answers the same values, a restart included', () => {
   assert.equal(machine.stateHash(), opened.machine.stateHash());
 });
 
-test('values that are answered count in the window of the session, and the lowest number is always taken', () => {
+test("returned values count towards the session's window, but the lowest request is always executed", () => {
   const { machine } = open({ sessionReplyBytesMax: 1_000 });
   const client = new Client(machine);
   client.do(0, set('a', 'x'.repeat(600)));
@@ -268,12 +268,12 @@ test('values that are answered count in the window of the session, and the lowes
     [2, 3, 4].map((number) => statusOf(number, 1)),
     ['ok', 'ok', 'window-full'],
   );
-  assert.equal(statusOf(4, 3), 'ok', 'the reply of 3 alone leaves room');
+  assert.equal(statusOf(4, 3), 'ok', 'the reply to request 3 alone fits in the window');
   assert.equal(statusOf(6, 3), 'window-full');
   assert.equal(statusOf(5, 5), 'ok');
 });
 
-test('the values that one batch answers are bounded, a single one is not', () => {
+test('the total size of the values that a batch returns is limited, but a single value is not', () => {
   const { machine } = open({ sessionReplyBytesMax: 1_000 });
   const client = new Client(machine);
   client.batch(0, [set('a', 'x'.repeat(2_000)), set('b', 'x'.repeat(600)), set('n', '1')]);
@@ -285,7 +285,7 @@ test('the values that one batch answers are bounded, a single one is not', () =>
     'ok',
     'reply-too-large',
   ]);
-  assert.equal(machine.get('b')?.expiresAtMs, 9, 'what has no room for its reply is not done');
+  assert.equal(machine.get('b')?.expiresAtMs, 9, 'an operation whose reply does not fit is not applied');
   const atomic = client.batch(0, [set('c', ''), touch('b', 7), touch('b', 5)], true);
   assert.deepEqual(
     atomic.map(({ status }) => status),

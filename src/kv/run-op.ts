@@ -249,7 +249,7 @@ export function put(txn: Txn, key: string, next: NewRecord, isLock = false): OpR
   return { status: 'ok', version };
 }
 
-/** A key with the time to live `EXPIRED` is due at the entry's own stamp, so no time has to pass. */
+/** A key with the TTL `EXPIRED` expires at the entry's own timestamp, so no time has to pass. */
 function expiryOf({ stampMs }: Txn, ttlMs: number): number {
   if (ttlMs === 0) return 0;
   if (ttlMs === EXPIRED) return Math.max(stampMs, 1);

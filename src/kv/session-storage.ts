@@ -1,6 +1,6 @@
 /**
- * How sessions stand in the storage: one entry for each, under its id, and behind it one for each recorded reply,
- * under id and number, so that saving writes what changed and no more.
+ * The storage format of sessions: one entry per session under its id, followed by one entry per recorded
+ * reply under the id and request number. A save therefore writes only what has changed.
  */
 import { KvraftError } from '../base/errors.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
@@ -11,7 +11,7 @@ import { decodeResults, encodeResults } from './replies.ts';
 import type { HashedSession } from './state-hash.ts';
 
 const SESSION_BYTES = 16;
-/** Of one that belongs to somebody. */
+/** The encoded size of a session with an owner. */
 const OWNED_SESSION_BYTES = 24;
 const SESSION_KEY_LENGTH = 1 + 8;
 
@@ -44,7 +44,7 @@ export const deleteSession = (storage: StateStorage, id: number): void => storag
 export const deleteReply = (storage: StateStorage, id: number, number: number): void =>
   storage.delete(replyKey(id, number));
 
-/** All saved sessions, by id. Throws `STORE_DAMAGED`. */
+/** Returns all saved sessions in id order. Throws `STORE_DAMAGED`. */
 export function loadSessions(storage: StateStorage): SavedSession[] {
   const sessions: SavedSession[] = [];
   for (const [key, bytes] of storage.range(prefixRange(namespaces.session))) {

@@ -28,7 +28,7 @@ test('a repeated number is not executed again and gets the recorded reply', () =
   assert.equal(textOf(machine, 'a'), '12');
 });
 
-test('a recorded reply keeps nothing in memory but what it says', () => {
+test('a recorded reply does not retain a larger buffer than its value', () => {
   const client = new Client(open().machine);
   client.do(0, set('a', 'x'.repeat(10_000)));
   client.do(0, { op: 'touch', key: 'a', ttlMs: 0 });
@@ -38,7 +38,7 @@ test('a recorded reply keeps nothing in memory but what it says', () => {
   assert.equal(value.buffer.byteLength, 10_000);
 });
 
-test('failed operations are recorded, too', () => {
+test('the results of failed operations are also recorded', () => {
   const { machine } = open();
   register(machine);
   const ops = [set('b', '1', { when: 'present' })];
@@ -47,25 +47,25 @@ test('failed operations are recorded, too', () => {
   assert.deepEqual(run(machine, request(1, 1, { ops }), 0), first);
 });
 
-test('numbers may come in any order, each executed once', () => {
+test('requests may arrive in any order, and each is executed once', () => {
   const { machine } = open();
   register(machine);
   for (const number of [3, 1, 3, 2, 1, 2]) assert.equal(statusOf(machine, number, 1), 'ok');
   assert.equal(textOf(machine, 'a'), '312');
 });
 
-test('a number that the client has an answer for is stale, and its reply is dropped', () => {
+test('an acknowledged request number is stale, and its reply is dropped', () => {
   const { machine } = open();
   register(machine);
   statusOf(machine, 1, 1);
   statusOf(machine, 3, 3);
   assert.equal(statusOf(machine, 1, 1), 'stale');
-  assert.equal(statusOf(machine, 2, 1), 'stale', 'not executed before, and not any more');
+  assert.equal(statusOf(machine, 2, 1), 'stale', 'a skipped number can no longer be executed');
   assert.equal(statusOf(machine, 3, 3), 'ok');
   assert.equal(textOf(machine, 'a'), '13');
 });
 
-test('an old copy of a request does not lower what its session has confirmed', () => {
+test("an old copy of a request does not lower its session's acknowledged number", () => {
   const { machine } = open();
   register(machine);
   statusOf(machine, 5, 5);
@@ -74,7 +74,7 @@ test('an old copy of a request does not lower what its session has confirmed', (
   assert.equal(textOf(machine, 'a'), '56');
 });
 
-test('a far jump of the lowest number drops every reply', () => {
+test('a large jump in the lowest number drops every earlier reply', () => {
   const { machine, storage } = open();
   register(machine);
   for (let number = 1; number <= 10; number++) statusOf(machine, number, 1);
@@ -84,7 +84,7 @@ test('a far jump of the lowest number drops every reply', () => {
   assert.equal([...storage.range({ start: 's', end: 't' })].length, 2, 'the session and one reply');
 });
 
-test('a request of no session, or of one that ended, is refused', () => {
+test('a request for an unknown or ended session is rejected', () => {
   const { machine } = open();
   assert.equal(statusOf(machine, 1, 1), 'session-expired');
   register(machine);
@@ -96,7 +96,7 @@ test('a request of no session, or of one that ended, is refused', () => {
   assert.equal(textOf(machine, 'a'), '1');
 });
 
-test('a session ends by the expire command once it was not used for its time to live', () => {
+test('an expire command ends a session that has been idle for its TTL', () => {
   const { machine } = open({ sessionTtlMs: 1_000 });
   register(machine, 0);
   register(machine, 0);
@@ -113,14 +113,14 @@ test('a session ends by the expire command once it was not used for its time to 
   assert.equal(machine.sessionCount, 1);
 });
 
-test('a session that is due but was not ended yet lives on when it is used', () => {
+test('an overdue session survives if it is used before an expire command ends it', () => {
   const { machine } = open({ sessionTtlMs: 1_000 });
   register(machine, 0);
   assert.equal(statusOf(machine, 1, 1, 5_000), 'ok');
   assert.deepEqual(expire(machine, 5_999), { status: 'expired', keys: 0, sessions: 0 });
 });
 
-test('over the limit the session that was not used for longest makes room, but none that was used just now', () => {
+test('at the session limit, the least recently used session is evicted unless it was used very recently', () => {
   const { machine } = open({ sessionsMax: 3 });
   for (const stampMs of [0, 100, 200]) register(machine, stampMs);
   assert.equal(statusOf(machine, 1, 1, 300), 'ok');
@@ -130,16 +130,16 @@ test('over the limit the session that was not used for longest makes room, but n
   assert.deepEqual(run(machine, { command: 'keep-alive', session: 2 }, 1_100), { status: 'session-expired' });
   assert.deepEqual(run(machine, next, 1_100), { status: 'too-many-sessions' });
   assert.deepEqual(run(machine, next, 5_000), { status: 'registered', session: 5 });
-  assert.equal(statusOf(machine, 2, 2, 5_000), 'ok', 'no more of them end than have to');
+  assert.equal(statusOf(machine, 2, 2, 5_000), 'ok', 'no more sessions are evicted than necessary');
   const always = { command: 'register', sparedMs: 0 } as const;
   assert.deepEqual(run(machine, always, 5_000), { status: 'registered', session: 6 });
 });
 
-test('of sessions that were used at the same time the same make room after a restart', () => {
+test('sessions last used at the same time are evicted identically after a restart', () => {
   const options = { sessionsMax: 3 };
   const { machine, storage } = open(options);
   for (const stampMs of [0, 0, 1]) register(machine, stampMs);
-  // The first one was used last, but not later.
+  // Session 1 is used last, but with the same timestamp.
   for (const session of [2, 1]) run(machine, { command: 'keep-alive', session }, 1);
   machine.save();
   const restarted = open(options, storage.copy()).machine;
@@ -147,7 +147,7 @@ test('of sessions that were used at the same time the same make room after a res
   assert.equal(restarted.stateHash(), machine.stateHash());
 });
 
-test('in logs that were written before that, sessions make room once they are due', () => {
+test('a register command from an older log evicts only expired sessions', () => {
   const { machine } = open({ sessionsMax: 2, sessionTtlMs: 1_000 });
   register(machine, 0);
   register(machine, 500);
@@ -156,7 +156,7 @@ test('in logs that were written before that, sessions make room once they are du
   assert.deepEqual(run(machine, { command: 'register' }, 1_000), { status: 'too-many-sessions' });
 });
 
-test('ids are not used again, a restart included', () => {
+test('session ids are not reused, even after a restart', () => {
   const opened = open();
   for (let i = 1; i <= 3; i++)
     run(opened.machine, { command: 'end-session', session: register(opened.machine) }, 0);
@@ -171,10 +171,10 @@ test('a number too far above the lowest unanswered one is not executed', () => {
   assert.equal(statusOf(machine, 5, 1), 'window-full');
   assert.equal(textOf(machine, 'a'), '4');
   assert.equal(statusOf(machine, 5, 2), 'ok');
-  assert.equal(statusOf(machine, 4, 1), 'ok', 'what is recorded is answered however full the window');
+  assert.equal(statusOf(machine, 4, 1), 'ok', 'a recorded reply is returned even if the window is full');
 });
 
-test('a session with too many bytes of replies gets nothing executed until it confirms some', () => {
+test('a session with too many bytes of replies is blocked until it acknowledges some', () => {
   const { machine } = open({ sessionReplyBytesMax: 200 });
   register(machine);
   const statuses = [1, 2, 3, 4, 5].map((number) => statusOf(machine, number, 1));
@@ -182,7 +182,7 @@ test('a session with too many bytes of replies gets nothing executed until it co
   assert.equal(statusOf(machine, 4, 2), 'ok');
 });
 
-test('preview says what would become of a request, without a trace', () => {
+test('preview predicts the verdict for a request without changing the state', () => {
   const { machine } = open({ sessionRepliesMax: 4 });
   register(machine);
   statusOf(machine, 3, 2);
@@ -208,7 +208,7 @@ test('preview says what would become of a request, without a trace', () => {
   assert.equal(machine.stateHash(), before);
 });
 
-test('a restart remembers what was executed, with what result, and what was confirmed', () => {
+test('executed requests, their results and acknowledgements survive a restart', () => {
   const before = open();
   register(before.machine);
   statusOf(before.machine, 1, 1);
@@ -230,7 +230,7 @@ test('a restart remembers what was executed, with what result, and what was conf
   checkSaved({ machine, storage });
 });
 
-test('a reply that was confirmed before it was saved is never written', () => {
+test('a reply that is acknowledged before a save is never written', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   for (let i = 0; i < 50; i++) client.do(0, append('a', 'x'));

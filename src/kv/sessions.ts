@@ -15,41 +15,41 @@ type SessionOptions = Pick<
 interface RecordedReply {
   readonly results: readonly OpResult[];
   readonly bytes: number;
-  /** Of the state hash. */
+  /** The reply's share of the state hash. */
   readonly share: Share;
-  /** Whether it stands in the storage. */
+  /** True once the reply has been written to the storage. */
   saved: boolean;
 }
 
-/** What is known of one client's requests. */
+/** The state of one client's session. */
 interface State extends HashedSession, Linked<State> {
   lastActivityMs: number;
-  /** The lowest number that the client has no answer for. */
+  /** The lowest request number that the client has no reply for. */
   lowest: number;
   owner: number;
-  /** Of executed requests from `lowest` on. */
+  /** The replies to executed requests, from `lowest` on. */
   readonly replies: Map<number, RecordedReply>;
   replyBytes: number;
   saved: boolean;
   dirty: boolean;
 }
 
-/** What becomes of a request with this number. */
+/** How a request is handled, given its number. */
 export type SessionVerdict =
   | { readonly verdict: 'execute' }
   | { readonly verdict: 'repeated'; readonly results: readonly OpResult[] }
   | { readonly verdict: 'session-expired' | 'stale' | 'window-full' };
 
 /**
- * The clients' sessions: which requests were executed, and with what result. Kept as objects and put into the
- * storage by `save`, so that a reply that is confirmed soon is never written.
+ * The clients' sessions, which record the executed requests and their results. They are kept in memory and
+ * written by `save`, so a reply that is acknowledged quickly is never written.
  */
 export class Sessions {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
   readonly #options: SessionOptions;
   readonly #sessions = new Map<number, State>();
-  /** By last activity: the oldest is the first to end. */
+  /** Ordered by last activity, so the oldest session is the first to expire. */
   #byActivity = new RecencyList<State>();
   readonly #dirty = new Set<State>();
   #lastId = 0;
@@ -64,19 +64,19 @@ export class Sessions {
     return this.#sessions.size;
   }
 
-  /** The last id that was given out; ids are never used again. */
+  /** The most recently assigned id. Ids are never reused. */
   get lastId(): number {
     return this.#lastId;
   }
 
-  /** Ids go on above this one. */
+  /** Makes new ids continue above this one. */
   raise(id: number): void {
     this.#lastId = Math.max(this.#lastId, id);
   }
 
   /**
-   * Makes a session. Where there are too many, those that were not used for longest make room, but none that was used less than
-   * `sparedMs` ago. Null if there is no room. It belongs to the user `owner`; 0: to the first one who uses it.
+   * Creates a session for `owner`, or for its first user if `owner` is 0. At the session limit, it evicts the
+   * least recently used sessions, but none used within `sparedMs`. Returns null if none can be evicted.
    */
   register(stampMs: number, sparedMs = this.#options.sessionTtlMs, owner = 0): number | null {
     const { sessionsMax } = this.#options;
@@ -94,7 +94,7 @@ export class Sessions {
     return id;
   }
 
-  /** Whether the session is this user's, who takes it where it is nobody's. True where there is none. */
+  /** True if the user owns the session or it does not exist. The user becomes the owner of an unowned session. */
   belongsTo(id: number, user: number): boolean {
     const session = this.#sessions.get(id);
     if (session === undefined || session.owner === user) return true;
@@ -106,7 +106,7 @@ export class Sessions {
     return true;
   }
 
-  /** False if there is no such session. */
+  /** Returns false if the session does not exist. */
   keepAlive(id: number, stampMs: number): boolean {
     const session = this.#sessions.get(id);
     if (session !== undefined) this.#use(session, stampMs, session.lowest);
@@ -119,8 +119,8 @@ export class Sessions {
   }
 
   /**
-   * Decides over a request, takes note of the session's use and drops the replies below `lowest`. A session that is
-   * due, but not ended yet, lives on: nothing of it was lost.
+   * Returns the verdict for a request, marks the session as used, and drops the replies below `lowest`. An
+   * overdue session that has not been ended yet survives, because none of its state was lost.
    */
   admit(id: number, number: number, lowest: number, stampMs: number): SessionVerdict {
     const session = this.#sessions.get(id);
@@ -129,25 +129,28 @@ export class Sessions {
   }
 
   /**
-   * What `admit` would say now: for a check before a request is proposed. The limit on numbers is exact whatever is
-   * under way, as it goes by distance from the lowest; the limit on bytes does not count requests under way.
+   * Predicts the verdict of `admit` before a request is proposed. The limit on numbers is exact, because it
+   * depends only on the distance from the lowest. The limit on bytes ignores requests in flight.
    */
   preview(id: number, number: number, lowest: number): SessionVerdict['verdict'] {
     return this.#judge(this.#sessions.get(id), number, lowest).verdict;
   }
 
-  /** Those above this id, in their order, at most `limit`: for people. */
+  /** Returns up to `limit` sessions with ids above `after`, in id order, for operators. */
   page(after: number, limit: number): readonly Pick<State, 'id' | 'owner' | 'lastActivityMs'>[] {
     const later = [...this.#sessions.values()].filter(({ id }) => id > after);
     return later.sort((a, b) => a.id - b.id).slice(0, limit);
   }
 
-  /** The results that are kept of a request, or null. */
+  /** Returns the recorded results of a request, or null. */
   recorded(id: number, number: number): readonly OpResult[] | null {
     return this.#sessions.get(id)?.replies.get(number)?.results ?? null;
   }
 
-  /** Keeps the results of an executed request. The last ones may exceed the limit on bytes, by one request's each. */
+  /**
+   * Records the results of an executed request. The size limit is checked beforehand, so the last results may
+   * exceed it.
+   */
   record(id: number, number: number, results: readonly OpResult[]): void {
     const session = this.#sessions.get(id);
     assert(
@@ -162,20 +165,20 @@ export class Sessions {
     this.#markDirty(session);
   }
 
-  /** The log time at which the next session ends if it is not used, or null. */
+  /** The log time at which the next idle session expires, or null. */
   nextMs(): number | null {
     const { oldest } = this.#byActivity;
     return oldest === null ? null : oldest.lastActivityMs + this.#options.sessionTtlMs;
   }
 
-  /** Ends all sessions that are due; there are at most `sessionsMax`. Returns how many. */
+  /** Ends all expired sessions (at most `sessionsMax`) and returns their number. */
   expireDue(stampMs: number): number {
     const before = this.count;
     this.#endUnusedSince(stampMs - this.#options.sessionTtlMs);
     return before - this.count;
   }
 
-  /** Puts what changed into the storage; `lastId` is to be kept elsewhere. */
+  /** Writes the changed sessions to the storage. The caller must save `lastId` separately. */
   save(): void {
     for (const session of this.#dirty) {
       session.dirty = false;
@@ -195,12 +198,12 @@ export class Sessions {
     this.#sessions.clear();
     this.#byActivity = new RecencyList();
     const saved = loadSessions(this.#storage);
-    // Of sessions used at the same time any may come first: see `#endUnusedSince`.
+    // The order of sessions with the same activity time does not matter: see `#endUnusedSince`.
     saved.sort((a, b) => a.lastActivityMs - b.lastActivityMs);
     for (const session of saved) this.#insert(this.#restored(session));
   }
 
-  /** Sessions that were used at the same time end together: which of them comes first is not the same on all servers. */
+  /** Sessions with the same activity time end together, because their order differs between servers. */
   #endUnusedSince(lastActivityMs: number): void {
     for (let next = this.#byActivity.oldest; next !== null; next = this.#byActivity.oldest) {
       if (next.lastActivityMs > lastActivityMs) return;
@@ -213,11 +216,11 @@ export class Sessions {
     if (number < session.lowest) return { verdict: 'stale' };
     const reply = session.replies.get(number);
     if (reply !== undefined) return { verdict: 'repeated', results: reply.results };
-    // By distance, not by count: a count would depend on which of the requests under way come first.
+    // Limit by distance, because a count would depend on the order in which in-flight requests arrive.
     const { sessionRepliesMax, sessionReplyBytesMax } = this.#options;
     const first = Math.max(lowest, session.lowest);
     const far = number >= first + sessionRepliesMax;
-    // The lowest number is always taken: replies above it may fill the window, and only its own answer frees them.
+    // The lowest number is always accepted: later replies may fill the window, and only its own reply frees them.
     const full = session.replyBytes >= sessionReplyBytesMax && number > first;
     return { verdict: far || full ? 'window-full' : 'execute' };
   }
@@ -230,7 +233,8 @@ export class Sessions {
     session.lowest = lowest;
     this.#hash.addSession(session);
     this.#markDirty(session);
-    // Where one client writes alone, as the server does for those without sessions, it stays the newest.
+    // Skip the relinking if the session is already the newest, as with the server's own session for
+    // sessionless clients.
     if (session.newer === null) return;
     this.#byActivity.remove(session);
     this.#byActivity.push(session);
@@ -289,8 +293,8 @@ export class Sessions {
 }
 
 /**
- * With a copy of its value in memory of its own: a view, or a buffer of Node's pool, would keep all that lies beside it for as long as
- * the client says nothing.
+ * Copies the result's value into its own buffer. A view or a pooled buffer would retain all the memory around
+ * it until the client acknowledges the reply.
  */
 function lasting(result: OpResult): OpResult {
   if (result.value === undefined) return result;

@@ -22,7 +22,7 @@ const reply = (session: number, number: number, results: OpResult[]) => (hash: S
   hash.add(hash.shareOfReply(session, number, results));
 const ok = (version: number): OpResult => ({ status: 'ok', version });
 
-test('states that differ in one thing hash differently', () => {
+test('states that differ in one detail have different hashes', () => {
   const session = { id: 1, lastActivityMs: 2, lowest: 3, owner: 0 };
   const states = [
     hashOf(),
@@ -63,7 +63,7 @@ test('states that differ in one thing hash differently', () => {
   assert.equal(new Set(states).size, states.length);
 });
 
-test('values that changed places hash differently', () => {
+test('swapping values between keys changes the hash', () => {
   const straight = hashOf(put('a', record('x')), put('b', record('y')));
   const crossed = hashOf(put('a', record('y')), put('b', record('x')));
   assert.notEqual(straight, crossed);
@@ -73,10 +73,10 @@ test('values that changed places hash differently', () => {
   );
 });
 
-test('one bit anywhere changes both lanes', () => {
+test('flipping any bit of a record header changes both lanes of the hash', () => {
   const base = hashOf(put('a key', record('value')));
   for (let bit = 0; bit < 8 * record('value').length; bit++) {
-    // The value itself counts by its checksum in the header.
+    // The value is covered through its checksum in the header.
     if (bit >= 8 * headerBytes(record('value'))) break;
     const changed = record('value');
     changed[bit >> 3]! ^= 1 << (bit & 7);
@@ -90,13 +90,13 @@ test('the digest has 16 hexadecimal digits', () => {
   for (let i = 0; i < 300; i++) assert.match(new StateHash().digest([i]), /^[0-9a-f]{16}$/);
 });
 
-test('shares do not collide by the thousand', () => {
+test('twenty thousand different records produce no hash collision', () => {
   const seen = new Set<string>();
   for (let i = 0; i < 20_000; i++) seen.add(hashOf(put(`key${i % 200}`, record(`${i}`))));
   assert.equal(seen.size, 20_000);
 });
 
-test('the sum depends on what there is, not on the way there', () => {
+test('the hash depends only on the final state, not on the order of changes', () => {
   const key = fc.constantFrom('a', 'b', 'c', 'd');
   const value = fc.option(
     fc.string({ maxLength: 3 }).map((text) => record(text)),
@@ -116,7 +116,7 @@ test('the sum depends on what there is, not on the way there', () => {
   fc.assert(property, { seed: 7, numRuns: 200 });
 });
 
-test('what was added and removed again leaves no trace', () => {
+test('adding and then removing an item restores the hash', () => {
   const session = { id: 1, lastActivityMs: 2, lowest: 3, owner: 0 };
   const leftover = hashOf((hash) => {
     hash.addSession(session);
@@ -130,7 +130,7 @@ test('what was added and removed again leaves no trace', () => {
   assert.equal(leftover, hashOf());
 });
 
-test('the sums are all that is to be kept', () => {
+test('the hash can be restored from its sums alone', () => {
   const hash = new StateHash();
   put('a', record('x'))(hash);
   const restored = new StateHash();

@@ -3,36 +3,36 @@ import { readUint32 } from './binary.ts';
 import { headerBytes } from './records.ts';
 import { type OpResult, statusCode } from './replies.ts';
 
-/** What a session's own share is made of. */
+/** The fields of a session that the state hash covers. */
 export interface HashedSession {
   readonly id: number;
   readonly lastActivityMs: number;
   readonly lowest: number;
-  /** The id of the user to whom it belongs; 0: to nobody yet. */
+  /** The id of the user who owns the session, or 0 if it has no owner yet. */
   readonly owner: number;
 }
 
-/** What one part of the state adds to the sums. */
+/** The contribution of one part of the state to the sums. */
 export interface Share {
   readonly a: number;
   readonly b: number;
 }
 
-/** Every kind of share starts from a word of its own, so that none can stand for another. */
+/** Each kind of share has its own seed, so that shares of different kinds do not collide. */
 const TAG = { record: 1, session: 2, reply: 3, entry: 4, counters: 5 } as const;
 
 /**
- * A digest of the whole state as a sum, in two lanes of 32 bits, of one share for each record, session, recorded
- * reply and lease. A sum does not depend on order and is kept up by subtracting a share and adding
- * another, so it costs the same however large the state. It shows replicas that came apart and disks that decayed;
- * it is no defence against somebody who looks for collisions.
+ * A digest of the whole state: the sum, in two 32-bit lanes, of one share for each record, session, recorded
+ * reply and lease. A sum is independent of order and is updated by subtracting one share and adding another,
+ * so its cost does not grow with the state. It detects diverged replicas and disk corruption, but does not
+ * resist deliberate collisions.
  */
 export class StateHash {
   #a = 0;
   #b = 0;
   readonly #mixer = new Mixer();
 
-  /** The two lanes, to be kept with the state. */
+  /** The two lanes, which are saved with the state. */
   get sums(): readonly [number, number] {
     return [this.#a >>> 0, this.#b >>> 0];
   }
@@ -42,7 +42,7 @@ export class StateHash {
     this.#b = b | 0;
   }
 
-  /** The key's record `old` became `next`; undefined where there is none. */
+  /** Updates the hash after a key's record changed from `old` to `next` (undefined if absent). */
   replaceRecord(key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): void {
     const mixer = this.#mixer;
     mixer.start(TAG.record);
@@ -70,7 +70,7 @@ export class StateHash {
     this.#subtract();
   }
 
-  /** A recorded reply's share: to be added, and kept until it is to be removed. */
+  /** Returns a recorded reply's share. The caller adds it, and keeps it in order to remove it later. */
   shareOfReply(session: number, number: number, results: readonly OpResult[]): Share {
     const mixer = this.#mixer;
     this.#mixReply(session, number, results);
@@ -88,7 +88,7 @@ export class StateHash {
     this.#b = (this.#b - b) | 0;
   }
 
-  /** For state that stands in the storage as it is hashed: leases, users and roles. */
+  /** Adds state that is hashed exactly as it is stored: leases, users and roles. */
   addEntry(key: string, value: Uint8Array): void {
     this.#mixEntry(key, value);
     this.#add();
@@ -99,7 +99,7 @@ export class StateHash {
     this.#subtract();
   }
 
-  /** The digest of everything, as 16 hexadecimal digits. */
+  /** Returns the digest of the sums and counters as 16 hexadecimal digits. */
   digest(counters: readonly number[]): string {
     const mixer = this.#mixer;
     mixer.start(TAG.counters);
@@ -157,7 +157,7 @@ export class StateHash {
   }
 }
 
-/** Every field of the header, the value's checksum among them, and the length. */
+/** Mixes in the record's length and every header field, including the value's checksum. */
 function mixRecord(mixer: Mixer, record: Uint8Array): void {
   const end = headerBytes(record);
   for (let at = 0; at < end; at += 4) mixer.word(readUint32(record, at));
@@ -167,11 +167,11 @@ function mixRecord(mixer: Mixer, record: Uint8Array): void {
 const hex = (lane: number): string => (lane >>> 0).toString(16).padStart(8, '0');
 
 /**
- * Two 32-bit lanes, each of which a word changes by a multiplication and a shift: what was mixed earlier stands
- * multiplied, so order and place of every word count. The last step is MurmurHash3's finalizer (Austin Appleby,
- * public domain).
+ * Mixes each word into two 32-bit lanes with a multiplication and a shift, so that the result depends on the
+ * position of every word. The last step is MurmurHash3's finalizer (Austin Appleby, public domain).
  *
- * The lanes are signed, as what operators on 32 bits make them: V8 keeps such numbers in the object itself.
+ * The lanes are signed, as 32-bit operators produce them, because V8 stores such numbers inline in the
+ * object.
  */
 class Mixer {
   a = 0;
@@ -189,13 +189,13 @@ class Mixer {
     this.b = b ^ (b >>> 13);
   }
 
-  /** An integer from 0 to 2^53 − 1. */
+  /** Mixes in an integer from 0 to 2^53 − 1. */
   long(value: number): void {
     this.word(value | 0);
     this.word(Math.floor(value / 2 ** 32));
   }
 
-  /** Characters of one byte each, four to a word, and their number. */
+  /** Mixes in one-byte characters, four per word, followed by their count. */
   text(text: string): void {
     const { length } = text;
     let at = 0;

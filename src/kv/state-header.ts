@@ -1,4 +1,4 @@
-/** The counters and sums of the whole state, as one entry of the storage. */
+/** The storage key of the header, which holds the counters and hash sums of the whole state. */
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../base/errors.ts';
 import type { StateKey, StateStorage } from '../store/store.ts';
@@ -10,15 +10,19 @@ import { namespaces } from './namespaces.ts';
 import type { RemovalState } from './removal.ts';
 
 const HEADER_KEY: StateKey = `${namespaces.machine}header`;
-/** Of everything that the machine stores, in a cluster of release 1. Counts up when the meaning of stored bytes changes. */
+/**
+ * The format of the machine's stored state at release 1. Format numbers increase when the meaning of stored
+ * bytes changes.
+ */
 const FORMAT_1 = 4;
-/** The same from release 2 on, when records get a history. */
+/** The format from release 2 on, in which records have a history. */
 const FORMAT = 5;
 
 /**
- * Where the fields stand. Behind them all comes the purge cursor, to the end; from release 2 on the release (u32), the
- * time of the next migration (u64), the length of the purge cursor (u32), the version from which on there is a history (u64), the purge
- * cursor, and the migration's to the end.
+ * The offsets of the header fields. At release 1, the purge cursor follows and runs to the end. From release
+ * 2 on, these follow instead: the release (u32), the time of the next migration batch (u64), the length of
+ * the purge cursor (u32), the first version of the history (u64), the purge cursor, and the migration cursor,
+ * which runs to the end.
  */
 const AT = {
   format: 0,
@@ -40,20 +44,20 @@ const AT = {
   purgeCursor: 116,
 } as const;
 
-/** Where the fields stand that came with release 2, behind `AT.purgeCursor`. */
+/** The offsets of the fields added in release 2, relative to `AT.purgeCursor`. */
 const MORE = { release: 0, migrationDueMs: 4, purgeCursorBytes: 12, historyFrom: 16, cursors: 24 } as const;
 
 export interface StateHeader extends KeySpaceState, RemovalState {
   readonly lastSession: number;
   readonly lastLease: number;
-  /** The version of the last change that the change log no longer has. */
+  /** The version of the last change dropped from the change log. */
   readonly changesCompactedThrough: number;
-  /** Of the state hash. */
+  /** The two sums of the state hash. */
   readonly sums: readonly [number, number];
-  /** At which the cluster stands. */
+  /** The cluster version. */
   readonly release: number;
   readonly migration: MigrationState;
-  /** What was before this version is forgotten. */
+  /** The history before this version has been compacted. */
   readonly historyFrom: number;
 }
 
@@ -114,7 +118,7 @@ function moreFields({ release, migration, purgeCursor, historyFrom }: StateHeade
   return fields;
 }
 
-/** The saved header; of a storage that was never saved to, that of an empty state. Throws `STORE_DAMAGED`. */
+/** Returns the saved header, or that of an empty state if the storage was never saved. Throws `STORE_DAMAGED`. */
 export function loadHeader(storage: Pick<StateStorage, 'get'>): StateHeader {
   const stored = storage.get(HEADER_KEY);
   if (stored === undefined) return emptyHeader;
@@ -122,7 +126,7 @@ export function loadHeader(storage: Pick<StateStorage, 'get'>): StateHeader {
   const format = bytes.length < AT.version ? FORMAT : readUint32(bytes, AT.format);
   if (format !== FORMAT && format !== FORMAT_1) {
     const message =
-      `the key-value state is of format ${format}, this version of kvraft reads formats ${FORMAT_1} and ${FORMAT}: ` +
+      `the key-value state has format ${format}, but this version of kvraft reads formats ${FORMAT_1} and ${FORMAT}: ` +
       'start the version that wrote it, or rebuild this server from the others';
     throw new KvraftError('STORE_DAMAGED', message);
   }
@@ -168,13 +172,13 @@ function moreOf(bytes: Buffer): More {
   };
 }
 
-/** Loads the change log that was saved with the state. From release 2 on, the history has all that came later. */
+/** Loads the change log that was saved with the state. From release 2 on, later changes are in the history. */
 export const loadChanges = (
   changes: Pick<ChangeLog, 'load'>,
   { changesCompactedThrough, release, version }: StateHeader,
 ): void => changes.load(changesCompactedThrough, release === 1 ? version : null);
 
-/** What the state hash covers of the header, in the order in which it does. */
+/** Returns the header fields that the state hash covers, in hashing order. */
 export const hashedCounters = (header: StateHeader): number[] => [
   ...counters.map((name) => header[name]),
   textSum(header.purgeCursor),

@@ -22,7 +22,7 @@ const putAndGet: Op = {
   },
 };
 
-/** Sends operations to a new machine, each as request 1 of one session. */
+/** Returns a function that sends operations to a new machine, each as request 1 of the same session. */
 function repeater(...setup: readonly Op[]): (op: Op) => OpResult | undefined {
   const { machine } = open();
   machine.upgrade(2, 0);

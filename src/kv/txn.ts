@@ -17,7 +17,7 @@ import { failed, type OpResult } from './replies.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import { isInRange, type KeyRange } from './transactions/transaction.ts';
 
-/** Stored keys that the scans of one transaction may visit. More would stall all other requests. */
+/** The maximum number of stored keys that one transaction may scan. More would stall all other requests. */
 const SCANNED_KEYS_MAX = 100_000;
 
 /** The parts of the state machine that transactions work on. */
@@ -31,7 +31,7 @@ interface TxnState {
 }
 
 /**
- * Decides how long values are charged to the rewrite budget.
+ * Decides how large values are charged to the rewrite budget.
  *
  * - `single`: one operation on one key. It is admitted before it runs, and charged if it changes the key.
  * - `steps`: operations that run through `step`. Each is admitted and charged as it runs.
@@ -44,7 +44,7 @@ interface Write extends RecordChange {
   readonly kind: 'put' | 'lock' | 'touch' | 'delete';
   /** The store's version after this write. */
   readonly version: number;
-  /** The index of the `step` call that made it. */
+  /** The index of the `step` call that made this write. */
   readonly step: number;
 }
 
@@ -53,7 +53,7 @@ export class Txn {
   readonly #state: TxnState;
   readonly #keys: KeySpace;
   readonly #plainBudget: RewriteBudget;
-  /** Atomic batches have a budget of their own: a large one would never fit beside other writes. */
+  /** Atomic batches have their own budget, because a large one would never fit alongside other writes. */
   readonly #atomicBudget: RewriteBudget;
   #singleMaking: RecordMaking = { hasHistory: false, isAtomic: false, allocate: passingRecords() };
 
@@ -75,7 +75,7 @@ export class Txn {
   /** The last write of each key among the first `#indexed` writes. Only a read after a write builds it. */
   #index: Map<string, Write> | null = null;
   #indexed = 0;
-  /** The last key read from the key space, and its record: a write reads its key again. */
+  /** Caches the last key read from the key space and its record, because a write reads its key again. */
   #readKey: string | null = null;
   #readRecord: Uint8Array | undefined = undefined;
 
@@ -114,12 +114,12 @@ export class Txn {
     return writes.length === 0 ? this.#keys.version : (writes[writes.length - 1] as Write).version;
   }
 
-  /** Whether scans have visited more keys than they may since the transaction began or the last one ended. */
+  /** True if the scans of the current transaction have exceeded their key limit. */
   get isScanExhausted(): boolean {
     return this.#scannedKeys > SCANNED_KEYS_MAX;
   }
 
-  // Expiry takes effect at once, and `abort` does not undo it.
+  // Expiry takes effect immediately, and `abort` does not undo it.
 
   /** Hides all keys that have expired by `stampMs` from reads. */
   hideExpired(): void {
@@ -133,8 +133,8 @@ export class Txn {
   }
 
   /**
-   * Begins a transaction that puts no other keys than these. `isGrouped`: it may make several changes, so its records need
-   * space for the version of the last one.
+   * Begins a transaction that puts only these keys. `isGrouped` means that it may make several changes, so
+   * its records need space for the version of the last one.
    */
   begin(mode: Exclude<Mode, 'single'>, keys: readonly string[], isGrouped: boolean): void {
     this.#reset();
@@ -215,7 +215,10 @@ export class Txn {
     return this.#state.leases.isAlive(lease, this.stampMs);
   }
 
-  /** The state beside the keys. Changes to it take effect at once, so they cannot be part of an atomic batch. */
+  /**
+   * Returns the state other than keys. Changes to it take effect immediately, so they cannot be part of an
+   * atomic batch.
+   */
   unbuffered(): Pick<TxnState, 'leases' | 'removal' | 'access' | 'quotas'> {
     this.#keys.hasNewDeadlines = true;
     return this.#state;
@@ -263,7 +266,7 @@ export class Txn {
     if (charged !== 'ok') return this.abort(failed(charged));
     this.#replyBytes += replyBytes;
     const keys = this.#keys;
-    // Before release 3, a single touch took the versions of the last group, which a restart forgets.
+    // Before release 3, a single touch reused the versions of the previous transaction, which a restart loses.
     if (this.#mode !== 'single' || this.#release >= 3) keys.beginTransaction(this.version - keys.version);
     for (const { kind, key, old, record } of this.#writes) {
       if (record === undefined) keys.delete(key, old as Uint8Array);
@@ -302,7 +305,7 @@ export class Txn {
     return index;
   }
 
-  /** Discards all writes but the first `count`. */
+  /** Discards all writes except the first `count`. */
   #rollBack(count: number): void {
     // Unlike setting the length, this keeps the array's memory.
     while (this.#writes.length > count) this.#writes.pop();

@@ -12,8 +12,9 @@ import type { Reply } from './replies.ts';
 import type { Sessions } from './sessions.ts';
 
 /**
- * While somebody writes, purges go in pieces of so many records: writes wait behind two of them at times, and the first ones, whose code is
- * not compiled yet, take 40 µs a record. Otherwise they are whole, as a quiet leader begins only one a tick.
+ * The purge batch size while clients are writing. A write may queue behind two batches, and the first batches
+ * take 40 µs per record before the code is optimized. An idle leader uses full batches, because it starts
+ * only one per tick.
  */
 const PURGED_BESIDE_WRITES = 200;
 const QUIET_AFTER_MS = 250;
@@ -31,19 +32,22 @@ interface UpkeepParts {
   readonly access: Access;
 }
 
-/** What expire commands do: when the next one is due, what a leader says in it, and its execution. */
+/**
+ * Periodic maintenance through expire commands: when the next one is due, what the leader puts in it, and how
+ * it is applied.
+ */
 export class Upkeep {
   readonly #parts: UpkeepParts;
-  /** The next deadline of what few writes change, and whether those of walks counted. */
+  /** Caches the next of the rarely changing deadlines, and whether those of scans were included. */
   #found = { nextMs: Infinity, mayScan: true };
-  /** The log time of the last batch. Not the same on all servers. */
+  /** The log time of the last batch. It may differ between servers. */
   writtenMs = -Infinity;
 
   constructor(parts: UpkeepParts) {
     this.#parts = parts;
   }
 
-  /** The log time at which something is due, or null. */
+  /** The log time of the next deadline, or null. */
   nextMs(): number | null {
     const { keys, removal, access, migration, quotas, sessions, history } = this.#parts;
     const mayScan = this.#mayScan;
@@ -53,12 +57,12 @@ export class Upkeep {
       this.#found = { nextMs: mayScan ? earliest(nextMs, ...walks) : nextMs, mayScan };
       keys.hasNewDeadlines = false;
     }
-    // Every write moves these two.
+    // The session and history deadlines change with every write, so they are not cached.
     const nextMs = earliest(this.#found.nextMs, sessions.nextMs(), history.nextMs());
     return nextMs === Infinity ? null : nextMs;
   }
 
-  /** For log time `nowMs`, in a cluster that stands at this release. */
+  /** Builds the expire command for log time `nowMs` at this cluster version. */
   command(nowMs: number, release: number): ExpireCommand {
     if (release < 2) return { command: 'expire' };
     const { history, removal } = this.#parts;
@@ -85,7 +89,7 @@ export class Upkeep {
     return { status: 'expired', keys: before - keys.count, sessions: sessions.expireDue(stampMs) };
   }
 
-  /** Whether the storage here takes no longer for a piece of a walk than for what it finds. */
+  /** True if the local storage can scan a batch in time proportional to the records that it returns. */
   get #mayScan(): boolean {
     return this.#parts.storage.isPrepared !== false;
   }

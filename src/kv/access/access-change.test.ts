@@ -21,7 +21,7 @@ const changes: readonly AccessChange[] = [
   { action: 'switch', on: true },
 ];
 
-test('a change is the same behind the log, and plain ASCII in it', () => {
+test('an access change is encoded as plain ASCII and round-trips', () => {
   for (const change of changes) {
     const encoded = encodeAccessChange(change);
     assert(encoded.every((byte) => byte >= 0x20 && byte <= 0x7e));
@@ -29,7 +29,7 @@ test('a change is the same behind the log, and plain ASCII in it', () => {
   }
 });
 
-test('what is no change is none', () => {
+test('a malformed access change decodes to null', () => {
   const [first] = changes;
   const none = [
     '',
@@ -57,7 +57,7 @@ test('what is no change is none', () => {
   assert.equal(decodeAccessChange(encodeAccessChange(first).subarray(1)), null);
 });
 
-test('no bytes make it fail', () => {
+test('decoding an access change never throws', () => {
   const json = fc.json().map(text);
   const property = fc.property(fc.oneof(json, fc.uint8Array()), (bytes) => {
     decodeAccessChange(bytes);

@@ -1,35 +1,35 @@
 /**
- * Changes of users, roles and tokens, as one operation of the log carries them: JSON in plain ASCII, so that no two decoders
- * can disagree over it. Keys are bytes, one per character.
+ * Changes to users, roles and tokens, as carried by one log operation. They are encoded as plain ASCII JSON,
+ * so that no two decoders can disagree. Keys have one byte per character.
  */
 import { assert } from '../../base/assert.ts';
 import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import type { PasswordHash } from '../../base/password-hash.ts';
 
-/** On which keys a role grants what: those that begin so. An empty prefix stands for everything. */
+/** The key prefixes on which a role grants each permission. An empty prefix matches all keys. */
 export interface Grants {
   readonly read: readonly string[];
-  /** Holds reading. */
+  /** Includes read permission. */
   readonly write: readonly string[];
-  /** Holds both. On everything, it holds users, members and settings, too. */
+  /** Includes read and write permission. On the empty prefix, it also covers users, members and settings. */
   readonly manage: readonly string[];
-  /** What prefixes cannot say: etcd's clients grant it. */
+  /** Grants on key ranges that are not prefixes, as etcd clients can create them. */
   readonly ranges?: readonly RangeGrant[];
 }
 
-/** Keys from one up to another, which it does not hold; null: up to the last. */
+/** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
 export interface KeyRange {
   readonly start: string;
   readonly end: string | null;
 }
 
 export interface RangeGrant extends KeyRange {
-  /** To write does not hold reading here. */
+  /** Unlike a prefix grant, `write` here does not include read permission. */
   readonly right: 'read' | 'write' | 'both';
 }
 
-/** A change that was made for users and roles as they are at this version, and is none at another one; absent: at any. */
+/** If `version` is set, the change applies only while users and roles are at that version. */
 interface Versioned {
   readonly version?: number;
 }
@@ -37,46 +37,46 @@ interface Versioned {
 export type UserChange = Versioned & PlainChange;
 
 type PlainChange =
-  /** Makes a user, or gives one that is there other roles, or another password; what is absent stays. */
+  /** Creates a user, or changes the roles or password of an existing one. Omitted fields keep their values. */
   | {
       readonly action: 'set-user';
       readonly user: string;
-      /** Whether the user must be there; absent: either way. */
+      /** Requires that the user exists or does not exist. If omitted, either is accepted. */
       readonly when?: 'absent' | 'present';
       readonly roles?: readonly string[];
-      /** Null: none, and no way in by a password. */
+      /** Null removes the password, which disables password login. */
       readonly password?: PasswordHash | null;
     }
   | { readonly action: 'remove-user'; readonly user: string }
   | { readonly action: 'set-role'; readonly role: string; readonly grants: Grants }
-  /** Users lose it, too. */
+  /** Also removes the role from all users. */
   | { readonly action: 'remove-role'; readonly role: string }
-  /** A token stands for its user until it ends, `ttlMs` of log time from now on; 0: never. */
+  /** Adds a token that authenticates as the user for `ttlMs` of log time, or forever if that is 0. */
   | {
       readonly action: 'add-token';
       readonly user: string;
       readonly token: string;
-      /** SHA-256 of its secret, as base64. */
+      /** The SHA-256 hash of the token's secret, in base64. */
       readonly hash: string;
       readonly ttlMs: number;
-      /** It was given for the user's password, and ends with it. */
+      /** Marks a token issued by a password login. It is revoked when the password changes. */
       readonly isLogin?: true;
     }
   | { readonly action: 'remove-token'; readonly token: string }
-  /** Whether everybody is asked who he is. */
+  /** Enables or disables authentication. */
   | { readonly action: 'switch'; readonly on: boolean };
 
-/** What may be under a prefix of keys; without a number, as much as there is room for. */
+/** The limits for a key prefix. An omitted limit means unlimited. */
 export interface QuotaLimits {
   readonly keys?: number | undefined;
-  /** Of keys and their values. */
+  /** The total size of keys and values. */
   readonly bytes?: number | undefined;
-  /** In a second, at each server. */
+  /** Requests per second on each server. */
   readonly requests?: number | undefined;
 }
 
 export type QuotaChange =
-  /** Takes the place of the quota that the prefix has. */
+  /** Replaces any existing quota on the prefix. */
   | ({ readonly action: 'set-quota'; readonly prefix: string } & QuotaLimits)
   | { readonly action: 'remove-quota'; readonly prefix: string };
 
@@ -123,7 +123,6 @@ export function capacityError({ action }: AccessChange): KvraftError {
   return new KvraftError('TOO_LARGE', `too many ${capacity[0]}: the limit is ${capacity[1]}`);
 }
 
-/** The bytes that say this change. */
 export function encodeAccessChange(change: AccessChange): Uint8Array {
   const ascii = JSON.stringify(change).replace(
     /[^ -~]/g,
@@ -132,7 +131,7 @@ export function encodeAccessChange(change: AccessChange): Uint8Array {
   return Buffer.from(ascii, 'latin1');
 }
 
-/** Null if the bytes say none. */
+/** Returns null if the bytes are not a valid change. */
 export function decodeAccessChange(bytes: Uint8Array): AccessChange | null {
   if (bytes.length > limits.accessChangeBytesMax || bytes.some((byte) => byte > 0x7e)) return null;
   let value: unknown;
@@ -151,10 +150,11 @@ type Check = (value: unknown) => boolean;
 const isRecord = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-// Characters that no header, line or table can carry stand in no name; a colon ends the name in HTTP's credentials.
+// Names exclude characters that would break a header, a line or a table, and the colon, which ends the name
+// in HTTP Basic credentials.
 const NAME = /^(?! )[^\p{Cc}\p{Cs}\u2028\u2029:]+(?<! )$/u;
 
-/** Whether a user or a role may be called so. */
+/** Whether the value is a valid user or role name. */
 export const isAccessName = (value: unknown): value is string =>
   typeof value === 'string' && value.length <= limits.nameCharsMax && NAME.test(value);
 
@@ -186,7 +186,7 @@ const isNullOr =
   (value) =>
     value === null || check(value);
 
-/** Whether a value has all these fields as they must be, and no others. */
+/** Returns a check that a value has exactly these fields and that each passes its own check. */
 export const hasFields =
   (fields: Readonly<Record<string, Check>>): Check =>
   (value) =>

@@ -4,10 +4,10 @@ import { encodeCommand, SERVER } from '../commands.ts';
 import type { KvStateMachine } from '../machine.ts';
 import { type AccessChange } from './access-change.ts';
 
-/** In tests, a password is what its hash says: see `gateTo`. */
+/** A test password whose hash is the password itself. See `gateTo`. */
 export const known = (password: string) => ({ salt: 'c2FsdA==', hash: password, cost: [2, 1, 1] }) as const;
 
-/** Changes users and roles in a state machine, as a server that may do that. */
+/** Changes users and roles in a state machine, with the permissions of a server. */
 export class AccessScript {
   readonly #machine: KvStateMachine;
   readonly #session: number;

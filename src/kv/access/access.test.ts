@@ -16,7 +16,7 @@ const makeApp: AccessChange = {
   grants: { read: ['config/'], write: ['sessions/'], manage: [] },
 };
 
-/** A state machine that stands at today's release, and somebody who changes its users. */
+/** A state machine at the current release, with a session that changes its users. */
 class Bench {
   opened: Opened = open();
   readonly session: number;
@@ -25,7 +25,7 @@ class Bench {
 
   constructor() {
     this.opened.machine.upgrade(RELEASE, 0);
-    // There is nothing to migrate.
+    // Finish the migration, which has no records to convert.
     expire(this.opened.machine, 1);
     this.session = register(this.opened.machine, 1);
   }
@@ -48,7 +48,7 @@ class Bench {
     return reply.results.map(({ status }) => status);
   }
 
-  /** Goes on from what was saved, as after a restart. */
+  /** Reloads the machine from its saved state, as a restart would. */
   restart(): void {
     checkSaved(this.opened);
     const before = this.opened.machine.stateHash();
@@ -57,7 +57,7 @@ class Bench {
   }
 }
 
-test('users and roles are made, changed and removed, and survive a restart', () => {
+test('users and roles can be created, changed and removed, and survive a restart', () => {
   const bench = new Bench();
   const bob: AccessChange = { action: 'set-user', user: 'Jürgen 🦊', roles: ['app'], password: null };
   assert.deepEqual(bench.change(bob), ['not-found'], 'there is no such role yet');
@@ -77,7 +77,7 @@ test('users and roles are made, changed and removed, and survive a restart', () 
   assert.equal(bench.access.users.size, 0);
 });
 
-test('a user who is made anew under the same name is somebody else', () => {
+test('a user recreated under the same name gets a new id', () => {
   const bench = new Bench();
   bench.change(makeAda);
   const first = bench.access.users.get('ada')?.id;
@@ -86,12 +86,12 @@ test('a user who is made anew under the same name is somebody else', () => {
   assert.notEqual(bench.access.users.get('ada')?.id, first);
 });
 
-test('nobody can lock everybody out', () => {
+test('a change that would leave no administrator is rejected', () => {
   const bench = new Bench();
   assert.deepEqual(
     bench.change({ action: 'switch', on: true }),
     ['not-applied'],
-    'nobody could switch it off',
+    'no user could disable authentication again',
   );
   assert.deepEqual(bench.change(makeAda), ['ok']);
   assert.deepEqual(bench.change({ action: 'switch', on: true }), ['ok']);
@@ -104,11 +104,11 @@ test('nobody can lock everybody out', () => {
   ];
   for (const change of lockingOut) assert.deepEqual(bench.change(change), ['not-applied'], change.action);
   assert.equal(bench.access.users.get('ada')?.roles[0], 'admin');
-  assert.notEqual(bench.opened.machine.stateHash(), before, 'the answers are part of the state');
+  assert.notEqual(bench.opened.machine.stateHash(), before, 'the recorded replies are part of the state');
   bench.restart();
 });
 
-test('a token ends by itself, at the same place of the log on every server', () => {
+test('a token expires at a deterministic log time', () => {
   const bench = new Bench();
   const token: AccessChange = { action: 'add-token', user: 'ada', token: 't1', hash: 'aGFzaA==', ttlMs: 500 };
   assert.deepEqual(bench.change(token), ['not-found']);
@@ -127,7 +127,7 @@ test('a token ends by itself, at the same place of the log on every server', () 
   bench.restart();
 });
 
-test('what was checked before a change of users is not executed behind it, and never will be', () => {
+test('a batch authorized before an access change is rejected after it', () => {
   const bench = new Bench();
   const { machine } = bench.opened;
   const session = register(machine, 1);
@@ -139,14 +139,14 @@ test('what was checked before a change of users is not executed behind it, and n
   assert.deepEqual(
     run(machine, unchecked, 1),
     { status: 'access-changed' },
-    'though nobody is asked who he is',
+    'the batch is rejected even though authentication is disabled',
   );
   assert.equal(machine.get('a'), undefined);
   const access = { user: 0, version: bench.access.version };
   assert.equal(run(machine, { ...unchecked, access }, 1).status, 'ok');
 });
 
-test('a session belongs to who made it, or used it first', () => {
+test('a session can be used only by its owner', () => {
   const bench = new Bench();
   const { machine } = bench.opened;
   bench.change(makeAda, { action: 'switch', on: true });
@@ -158,7 +158,7 @@ test('a session belongs to who made it, or used it first', () => {
     bench.batch([set('a', String(user))], { session, number, lowest: 1, access: { user, version } });
   assert.equal(by(21, 1).status, 'session-expired');
   assert.equal(by(20, 1).status, 'ok');
-  assert.equal(by(0, 2).status, 'session-expired', 'nobody has a session');
+  assert.equal(by(0, 2).status, 'session-expired', 'an anonymous client cannot use a session');
   assert.equal(run(machine, { command: 'keep-alive', session, user: 21 }, 1).status, 'session-expired');
   run(machine, { command: 'end-session', session, user: 21 }, 1);
   bench.restart();
@@ -168,7 +168,7 @@ test('a session belongs to who made it, or used it first', () => {
   );
 });
 
-test('servers of release 1 take no command that speaks of users', () => {
+test('a release 1 cluster rejects commands that refer to users', () => {
   const { machine } = open();
   const batch = { command: 'batch', session: 1, number: 1, lowest: 1, atomic: false } as const;
   const access = { user: 0, version: 1 };
@@ -181,7 +181,7 @@ test('servers of release 1 take no command that speaks of users', () => {
   }
 });
 
-test('a write of before there were users, which comes a second time after them, is not said to be undone', () => {
+test('a write executed before authentication was enabled is not reported as unexecuted when it is retried', () => {
   const bench = new Bench();
   const { machine } = bench.opened;
   const old = {
@@ -203,12 +203,12 @@ test('a write of before there were users, which comes a second time after them, 
   };
   change(makeAda, 1);
   change({ action: 'switch', on: true }, 2);
-  // It is told that this was surely not done, and does it anew under another number.
+  // `access-changed` guarantees that the write was not executed, so the client retries under a new number.
   assert.deepEqual(run(machine, { ...old, number: 3 }, bench.stampMs), { status: 'access-changed' });
   assert.deepEqual(run(machine, { ...old, number: 2 }, bench.stampMs), { status: 'session-expired' });
 });
 
-test('a role may grant ranges of keys, and writing without reading', () => {
+test('a role can grant key ranges, and write permission without read permission', () => {
   const bench = new Bench();
   const ranges = [
     { right: 'both', start: 'b', end: 'd' },
@@ -239,7 +239,7 @@ test('a role may grant ranges of keys, and writing without reading', () => {
   );
 });
 
-test('a token that was given for a password ends with it', () => {
+test('changing a password revokes its login tokens but no other tokens', () => {
   const bench = new Bench();
   const token = { action: 'add-token', user: 'ada', hash: 'aGFzaA==', ttlMs: 0 } as const;
   bench.change(makeAda, { ...token, token: 'kept' }, { ...token, token: 'login', isLogin: true });

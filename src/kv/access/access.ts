@@ -9,16 +9,16 @@ import { type UserChange, type Grants } from './access-change.ts';
 import { NO_PERMISSIONS, Permissions } from './permissions.ts';
 
 export interface Token {
-  /** SHA-256 of its secret, as base64. */
+  /** The SHA-256 hash of the token's secret, in base64. */
   readonly hash: string;
-  /** Log time; 0: it does not end. */
+  /** The log time at which the token expires, or 0 for never. */
   readonly endsAtMs: number;
-  /** It ends with the user's password. */
+  /** Marks a login token, which is revoked when the user's password changes. */
   readonly isLogin?: true;
 }
 
 export interface User {
-  /** Never given to another user: one that is made anew under the same name is somebody else. */
+  /** Never reused: a user recreated under the same name gets a new id. */
   readonly id: number;
   readonly roles: readonly string[];
   readonly password: PasswordHash | null;
@@ -27,36 +27,36 @@ export interface User {
 
 export interface AccessSettings {
   readonly on: boolean;
-  /** Counts the changes. */
+  /** Incremented by every change to users, roles or settings. */
   readonly version: number;
   readonly lastUser: number;
 }
 
-/** It is there from the start, may do everything, and cannot be changed. */
+/** The built-in role. It has all permissions and cannot be changed. */
 export const ADMIN = 'admin';
 export const ADMIN_GRANTS: Grants = { read: [], write: [], manage: [''] };
 
 export const SETTINGS_KEY: StateKey = `${namespaces.machine}access`;
-/** Of users; below it are those of the servers themselves. */
+/** The first user id. Lower ids are reserved for the servers. */
 const FIRST_ID = 16;
 const initial: AccessSettings = { on: false, version: 0, lastUser: FIRST_ID - 1 };
 
-/** Users, roles and tokens: all of them in memory, and each user and each role as one entry of the storage, written at once. */
+/** Users, roles and tokens. All are kept in memory, and each user and role is written through to one storage entry. */
 export class Access {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Grants>();
-  /** Whose they are. */
+  /** Maps each token id to its user's name. */
   readonly #tokens = new Map<string, string>();
-  /** Whether everybody is asked who he is. */
+  /** Whether authentication is required. */
   isOn = initial.on;
-  /** Counts the changes: what somebody may do stays the same as long as it does. */
+  /** Incremented by every change. Permissions stay the same for as long as the version does. */
   version = initial.version;
   #lastUser = initial.lastUser;
-  /** Of users, as long as nothing changes. */
+  /** Caches the permissions of each user until the next change. */
   readonly #rights = new Map<string, Permissions>();
-  /** When the next token ends: log time, or Infinity; undefined where that is to be found out. */
+  /** The log time of the next token expiry, Infinity if there is none, or undefined if it must be recomputed. */
   #nextMs: number | undefined = undefined;
 
   constructor(storage: StateStorage, hash: StateHash) {
@@ -68,12 +68,12 @@ export class Access {
     return this.#users;
   }
 
-  /** Without `admin`, which is always there. */
+  /** All roles except the built-in `admin`. */
   get roles(): ReadonlyMap<string, Grants> {
     return this.#roles;
   }
 
-  /** Whose token this is. */
+  /** Returns the name of the user who owns the token. */
   ownerOf(token: string): string | undefined {
     return this.#tokens.get(token);
   }
@@ -109,14 +109,14 @@ export class Access {
     }
   }
 
-  /** Whether there are users or roles of this cluster's own. */
+  /** True if the cluster has no users and no custom roles. */
   get isEmpty(): boolean {
     return this.#users.size + this.#roles.size === 0;
   }
 
   /**
-   * Takes a user, a role or the settings from a backup, as they are stored. The settings count once all are there: see `restored`.
-   * Times there are `shiftMs` behind those here.
+   * Restores a user or a role from its stored form in a backup. Settings take effect only at the end: see
+   * `restored`. `shiftMs` converts the backup's log times to this cluster's.
    */
   restore(key: StateKey, bytes: Uint8Array, shiftMs: number): void {
     if (key.startsWith(namespaces.role)) return this.#putRole(nameOf(key), parse(bytes) as Grants);
@@ -128,14 +128,14 @@ export class Access {
     this.#putUser(nameOf(key), { ...user, tokens: Object.fromEntries(tokens) as User['tokens'] });
   }
 
-  /** All users and roles of the backup are there, and go by its settings from now on. */
+  /** Applies the backup's settings, once all its users and roles have been restored. */
   restored({ on, lastUser }: AccessSettings): void {
     this.isOn = on && this.#hasManager({});
     this.#lastUser = Math.max(lastUser, this.#lastUser);
     this.#changed();
   }
 
-  /** Forgets all users and roles. */
+  /** Removes all users and roles. */
   clear(): void {
     for (const name of [...this.#users.keys()]) this.#putUser(name, undefined);
     for (const name of [...this.#roles.keys()]) this.#putRole(name, undefined);
@@ -143,8 +143,8 @@ export class Access {
   }
 
   /**
-   * `not-applied`: it would leave nobody who may manage users, or touch the role that is always there. `version-mismatch`: it was made for
-   * other users and roles.
+   * Returns `not-applied` if the change would leave no user who can manage users, or would modify the
+   * built-in role. Returns `version-mismatch` if the change was made for another version of users and roles.
    */
   change(change: UserChange, stampMs: number): OpStatus {
     if (change.version !== undefined && change.version !== this.version) return 'version-mismatch';
@@ -153,13 +153,13 @@ export class Access {
     return status;
   }
 
-  /** The log time at which the next token ends, or null. */
+  /** The log time at which the next token expires, or null. */
   nextMs(): number | null {
     this.#nextMs ??= Math.min(...[...this.#users.values()].map(nextEndMs));
     return this.#nextMs === Infinity ? null : this.#nextMs;
   }
 
-  /** Forgets the tokens that have ended. */
+  /** Removes the tokens that have expired. */
   expireDue(stampMs: number): void {
     if ((this.nextMs() ?? Infinity) > stampMs) return;
     for (const [name, user] of this.#users) {
@@ -253,12 +253,12 @@ export class Access {
     }
   }
 
-  /** Whether everybody is asked who he is, and with this change nobody could manage users any more. */
+  /** True if authentication is required and this change would leave no user who can manage users. */
   #locksOut(change: Changed): boolean {
     return this.isOn && !this.#hasManager(change);
   }
 
-  /** Whether somebody may manage everything, once this is changed. */
+  /** True if some user has full management permission after this change. */
   #hasManager(change: Changed): boolean {
     const grantsOf = (role: string): Grants | undefined =>
       role === change.role ? change.grants : this.#grantsOf(role);
@@ -308,12 +308,12 @@ export class Access {
   }
 }
 
-/** What may be known of it outside of the state machine. */
+/** The read-only view of `Access` for code outside the state machine. */
 export type AccessView = Readonly<
   Pick<Access, 'isOn' | 'version' | 'users' | 'roles' | 'ownerOf' | 'permissionsOf'>
 >;
 
-/** A user who gets other roles, or a role that gets other grants, or none. */
+/** A proposed change: new roles for a user, or new grants for a role (none if the role is removed). */
 interface Changed {
   readonly user?: string;
   readonly roles?: readonly string[];
@@ -321,15 +321,15 @@ interface Changed {
   readonly grants?: Grants;
 }
 
-/** The user's tokens but for those that were given for a password. */
+/** Returns the user's tokens except the login tokens. */
 const withoutLogins = (user: User | undefined): User['tokens'] =>
   Object.fromEntries(Object.entries(user?.tokens ?? {}).filter(([, { isLogin }]) => isLogin !== true));
 
-/** When the first of the user's tokens ends: log time, or Infinity. */
+/** The log time at which the user's first token expires, or Infinity. */
 const nextEndMs = ({ tokens }: User): number =>
   Math.min(...Object.values(tokens).map(({ endsAtMs }) => (endsAtMs === 0 ? Infinity : endsAtMs)));
 
-/** Everything that is stored of users and roles. */
+/** Yields all storage entries for users, roles and access settings. */
 export function* accessEntries(storage: SavedState): IterableIterator<[StateKey, Uint8Array]> {
   yield* storage.range(prefixRange(namespaces.user));
   yield* storage.range(prefixRange(namespaces.role));
@@ -346,7 +346,7 @@ function parse(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(bytes).toString('utf8'));
   } catch (cause) {
-    const message = 'what is stored of users and roles is damaged: restore this server from the others';
+    const message = 'the stored users and roles are damaged: restore this server from the others';
     throw new KvraftError('STORE_DAMAGED', message, { cause });
   }
 }

@@ -1,10 +1,10 @@
 import { prefixEnd } from '../range.ts';
 import type { Grants, KeyRange } from './access-change.ts';
 
-/** What somebody must be allowed to do. Who may manage keys may write them, and who may write those with a prefix may read them. */
+/** A kind of permission. `manage` includes `write`, and `write` on a prefix includes `read`. */
 export type Right = 'read' | 'write' | 'manage';
 
-/** What somebody may do: on the keys in these ranges, and on everything where that is all of them. */
+/** A user's permissions, as key ranges. A permission on all keys also covers resources that are not keys. */
 export class Permissions {
   readonly #ranges: Readonly<Record<Right, readonly KeyRange[]>>;
 
@@ -24,29 +24,29 @@ export class Permissions {
     return this.#ranges[right].some(({ start, end }) => key >= start && (end === null || key < end));
   }
 
-  /** On every key from `start` on up to `end`, exclusive; null: up to the last. */
+  /** True if the permission covers every key from `start` to `end` (exclusive, or null for no upper bound). */
   mayRange(right: Right, start: string, end: string | null): boolean {
     return this.#ranges[right].some(
       (own) => start >= own.start && (own.end === null || (end !== null && end <= own.end)),
     );
   }
 
-  /** On all keys, and on what is no key. */
+  /** True if the permission covers all keys, and therefore also resources that are not keys. */
   mayAll(right: Right): boolean {
     return this.mayRange(right, '', null);
   }
 
-  /** On some keys at least. */
+  /** True if the permission covers at least one key. */
   mayAny(right: Right): boolean {
     return this.#ranges[right].length > 0;
   }
 
-  /** Some of the keys that begin so, at least as far as keys can be told by their beginnings. */
+  /** True if at least one key with this prefix is readable. */
   mayReadSome(prefix: string): boolean {
     return this.partsOf('read', rangeOf(prefix)).length > 0;
   }
 
-  /** What of a range holds the keys on which somebody may do that: ranges in their order, with gaps between them. */
+  /** Returns the parts of `range` that the permission covers, as sorted, disjoint ranges. */
   partsOf(right: Right, range: KeyRange): readonly KeyRange[] {
     return this.#ranges[right].flatMap(({ start, end }) => {
       const part = {
@@ -61,12 +61,12 @@ export class Permissions {
 export const ALL_PERMISSIONS = new Permissions([{ read: [], write: [], manage: [''] }]);
 export const NO_PERMISSIONS = new Permissions([]);
 
-/** Of the keys that begin so. */
+/** Returns the range of keys with this prefix. */
 export function rangeOf(prefix: string): KeyRange {
   return { start: prefix, end: prefixEnd(prefix) };
 }
 
-/** Ranges that hold the same keys, in their order, with gaps between them. */
+/** Merges ranges into sorted, disjoint ranges that cover the same keys. */
 function joined(ranges: readonly KeyRange[]): KeyRange[] {
   const kept: KeyRange[] = [];
   for (const { start, end } of ranges.toSorted((a, b) => (a.start < b.start ? -1 : 1))) {

@@ -36,7 +36,10 @@ const isUser = hasFields({
     Object.entries(value).every(([id, token]) => isTokenId(id) && isToken(token)),
 });
 
-/** Whether these bytes are a user, a role or the settings, as `Access` stores them: who restores a backup may send anything. */
+/**
+ * Checks that the bytes are a user, a role or the settings as `Access` stores them. A restored backup is
+ * untrusted input.
+ */
 export function isSavedAccess(key: StateKey, bytes: Uint8Array): boolean {
   let value: unknown;
   try {

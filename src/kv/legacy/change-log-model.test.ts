@@ -16,7 +16,7 @@ interface ModelEvent {
   readonly record: Buffer | null;
 }
 
-/** What the log is to do, with an array. */
+/** An array-based model of the change log. */
 class Model {
   events: ModelEvent[] = [];
   compactedThrough = 0;
@@ -55,7 +55,7 @@ class Model {
   }
 }
 
-/** Counts the events that are put, segment by segment. */
+/** Records the versions of the events in each segment that is written. */
 class CountingStorage extends MemoryStorage {
   readonly written: number[] = [];
 
@@ -81,7 +81,7 @@ function randomEvent(prng: Prng, version: number, valueBytes: number): ModelEven
   return { version, type, key, record: Buffer.from(encodeRecord(record)) };
 }
 
-/** One run: appends, saves, crashes that lose what came after the last save, and reads, against the model. */
+/** Checks the log against the model over random appends, saves, reads, and crashes that lose unsaved events. */
 function run(seed: number): void {
   const prng = createPrng(seed);
   const pick = <T>(values: readonly [T, ...T[]]): T => values[prng.below(values.length)] ?? values[0];
@@ -138,7 +138,7 @@ function run(seed: number): void {
   for (const { read, expected } of held) assert.deepEqual(read, expected, 'what was read does not change');
 }
 
-test('the log does what an array of its events would, whenever it is saved and loaded', () => {
+test('the change log matches an array model across random saves and reloads', () => {
   for (let seed = 1; seed <= (process.env.KVRAFT_TEST_FULL === undefined ? 60 : 2_000); seed++) {
     try {
       run(seed);

@@ -22,7 +22,7 @@ const versions = (events: readonly ChangeEvent[] | 'compacted'): number[] | 'com
 
 const segments = (storage: MemoryStorage): number => [...storage.range({ start: 'c', end: 'd' })].length;
 
-test('every change of a key is one event, under its version', () => {
+test('every change to a key produces one event with its version', () => {
   const { machine } = open();
   const client = new Client(machine);
   client.batch(0, [
@@ -43,7 +43,7 @@ test('every change of a key is one event, under its version', () => {
   assert.deepEqual(shown, ['1 put a 1 3/1', '2 put a 12 3/2', '3 put b 1 0/3', '4 delete a', '5 expire b']);
 });
 
-test('events are read from a version on, in portions', () => {
+test('events are read from a given version, up to a limit', () => {
   const log = new ChangeLog(new MemoryStorage(), 1e6);
   fill(log, 1, 200);
   assert.deepEqual(versions(log.read(198, 10)), [198, 199, 200]);
@@ -52,7 +52,7 @@ test('events are read from a version on, in portions', () => {
   assert.deepEqual(versions(log.read(5_000, 10)), []);
 });
 
-test('no more is read at a time than bytes are asked for, but for the rest of a buffer', () => {
+test('a read stops after the buffer in which it reaches its byte limit', () => {
   const log = new ChangeLog(new MemoryStorage(), 1e8);
   fill(log, 1, 20, 100_000);
   assert.deepEqual(versions(log.read(3, 10, 250_000)), [3, 4, 5]);
@@ -60,7 +60,7 @@ test('no more is read at a time than bytes are asked for, but for the rest of a 
   assert.deepEqual(versions(log.read(3, 10, 1)), [3]);
 });
 
-test('the oldest events go as soon as all take more than the limit', () => {
+test('the oldest events are dropped as soon as the log exceeds its size limit', () => {
   const each = 64 + 'k100'.length + recordOf(100, 10).length;
   const log = new ChangeLog(new MemoryStorage(), 50 * each);
   fill(log, 1, 150);
@@ -70,17 +70,17 @@ test('the oldest events go as soon as all take more than the limit', () => {
   assert.equal(log.read(101, 100).length, 50);
 });
 
-test('a burst of long values leaves the last ones to whoever had seen all before', () => {
+test('the newest events of a burst of large values are kept beyond the size limit', () => {
   const log = new ChangeLog(new MemoryStorage(), 10_000);
   fill(log, 1, 100);
   fill(log, 101, 120, 1_000);
-  assert.equal(log.read(101, 100).length, 20, 'twice what is kept of short ones');
+  assert.equal(log.read(101, 100).length, 20, 'the log holds twice its limit');
   fill(log, 121, 200, 1_000);
   assert.ok(log.bytes <= 4 * 10_000);
   assert.ok(log.compactedThrough <= 200 - 32);
 });
 
-test('an event larger than several times the limit leaves none', () => {
+test('an event of several times the size limit empties the log', () => {
   const log = new ChangeLog(new MemoryStorage(), 1_000);
   fill(log, 1, 2);
   fill(log, 3, 3, 5_000);
@@ -91,7 +91,7 @@ test('an event larger than several times the limit leaves none', () => {
   assert.deepEqual(versions(log.read(4, 10)), [4]);
 });
 
-test('a restart finds the events that were there, with what they said', () => {
+test('a reloaded change log has the same events', () => {
   const storage = new MemoryStorage();
   const log = new ChangeLog(storage, 1e6);
   fill(log, 1, 40);
@@ -107,26 +107,26 @@ test('a restart finds the events that were there, with what they said', () => {
   assert.deepEqual(versions(restarted.read(42, 9)), [42, 43]);
 });
 
-test('saving writes what is new and survived, and deletes what went', () => {
+test('saving writes the new events that remain and deletes the dropped ones', () => {
   const storage = new MemoryStorage();
   const log = new ChangeLog(storage, 20_000);
   fill(log, 1, 5_000);
   log.save();
   const saved = [...storage.range({ start: 'c', end: 'd' })];
   const bytes = saved.reduce((sum, [, segment]) => sum + segment.length, 0);
-  assert(bytes < log.bytes, 'what came and went is never written');
+  assert(bytes < log.bytes, 'events dropped before a save are never written');
   log.save();
-  assert.deepEqual([...storage.range({ start: 'c', end: 'd' })], saved, 'nothing new, nothing written');
+  assert.deepEqual([...storage.range({ start: 'c', end: 'd' })], saved, 'a save without new events writes nothing');
   fill(log, 5_001, 10_000);
   log.save();
   for (const [key] of saved) assert.equal(storage.get(key), undefined);
-  assert(segments(storage) <= 2, 'no segment is smaller than need be');
+  assert(segments(storage) <= 2, 'segments are not needlessly small');
   const restarted = new ChangeLog(storage, 20_000);
   restarted.load(log.compactedThrough, 10_000);
   assert.deepEqual(restarted.read(log.compactedThrough + 1, 1e6), log.read(log.compactedThrough + 1, 1e6));
 });
 
-test('large histories are saved in pieces', () => {
+test('a large change log is saved in several segments', () => {
   const storage = new MemoryStorage();
   const log = new ChangeLog(storage, 1e7);
   fill(log, 1, 1_000, 1_000);
@@ -136,7 +136,7 @@ test('large histories are saved in pieces', () => {
   assert(Math.max(...sizes) < 70_000);
 });
 
-test('when it is saved changes nothing that is kept', () => {
+test('the timing of saves does not affect which events are kept', () => {
   const step = fc.oneof(
     { weight: 8, arbitrary: fc.record({ kind: fc.constant('put' as const), bytes: fc.nat(400) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('save' as const) }) },
@@ -172,7 +172,7 @@ test('when it is saved changes nothing that is kept', () => {
   fc.assert(property, { seed: 5, numRuns: 200 });
 });
 
-test('a damaged or missing segment is noticed', () => {
+test('a damaged or missing segment is detected', () => {
   const storage = new MemoryStorage();
   const log = new ChangeLog(storage, 1e6);
   fill(log, 1, 5);
@@ -203,7 +203,7 @@ test('a damaged or missing segment is noticed', () => {
   );
 });
 
-test('the bytes of a segment in the storage', () => {
+test('the stored format of a segment does not change', () => {
   const storage = new MemoryStorage();
   const record = recordOf(2, 3);
   const bytes = Buffer.concat([
@@ -231,7 +231,7 @@ test('the bytes of a segment in the storage', () => {
   assert.equal(restarted.bytes, log.bytes);
 });
 
-test('a segment without events in the storage does no harm, and goes', () => {
+test('an empty stored segment is tolerated and replaced', () => {
   const storage = new MemoryStorage();
   storage.put('c\0\0\0\0\0\0\0\x01', new Uint8Array());
   const log = new ChangeLog(storage, 1e6);
@@ -244,7 +244,7 @@ test('a segment without events in the storage does no harm, and goes', () => {
   assert.deepEqual(restarted.read(1, 10), log.read(1, 10));
 });
 
-test('a segment decodes to what was encoded, and garbage is told from one without throwing', () => {
+test('a segment round-trips, and garbage is recognized without throwing', () => {
   const key = fc
     .uint8Array({ minLength: 1, maxLength: 20 })
     .map((key) => Buffer.from(key).toString('latin1'));

@@ -9,26 +9,27 @@ import { countChanges, countedBytes, decodeKeys, decodeSegment, skipChanges } fr
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { decodeRecord } from '../records.ts';
 
-/** Versions of the events of a segment that stands in the storage. */
+/** The version range of a segment in the storage. */
 interface SavedSegment {
   readonly first: number;
   readonly last: number;
 }
 
 /**
- * So many of the newest changes stay where they take up to so many times the limit: a burst of long values would else leave
- * watches behind that had seen everything a moment before.
+ * The newest `NEWEST` changes are kept even if they take up to `NEWEST_TIMES_MAX` times the size limit.
+ * Otherwise a burst of large values would cancel watches that were up to date a moment before.
  */
 const NEWEST = 32;
 const NEWEST_TIMES_MAX = 4;
 
 /**
- * The last changes of a cluster of release 1, from which watches resume: later ones stand in the history. Every version is one change, so
- * versions are contiguous. The oldest events go when all together take more than `bytesMax`, or a few long ones several times that; it counts what the events hold and not when they were
- * saved, so all replicas keep the same ones.
+ * The recent changes of a release 1 cluster, from which watches resume. Later releases use the history
+ * instead. Every version is one change, so versions are contiguous. The oldest events are dropped when the
+ * total exceeds `bytesMax` (or several times that, for a few large events). The size depends only on the
+ * events and not on when they were saved, so all replicas keep the same ones.
  *
- * In the storage events stand in segments, which `save` adds; most events of a busy server come and go between two
- * saves and are never written. A segment goes when its last event has.
+ * `save` appends events to the storage in segments. On a busy server, most events are dropped between two
+ * saves and never written. A segment is deleted once its last event has been dropped.
  */
 export class ChangeLog {
   readonly #storage: StateStorage;
@@ -43,34 +44,34 @@ export class ChangeLog {
     this.#bytesMax = bytesMax;
   }
 
-  /** The version of the last event that is gone; 0 if all are there. */
+  /** The version of the last dropped event, or 0 if none has been dropped. */
   get compactedThrough(): number {
     return this.#changes.first - 1;
   }
 
-  /** The version of the newest event, or the one below the first that is to come. */
+  /** The version of the newest event, or the version before the next one if the log is empty. */
   get last(): number {
     return this.#changes.last;
   }
 
-  /** Events of earlier versions go soon, if there are many more. */
+  /** Events before this version will be dropped soon if many more arrive. */
   get safeFrom(): number {
     return this.#bytes * 2 < this.#bytesMax ? this.#changes.first : this.#changes.middle();
   }
 
-  /** What the events count as. */
+  /** The accounted size of the events. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Copies the record. */
+  /** Appends a change, copying its record. */
   append(version: number, type: ChangeType, key: string, record: Uint8Array | null): void {
     assert(version === this.#changes.last + 1, 'every version has one change');
     this.#bytes += countedBytes(this.#changes.push(type, key, record));
     while (this.#isTooLong()) this.#bytes -= countedBytes(this.#changes.shift());
   }
 
-  /** Forgets all events: the next one is of the version above. */
+  /** Drops all events. The next event has the version after this one. */
   restart(version: number): void {
     this.#changes = new ChangeQueue(version + 1);
     this.#bytes = 0;
@@ -83,8 +84,8 @@ export class ChangeLog {
   }
 
   /**
-   * Events from version `from` on, at most `limit`, and none after so many bytes: one at least, if there is one.
-   * `compacted` if the first of them is gone.
+   * Returns up to `limit` events from version `from`, stopping after about `bytesMax` but returning at least
+   * one if any exists. Returns `compacted` if the first has been dropped.
    */
   read(from: number, limit: number, bytesMax = Infinity): ChangeEvent[] | 'compacted' {
     if (from < this.#changes.first) return 'compacted';
@@ -105,7 +106,7 @@ export class ChangeLog {
     return events;
   }
 
-  /** The keys of the events from version `from` on, in their order, at most `limit`; `compacted` if the first of them is gone. */
+  /** Returns the keys of up to `limit` events from version `from`, or `compacted` if the first has been dropped. */
   keys(from: number, limit?: number): string[] | 'compacted' {
     if (from < this.#changes.first) return 'compacted';
     const keys: string[] = [];
@@ -116,8 +117,8 @@ export class ChangeLog {
   }
 
   /**
-   * Brings the storage up to date, with about so many bytes a call: false if there is more. The storage is to keep
-   * `compactedThrough` elsewhere.
+   * Writes about `bytesMax` of new events to the storage, and returns false if more remain. The caller must
+   * save `compactedThrough` separately.
    */
   save(bytesMax = Infinity): boolean {
     for (let first = this.#saved.peek(); first !== undefined; first = this.#saved.peek()) {
@@ -136,7 +137,7 @@ export class ChangeLog {
     return true;
   }
 
-  /** Takes the events of versions above `compactedThrough` up to `last` from the storage; null: those that there are. */
+  /** Loads the events after `compactedThrough` from the storage. They must end at `last`, unless that is null. */
   load(compactedThrough: number, last: number | null): void {
     this.#changes = new ChangeQueue(compactedThrough + 1);
     this.#bytes = 0;
@@ -151,7 +152,7 @@ export class ChangeLog {
   #loadSegment(first: number, bytes: Uint8Array): void {
     const changes = countChanges(bytes);
     const next = this.#changes.last + 1;
-    if (changes === null || first > next) throw damaged(`has no event of version ${next}`);
+    if (changes === null || first > next) throw damaged(`is missing the event of version ${next}`);
     const last = first + changes - 1;
     this.#saved.push({ first, last });
     if (last < next) return;

@@ -9,7 +9,7 @@ const KIB = 1024;
 const push = (queue: ChangeQueue, bytes: number): number =>
   queue.push('put', 'key', new Uint8Array(bytes).fill(queue.last + 1));
 
-/** The versions of the changes in each segment, which are checked to be what was pushed. */
+/** Returns the versions in each segment, after checking that the changes match what was pushed. */
 function read(queue: ChangeQueue, from: number, limit?: number): number[][] {
   return [...queue.segments(from, limit)].map(({ first, last, bytes }) => {
     const changes = decodeSegment(bytes) ?? [];
@@ -24,7 +24,7 @@ function read(queue: ChangeQueue, from: number, limit?: number): number[][] {
 const upTo = (first: number, last: number): number[] =>
   Array.from({ length: last - first + 1 }, (_, i) => first + i);
 
-test('changes are read from any version on, to any number', () => {
+test('changes can be read from any version with any limit', () => {
   const queue = new ChangeQueue(11);
   assert.deepEqual(read(queue, 1), []);
   for (let i = 0; i < 1_000; i++) push(queue, 500);
@@ -37,7 +37,7 @@ test('changes are read from any version on, to any number', () => {
   }
 });
 
-test('dropping gives back what pushing took, to the last change and beyond', () => {
+test('shift returns the same size as push did, and throws on an empty queue', () => {
   const queue = new ChangeQueue(1);
   for (const bytes of [0, 70 * KIB, 3, 64 * KIB, 20 * KIB]) {
     const first = push(queue, bytes);
@@ -50,7 +50,7 @@ test('dropping gives back what pushing took, to the last change and beyond', () 
   assert.throws(() => queue.shift());
 });
 
-test('buffers are used again, those that are dropped and those that were cut', (t) => {
+test('the buffers of dropped and trimmed chunks are reused', (t) => {
   const queue = new ChangeQueue(1);
   const fillAndDrop = (changes: number, bytes: number): number => {
     const { mock } = t.mock.method(Buffer, 'allocUnsafeSlow');
@@ -68,7 +68,7 @@ test('buffers are used again, those that are dropped and those that were cut', (
   assert(fillAndDrop(100, 40 * KIB) <= 101, 'one buffer each, of the right size');
 });
 
-test('buffers take no more than a third above the changes and three chunks, whatever their sizes', () => {
+test('buffer overhead is at most a third plus three chunks, for any change sizes', () => {
   const sizes = [0, 100, 10 * KIB, 17 * KIB, 33 * KIB, 63 * KIB, 65 * KIB, 200 * KIB];
   const prng = createPrng(3);
   for (let round = 0; round < 40; round++) {
@@ -83,7 +83,7 @@ test('buffers take no more than a third above the changes and three chunks, what
         queue.shift();
         bytes -= kept.shift() ?? 0;
       }
-      // Of the oldest buffer all changes but one may be gone: it is as large as the largest change then.
+      // The oldest buffer, which may be as large as the largest change, may hold only one remaining change.
       const slack = 3 * 64 * KIB + Math.max(...some);
       assert(queue.allocatedBytes <= (bytes * 4) / 3 + slack, `${some.join(', ')}: ${queue.allocatedBytes}`);
     }

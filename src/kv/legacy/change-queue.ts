@@ -4,18 +4,18 @@ import type { ChangeType } from '../change-event.ts';
 import { changeEnd, encodedBytes, skipChanges, writeChange } from './change-segment.ts';
 
 const CHUNK_BYTES = 64 * 1024;
-/** A chunk that the next change does not fit into, and of which less is used, is cut to what it holds. */
+/** A chunk that is closed with less than this in use is trimmed to its contents. */
 const FULL_BYTES = (CHUNK_BYTES * 3) / 4;
 
 /** Encoded changes of the versions `first` to `last`. */
 export interface Segment {
   readonly first: number;
   readonly last: number;
-  /** A view, valid until the next change. */
+  /** A view that is valid until the queue next changes. */
   readonly bytes: Buffer;
 }
 
-/** Changes of the versions `first` to `last`, which stand from `start` to `end`. */
+/** The changes of the versions `first` to `last`, stored in `buffer` from `start` to `end`. */
 interface Chunk {
   first: number;
   last: number;
@@ -25,44 +25,44 @@ interface Chunk {
 }
 
 /**
- * Changes of consecutive versions, as bytes in a few large buffers. On a busy server hundreds of thousands are kept for
- * a second or two: as objects they would live just long enough to cost the garbage collector the most. Buffers are
- * used again, so nobody may keep a view of them.
+ * A queue of changes with consecutive versions, encoded in a few large buffers. A busy server keeps hundreds
+ * of thousands for a second or two, which as objects is the most expensive lifetime for the garbage
+ * collector. Buffers are reused, so callers must not keep views of them.
  */
 export class ChangeQueue {
-  /** The versions of each follow those of the one before. None is empty. */
+  /** Non-empty chunks with consecutive version ranges. */
   readonly #chunks = new RingQueue<Chunk>();
-  /** The newest of them, which is being filled; null if there is none. */
+  /** The newest chunk, which is being filled, or null if there is none. */
   #open: Chunk | null = null;
-  /** A buffer of `CHUNK_BYTES` that the next chunk can take. */
+  /** A buffer of `CHUNK_BYTES` for the next chunk to reuse. */
   #spare: Buffer | null = null;
   #first: number;
   #last: number;
 
-  /** The first change that comes is of version `first`. */
+  /** `first` is the version of the first change that will be pushed. */
   constructor(first: number) {
     this.#first = first;
     this.#last = first - 1;
   }
 
-  /** The version of the oldest change, or of the next one if there is none. */
+  /** The version of the oldest change, or of the next one if the queue is empty. */
   get first(): number {
     return this.#first;
   }
 
-  /** The version of the newest change, or the one below `first`. */
+  /** The version of the newest change, or `first - 1` if the queue is empty. */
   get last(): number {
     return this.#last;
   }
 
-  /** Bytes of the buffers, whatever part of them is used. */
+  /** The total size of the buffers, including unused space. */
   get allocatedBytes(): number {
     let bytes = this.#spare?.length ?? 0;
     for (let i = 0; i < this.#chunks.length; i++) bytes += this.#at(i).buffer.length;
     return bytes;
   }
 
-  /** Copies the change of the next version. Returns how many bytes it is encoded in. */
+  /** Appends a copy of the change with the next version. Returns its encoded size. */
   push(type: ChangeType, key: string, record: Uint8Array | null): number {
     const bytes = encodedBytes(key, record);
     const chunk = this.#room(bytes);
@@ -72,7 +72,7 @@ export class ChangeQueue {
     return bytes;
   }
 
-  /** Copies the changes of the next versions, encoded as they are: so many, one at least. */
+  /** Appends a copy of one or more already encoded changes with the next versions. */
   pushEncoded(bytes: Uint8Array, changes: number): void {
     const chunk = this.#room(bytes.length);
     chunk.buffer.set(bytes, chunk.end);
@@ -81,7 +81,7 @@ export class ChangeQueue {
     chunk.last = this.#last;
   }
 
-  /** Drops the oldest change. Returns how many bytes it was encoded in. */
+  /** Drops the oldest change. Returns its encoded size. */
   shift(): number {
     const chunk = this.#chunks.peek();
     assert(chunk !== undefined, 'there is a change to drop');
@@ -97,7 +97,7 @@ export class ChangeQueue {
     return chunk.start - start;
   }
 
-  /** The changes from version `from` on, or from the oldest on if `from` is gone: at most `limit` changes. */
+  /** Yields up to `limit` changes from version `from`, or from the oldest if `from` has been dropped. */
   *segments(from: number, limit = Infinity): Generator<Segment, undefined> {
     let first = Math.max(from, this.#first);
     const end = Math.min(this.#last + 1, first + limit);
@@ -111,7 +111,7 @@ export class ChangeQueue {
     }
   }
 
-  /** The first version of the newer half, in bytes. */
+  /** Returns the first version of the newer half of the queue, measured in bytes. */
   middle(): number {
     let left = 0;
     for (let i = 0; i < this.#chunks.length; i++) left += bytesOf(this.#at(i));
@@ -120,7 +120,7 @@ export class ChangeQueue {
       const { first, buffer, start, end } = this.#at(i);
       left -= end - start;
       if (left > 0) continue;
-      // So many bytes of this chunk belong to the newer half.
+      // The last `-left` bytes of this chunk belong to the newer half.
       let version = first;
       for (let at = start; end - at > -left; at = changeEnd(buffer, at)) version++;
       return version;
@@ -128,13 +128,13 @@ export class ChangeQueue {
     return this.#first;
   }
 
-  /** The chunk that takes the next so many bytes. */
+  /** Returns a chunk with at least `bytes` free. */
   #room(bytes: number): Chunk {
     const open = this.#open;
     return open !== null && open.end + bytes <= open.buffer.length ? open : this.#begin(bytes);
   }
 
-  /** Begins a chunk with room for so many bytes. */
+  /** Starts a new chunk of at least `bytes`. */
   #begin(bytes: number): Chunk {
     if (this.#open !== null && this.#open.end < FULL_BYTES) this.#cut(this.#open);
     let buffer = this.#spare;
@@ -159,7 +159,7 @@ export class ChangeQueue {
     if (buffer.length === CHUNK_BYTES) this.#spare = buffer;
   }
 
-  /** Of the chunk that holds version `version`; the number of chunks if it is still to come. */
+  /** Returns the index of the chunk that holds `version`, or the number of chunks for a future version. */
   #indexOf(version: number): number {
     let low = 0;
     let high = this.#chunks.length;
@@ -173,7 +173,7 @@ export class ChangeQueue {
 
   #at(index: number): Chunk {
     const chunk = this.#chunks.at(index);
-    assert(chunk !== undefined, 'a chunk that was counted is there');
+    assert(chunk !== undefined, 'the chunk index is in range');
     return chunk;
   }
 }

@@ -1,33 +1,37 @@
 /**
- * Changes as bytes, the same in memory and in the storage: entries as in keyed-entry.ts, with the new record of the key as their
- * value. Their versions follow each other; whoever keeps a segment of them knows the first.
+ * The encoding of changes, both in memory and in the storage: entries as in keyed-entry.ts, whose value is
+ * the key's new record. Versions are consecutive and not stored, so the owner of a segment must know its
+ * first version.
  */
 import { bufferOf } from '../../base/buffer-of.ts';
 import { assert } from '../../base/assert.ts';
 import type { ChangeType } from '../change-event.ts';
 import { HEADER_BYTES, entryBytes, entryEnd, keyAt, keyEnd, writeEntry } from '../keyed-entry.ts';
 
-/** The place in this list is the type's number in storage. */
+/** The index in this list is the type's number in storage. */
 const types: readonly ChangeType[] = ['put', 'delete', 'expire', 'flush'];
 
 export interface StoredChange {
   readonly type: ChangeType;
   readonly key: string;
-  /** Null if the key is gone: a put has one, and nothing else has. */
+  /** The new record for a put, and null for all other types. */
   readonly record: Uint8Array | null;
 }
 
-/** What a change counts as beside its key and its record. */
+/** The accounted size of a change, in addition to its key and record. */
 const OVERHEAD_BYTES = 64;
 
-/** Bytes that `writeChange` takes. */
+/** The number of bytes that `writeChange` writes. */
 export const encodedBytes = entryBytes;
 
-/** What changes that are encoded in so many bytes count as: the same on every server, for it decides what is kept. */
+/**
+ * Converts an encoded size to the accounted size. It decides which changes are kept, so it must be the same
+ * on every server.
+ */
 export const countedBytes = (encoded: number, changes = 1): number =>
   encoded + changes * (OVERHEAD_BYTES - HEADER_BYTES);
 
-/** Writes a change at `at`, with a copy of the record, and returns where it ends. There must be room. */
+/** Writes a change at `at`, copying the record, and returns the offset after it. The buffer must be large enough. */
 export function writeChange(
   bytes: Buffer,
   at: number,
@@ -35,14 +39,14 @@ export function writeChange(
   key: string,
   record: Uint8Array | null,
 ): number {
-  assert((record !== null) === (type === 'put'), 'a put has a record, and nothing else has');
+  assert((record !== null) === (type === 'put'), 'only a put has a record');
   return writeEntry(bytes, at, types.indexOf(type), key, record);
 }
 
-/** Where the change at `at` ends. */
+/** Returns the offset after the change at `at`. */
 export const changeEnd = entryEnd;
 
-/** How many changes a segment holds, which takes no look at their contents; null if the bytes are no segment. */
+/** Counts the changes in a segment without decoding them. Returns null if the bytes are not a valid segment. */
 export function countChanges(bytes: Uint8Array): number | null {
   let changes = 0;
   for (let at = 0; at < bytes.length; at = changeEnd(bytes, at)) {
@@ -53,14 +57,14 @@ export function countChanges(bytes: Uint8Array): number | null {
   return changes;
 }
 
-/** Where the change stands that comes so many changes behind the one at `at`. */
+/** Returns the offset reached by skipping `changes` changes from `at`. */
 export function skipChanges(bytes: Uint8Array, at: number, changes: number): number {
   let next = at;
   for (let i = 0; i < changes; i++) next = changeEnd(bytes, next);
   return next;
 }
 
-/** The keys of the changes of a segment; that of a flush is empty. */
+/** Returns the keys of the changes in a segment. A flush has an empty key. */
 export function decodeKeys(segment: Uint8Array): string[] {
   const bytes = bufferOf(segment);
   const keys: string[] = [];
@@ -70,13 +74,13 @@ export function decodeKeys(segment: Uint8Array): string[] {
   return keys;
 }
 
-/** The changes of what is known to be a segment; they alias it. */
+/** Decodes a segment that is known to be valid. The records are views of it. */
 export function decodeSegment(segment: Uint8Array): StoredChange[] {
   const bytes = bufferOf(segment);
   const changes: StoredChange[] = [];
   for (let at = 0; at < bytes.length;) {
     const type = types[bytes.readUInt8(at)];
-    assert(type !== undefined, 'what was encoded is decoded');
+    assert(type !== undefined, 'the change type is valid');
     const recordAt = keyEnd(bytes, at);
     const end = changeEnd(bytes, at);
     changes.push({

@@ -19,7 +19,7 @@ const records = ({ storage }: Opened): [string, Uint8Array][] =>
 
 const history = ({ storage }: Opened, key: string): KeyHistory => historyOf(storage.get(recordKey(key))!);
 
-/** Goes on until nothing is due. Returns how many commands that took. */
+/** Applies expire commands until nothing is due, and returns how many were needed. */
 function migrate({ machine }: Opened): number {
   let commands = 0;
   for (
@@ -40,17 +40,17 @@ function filled(keys: number): { opened: Opened; client: Client } {
   return { opened, client };
 }
 
-test('a record of release 1 keeps its form until the cluster has risen', () => {
+test('a release 1 record keeps its format until the cluster is upgraded', () => {
   const { opened } = filled(5);
   migrate(opened);
   assert(records(opened).every(([, record]) => !hasHistory(record)));
 });
 
-test('all records get a history, in pieces, and stay what they were', () => {
+test('the migration adds a history to every record, in batches, without changing its contents', () => {
   const { opened } = filled(95);
   const before = records(opened).map(([key]) => [key, { ...opened.machine.get(key)! }]);
   opened.machine.upgrade(2, 100);
-  assert(migrate(opened) >= 10, 'ten records a piece');
+  assert(migrate(opened) >= 10, 'each batch has ten records');
   assert(records(opened).every(([, record]) => hasHistory(record)));
   assert.deepEqual(
     records(opened).map(([key]) => [key, { ...opened.machine.get(key)! }]),
@@ -61,7 +61,7 @@ test('all records get a history, in pieces, and stay what they were', () => {
   checkSaved(opened);
 });
 
-test('a migration that was interrupted goes on where it was', () => {
+test('an interrupted migration resumes where it stopped', () => {
   const { opened } = filled(95);
   opened.machine.upgrade(2, 100);
   for (let i = 0; i < 4; i++) expire(opened.machine, opened.machine.nextDeadlineMs()!);
@@ -72,7 +72,7 @@ test('a migration that was interrupted goes on where it was', () => {
   assert.equal(restarted.machine.stateHash(), opened.machine.stateHash());
 });
 
-test('an upgrade that comes again changes nothing', () => {
+test('a repeated upgrade changes nothing', () => {
   const { opened } = filled(5);
   opened.machine.upgrade(2, 100);
   migrate(opened);
@@ -82,7 +82,7 @@ test('an upgrade that comes again changes nothing', () => {
   assert.equal(opened.machine.stateHash(), hash);
 });
 
-test('a history tells which version made the key and how often it was changed', () => {
+test("a record's history has the version that created the key and its number of changes", () => {
   const { opened, client } = filled(1);
   opened.machine.upgrade(2, 1);
   migrate(opened);
@@ -96,8 +96,7 @@ test('a history tells which version made the key and how often it was changed', 
   assert.deepEqual(history(opened, 'a'), { created: version + 3, changes: 1, modified: version + 3 });
 });
 
-/** What somebody would say who counted the changes of an atomic batch and those before it. */
-test('records that one atomic batch has written name its last change', () => {
+test('records written by one atomic batch carry the version of its last change', () => {
   const keys = ['a', 'b', 'c'];
   const op = fc.record({
     key: fc.constantFrom(...keys),

@@ -4,26 +4,27 @@ import type { KvOptions } from '../options.ts';
 import { changeRecord, hasHistory, recordKey } from '../records.ts';
 import type { StateHash } from '../state-hash.ts';
 
-/** How far the records of a state are on their way to today's form. */
+/** The progress of migrating records to the current format. */
 export interface MigrationState {
-  /** The log time of the next piece; 0: all is done. */
+  /** The log time of the next batch, or 0 if the migration is complete. */
   readonly dueMs: number;
-  /** Below this key all records have a history. */
+  /** All records below this key have a history. */
   readonly cursor: string;
 }
 
 export const noMigration: MigrationState = { dueMs: 0, cursor: '' };
 
-/** How long the migration rests after each piece, in log time: others go between. */
+/** The pause after each batch, in log time, which lets other requests run. */
 const INTERVAL_MS = 20;
 
 const RECORDS = prefixRange(namespaces.record);
 
 /**
- * Gives the records of release 1 a history, piece by piece, once the cluster has risen to release 2. The state hash covers
- * records, so all servers migrate the same ones at the same place of the log: with the expire commands.
+ * Adds a history to release 1 records in batches, once the cluster has been upgraded to release 2. The state
+ * hash covers records, so the migration runs in expire commands, where all servers migrate the same records
+ * at the same log index.
  *
- * What readers see of a record stays the same: pins need not keep the one that was there before.
+ * Readers see no difference in a migrated record, so pins need not keep the old one.
  */
 export class Migration {
   readonly #storage: StateStorage;
@@ -43,18 +44,18 @@ export class Migration {
     this.#state = state;
   }
 
-  /** There are records without a history, and will be no new ones. */
+  /** Starts the migration. All records written from now on have a history. */
   begin(stampMs: number): void {
     this.#state = { dueMs: Math.max(stampMs, 1), cursor: '' };
     this.#storage.prepareScan?.(namespaces.record);
   }
 
-  /** The log time of the next piece, or null. */
+  /** The log time of the next batch, or null. */
   get nextMs(): number | null {
     return this.#state.dueMs === 0 ? null : this.#state.dueMs;
   }
 
-  /** Goes on, if it is time for that, looking at no more than so many records and bytes. */
+  /** Migrates the next batch if it is due, within the record and byte limits of a purge. */
   run(stampMs: number, { purgedRecordsMax, purgedBytesMax }: KvOptions): void {
     if (this.nextMs === null || stampMs < this.nextMs) return;
     const old: [key: string, record: Uint8Array][] = [];

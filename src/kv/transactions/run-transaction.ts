@@ -35,7 +35,7 @@ export function runTransaction(txn: Txn, { transaction }: TransactionOp): OpResu
     const runner = new StepRunner(txn);
     const outcome = runner.run(branch);
     const value = encodeResult(outcome);
-    // Checked here because it takes precedence over an exceeded quota.
+    // The reply size is checked here because its error takes precedence over an exceeded quota.
     if (!txn.fitsReply(value.length)) return txn.abort(failed('reply-too-large'));
     runner.resolveOwnVersions();
     return txn.commit({ status: 'ok', version: txn.version, value, flags: 0, outcome });
@@ -79,7 +79,7 @@ function holds(txn: Txn, { range, by, relation, operand }: Comparison): boolean 
   let count = 0;
   const holdsForAll = txn.scan(range, (key, record) => {
     count++;
-    // Release 2 decodes any property of the list as a choice, such as its length, so logs may hold one.
+    // Release 2 accepts any property of the list (such as `length`) as a choice, so logs may contain such a value.
     return comparedBy.includes(by) && isRelated(foundKey(key, record)[by], relation, operand);
   });
   return holdsForAll && (count > 0 || (by !== 'value' && isRelated(0, relation, operand)));

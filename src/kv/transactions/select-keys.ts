@@ -3,7 +3,7 @@ import type { FoundKey, Selection } from './transaction.ts';
 const isWithin = (value: number, min: number, max: number): boolean =>
   value >= min && (max === 0 || value <= max);
 
-/** Whether a selection can be answered from the first keys of its range alone. */
+/** True if a selection needs only the first keys of its range, with no filtering or sorting. */
 export const isPlain = ({
   sortedBy,
   isDescending,
@@ -14,7 +14,7 @@ export const isPlain = ({
 }: Selection): boolean =>
   sortedBy === 'key' && !isDescending && modifiedMin + modifiedMax + createdMin + createdMax === 0;
 
-/** What a selection takes of the keys of its range, which come in their order: whether there are more than its limit. */
+/** Filters, sorts and limits the keys of a range, given in key order. `isMore` is true if the limit cut some off. */
 export function selectKeys(
   keys: readonly FoundKey[],
   selection: Selection,

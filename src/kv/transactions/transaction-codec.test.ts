@@ -10,7 +10,7 @@ const one = { start: 'a', end: 'a\0' };
 const nothing: Transaction = { conditions: [], ifHeld: [], otherwise: [] };
 const bounds = { modifiedMin: 1, modifiedMax: 2, createdMin: 3, createdMax: 4 };
 
-/** Everything that a transaction can hold, and how it stands in logs. */
+/** Every element of a transaction, with its encoding in the log. */
 const stored: readonly (readonly [Partial<Transaction>, hex: string])[] = [
   [{}, '93909090'],
   [
@@ -53,7 +53,7 @@ const stored: readonly (readonly [Partial<Transaction>, hex: string])[] = [
   ],
 ];
 
-test('the form of transactions that are in logs does not change', () => {
+test('the log encoding of transactions does not change', () => {
   for (const [parts, hex] of stored) {
     const transaction = { ...nothing, ...parts };
     assert.equal(Buffer.from(encodeTransaction(transaction)).toString('hex'), hex);
@@ -61,7 +61,7 @@ test('the form of transactions that are in logs does not change', () => {
   }
 });
 
-test('bytes that are no transaction are none', () => {
+test('a truncated or too deeply nested transaction decodes to null', () => {
   for (const [, hex] of stored) {
     const bytes = Buffer.from(hex, 'hex');
     for (let length = 0; length < bytes.length; length++)

@@ -1,6 +1,6 @@
 /**
- * Transactions and their results as bytes: MessagePack arrays, with a fixed meaning for each place. Keys and values are byte strings,
- * choices their place in a list.
+ * The encoding of transactions and their results: MessagePack arrays with a fixed meaning for each position.
+ * Keys and values are byte strings, and enumerations are indexes into a list.
  */
 import { Packr } from 'msgpackr/pack';
 import { limits } from '../../base/limits.ts';
@@ -23,7 +23,7 @@ import {
 
 const packr = new Packr({ useRecords: false });
 
-/** In the log for good. */
+/** These codes are stored in logs and must never change. */
 const CODE = { get: 1, put: 2, delete: 3, transaction: 4 } as const;
 
 const sortedBy = ['key', ...comparedBy] as const;
@@ -69,7 +69,7 @@ function stepFields(step: TransactionStep): unknown[] {
   }
 }
 
-/** Null if the bytes are not what `encodeTransaction` made. Values in it alias them. */
+/** Returns null if the bytes are not a valid transaction. Its values are views of the bytes. */
 export function decodeTransaction(bytes: Uint8Array): Transaction | null {
   try {
     const fields: unknown = packr.unpack(bytes);
@@ -166,10 +166,10 @@ function parseSelection(fields: readonly unknown[]): Selection | null {
   return { range, limit, sortedBy: by, isDescending, ...between, what: kind };
 }
 
-/** Stands for the version of the transaction that a result belongs to: it is above all others. */
+/** A placeholder for the version of the transaction that produced a result. It compares above all real versions. */
 export const OWN_VERSION = Number.MAX_SAFE_INTEGER;
 
-// Results: what was asked for says what each of them is.
+// Encoded results carry no step types: the decoder takes them from the transaction.
 
 export const encodeResult = (result: TransactionResult): Uint8Array => packr.pack(resultFields(result));
 
@@ -198,7 +198,8 @@ const foundFields = ({ key, value, created, changes, modified, lease }: FoundKey
 type Found = readonly [Uint8Array, Uint8Array, number, number, number, number];
 
 /**
- * What `encodeResult` made of the result of this transaction, which was executed under version `version`. Values alias the bytes.
+ * Decodes the output of `encodeResult` for a transaction that was executed at `version`. The values are views
+ * of the bytes.
  */
 export function decodeResult(
   transaction: Transaction,

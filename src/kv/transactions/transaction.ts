@@ -1,45 +1,45 @@
-/** Several reads and writes that are one: what they do depends on conditions, and nobody sees a part of it. */
+/** A transaction is a set of reads and writes that is chosen by conditions and applied atomically. */
 
 import type { KeyRange } from '../access/access-change.ts';
 
 export type { KeyRange } from '../access/access-change.ts';
 
-/** The range of one key. */
+/** Returns the range that contains only this key. */
 export const oneKey = (key: string): KeyRange => ({ start: key, end: `${key}\0` });
 
 export const isInRange = ({ start, end }: KeyRange, key: string): boolean =>
   key >= start && (end === null || key < end);
 
-/** The only key that can be in the range; null: there may be more. */
+/** Returns the key if the range can contain only one, and null otherwise. */
 export const onlyKeyOf = ({ start, end }: KeyRange): string | null =>
   end !== null && end.length === start.length + 1 && end.endsWith('\0') && end.startsWith(start)
     ? start
     : null;
 
-/** What a key can be compared by. In the log a name is its place in the list. */
+/** The properties that a condition can compare. The log stores each as its index in this list. */
 export const comparedBy = ['changes', 'created', 'modified', 'value', 'lease'] as const;
 export const relations = ['equal', 'greater', 'less', 'not-equal'] as const;
 
 /**
- * Holds if it does for each key of the range. Where there is none, numbers are compared with 0, and no value is equal, greater, less or
- * another.
+ * A condition, which must hold for every key in the range. If the range is empty, numeric properties compare
+ * as 0 and every value comparison is false.
  */
 export interface Comparison {
   readonly range: KeyRange;
   readonly by: (typeof comparedBy)[number];
   readonly relation: (typeof relations)[number];
-  /** Bytes where values are compared. */
+  /** Bytes when comparing values, and a number otherwise. */
   readonly operand: number | Uint8Array;
 }
 
-/** What of the keys of a range is wanted. */
+/** Selects which keys of a range to return, and in what order. */
 export interface Selection {
   readonly range: KeyRange;
-  /** 0: all. */
+  /** The maximum number of keys, or 0 for no limit. */
   readonly limit: number;
   readonly sortedBy: 'key' | (typeof comparedBy)[number];
   readonly isDescending: boolean;
-  /** Bounds of versions, both included; 0: none. */
+  /** Inclusive version bounds, or 0 for no bound. */
   readonly modifiedMin: number;
   readonly modifiedMax: number;
   readonly createdMin: number;
@@ -52,39 +52,41 @@ export type TransactionStep =
   | {
       readonly step: 'put';
       readonly key: string;
-      /** Null: the key keeps its own, and must be there. */
+      /** Null keeps the current value, and requires that the key exists. */
       readonly value: Uint8Array | null;
-      /** 0: none; null: the key keeps its own, and must be there. */
+      /** 0 means no lease. Null keeps the current lease, and requires that the key exists. */
       readonly lease: number | null;
-      /** Whether what was there before is answered. */
+      /** Whether to return the key's previous state. */
       readonly withPrevious: boolean;
     }
   | { readonly step: 'delete'; readonly range: KeyRange; readonly withPrevious: boolean }
   | { readonly step: 'transaction'; readonly transaction: Transaction };
 
-/** Does the one or the other. Conditions, those of inner transactions as well, are about the keys before anything of it is done. */
+/**
+ * Runs `ifHeld` or `otherwise`. All conditions, including nested ones, see the keys as they are before any step runs.
+ */
 export interface Transaction {
-  /** All of them have to hold. */
+  /** `ifHeld` runs only if all conditions hold. */
   readonly conditions: readonly Comparison[];
   readonly ifHeld: readonly TransactionStep[];
   readonly otherwise: readonly TransactionStep[];
 }
 
-/** A key, as a transaction tells of it. */
+/** A key as returned by a transaction. */
 export interface FoundKey {
   readonly key: string;
-  /** Empty where only keys are wanted. */
+  /** Empty if only keys were requested. */
   readonly value: Uint8Array;
   readonly created: number;
-  /** How often it was changed, the first time included. */
+  /** The number of changes to the key, including its creation. */
   readonly changes: number;
-  /** The version of the transaction that changed it last. */
+  /** The version of the transaction that last changed the key. */
   readonly modified: number;
   readonly lease: number;
 }
 
 export type StepResult =
-  /** `count`: of all keys of the range, whatever is left out. */
+  /** `count` is the number of keys in the range, regardless of filters and limits. */
   | {
       readonly step: 'get';
       readonly found: readonly FoundKey[];
@@ -101,13 +103,13 @@ export interface TransactionResult {
   readonly results: readonly StepResult[];
 }
 
-/** A range of keys that something is about to touch, and what that takes. */
+/** A key range that a transaction may access, and the permission that this needs. */
 export interface Touched {
   readonly right: 'read' | 'write';
   readonly range: KeyRange;
 }
 
-/** All that a transaction may touch, whichever way it goes. */
+/** Yields every range that a transaction may access in either branch. */
 export function* touchedBy({ conditions, ifHeld, otherwise }: Transaction): Generator<Touched, undefined> {
   for (const { range } of conditions) yield { right: 'read', range };
   for (const step of [...ifHeld, ...otherwise]) {

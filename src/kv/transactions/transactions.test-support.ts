@@ -13,7 +13,7 @@ import {
   type TransactionStep,
 } from './transaction.ts';
 
-/** What random transactions are made of. */
+/** The generators from which random transactions are built. */
 export interface TransactionParts {
   readonly key: fc.Arbitrary<string>;
   readonly value: fc.Arbitrary<Uint8Array>;
@@ -23,14 +23,14 @@ export interface TransactionParts {
 
 export const everything: KeyRange = { start: '', end: null };
 
-/** All keys of a range. */
+/** Selects all keys of a range. */
 export const allOf = (range: KeyRange, more: Partial<Selection> = {}): Selection => ({
   ...{ range, limit: 0, sortedBy: 'key', isDescending: false, what: 'all' },
   ...{ modifiedMin: 0, modifiedMax: 0, createdMin: 0, createdMax: 0 },
   ...more,
 });
 
-/** Transactions of these parts, within each other as well. */
+/** Generates random transactions, including nested ones. */
 export function transactions(
   { key, value, version, lease }: TransactionParts,
   depth = 2,
@@ -98,16 +98,16 @@ export function transactions(
   return fc.record({ conditions: fc.array(condition, { maxLength: 2 }), ifHeld: steps, otherwise: steps });
 }
 
-/** A store as a plain transaction needs it. */
+/** The store interface that the model of transactions needs. */
 export interface PlainKeys {
-  /** All keys that are there, in their order. */
+  /** Returns all visible keys in order. */
   all(): readonly FoundKey[];
   isAlive(lease: number): boolean;
   put(key: string, value: Uint8Array, lease: number): void;
   delete(key: string): void;
 }
 
-/** Of a transaction, and of those in it: whether their conditions hold. */
+/** Whether the conditions hold, for a transaction and each of its nested transactions. */
 export type Held = ReadonlyMap<Transaction, boolean>;
 
 const isIn = (range: KeyRange) => (found: FoundKey) =>
@@ -116,7 +116,7 @@ const isIn = (range: KeyRange) => (found: FoundKey) =>
 const orderOf = (a: string | number | Uint8Array, b: string | number | Uint8Array): number =>
   typeof a === 'object' ? Buffer.compare(a, b as Uint8Array) : a < b ? -1 : a > b ? 1 : 0;
 
-/** Conditions are about what is there before anything is done, those of inner transactions, too. */
+/** Evaluates all conditions, including nested ones, against the keys before any step runs. */
 export function decide(all: readonly FoundKey[], transaction: Transaction): Held {
   const holds = ({ range, by, relation, operand }: Comparison): boolean => {
     const found = all.filter(isIn(range)).map((each) => each[by]);
@@ -136,14 +136,14 @@ export function decide(all: readonly FoundKey[], transaction: Transaction): Held
   return held;
 }
 
-/** The keys that get a value by the way that a transaction goes. */
+/** Returns the keys that the chosen branches put. */
 export const putsOf = (transaction: Transaction, held: Held): string[] =>
   (held.get(transaction) === true ? transaction.ifHeld : transaction.otherwise).flatMap((step) => {
     if (step.step === 'transaction') return putsOf(step.transaction, held);
     return step.step === 'put' ? [step.key] : [];
   });
 
-/** What a transaction does, as plainly as can be. A status: a step cannot be done, and the store is to be put back. */
+/** A simple model of a transaction. Returns a status if a step fails, and the caller must then roll the store back. */
 export function runPlainly(
   keys: PlainKeys,
   transaction: Transaction,
