@@ -155,7 +155,7 @@ export class KeySpace {
     this.#pinned.endAll('the server loaded another state');
   }
 
-  /** What is stored of the key, and may be gone for readers and writes; `forUpdate` is as in a `StateStorage`. */
+  /** Returns the key's stored record, even if it is expired or flushed. See `StateStorage.get` for `forUpdate`. */
   stored(key: string, forUpdate = false): Uint8Array | undefined {
     return this.#storage.get(this.#recordKey(key), forUpdate);
   }

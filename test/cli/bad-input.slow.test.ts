@@ -150,7 +150,7 @@ describe('a damaged data directory', () => {
     restore();
     const [name = ''] = readdirSync(inState('files')).sort();
     flipByte(inState(`files/${name}`), 100);
-    const damage = new RegExp(`the file ${name} of the history is damaged from byte 0 to \\d+`);
+    const damage = new RegExp(`history file ${name} is damaged from byte 0 to \\d+`);
     assertRefused(await startServer(), 3, damage);
     assertRefused(await kvraft('check-store', folder), 3, damage);
   });

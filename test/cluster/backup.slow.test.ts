@@ -117,13 +117,13 @@ test('an interrupted restore serves nobody, and goes on when it is started again
 
   const get = await run(cluster, 'get', 'key/1', '--timeout', '300ms');
   assert.equal(get.code, 4, get.stderr);
-  assert.match(get.stderr, /only a part of a backup has been restored/);
+  assert.match(get.stderr, /a backup is only partly restored/);
   const put = await run(cluster, 'put', 'key/1', 'x', '--timeout', '300ms');
   assert.notEqual(put.code, 0, put.stderr);
-  assert.match((await run(cluster, 'status')).stdout, /is waiting: only a part of a backup/);
+  assert.match((await run(cluster, 'status')).stdout, /is waiting: a backup is only partly restored/);
   assert.match(
     (await run(cluster, 'backup', join(folder, 'half.kvb'), '--timeout', '300ms')).stderr,
-    /part of a backup/,
+    /backup is only partly restored/,
   );
 
   const again = await run(cluster, 'restore', backup);

@@ -6,16 +6,16 @@ import type { History } from './history.ts';
 import type { MutableMoment } from './moment.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
 
-/** Bytes of entries that one call of `changedKeys` reads. */
+/** The maximum bytes of entries that one call of `changedKeys` reads. */
 const KEY_SCAN_BYTES_MAX = 8 * 1024 * 1024;
-/** Bytes of values in one call of `changesOfKey`: twice the page size of the protocols. */
+/** The limit on the bytes of values in one call of `changesOfKey`: twice the page size of the protocols. */
 const KEY_CHANGES_BYTES_MAX = 2 * 1024 * 1024;
 
 export interface ChangesQuery {
   readonly from: number;
   readonly limit: number;
   readonly bytesMax: number;
-  /** They are to tell what was there before, and which others were made together with each. */
+  /** Include each change's previous record and its transaction. */
   readonly withPrevious: boolean;
 }
 
@@ -25,13 +25,13 @@ interface FoundChange {
   readonly type: ChangeType;
   readonly storageKey: StateKey;
   readonly before: Uint8Array;
-  /** The record that it left, where a later change has replaced that. */
+  /** The record that this change wrote, if a later change in the same scan replaced it. */
   left: Uint8Array | undefined;
 }
 
 /**
- * Changes from version `from` on, at most `limit`, and not more than so many bytes: one at least, if there is one. The history must have
- * all of them.
+ * Returns up to `limit` changes from version `from`, within `bytesMax` but at least one if any exists. The
+ * history must contain all of them.
  */
 export function readChanges(parts: HistoryParts, query: ChangesQuery): ChangeEvent[] {
   const { withPrevious, bytesMax } = query;
@@ -55,7 +55,10 @@ export function readChanges(parts: HistoryParts, query: ChangesQuery): ChangeEve
   return events;
 }
 
-/** Has the moment pass the changes. What one of them left is what the next one of its key replaced: most need not be looked for. */
+/**
+ * Collects changes and advances `moment` past them. The record that a change wrote is the previous record of
+ * the key's next change, which saves most lookups.
+ */
 function findChanges(
   history: History,
   moment: MutableMoment,
@@ -98,7 +101,7 @@ export function changedKeys(history: History, from: number, limit: number): stri
 /** A change of one key. */
 export interface KeyChange extends ChangeEvent {
   readonly previous: RecordView | null;
-  /** The log time at which it was made. */
+  /** The log time of the change. */
   readonly stampMs: number;
 }
 
@@ -114,7 +117,7 @@ export function changesOfKey(parts: HistoryParts, key: string, before: number, l
   const storageKey = recordKey(key);
   const changes: KeyChange[] = [];
   let bytes = 0;
-  // What an entry left under the key is what the next entry replaced.
+  // The record that an entry wrote is the one that the key's next entry replaced.
   let left = new OldKeys(parts, end).stored(storageKey);
   for (const { type, value, moment } of history.entriesOf(storageKey, end)) {
     const { version, stampMs } = moment;

@@ -9,7 +9,7 @@ import type { KvStateMachine } from '../machine.ts';
 import type { MemoryStorage } from '../memory-storage.ts';
 
 const KEYS = 50;
-/** So little that the history has several files, and so much that a start does not read all of them. */
+/** Small enough that the history has several files, and large enough that startup does not read all of them. */
 const limits = { bytesMax: 10_000_000, msMax: Infinity };
 
 function saved(): MemoryStorage {
@@ -30,7 +30,7 @@ function saved(): MemoryStorage {
 
 const everything = { start: '', end: null, limit: 1_000, bytesMax: Infinity };
 
-/** What can be read of a version; null: that it is damaged. */
+/** Returns all keys at a version, or null if the read reports damage. */
 function readAt(machine: KvStateMachine, at: number): string | null {
   try {
     return JSON.stringify(machine.range(everything, { at }));
@@ -40,7 +40,7 @@ function readAt(machine: KvStateMachine, at: number): string | null {
   }
 }
 
-test('a damaged file of the history is found by a check, and never answers wrong', () => {
+test('a damaged history file is detected by the state check and never produces a wrong result', () => {
   const storage = saved();
   checkState(storage);
   const sound = open({}, storage.copy(), limits).machine;
@@ -56,7 +56,7 @@ test('a damaged file of the history is found by a check, and never answers wrong
     damaged.put(piece, bytes);
     assert.throws(() => checkState(damaged.copy()), {
       code: 'STORE_DAMAGED',
-      message: /^the file [\da-f]{10} of the history is damaged from byte \d+ to \d+/,
+      message: /^history file [\da-f]{10} is damaged from byte \d+ to \d+/,
     });
     let machine: KvStateMachine;
     try {
@@ -73,11 +73,11 @@ test('a damaged file of the history is found by a check, and never answers wrong
   }
   assert.ok(
     refused > 0 && refused < pieces.length,
-    `${refused} of ${pieces.length} were refused at the start`,
+    `${refused} of ${pieces.length} were rejected at startup`,
   );
 });
 
-test('files that are missing are damage unless they are the oldest', () => {
+test('a missing history file is reported as damage unless it is the oldest', () => {
   const storage = saved();
   const names = storage.files.names();
   const without = (name: string | undefined): MemoryStorage => {

@@ -2,23 +2,23 @@ import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../base/errors.ts';
 import type { StateFile } from '../../base/state-files.ts';
 
-/** Whoever looks for one entry reads a block, once. */
+/** The size of a checksummed block. The first lookup in a block reads all of it. */
 export const BLOCK_BYTES = 128 * 1024;
 
 /**
- * A file of the history with a checksum for each of its blocks. What this process has not written itself is checked when it is read for the
- * first time: an earlier value is right, or there is an error.
+ * A history file with a checksum for each block. Blocks that this process did not write are verified on their
+ * first read, so a read returns either the correct old value or an error.
  */
 export class CheckedFile implements StateFile {
   readonly #name: string;
   readonly #file: StateFile;
-  /** CRC-32 of each block, as far as it has come. */
+  /** The CRC-32 of each block's contents so far. */
   readonly #sums: number[];
-  /** Blocks from here on were begun by this process. */
+  /** The first block that this process started. */
   readonly #ownFrom: number;
   readonly #checked = new Set<number>();
 
-  /** `sums`: as saved with what the file has. */
+  /** `sums` are the checksums that were saved for the file's current contents. */
   constructor(name: string, file: StateFile, sums = '') {
     this.#name = name;
     this.#file = file;
@@ -31,7 +31,7 @@ export class CheckedFile implements StateFile {
     return this.#file.bytes;
   }
 
-  /** To be saved. */
+  /** The checksums in their saved form. */
   get sums(): string {
     const bytes = Buffer.alloc(4 * this.#sums.length);
     for (const [block, sum] of this.#sums.entries()) bytes.writeUInt32LE(sum, 4 * block);
@@ -49,14 +49,14 @@ export class CheckedFile implements StateFile {
     this.#file.append(bytes, written);
   }
 
-  /** Throws `STORE_DAMAGED`. */
+  /** Throws `STORE_DAMAGED` if a block fails its checksum. */
   read(place: number, length: number): Uint8Array {
     const end = Math.min(place + length, this.#file.bytes, this.#ownFrom * BLOCK_BYTES);
     for (let block = Math.floor(place / BLOCK_BYTES); block * BLOCK_BYTES < end; block++) this.#check(block);
     return this.#file.read(place, length);
   }
 
-  /** Throws `STORE_DAMAGED` unless all of it is as it was written. */
+  /** Verifies all blocks. Throws `STORE_DAMAGED` if any is corrupt. */
   check(): void {
     for (const block of this.#sums.keys()) this.#check(block);
   }
@@ -67,7 +67,7 @@ export class CheckedFile implements StateFile {
     const bytes = this.#file.read(start, BLOCK_BYTES);
     if (crc32(bytes) !== this.#sums[block]) {
       const place = `from byte ${start} to ${start + bytes.length}`;
-      const message = `the file ${this.#name} of the history is damaged ${place}: rebuild this server from the others`;
+      const message = `history file ${this.#name} is damaged ${place}: rebuild this server from the others`;
       throw new KvraftError('STORE_DAMAGED', message);
     }
     this.#checked.add(block);

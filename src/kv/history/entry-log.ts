@@ -5,18 +5,18 @@ import { entryBytes, writeEntry } from '../keyed-entry.ts';
 import type { ChangeType } from '../change-event.ts';
 
 /**
- * What the history says happened, by number. An entry is as in keyed-entry.ts: its key is one of the storage, its value what stood
- * there before, and is empty where nothing did.
+ * The type codes of history entries. An entry is encoded as in keyed-entry.ts. Its key is a storage key, and
+ * its value is what was stored under that key before, or empty if nothing was.
  */
 export const entryType = {
-  /** Changes, each of which takes the next version. A flush has neither key nor value. */
+  /** These four are changes, and each takes the next version. A flush has no key or value. */
   put: 0,
   delete: 1,
   expire: 2,
   flush: 3,
-  /** A record was removed that a flush had ended. */
+  /** A flushed record was removed. */
   purge: 4,
-  /** A lease was revoked, or removed. */
+  /** A lease was revoked or removed. */
   lease: 5,
   /** See `encodeMark`. */
   mark: 6,
@@ -26,21 +26,21 @@ export type EntryType = keyof typeof entryType;
 
 const changes: readonly ChangeType[] = ['put', 'delete', 'expire', 'flush'];
 
-/** Of an entry that takes a version. */
+/** Returns the change type of an entry that takes a version. */
 export const changeTypeOf = (type: number): ChangeType => changes[type] as ChangeType;
 
 export const takesVersion = (type: number): boolean => type <= entryType.flush;
 
-/** Whether the key was there before, and is not any more. */
+/** True if an entry of this type removes an existing key. */
 export const removesKey = (type: number): boolean =>
   type === entryType.delete || type === entryType.expire || type === entryType.purge;
 
-/** Large enough that a disk is asked rarely, small enough to be in the processor's cache still when it is written. */
+/** Large enough to make disk writes rare, and small enough to still be in the CPU cache when it is written. */
 const BUFFER_BYTES = 256 * 1024;
-/** So many wait to be used again: others are being written meanwhile. */
+/** The maximum number of free buffers kept for reuse while others are being written. */
 const SPARE_MAX = 8;
 
-/** Buffers of `BUFFER_BYTES` that are used again: fresh memory costs more than what is written to it. */
+/** A pool of buffers of `BUFFER_BYTES`. Touching fresh memory costs more than filling a buffer. */
 export class Buffers {
   readonly #spare: Buffer[] = [];
 
@@ -54,27 +54,27 @@ export class Buffers {
 }
 
 /**
- * Entries one after the other: the last ones in a buffer outside of the heap, those before in a file of the state. Places are counted in
- * bytes from the first entry on. No entry is in two buffers.
+ * A sequence of entries. The newest are in an off-heap buffer, and older ones are in a state file. Offsets
+ * are in bytes from the first entry. No entry spans two buffers.
  */
 export class EntryLog {
   readonly #file: StateFile;
   readonly #buffers: Buffers;
   #buffer: Buffer = NO_BUFFER;
-  /** The place where the buffer begins. */
+  /** The offset at which the buffer starts. */
   #start: number;
   #used = 0;
-  /** Of the buffer, what the file has. */
+  /** The number of buffered bytes that have already been appended to the file. */
   #filed = 0;
 
-  /** So many bytes of entries are in the file already. */
+  /** `bytes` is the size of the entries already in the file. */
   constructor(file: StateFile, buffers: Buffers, bytes: number) {
     this.#file = file;
     this.#buffers = buffers;
     this.#start = bytes;
   }
 
-  /** Where the next entry begins. */
+  /** The offset of the next entry. */
   get end(): number {
     return this.#start + this.#used;
   }
@@ -85,10 +85,13 @@ export class EntryLog {
     this.#used = writeEntry(this.#buffer, this.#used, type, key, value);
   }
 
-  /** So many bytes from a place on, or fewer: but the entry that begins there is whole if it has no more. They are the caller's to keep. */
+  /**
+   * Reads up to `length` bytes from an entry's offset. The result may be shorter, but includes the whole
+   * entry if that fits in `length`. The caller may keep it.
+   */
   read(place: number, length: number): Buffer {
-    assert(place < this.end, 'an entry begins there');
-    // The buffer is used again.
+    assert(place < this.end, 'the offset is within the log');
+    // Copy the bytes, because the buffer will be reused.
     if (place >= this.#start)
       return Buffer.from(
         this.#buffer.subarray(place - this.#start, Math.min(place - this.#start + length, this.#used)),
@@ -96,14 +99,14 @@ export class EntryLog {
     return bufferOf(this.#file.read(place, Math.min(length, this.#start - place)));
   }
 
-  /** Has the file take all entries. */
+  /** Appends all buffered entries to the file. */
   save(): void {
     if (this.#filed === this.#used) return;
     this.#file.append(this.#buffer.subarray(this.#filed, this.#used));
     this.#filed = this.#used;
   }
 
-  /** Has the file take all entries, and lets go of the buffer. */
+  /** Appends all buffered entries to the file and returns the buffer to the pool. */
   release(): void {
     const buffer = this.#buffer;
     this.#file.append(buffer.subarray(this.#filed, this.#used), () => this.#buffers.give(buffer));

@@ -26,7 +26,7 @@ function workOf(t: TestContext, action: () => void): { readonly bytes: number; r
   const read = t.mock.method(EntryLog.prototype, 'read');
   const { toString } = Buffer.prototype as Pick<Buffer, 'toString'>;
   let keys = 0;
-  // Without `t.mock`, which would record each of these many calls.
+  // `t.mock` is not used here, because it would record each of the many calls.
   Object.assign(Buffer.prototype, {
     toString(this: Buffer, ...args: Parameters<Buffer['toString']>) {
       keys++;
@@ -42,7 +42,7 @@ function workOf(t: TestContext, action: () => void): { readonly bytes: number; r
   return { bytes: read.mock.calls.reduce((sum, { result }) => sum + (result?.length ?? 0), 0), keys };
 }
 
-test('a page of the history of a key costs the same at any depth', (t) => {
+test("a page of a key's history costs the same at any depth", (t) => {
   const machine = hotKey(20_000);
   for (const before of [Infinity, 15_000, 5_000, 101]) {
     const { bytes, keys } = workOf(t, () => {
@@ -66,7 +66,7 @@ test('large values are not read far beyond what a reply can hold', (t) => {
   assert.equal(machine.changedKeys(2, 100).length, 16);
 });
 
-test('the oldest value of a key costs the same however often the key was changed or deleted since', (t) => {
+test('reading the oldest value of a key costs the same however often the key has changed since', (t) => {
   const machine = machineWith(20_000, (i) => (i % 2 === 0 ? set('hot', `${i}`) : remove('hot')));
   const all = { start: '', end: null, limit: 10, bytesMax: Infinity };
   const { bytes, keys } = workOf(t, () => {

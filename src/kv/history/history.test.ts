@@ -50,13 +50,13 @@ const step = fc.record({
 
 const EVERYTHING = { start: '', end: null, limit: 1_000, bytesMax: Infinity };
 
-/** Records as the model has them. */
+/** Converts a record to the model's representation. */
 const textual = ({ value, history: _history, ...rest }: RecordView): unknown => ({
   ...rest,
   value: Buffer.from(value).toString('latin1'),
 });
 
-/** All keys at a version, in pages. */
+/** Reads all keys at a version, page by page. */
 function readAt(machine: KvStateMachine, at: number, reverse: boolean): unknown[] {
   const entries: unknown[] = [];
   let bounds: { start: string; end: string | null } = { start: '', end: null };
@@ -68,7 +68,7 @@ function readAt(machine: KvStateMachine, at: number, reverse: boolean): unknown[
   }
 }
 
-/** What a watch is told that reads so many changes at a time. */
+/** Returns the events that a watcher receives when it reads `limit` changes at a time. */
 function changesFrom(machine: KvStateMachine, from: number, limit: number): ChangeEvent[] {
   const seen: ChangeEvent[] = [];
   while (from + seen.length <= machine.version) {
@@ -85,7 +85,7 @@ function changesFrom(machine: KvStateMachine, from: number, limit: number): Chan
   return seen;
 }
 
-/** Every version that the machine knows of is as the model had it then, and so is what its change did. */
+/** Checks the keys and the change at every retained version against the model. */
 function compare(machine: KvStateMachine, model: NaiveModel): number {
   const { moments } = model;
   const { oldestVersion, version } = machine;
@@ -139,10 +139,10 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
   return events.length;
 }
 
-test('every earlier version is what it was, whatever happened since', () => {
+test('every retained version matches the model, whatever happened after it', () => {
   let compared = 0;
   let forgotten = 0;
-  /** So little that the beginning is forgotten now and then. */
+  /** Small enough that old versions are compacted from time to time. */
   const limits = { bytesMax: 40_000, msMax: 400 };
   const options = { purgedRecordsMax: 2 };
   const property = fc.property(fc.array(step, { minLength: 1, maxLength: 80, size: 'max' }), (steps) => {
@@ -179,10 +179,10 @@ test('every earlier version is what it was, whatever happened since', () => {
   });
   fc.assert(property, { seed: 22, numRuns: runs });
   assert(compared >= 10 * runs, `only ${compared} old versions were compared`);
-  assert(forgotten >= runs, `only ${forgotten} versions were forgotten`);
+  assert(forgotten >= runs, `only ${forgotten} versions were compacted`);
 });
 
-test('a state that was pinned can be read when the pin has ended, until it is forgotten', () => {
+test('an ended pin keeps reading from the history until its version is compacted', () => {
   const { machine } = open();
   machine.upgrade(2, 0);
   const client = new Client(machine);
@@ -191,14 +191,14 @@ test('a state that was pinned can be read when the pin has ended, until it is fo
   const seen = pin.range(EVERYTHING);
   client.batch(2, [set('a', '2'), remove('c'), set('d', '1')]);
   expire(machine, 100);
-  pin.end('it was held for long');
+  pin.end('it was held for too long');
   assert.deepEqual(pin.range(EVERYTHING), seen);
   assert.deepEqual(pin.get('c')?.value, bytes('1'));
   run(machine, { command: 'compact', version: machine.version }, 100);
   assert.throws(() => pin.range(EVERYTHING), { code: 'SNAPSHOT_EXPIRED' });
 });
 
-test('a key that was changed very often is found at any version, and so is one that was changed once', () => {
+test('old values are found both for a frequently changed key and for a key changed once', () => {
   const { machine } = open();
   machine.upgrade(2, 0);
   const client = new Client(machine);
@@ -219,7 +219,7 @@ test('a key that was changed very often is found at any version, and so is one t
   assert.deepEqual(machine.get('once', { at: 1 })?.value, bytes('old'));
 });
 
-test('watches resume from the last changes, whatever is forgotten', () => {
+test('watches can resume from recent changes even after a compaction', () => {
   const { machine } = open({ changeLogBytesMax: 20_000 }, undefined, { bytesMax: 80_000, msMax: Infinity });
   machine.upgrade(2, 0);
   const client = new Client(machine);
@@ -243,7 +243,7 @@ test('watches resume from the last changes, whatever is forgotten', () => {
   assert.equal(changesFrom(machine, 92, 4).length, 19);
 });
 
-test('watches go on while a cluster rises to release 2, and after restarts', () => {
+test('watches continue across an upgrade to release 2 and across restarts', () => {
   let opened = open();
   const client = new Client(opened.machine);
   for (const key of ['a', 'b', 'a']) client.do(1, set(key, key));

@@ -7,20 +7,20 @@ import { encodeMark, type Moment, MOMENT_BYTES, Moments, type MutableMoment, pas
 import { getSaved, nameOf, putSaved } from './saved-history.ts';
 import { bytesOf, type HistoryEntry, type KeyEntry, Segment, type SegmentParts } from './segment.ts';
 
-/** How much a leader has all servers keep. */
+/** How much history to keep. The leader's limits apply to all servers. */
 export interface HistoryLimits {
-  /** On disk. */
+  /** The maximum size on disk. */
   readonly bytesMax: number;
-  /** What was replaced longer ago than this, in log time, is forgotten soon. */
+  /** Records replaced longer ago than this, in log time, are compacted soon after. */
   readonly msMax: number;
 }
 
-/** One of so many parts of the limit is dropped at a time. */
+/** The size limit is split into this many segments, which are dropped one at a time. */
 const SEGMENTS = 16;
 const SEGMENT_BYTES_MAX = 32 * 1024 * 1024;
-/** What is too old is forgotten by and by, at most so many times in `msMax`. */
+/** Compaction by age runs at most this many times per `msMax`. */
 const FORGET_TIMES = 8;
-/** Of the limit, what may be kept for watches alone. */
+/** The share of the size limit that may be kept only for watches. */
 const WATCHED_SHARE = 1 / 4;
 
 const nowhere: Moment = {
@@ -28,43 +28,44 @@ const nowhere: Moment = {
 };
 
 /**
- * What the store did, and what was there before: an earlier state is today's with all that followed taken back.
+ * An undo log of the store: an earlier state is the current one with all later changes undone.
  *
- * Every change keeps the record that it replaced or removed, as one of a sequence of entries that grows at its end and is dropped from its
- * beginning. The value of a key at some moment is what stood there before its first entry from then on, and today's where there is none.
- * So a change costs a copy, and nothing is ever put in order again.
+ * Every change appends an entry with the record that it replaced or removed, and old entries are dropped from
+ * the front. A key's value at some moment is the one saved by its first entry after that moment, or its
+ * current value if there is no such entry. A change therefore costs one copy, and entries are never
+ * reordered.
  *
- * Servers at the same place of the log know the same versions. How the entries are cut into files is each server's own.
+ * Servers at the same log index have the same versions, but each splits the entries into files independently.
  */
 export class History {
   readonly #storage: StateStorage;
   readonly #limits: HistoryLimits;
   readonly #segmentBytes: number;
   readonly #watchedBytes: number;
-  /** Oldest first; the last one grows. Empty as long as there is no history. */
+  /** The segments, oldest first. Only the last one grows. Empty while there is no history. */
   readonly #segments: Segment[] = [];
-  /** Of the first segment's file. */
+  /** The file number of the first segment. */
   #number = 1;
-  /** Of all segments but the last. */
+  /** The total size of all segments except the last. */
   #sealedBytes = 0;
   readonly #buffers = new Buffers();
   readonly #now: MutableMoment = { ...nowhere };
-  /** What `after` found last: who follows the changes asks for the next moment. */
+  /** Caches the last result of `after`, because a watcher usually asks for the next moment. */
   #found: Moment = nowhere;
-  /** The log time of the first change that may be forgotten, with the version before it. */
+  /** Caches the log time of the change that follows `version`, which determines the next compaction by age. */
   #first = { version: -1, stampMs: 0 };
-  /** What was before this version is forgotten; the state hash covers it. */
+  /** The history before this version has been compacted. The state hash covers this number. */
   compactedTo = 0;
-  /** Counts how often another history took the place of this one: moments of before mean nothing then. */
+  /** Incremented whenever the history is replaced, which invalidates all earlier moments. */
   epoch = 0;
-  /** Of the command that is being executed. */
+  /** The timestamp of the command being applied. */
   stampMs = 0;
-  /** As in a `KeySpace`, from now on. */
+  /** The current value of `KeySpace.goneThroughMs`. */
   goneThroughMs = 0;
-  /** The last version that is made together with others. */
+  /** The last version of the latest transaction with several changes. */
   transaction = 0;
 
-  /** The last changes are kept for watches, up to so many bytes, whatever is forgotten. */
+  /** Up to `watchedBytes` of the most recent changes are kept for watches, even after a compaction. */
   constructor(storage: StateStorage, limits: HistoryLimits, watchedBytes: number) {
     this.#storage = storage;
     this.#limits = limits;
@@ -72,18 +73,18 @@ export class History {
     this.#watchedBytes = Math.min(watchedBytes, WATCHED_SHARE * limits.bytesMax);
   }
 
-  /** What holds now, with the end of the history as its position. */
+  /** The current moment, positioned at the end of the history. */
   get present(): Moment {
     const { stampMs, goneThroughMs, transaction } = this;
     return { ...this.#now, stampMs, goneThroughMs, transaction };
   }
 
-  /** Whether changes are kept. */
+  /** True if changes are being recorded. */
   get isOn(): boolean {
     return this.#segments.length > 0;
   }
 
-  /** The lowest version that can be told of: what it changed, and what it left. */
+  /** The lowest version for which both the change and the resulting state can be read. */
   get oldestVersion(): number {
     return Math.max(this.compactedTo, this.firstChange);
   }
@@ -93,33 +94,33 @@ export class History {
     return this.#at(0).first.version + 1;
   }
 
-  /** Changes of earlier versions are soon gone for watches, if there are many more. */
+  /** Changes before this version will soon be unavailable to watches if many more arrive. */
   get safeFrom(): number {
     const position = this.#now.position - this.#watchedBytes / 2;
     if (position <= this.#at(0).first.position) return this.firstChange;
     const at = this.#indexOf(position);
-    // To look into a file that is full would read its index.
+    // Prefer the next segment's start, because a lookup in a sealed segment would load its index.
     const known = this.#segments[at + 1]?.first ?? this.#at(at).momentBefore('position', position);
     return known.version + 1;
   }
 
-  /** What it takes on the disk. */
+  /** The size of the history on disk. */
   get bytes(): number {
     return this.#sealedBytes + (this.#segments.at(-1)?.bytes ?? 0);
   }
 
-  /** Begins anew: nothing is known of what was before. */
+  /** Starts a new, empty history at this state. */
   begin(state: Pick<Moment, 'version' | 'goneThroughMs' | 'flushedThrough'>): void {
     this.compactedTo = state.version + 1;
     this.#restart(state);
   }
 
-  /** Nothing is kept from now on. */
+  /** Stops recording changes. */
   end(): void {
     this.#segments.length = 0;
   }
 
-  /** Something happens to a key of the storage, under which this stood. */
+  /** Records an event on a storage key, with the value that the key had before. */
   append(type: EntryType, key: StateKey, before: Uint8Array | undefined): void {
     if (!this.isOn) return;
     const now = this.#now;
@@ -132,14 +133,14 @@ export class History {
     this.#append(entryType[type], key, before ?? null);
   }
 
-  /** Forgets what was before this version, as far as it has come. */
+  /** Discards the history before this version. A future version is ignored. */
   compact(version: number): void {
     if (!this.isOn || version <= this.compactedTo || version > this.#now.version) return;
     this.compactedTo = version;
     this.#dropForgotten();
   }
 
-  /** The log time from which on something is to be forgotten, by these limits; null: there is nothing. */
+  /** The log time at which the limits next require a compaction, or null if they do not. */
   nextMs(): number | null {
     if (!this.isOn) return null;
     if (this.#isTooLong) return 0;
@@ -150,7 +151,7 @@ export class History {
     return this.#first.stampMs + this.#limits.msMax * (1 + 1 / FORGET_TIMES);
   }
 
-  /** What is to be compacted to at log time `nowMs`; null: nothing is due. */
+  /** Returns the version to compact to at log time `nowMs`, or null if no compaction is due. */
   dueVersion(nowMs: number): number | null {
     const next = this.nextMs();
     if (next === null || next > nowMs) return null;
@@ -159,14 +160,17 @@ export class History {
     return Math.min(this.#now.version, Math.max(byBytes, byTime));
   }
 
-  /** The moment right after the change of this version, which is not older than the one before the oldest. */
+  /**
+   * Returns the moment right after the change with this version, which must be at least the version before
+   * the oldest change.
+   */
   after(version: number): Moment {
     const before = this.#segmentBefore('version', version).momentBefore('version', version);
     const isNearer = this.#found.version <= version && this.#found.position > before.position;
     const moment = { ...(isNearer ? this.#found : before) };
     const entries = this.walk(moment);
     while (moment.version < version)
-      assert(entries.next().done !== true, 'the history has come to this version');
+      assert(entries.next().done !== true, 'the history reaches this version');
     this.#found = { ...moment };
     return moment;
   }
@@ -193,14 +197,14 @@ export class History {
     return version >= this.firstChange && this.after(version).transaction >= oldestVersion;
   }
 
-  /** The log time at which the change of this version was made; null: that is not known. */
+  /** Returns the log time of the change with this version, or null if it is unknown. */
   madeAtMs(version: number): number | null {
     if (!this.isOn || version < this.oldestVersion || version > this.#now.version) return null;
     const { stampMs } = this.after(version);
     return stampMs === 0 ? null : stampMs;
   }
 
-  /** The last version that was there at log time `stampMs`; null: that is longer ago than the history. */
+  /** Returns the latest version at log time `stampMs`, or null if that time is older than the history. */
   versionAt(stampMs: number): number | null {
     const moment = { ...this.#segmentBefore('stampMs', stampMs + 1).momentBefore('stampMs', stampMs + 1) };
     let found: Moment = { ...moment };
@@ -210,7 +214,7 @@ export class History {
     return isKnown ? found.version : null;
   }
 
-  /** What stood under a key of the storage at a moment, empty if nothing did; null: what stands there today. */
+  /** Returns the value of a storage key at a moment (empty if it was absent), or null if it has not changed since. */
   find(key: StateKey, { position }: Moment): Uint8Array | null {
     for (let i = this.#indexOf(position); i < this.#segments.length; i++) {
       const found = this.#at(i).find(key, position);
@@ -225,21 +229,21 @@ export class History {
     return undefined;
   }
 
-  /** The keys of a range that were removed since a moment, in layers to be merged. */
+  /** Returns the keys in a range that were removed after a moment, as layers to be merged. */
   removed(start: StateKey, end: StateKey, reverse: boolean, { position }: Moment): Layer<Uint8Array>[] {
     return this.#segments
       .slice(this.#indexOf(position))
       .flatMap((segment) => segment.removed(start, end, reverse, position));
   }
 
-  /** All entries from a moment on, which passes each before it comes. */
+  /** Yields all entries after a moment, advancing the moment past each entry before yielding it. */
   *walk(moment: MutableMoment): Generator<HistoryEntry, undefined> {
     for (let i = this.#indexOf(moment.position); i < this.#segments.length; i++)
       yield* this.#at(i).walk(moment);
     return undefined;
   }
 
-  /** Puts what is in memory into the storage. */
+  /** Writes the buffered entries and the history's metadata to the storage. */
   save(): void {
     const last = this.#segments.at(-1);
     if (last === undefined) return;
@@ -252,8 +256,8 @@ export class History {
   }
 
   /**
-   * Takes over what was saved with this state. Of a file that is missing, or was dropped after that, nothing is known: the log says that again.
-   * Throws `STORE_DAMAGED` where one is not as it was written.
+   * Loads the history that was saved with this state. A file that is missing or was dropped after the save is
+   * skipped, because replaying the log repeats that compaction. Throws `STORE_DAMAGED` if a file is corrupt.
    */
   load(state: Pick<Moment, 'version' | 'goneThroughMs' | 'flushedThrough'>, compactedTo: number): void {
     this.compactedTo = compactedTo;
@@ -313,13 +317,13 @@ export class History {
     this.#beginSegment();
   }
 
-  /** What a crash or another state left. */
+  /** Removes files left by a crash or by another state. */
   #removeOthers(): void {
     const own = new Set(this.#segments.map((_segment, i) => nameOf(this.#number + i)));
     for (const name of this.#storage.files.names()) if (!own.has(name)) this.#storage.files.remove(name);
   }
 
-  /** Whether there is too much, and something of it to forget. */
+  /** True if the history is near its size limit and its oldest segment has not been compacted yet. */
   get #isTooLong(): boolean {
     return (
       this.#segments.length > 1 &&
@@ -328,7 +332,7 @@ export class History {
     );
   }
 
-  /** Drops the files of what is forgotten, but for the last changes. */
+  /** Removes the files of compacted segments, except those that hold the recent changes kept for watches. */
   #dropForgotten(): void {
     while (this.#segments.length > 1) {
       const { version, position } = this.#at(1).first;
@@ -352,13 +356,13 @@ export class History {
 
   #beginSegment(): Segment {
     const file = this.#openFile(this.#number + this.#segments.length, 0);
-    assert(file !== null, 'a new file is made');
+    assert(file !== null, 'opening a new file succeeds');
     const segment = new Segment(file, this.#buffers, { ...this.#now });
     this.#segments.push(segment);
     return segment;
   }
 
-  /** The last one that begins with less in this field; the first one if none does. */
+  /** Returns the last segment that starts below `value` in this field, or the first segment if none does. */
   #segmentBefore(field: 'version' | 'stampMs', value: number): Segment {
     return this.#at(
       Math.max(
@@ -368,7 +372,7 @@ export class History {
     );
   }
 
-  /** Of the segment that holds this position. */
+  /** Returns the index of the segment that holds this position. */
   #indexOf(position: number): number {
     return Math.max(
       0,
@@ -378,7 +382,7 @@ export class History {
 
   #at(index: number): Segment {
     const segment = this.#segments[index];
-    assert(segment !== undefined, 'there is such a segment');
+    assert(segment !== undefined, 'the segment exists');
     return segment;
   }
 }

@@ -1,20 +1,20 @@
 import { halfSipHash, hashKey, hashSecret } from '../../base/key-hash.ts';
 
-/** So many entries are sorted at once, and then never again: a millisecond's work. */
+/** The size of a full run, which is sorted once (in about a millisecond) and never again. */
 const RUN_ENTRIES = 16 * 1024;
-/** Until then, what is new is sorted with what came before it and is at most so many times as long. */
+/** Until a run is full, new entries are merged with each preceding run that is at most this many times as long. */
 const MERGED_TIMES = 2;
 
 /**
- * Keeps a growing list in sorted runs, each of which begins with what came after the one before it. What is new is sorted when there is enough
- * of it, or when somebody looks.
+ * Keeps a growing list as consecutive sorted runs. New entries are sorted when they fill a run or when the
+ * list is read.
  */
 export class SortedRuns {
-  /** Where they end; the first one begins at 0. */
+  /** The end index of each run. The first run starts at 0. */
   readonly #ends: number[] = [];
   readonly #sort: (start: number, end: number) => void;
 
-  /** So much of the list was sorted before, to its end. */
+  /** `sorted` is the length of a list that was already sorted into its final runs. */
   constructor(sort: (start: number, end: number) => void, sorted = 0) {
     this.#sort = sort;
     for (let end = 0; end < sorted;) {
@@ -23,18 +23,18 @@ export class SortedRuns {
     }
   }
 
-  /** The list has this length now. */
+  /** Call after each append, with the new length. */
   grown(length: number): void {
     if (length % RUN_ENTRIES === 0) this.#settle(length, true);
   }
 
-  /** The runs of a list of this length. */
+  /** Sorts any new entries and returns the runs of a list of this length. */
   of(length: number): [start: number, end: number][] {
     this.#settle(length, false);
     return this.#ends.map((end, i) => [this.#ends[i - 1] ?? 0, end]);
   }
 
-  /** The list grows no longer. */
+  /** Sorts the list into its final runs. It must not grow afterwards. */
   end(length: number): void {
     this.#settle(length, true);
   }
@@ -60,13 +60,13 @@ const PAIR_BYTES = 8;
 const SECRET_DIGITS = 16;
 
 /**
- * Tells where entries of a key are, by its hash: pairs of 32 bits each, the place and the hash, which sort as numbers of 64 bits by
- * hash and then by place.
+ * Maps key hashes to entry offsets. It holds pairs of 32-bit words (offset, hash), which sort as 64-bit
+ * numbers by hash and then by offset.
  */
 export class KeyIndex {
   #pairs = new Uint32Array(2 * ENTRIES_AT_START);
   #count = 0;
-  /** That the keys were hashed with; null: this process's own. */
+  /** The secret that the keys were hashed with, or null for this process's own. */
   readonly #secret: readonly [number, number] | null = null;
   readonly #runs = new SortedRuns((start, end) => {
     new BigUint64Array(this.#pairs.buffer, PAIR_BYTES * start, end - start).sort();
@@ -83,7 +83,7 @@ export class KeyIndex {
     this.#secret = [k0, k1];
   }
 
-  /** Entries come in the order of their places. */
+  /** Entries must be added in offset order. */
   add(key: string, place: number): void {
     const at = 2 * this.#count++;
     if (at === this.#pairs.length) {
@@ -96,7 +96,7 @@ export class KeyIndex {
     this.#runs.grown(this.#count);
   }
 
-  /** All of it, to be saved. No entry comes any more. */
+  /** Serializes the index. No entries may be added afterwards. */
   toBytes(): { readonly bytes: Uint8Array; readonly secret: string } {
     this.#runs.end(this.#count);
     const bytes = new Uint8Array(this.#pairs.buffer, 0, PAIR_BYTES * this.#count);
@@ -104,7 +104,7 @@ export class KeyIndex {
     return { bytes, secret: secret.join('') };
   }
 
-  /** Where entries are from `place` on that are of this key, or of another one with the same hash, in their order. */
+  /** Yields, in order, the offsets at or after `offset` of the entries whose key has the same hash as this key. */
   *find(key: string, place: number): Generator<number, undefined> {
     const hash = this.#hashOf(key);
     for (const [start, end] of this.#runs.of(this.#count)) {
@@ -116,7 +116,7 @@ export class KeyIndex {
     return undefined;
   }
 
-  /** The offset of the last entry below `place` whose key has the same hash as this key; null if there is none. */
+  /** Returns the offset of the last entry below `offset` whose key has the same hash as this key, or null. */
   findLast(key: string, place: number): number | null {
     const hash = this.#hashOf(key);
     for (const [start, end] of this.#runs.of(this.#count).toReversed()) {

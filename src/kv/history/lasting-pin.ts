@@ -4,8 +4,8 @@ import { decodeRecord } from '../records.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';
 
 /**
- * A pin that can be read on when it has ended, from the history: that takes longer, but as long as nobody forgets what was before, the
- * state does not go.
+ * Wraps a pin so that it falls back to the history once it has ended. Reads are then slower, but keep working
+ * until the pinned version is compacted.
  */
 export function lastingPin(pin: KeyPin, parts: HistoryParts): KeyPin {
   const { history } = parts;

@@ -1,25 +1,25 @@
 import { readUint53, writeUint53 } from '../binary.ts';
 import { entryType, takesVersion } from './entry-log.ts';
 
-/** What held at one place of the history, between two entries. */
+/** The store's counters at one point in the history, between two entries. */
 export interface Moment {
-  /** Of the entry that follows, counted in bytes from where the history began. */
+  /** The offset of the next entry, in bytes from the start of the history. */
   readonly position: number;
-  /** Of the last change. */
+  /** The version of the last change. */
   readonly version: number;
   /** The log time of the last change. */
   readonly stampMs: number;
-  /** As in a `KeySpace`: what was due by this log time was gone. */
+  /** As in `KeySpace`: keys that had expired by this log time were invisible. */
   readonly goneThroughMs: number;
-  /** As in a `KeySpace`: the version of the last flush. */
+  /** As in `KeySpace`: the version of the last flush. */
   readonly flushedThrough: number;
-  /** The last version that was made together with others, by an atomic batch. */
+  /** The last version of the latest transaction with several changes. */
   readonly transaction: number;
 }
 
 export type MutableMoment = { -readonly [Field in keyof Moment]: Moment[Field] };
 
-/** The value of an entry of type `mark`: what holds from there on, of what no other entry tells. */
+/** The layout of a `mark` entry's value. It sets the fields of a moment that cannot be derived from other entries. */
 const MARK = { stampMs: 0, goneThroughMs: 8, transaction: 16 } as const;
 const MARK_BYTES = 24;
 
@@ -35,7 +35,7 @@ export function encodeMark({
   return bytes;
 }
 
-/** Has the moment pass an entry of this type, which ends at `end`. */
+/** Advances the moment past an entry of this type that ends at position `end`. */
 export function pass(moment: MutableMoment, type: number, value: Uint8Array, end: number): void {
   moment.position = end;
   if (takesVersion(type)) {
@@ -57,10 +57,13 @@ const fields = [
   'transaction',
 ] as const satisfies readonly (keyof Moment)[];
 
-/** What one takes in `Moments.toBytes`. */
+/** The size of one moment in `Moments.toBytes`. */
 export const MOMENT_BYTES = 8 * fields.length;
 
-/** Some moments of a stretch of the history, in their order and outside of the heap: from one of them on, another one is found quickly. */
+/**
+ * An ordered, off-heap sample of the moments in one segment. Any other moment is found by a short scan from
+ * the nearest sample.
+ */
 export class Moments {
   #numbers = new Float64Array(fields.length * 8);
   #count: number;
@@ -85,7 +88,10 @@ export class Moments {
     this.#count++;
   }
 
-  /** The last one with less in this field; the first one if none has; null if there is none at all. */
+  /**
+   * Returns the last moment whose field is below `value`, or else the first moment. Returns null if there are
+   * no moments.
+   */
   before(field: 'version' | 'stampMs' | 'position', value: number): Moment | null {
     const offset = fields.indexOf(field);
     let low = 0;

@@ -16,23 +16,23 @@ export interface HistoryParts {
 
 const RECORDS_END = String.fromCharCode(namespaces.record.charCodeAt(0) + 1);
 
-/** Why nobody can be told what the keys were at a version; null: he can. */
+/** Returns the error for a read at a future or compacted version, or null if the version can be read. */
 export function refusalAt(
   at: number,
   { version, oldestVersion }: { readonly version: number; readonly oldestVersion: number },
 ): KvraftError | null {
   if (at > version) {
-    const message = `there is no version ${at} yet: the last change made version ${version}`;
+    const message = `version ${at} does not exist yet: the current version is ${version}`;
     return new KvraftError('INVALID_ARGUMENT', message);
   }
   if (at >= oldestVersion || at === version) return null;
-  const message = `what the keys were at version ${at} is not known any more: ask for version ${oldestVersion} or a later one`;
+  const message = `version ${at} has been compacted: use version ${oldestVersion} or later`;
   return new KvraftError('COMPACTED', message, { version: oldestVersion });
 }
 
 /**
- * The keys as they were at one moment of the history. A change of a record that took no version, such as another time to live, shows at
- * the version that it was made to.
+ * The keys as they were at one moment in the history. An update that took no version, such as a new TTL,
+ * appears at the version of the record that it modified.
  */
 export class OldKeys {
   readonly #parts: HistoryParts;
@@ -43,13 +43,13 @@ export class OldKeys {
     this.#moment = moment;
   }
 
-  /** The key's record as a reader found it: undefined if it was gone. */
+  /** Returns the key's record as a reader saw it, or undefined if it was missing, expired or flushed. */
   visible(key: string): Uint8Array | undefined {
     const record = this.stored(recordKey(key));
     return record !== undefined && this.#isVisible(record) ? record : undefined;
   }
 
-  /** What was stored under the key of a record, and may have been gone for readers. */
+  /** Returns the record that was stored under a storage key, even if it was expired or flushed. */
   stored(storageKey: StateKey): Uint8Array | undefined {
     const { storage, history } = this.#parts;
     const today = storage.get(storageKey);
@@ -59,12 +59,12 @@ export class OldKeys {
     return before.length === 0 ? undefined : before;
   }
 
-  /** A page of the keys that were there. */
+  /** Returns a page of the keys that were visible. */
   range(query: RangeQuery): RangePage {
     return takePage(this.#walk(query), query, (record) => this.#isVisible(record));
   }
 
-  /** Today's keys, and those that were removed since. */
+  /** Scans the current keys merged with the keys removed since the moment. */
   *#walk(query: RangeQuery): Generator<[string, Uint8Array | null], undefined> {
     const { storage, history } = this.#parts;
     const { reverse = false } = query;

@@ -3,19 +3,22 @@ import { bufferOf } from '../../base/buffer-of.ts';
 import { readUint32, writeUint32 } from '../binary.ts';
 import { SortedRuns } from './key-index.ts';
 
-/** A key was removed: its value is to be looked for. */
+/** The placeholder value of a removed key. Its old value must be looked up in the history. */
 export const REMOVED = new Uint8Array(0);
 
-/** Of each key: where its entry is (u32), its length (u16), its bytes. */
+/** Each key is stored as its entry's offset (u32), its length (u16), and its bytes. */
 const KEY_AT = 6;
 const REFERENCE_BYTES = 4;
 const BYTES_AT_START = 512;
 
-/** The keys that a stretch of the history removed, in order: a range of an earlier version has those that were there, too. */
+/**
+ * The keys removed in one segment of the history, sorted. A range read at an earlier version merges them with
+ * the current keys.
+ */
 export class RemovedKeys {
   #bytes: Buffer = Buffer.alloc(0);
   #end = 0;
-  /** Where the keys stand in `#bytes`. */
+  /** The offsets of the keys in `#bytes`. */
   #references = new Uint32Array(0);
   #count = 0;
   readonly #runs: SortedRuns;
@@ -30,7 +33,7 @@ export class RemovedKeys {
     this.#runs = new SortedRuns((start, end) => this.#sort(start, end), this.#count);
   }
 
-  /** The entry at this place removed the key. */
+  /** Records that the entry at this offset removed the key. */
   add(key: string, place: number): void {
     const start = this.#end;
     this.#end = start + KEY_AT + key.length;
@@ -51,7 +54,7 @@ export class RemovedKeys {
     this.#runs.grown(this.#count);
   }
 
-  /** All of it, to be saved. No key comes any more. */
+  /** Serializes the keys. No keys may be added afterwards. */
   toBytes(): { readonly bytes: Uint8Array; readonly references: Uint8Array } {
     this.#runs.end(this.#count);
     return {
@@ -60,7 +63,10 @@ export class RemovedKeys {
     };
   }
 
-  /** Those from `start` up to `end` that were removed by an entry at `place` or behind it, each perhaps more than once. */
+  /**
+   * Returns the keys from `start` to `end` that were removed by an entry at or after `offset`. A key may
+   * appear in several layers.
+   */
   layers(start: string, end: string, reverse: boolean, place: number): Layer<Uint8Array>[] {
     return this.#runs.of(this.#count).map((run) => this.#walk(run, start, end, reverse, place));
   }
@@ -109,8 +115,9 @@ export class RemovedKeys {
   }
 
   /**
-   * To compare strings takes ten times as long as numbers: so a few bytes of each key are put before its place in the run, and all are
-   * sorted as numbers of 64 bits. Only keys that are alike so far are compared.
+   * Comparing strings is ten times slower than comparing numbers. So a few bytes of each key are combined
+   * with its index in the run, and these are sorted as 64-bit numbers. Only keys that tie are compared in
+   * full.
    */
   #sort(start: number, end: number): void {
     const references = this.#references.slice(start, end);
@@ -147,7 +154,7 @@ export class RemovedKeys {
     );
   }
 
-  /** How many bytes all these keys begin with. */
+  /** Returns the length of the common prefix of these keys. */
   #commonBytes(references: Uint32Array): number {
     const [first = 0] = references;
     let common = this.#keyEnd(first) - first - KEY_AT;

@@ -7,13 +7,13 @@ import { bytesOf, type SegmentParts } from './segment.ts';
 
 const SAVED_KEY: StateKey = `${namespaces.machine}history`;
 
-/** What a history is saved as, in JSON, beside the files of its segments. */
+/** The history's metadata, which is saved as JSON alongside the segment files. */
 export interface SavedHistory {
-  /** Of the first file; the others have the numbers that follow. */
+  /** The number of the first file. The others are numbered consecutively. */
   readonly number: number;
-  /** Of all segments but the last. */
+  /** The layouts of all segments except the last. */
   readonly parts: readonly SegmentParts[];
-  /** When the last one begins, the bytes of its entries, and their checksums. */
+  /** The last segment's first moment, the size of its entries, and their checksums. */
   readonly last: Moment & { readonly bytes: number; readonly sums: string };
 }
 
@@ -28,7 +28,7 @@ export function getSaved(storage: StateStorage): SavedHistory | null {
   return stored === undefined ? null : (JSON.parse(Buffer.from(stored).toString('latin1')) as SavedHistory);
 }
 
-/** Reads all files of a saved history. Throws `STORE_DAMAGED`, which names the file and the place. */
+/** Verifies all files of a saved history. Throws `STORE_DAMAGED`, naming the file and the byte range. */
 export function checkHistory(storage: StateStorage): void {
   const saved = getSaved(storage);
   if (saved === null) return;
@@ -38,7 +38,7 @@ export function checkHistory(storage: StateStorage): void {
   let isBegun = false;
   for (const [at, { bytes, sums }] of segments.entries()) {
     const name = nameOf(number + at);
-    // The server has dropped the first ones since it saved this, perhaps.
+    // The server may have dropped the first files after it saved the metadata.
     if (bytes === 0 || (!isBegun && !names.has(name))) continue;
     isBegun = true;
     const file = storage.files.open(name, bytes);
@@ -46,7 +46,7 @@ export function checkHistory(storage: StateStorage): void {
       const what = names.has(name) ? `is shorter than ${bytes} bytes` : 'is missing';
       throw new KvraftError(
         'STORE_DAMAGED',
-        `the file ${name} of the history ${what}: rebuild this server from the others`,
+        `history file ${name} ${what}: rebuild this server from the others`,
       );
     }
     new CheckedFile(name, file, sums).check();

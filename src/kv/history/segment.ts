@@ -6,17 +6,17 @@ import { KeyIndex } from './key-index.ts';
 import { type Moment, Moments, type MutableMoment, pass } from './moment.ts';
 import { RemovedKeys } from './removed-keys.ts';
 
-/** So many bytes lie between two moments that are remembered: what a look for another one passes. */
+/** The distance between indexed moments, which bounds the scan for any other moment. */
 const MOMENT_EVERY_BYTES = 32 * 1024;
-/** What is read at once of entries: most are shorter. */
+/** The size of the first read for a single entry. Most entries are shorter. */
 const ENTRY_WINDOW_BYTES = 2 * 1024;
 const WALK_WINDOW_BYTES = 64 * 1024;
 
 export interface HistoryEntry {
   readonly type: number;
-  /** As in the storage. */
+  /** The storage key. */
   readonly key: string;
-  /** What stood under the key before; empty: nothing. */
+  /** The key's previous value, or empty if it was absent. */
   readonly value: Uint8Array;
 }
 
@@ -25,14 +25,17 @@ export interface KeyEntry extends HistoryEntry {
   readonly moment: Moment;
 }
 
-/** What finds the entries of a segment. */
+/** The indexes of a segment's entries. */
 interface Index {
   readonly keys: KeyIndex;
   readonly removed: RemovedKeys;
   readonly moments: Moments;
 }
 
-/** How long the parts of a segment's file are, in their order, with what its keys were hashed, and the checksums of the file. */
+/**
+ * The sizes of the parts of a segment's file in order, the secret that its keys were hashed with, and the
+ * file's checksums.
+ */
 export interface SegmentParts {
   readonly entries: number;
   readonly keys: number;
@@ -52,11 +55,11 @@ export const bytesOf = ({
 }: Omit<SegmentParts, 'secret' | 'sums'>): number => entries + keys + removedKeys + references + moments;
 
 /**
- * A stretch of the history. Its file has the entries and, once no other comes, what finds them: that stays in memory only if somebody looks
- * for something.
+ * One file of the history. It holds the entries and, once the segment is sealed, their index. A sealed
+ * segment loads its index into memory only when it is searched.
  */
 export class Segment {
-  /** When it begins. */
+  /** The moment at which the segment starts. */
   readonly first: Moment;
   readonly #file: CheckedFile;
   readonly #log: EntryLog;
@@ -64,7 +67,7 @@ export class Segment {
   #parts: SegmentParts | null;
   #nextMomentAt = 0;
 
-  /** Without `parts`, entries come behind those that the file has: see `replay`. */
+  /** Without `parts`, the segment is unsealed and new entries follow those in the file. See `replay`. */
   constructor(file: CheckedFile, buffers: Buffers, first: Moment, parts: SegmentParts | null = null) {
     this.first = first;
     this.#file = file;
@@ -74,7 +77,7 @@ export class Segment {
       parts === null ? { keys: new KeyIndex(), removed: new RemovedKeys(), moments: new Moments() } : null;
   }
 
-  /** Learns where the entries are that its file has, and brings the moment, which is its first, behind them. */
+  /** Indexes the entries in the file, and advances `now` from the segment's first moment to its end. */
   replay(now: MutableMoment): void {
     let before = { ...now };
     for (const { type, key } of this.walk(now)) {
@@ -83,38 +86,38 @@ export class Segment {
     }
   }
 
-  /** Position behind its last entry. */
+  /** The position after the last entry. */
   get end(): number {
     return this.first.position + this.#log.end;
   }
 
-  /** What it takes on the disk. */
+  /** The size of the segment on disk. */
   get bytes(): number {
     return this.#parts === null ? this.#log.end : this.#file.bytes;
   }
 
-  /** Of what the file has. */
+  /** The checksums of the file's contents. */
   get sums(): string {
     return this.#file.sums;
   }
 
-  /** Null as long as entries come. */
+  /** The layout of the file, or null until the segment is sealed. */
   get parts(): SegmentParts | null {
     return this.#parts;
   }
 
-  /** Takes an entry, which comes at this moment. */
+  /** Appends an entry at the moment `now`. */
   append(type: number, key: string, value: Uint8Array | null, now: Moment): void {
     this.#note(type, key, now);
     this.#log.append(type, key, value);
   }
 
-  /** Has the file take all entries. */
+  /** Appends all buffered entries to the file. */
   save(): void {
     this.#log.save();
   }
 
-  /** No entry comes any more. */
+  /** Writes the index to the file. No entries may be appended afterwards. */
   seal(): void {
     const { keys, removed, moments } = this.#found;
     this.#log.release();
@@ -130,12 +133,15 @@ export class Segment {
     this.#index = null;
   }
 
-  /** A remembered moment with less in this field than `value`, with less than `MOMENT_EVERY_BYTES` between it and the last such one. */
+  /** Returns an indexed moment whose field is below `value`, within `MOMENT_EVERY_BYTES` of the last such moment. */
   momentBefore(field: 'version' | 'stampMs' | 'position', value: number): Moment {
     return this.#found.moments.before(field, value) ?? this.first;
   }
 
-  /** What stood under the key before its first entry from `position` on, empty if nothing did; null: there is no such entry. */
+  /**
+   * Returns the previous value in the key's first entry at or after `position` (empty if it was absent), or
+   * null if there is no such entry.
+   */
   find(key: string, position: number): Uint8Array | null {
     const from = Math.max(0, position - this.first.position);
     for (const place of this.#found.keys.find(key, from)) {
@@ -172,7 +178,7 @@ export class Segment {
     return this.#found.removed.layers(start, end, reverse, Math.max(0, position - this.first.position));
   }
 
-  /** The entries from a moment within it on. The moment passes each before it comes. */
+  /** Yields the segment's entries after a moment, advancing the moment past each entry before yielding it. */
   *walk(moment: MutableMoment): Generator<HistoryEntry, undefined> {
     while (moment.position < this.end) {
       const place = moment.position - this.first.position;
@@ -208,7 +214,7 @@ export class Segment {
     };
   }
 
-  /** An entry is about to be written. */
+  /** Indexes an entry that is about to be written. */
   #note(type: number, key: string, now: Moment): void {
     const { keys, removed, moments } = this.#found;
     const place = now.position - this.first.position;
