@@ -77,7 +77,7 @@ const step = fc.record({
 });
 
 /** Returns the next deadline as a freshly loaded machine computes it. */
-function foundAnew({ machine, storage }: Opened, isPrepared: boolean): number | null {
+function recomputedDeadline({ machine, storage }: Opened, isPrepared: boolean): number | null {
   machine.save();
   return open(options, Object.assign(storage.copy(), { isPrepared })).machine.nextDeadlineMs();
 }
@@ -108,7 +108,7 @@ test('the cached next deadline always equals a freshly computed one', () => {
         else run(machine, { ...numbers, ...action, access: { user: 0, version } }, stampMs);
       }
       const next = machine.nextDeadlineMs();
-      assert.equal(next, foundAnew(opened, isPrepared));
+      assert.equal(next, recomputedDeadline(opened, isPrepared));
       if (next !== before) changes++;
       before = next;
     }

@@ -45,7 +45,11 @@ test("a write treats a key that has expired by the write's timestamp as absent",
       assert.equal(textOf(machine, 'a'), value);
       assert.equal(machine.version, status === 'ok' ? 3 : 2, 'the expiry took version 2');
       assert.equal(machine.get('a')?.flags, status === 'ok' ? 0 : undefined);
-      assert.equal(machine.nextDeadlineMs(), client.session > 0 ? 600_050 : null, 'only the session has a deadline');
+      assert.equal(
+        machine.nextDeadlineMs(),
+        client.session > 0 ? 600_050 : null,
+        'only the session has a deadline',
+      );
       checkSaved({ machine, storage });
     }
   }

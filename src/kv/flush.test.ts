@@ -61,11 +61,11 @@ test('flushed records are purged in bounded batches, starting immediately and re
   assert.equal(textOf(machine, 'k110'), 'new');
 });
 
-for (const [release, recordsMax, restMs] of [
+for (const [release, recordsMax, pauseMs] of [
   [1, 1_000, 20],
   [2, 200, 4],
 ] as const) {
-  test(`during writes, a release ${release} leader purges batches of ${recordsMax} records, ${restMs} ms apart`, () => {
+  test(`during writes, a release ${release} leader purges batches of ${recordsMax} records, ${pauseMs} ms apart`, () => {
     const { machine, storage } = open();
     machine.upgrade(release, 0);
     const client = new Client(machine);
@@ -73,9 +73,9 @@ for (const [release, recordsMax, restMs] of [
     client.do(0, flush);
     expire(machine, 0);
     assert.equal(records(storage), 1_500 - recordsMax);
-    expire(machine, restMs - 1);
+    expire(machine, pauseMs - 1);
     assert.equal(records(storage), 1_500 - recordsMax);
-    expire(machine, restMs);
+    expire(machine, pauseMs);
     assert.equal(records(storage), Math.max(0, 1_500 - 2 * recordsMax));
   });
 }
@@ -152,14 +152,14 @@ test('a flushed state has a different hash from an unflushed one', () => {
 test('onChange fires for every change, whichever command caused it', () => {
   const { machine } = open();
   const client = new Client(machine);
-  const told: number[] = [];
-  machine.onChange = () => told.push(machine.version);
+  const reported: number[] = [];
+  machine.onChange = () => reported.push(machine.version);
   client.batch(0, [set('a', '1'), set('b', '1')]);
   client.do(0, { op: 'touch', key: 'a', ttlMs: 0 });
-  assert.deepEqual(told, [2], 'a touch is not a change');
+  assert.deepEqual(reported, [2], 'a touch is not a change');
   client.do(0, { op: 'flush', delayMs: 100 });
   expire(machine, 99);
-  assert.deepEqual(told, [2]);
+  assert.deepEqual(reported, [2]);
   expire(machine, 100);
-  assert.deepEqual(told, [2, 3], 'a delayed flush is a change');
+  assert.deepEqual(reported, [2, 3], 'a delayed flush is a change');
 });

@@ -66,7 +66,7 @@ export class Holdings {
     const start = `${leaseMemberKey(after.lease, after.key)}\0`;
     return [...this.#storage.range({ start, end, limit })].map(([key, [entry]]) => {
       const found = { lease: parseSortableNumber(key, 1), key: key.slice(MEMBER_AT) };
-      return entry === member.unsaid[0] ? found : { ...found, isLock: entry === member.lock[0] };
+      return entry === member.unspecified[0] ? found : { ...found, isLock: entry === member.lock[0] };
     });
   }
 }

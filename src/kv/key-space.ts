@@ -259,16 +259,16 @@ export class KeySpace {
   restart(version: number): void {
     assert(this.#count + this.#flushedCount === 0, 'the store has no records');
     this.#flushedThrough = 0;
-    this.#goOnAbove(Math.max(this.#version, version));
+    this.#skipTo(Math.max(this.#version, version));
   }
 
   /** Makes new versions continue above this one. */
   raise(version: number): void {
-    if (version > this.#version) this.#goOnAbove(version);
+    if (version > this.#version) this.#skipTo(version);
   }
 
   /** Skips ahead to `version`. The change history restarts, because it needs one change for every version. */
-  #goOnAbove(version: number): void {
+  #skipTo(version: number): void {
     this.#version = version;
     this.#changes.restart(version);
     this.beginHistory();
@@ -382,6 +382,6 @@ export class KeySpace {
  * be members.
  */
 const memberOf = (record: Uint8Array | undefined, isLock: boolean): Uint8Array => {
-  if (record === undefined || !hasHistory(record)) return member.unsaid;
+  if (record === undefined || !hasHistory(record)) return member.unspecified;
   return isLock ? member.lock : member.other;
 };

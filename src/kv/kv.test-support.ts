@@ -15,20 +15,20 @@ export interface Opened {
 
 /** Always overwrites a value that was read with `forUpdate`, as the real store does when the next value fits. */
 class SpoilingStorage extends MemoryStorage {
-  readonly #toGo = new Map<string, Uint8Array>();
+  readonly #readForUpdate = new Map<string, Uint8Array>();
 
   override get(key: string, forUpdate = false): Uint8Array | undefined {
     const value = super.get(key);
     if (!forUpdate || value === undefined) return value;
     const copy = Buffer.from(value);
-    this.#toGo.set(key, copy);
+    this.#readForUpdate.set(key, copy);
     return copy;
   }
 
   override put(key: string, value: Uint8Array): void {
     super.put(key, value);
-    this.#toGo.get(key)?.fill(0xff);
-    this.#toGo.delete(key);
+    this.#readForUpdate.get(key)?.fill(0xff);
+    this.#readForUpdate.delete(key);
   }
 }
 

@@ -33,7 +33,7 @@ const NAMED_LEASE_BYTES = 32;
 /** The values of lease index entries. They let a scan find the few locks among many other leased keys. */
 export const member = {
   /** Written by release 1, which does not record whether a key is a lock. */
-  unsaid: Uint8Array.of(0),
+  unspecified: Uint8Array.of(0),
   lock: Uint8Array.of(1),
   other: Uint8Array.of(2),
 } as const;

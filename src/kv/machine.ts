@@ -9,7 +9,7 @@ import { describeCommand } from './describe-command.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { changesOfKey, type KeyChange } from './history/changes.ts';
 import { lastingPin } from './history/lasting-pin.ts';
-import { OldKeys, refusalAt, type HistoryParts } from './history/old-keys.ts';
+import { OldKeys, versionError, type HistoryParts } from './history/old-keys.ts';
 import { Holdings } from './holdings.ts';
 import { KeySpace } from './key-space.ts';
 import { KnownChanges } from './known-changes.ts';
@@ -415,7 +415,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Returns the keys at a past version, or the current keys if `version` is undefined. */
   #keysAt(version: number | undefined): Pick<KeySpace, 'visible' | 'range'> {
     if (version === undefined || (version === this.version && !this.#history.isOn)) return this.#keys;
-    const refusal = refusalAt(version, this);
+    const refusal = versionError(version, this);
     if (refusal !== null) throw refusal;
     return new OldKeys(this.#past, this.#history.after(version));
   }

@@ -93,12 +93,20 @@ test('the first visit to find a key below the recache threshold wins', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
   client.do(0, set('a', '1', { ttlMs: 100 }));
-  assert.equal(client.do(50, visit('a', { recacheMs: 50 })).status, 'ok', 'the remaining TTL is not below the threshold');
+  assert.equal(
+    client.do(50, visit('a', { recacheMs: 50 })).status,
+    'ok',
+    'the remaining TTL is not below the threshold',
+  );
   assert.equal(client.do(51, visit('a', { recacheMs: 50 })).status, 'won');
   assert.equal(client.do(52, visit('a', { recacheMs: 50 })).status, 'ok');
   assert.equal(machine.get('a')?.version, 1);
   client.do(53, set('b', '1'));
-  assert.equal(client.do(54, visit('b', { recacheMs: 1e9 })).status, 'ok', 'a key without a TTL needs no recache');
+  assert.equal(
+    client.do(54, visit('b', { recacheMs: 1e9 })).status,
+    'ok',
+    'a key without a TTL needs no recache',
+  );
   checkSaved({ machine, storage });
 });
 

@@ -83,7 +83,7 @@ export class NaiveModel {
       for (const made of this.moments.slice(before.version + 1)) made.transaction = this.state.version;
       return done.map(({ result }) => result);
     }
-    this.#takeBack(before);
+    this.#rollBack(before);
     return done.map(({ failed, result: { status, version } }) => {
       if (!failed) return { status: 'not-applied', version: 0 };
       return { status, version: version > before.version ? 0 : version };
@@ -132,7 +132,7 @@ export class NaiveModel {
     const result = runPlainly(keys, transaction, held);
     const isTooMuch = this.#excess([...sizes, this.#sizes()]).length > 0;
     if (typeof result === 'string' || isTooMuch) {
-      this.#takeBack(before);
+      this.#rollBack(before);
       return { status: typeof result === 'string' ? result : 'quota-exceeded', version: 0 };
     }
     for (const made of this.moments.slice(before.version + 1)) made.transaction = this.state.version;
@@ -149,7 +149,7 @@ export class NaiveModel {
     const sizes = [this.#sizes()];
     const { result } = this.#execute(op, stampMs, false);
     if (this.#excess([...sizes, this.#sizes()]).length === 0) return result;
-    this.#takeBack(before);
+    this.#rollBack(before);
     return { status: 'quota-exceeded', version: 0 };
   }
 
@@ -171,11 +171,11 @@ export class NaiveModel {
       const isPast = (['keys', 'bytes'] as const).some(
         (what) => last[what] > first[what] && last[what] > (limits[what] ?? Infinity),
       );
-      const place = own.findLastIndex(
+      const step = own.findLastIndex(
         ({ keys, bytes }, at) =>
           at > 0 && (keys > (own[at - 1]?.keys ?? 0) || bytes > (own[at - 1]?.bytes ?? 0)),
       );
-      return isPast ? [place - 1] : [];
+      return isPast ? [step - 1] : [];
     });
   }
 
@@ -220,7 +220,7 @@ export class NaiveModel {
     };
   }
 
-  #takeBack(before: NaiveState): void {
+  #rollBack(before: NaiveState): void {
     this.state = before;
     this.moments.length = Math.min(this.moments.length, before.version + 1);
     for (const [key, record] of before.keys) this.#alter(key, record);

@@ -18,7 +18,7 @@ const shown = ({ entries }: RangePage): string[] =>
   );
 
 /** Reads all pages and formats their entries with `shown`. */
-function walk(source: Pick<KeyPin, 'range'>, query: RangeQuery): string[] {
+function readAll(source: Pick<KeyPin, 'range'>, query: RangeQuery): string[] {
   const seen: string[] = [];
   let from: RangeQuery = query;
   for (;;) {
@@ -45,7 +45,7 @@ test('ranges are paginated within their bounds in both directions', () => {
     keys.map((key) => set(key, 'v')),
   );
   const keysOf = (query: Partial<RangeQuery>): string[] =>
-    walk(machine, { ...all, ...query }).map((entry) => entry.slice(0, entry.indexOf('=')));
+    readAll(machine, { ...all, ...query }).map((entry) => entry.slice(0, entry.indexOf('=')));
   for (const limit of [1, 2, 3, 100]) {
     assert.deepEqual(keysOf({ limit }), keys);
     assert.deepEqual(keysOf({ limit, reverse: true }), keys.toReversed());
@@ -67,7 +67,7 @@ test('a page examines a bounded number of records even if all were flushed', () 
   const first = machine.range(all);
   assert.deepEqual(first.entries, []);
   assert.notEqual(first.next, null);
-  assert.deepEqual(walk(machine, all), ['z=y@5002']);
+  assert.deepEqual(readAll(machine, all), ['z=y@5002']);
 });
 
 test('a page skips a bounded number of bytes, and the next page continues after them', () => {
@@ -83,8 +83,8 @@ test('a page skips a bounded number of bytes, and the next page continues after 
   assert.deepEqual([shown(down), down.next], [['z=y@12'], 'k5']);
   const middle = machine.range({ ...all, start: 'k3\0' });
   assert.deepEqual([middle.entries, middle.next], [[], 'k7\0']);
-  assert.deepEqual(walk(machine, all), ['a=y@11', 'z=y@12']);
-  assert.deepEqual(walk(machine, { ...all, reverse: true }), ['z=y@12', 'a=y@11']);
+  assert.deepEqual(readAll(machine, all), ['a=y@11', 'z=y@12']);
+  assert.deepEqual(readAll(machine, { ...all, reverse: true }), ['z=y@12', 'a=y@11']);
 });
 
 test('a pin is isolated from later changes until it is released', () => {
@@ -94,22 +94,22 @@ test('a pin is isolated from later changes until it is released', () => {
   assert(lease !== undefined);
   client.batch(0, [set('a', '1'), set('b', '1', { lease }), set('c', '1', { ttlMs: 9 }), set('e', '1')]);
   const pin = machine.pin();
-  const before = walk(machine, all);
+  const before = readAll(machine, all);
   client.batch(5, [set('a', '2'), set('d', '2'), { op: 'delete', key: 'e', version: 0 }]);
   const later = machine.pin();
   client.do(5, { op: 'lease-revoke', lease });
   expire(machine, 20);
   client.batch(20, [{ op: 'flush' }, set('b', '3')]);
   while (machine.nextDeadlineMs()! < 1_000) expire(machine, machine.nextDeadlineMs()!);
-  assert.deepEqual(walk(machine, all), ['b=3@11']);
-  assert.deepEqual(walk(pin, { ...all, limit: 1 }), before);
-  assert.deepEqual(walk(later, all), ['a=2@5', 'b=1@2', 'c=1@3', 'd=2@6']);
+  assert.deepEqual(readAll(machine, all), ['b=3@11']);
+  assert.deepEqual(readAll(pin, { ...all, limit: 1 }), before);
+  assert.deepEqual(readAll(later, all), ['a=2@5', 'b=1@2', 'c=1@3', 'd=2@6']);
   assert.equal(Buffer.from(pin.get('a')?.value ?? []).toString(), '1');
   assert.equal(pin.get('d'), undefined);
   assert.deepEqual([pin.version, later.version], [4, 7]);
   later.end('enough');
   assert.throws(() => later.range(all), { code: 'SNAPSHOT_EXPIRED', message: /enough/ });
-  assert.deepEqual(walk(pin, all), before, 'the records kept by the newer pin pass to the older one');
+  assert.deepEqual(readAll(pin, all), before, 'the records kept by the newer pin pass to the older one');
   pin.end('enough');
   pin.end('again');
   assert.equal(machine.pinned.bytes, 0);
@@ -174,20 +174,20 @@ test('any number of pins, created and released in any order, each show the keys 
   const property = fc.property(fc.array(step, { maxLength: 50, size: 'max' }), query, (steps, query) => {
     const { machine } = open({ purgedRecordsMax: 1 });
     const client = new Client(machine);
-    const pins: { pin: KeyPin; seen: unknown; walked: string[] }[] = [];
+    const pins: { pin: KeyPin; seen: unknown; scanned: string[] }[] = [];
     let stampMs = 0;
     for (const step of steps) {
       stampMs += 3;
       if (step.kind === 'ops') client.batch(stampMs, step.ops);
       else if (step.kind === 'expire') expire(machine, stampMs);
       else if (step.kind === 'pin') {
-        pins.push({ pin: machine.pin(), seen: seen(machine), walked: walk(machine, query) });
+        pins.push({ pin: machine.pin(), seen: seen(machine), scanned: readAll(machine, query) });
       } else if (pins.length > 0) {
         for (const { pin } of pins.splice(step.which % pins.length, 1)) pin.end('enough');
       }
-      for (const { pin, seen: before, walked } of pins) {
+      for (const { pin, seen: before, scanned } of pins) {
         assert.deepEqual(seen(pin), before);
-        assert.deepEqual(walk(pin, query), walked);
+        assert.deepEqual(readAll(pin, query), scanned);
       }
     }
     for (const { pin } of pins) pin.end('enough');

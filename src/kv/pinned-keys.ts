@@ -62,7 +62,7 @@ export class PinnedKeys {
         const record = this.#read(at(), key);
         return record === undefined || !isVisible(record) ? undefined : decodeRecord(record);
       },
-      range: (query) => takePage(this.#walk(at(), query), query, isVisible),
+      range: (query) => takePage(this.#scan(at(), query), query, isVisible),
       end: (reason) => this.#end(pin, reason),
     };
   }
@@ -116,7 +116,7 @@ export class PinnedKeys {
     return this.#storage.get(storageKey);
   }
 
-  *#walk(at: number, query: RangeQuery): Generator<[string, Uint8Array | null], undefined> {
+  *#scan(at: number, query: RangeQuery): Generator<[string, Uint8Array | null], undefined> {
     const { end, reverse = false } = query;
     const options = {
       start: recordKey(query.start),

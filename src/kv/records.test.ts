@@ -10,15 +10,15 @@ import {
   decodeRecord,
   encodeRecord,
   historyOf,
-  lastingRecord,
+  permanentRecord,
   mark,
   nameTransaction,
-  passingRecords,
+  transientRecords,
   recordVersion,
   type RecordView,
 } from './records.ts';
 
-const ALONE = { hasHistory: true, isAtomic: false, allocate: lastingRecord };
+const ALONE = { hasHistory: true, isAtomic: false, allocate: permanentRecord };
 const EMPTY = { flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array(0) };
 
 const view = fc.record({
@@ -40,9 +40,9 @@ test('a record decodes to what was encoded', () => {
 
 test('the layout of a record is fixed', () => {
   const version = 2 ** 53 - 1;
-  const hex = (view: Partial<RecordView>, making = {}): string => {
+  const hex = (view: Partial<RecordView>, recordOptions = {}): string => {
     const whole = { version, flags: 0x01020304, expiresAtMs: 0, lease: 0, value: bytes('abc'), ...view };
-    const record = encodeRecord(whole, undefined, { ...ALONE, ...making });
+    const record = encodeRecord(whole, undefined, { ...ALONE, ...recordOptions });
     return Buffer.from(record).toString('hex');
   };
   const [first, end] = ['ffffffffffff1f00', '04030201c2412435'];
@@ -108,7 +108,7 @@ test('numbers encoded in keys sort numerically', () => {
 });
 
 test('the transient record allocator reuses its buffer and returns the requested length', () => {
-  const allocate = passingRecords();
+  const allocate = transientRecords();
   const first = allocate(40);
   assert.equal(first.length, 40);
   assert.equal(allocate(40), first);

@@ -75,30 +75,30 @@ export interface RecordView {
 export const recordKey = (key: string): StateKey => namespaces.record + key;
 
 /** Records above this size are rare, and get their own allocation. */
-const ROOM_BYTES = 64 * 1024;
+const SHARED_BUFFER_BYTES = 64 * 1024;
 
 /** Returns `length` uninitialized bytes for a record. */
 export type RecordAllocator = (length: number) => Uint8Array;
 
 /** Allocates bytes that are never reused. */
-export const lastingRecord: RecordAllocator = (length) => Buffer.allocUnsafe(length);
+export const permanentRecord: RecordAllocator = (length) => Buffer.allocUnsafe(length);
 
 /**
  * Returns an allocator that reuses one buffer, for records that are copied to the storage before the next one
  * is encoded. This spares the garbage collector tens of thousands of allocations per second.
  */
-export function passingRecords(): RecordAllocator {
-  const room = new Uint8Array(ROOM_BYTES);
-  let record = room;
+export function transientRecords(): RecordAllocator {
+  const buffer = new Uint8Array(SHARED_BUFFER_BYTES);
+  let record = buffer;
   return (length) => {
-    if (length > ROOM_BYTES) return Buffer.allocUnsafe(length);
-    if (record.length !== length) record = room.subarray(0, length);
+    if (length > SHARED_BUFFER_BYTES) return Buffer.allocUnsafe(length);
+    if (record.length !== length) record = buffer.subarray(0, length);
     return record;
   };
 }
 
 /** Options for encoding a record. */
-export interface RecordMaking {
+export interface RecordOptions {
   /** False while release 1 servers must store the same bytes. */
   readonly hasHistory: boolean;
   /** True if the record may be part of a larger transaction, whose last version `nameTransaction` fills in. */
@@ -106,15 +106,15 @@ export interface RecordMaking {
   readonly allocate: RecordAllocator;
 }
 
-const ALONE: RecordMaking = { hasHistory: true, isAtomic: false, allocate: lastingRecord };
+const ALONE: RecordOptions = { hasHistory: true, isAtomic: false, allocate: permanentRecord };
 
 /**
  * Encodes a record with a copy of the value. It replaces `old` and continues its history. If it has the same
  * version as `old`, it does not count as another change.
  */
-export function encodeRecord(view: RecordView, old?: Uint8Array, making = ALONE): Uint8Array {
+export function encodeRecord(view: RecordView, old?: Uint8Array, recordOptions = ALONE): Uint8Array {
   const { value } = view;
-  const record = makeRecord(view, value.length, crc32(value), old, making);
+  const record = makeRecord(view, value.length, crc32(value), old, recordOptions);
   record.set(value, record.length - value.length);
   return record;
 }
@@ -124,11 +124,11 @@ export function appendToRecord(
   record: Uint8Array,
   version: number,
   tail: Uint8Array,
-  making = ALONE,
+  recordOptions = ALONE,
 ): Uint8Array {
   const view = { ...decodeRecord(record), version, marks: 0 };
   const length = view.value.length + tail.length;
-  const longer = makeRecord(view, length, crc32(tail, readUint32(record, VALUE_CRC)), record, making);
+  const longer = makeRecord(view, length, crc32(tail, readUint32(record, VALUE_CRC)), record, recordOptions);
   longer.set(view.value, longer.length - length);
   longer.set(tail, longer.length - tail.length);
   return longer;
@@ -138,11 +138,11 @@ export function appendToRecord(
 export function changeRecord(
   record: Uint8Array,
   changes: Partial<Omit<RecordView, 'value'>>,
-  making = ALONE,
+  recordOptions = ALONE,
 ): Uint8Array {
   const view = { ...decodeRecord(record), ...changes };
   const { value } = view;
-  const changed = makeRecord(view, value.length, readUint32(record, VALUE_CRC), record, making);
+  const changed = makeRecord(view, value.length, readUint32(record, VALUE_CRC), record, recordOptions);
   changed.set(value, changed.length - value.length);
   return changed;
 }
@@ -153,7 +153,7 @@ function makeRecord(
   length: number,
   valueCrc: number,
   old: Uint8Array | undefined,
-  { hasHistory, isAtomic, allocate }: RecordMaking,
+  { hasHistory, isAtomic, allocate }: RecordOptions,
 ): Uint8Array {
   const isSameChange = old !== undefined && recordVersion(old) === version;
   const created = old === undefined ? version : createdBy(old);

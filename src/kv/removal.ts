@@ -29,12 +29,12 @@ const REMOVAL_INTERVAL_MS = 20;
 const RECORDS = prefixRange(namespaces.record);
 
 /** The remaining budget of a removal batch. */
-interface Room {
+interface Budget {
   keys: number;
   bytes: number;
 }
 
-const isUsedUp = ({ keys, bytes }: Room): boolean => keys <= 0 || bytes <= 0;
+const isUsedUp = ({ keys, bytes }: Budget): boolean => keys <= 0 || bytes <= 0;
 
 /**
  * Removes the records of expired and flushed keys, one batch per expire command, so that no log entry stalls
@@ -118,20 +118,23 @@ export class Removal {
   #removeEnded(stampMs: number, { expiredKeysMax, expiredBytesMax }: KvOptions): void {
     // Adding the number of new expiring records keeps the backlog from growing at any write rate.
     const keysMax = expiredKeysMax + this.#keys.expiringWrites;
-    const room = { keys: keysMax, bytes: expiredBytesMax };
-    this.#endLeases(room);
-    this.#removeDue(room);
-    const share = this.#hasEnded ? 1 : 1 - room.keys / keysMax;
+    const budget = { keys: keysMax, bytes: expiredBytesMax };
+    this.#endLeases(budget);
+    this.#removeDue(budget);
+    const share = this.#hasEnded ? 1 : 1 - budget.keys / keysMax;
     this.#removalDueMs = stampMs + Math.floor(share * REMOVAL_INTERVAL_MS);
     this.#keys.expiringWrites = 0;
   }
 
-  #removeDue(room: Room): void {
-    for (const { atMs, key } of this.#keys.expiry.due(this.#keys.goneThroughMs, room.keys)) {
-      if (isUsedUp(room)) return;
+  #removeDue(budget: Budget): void {
+    for (const { atMs, key } of this.#keys.expiry.due(this.#keys.goneThroughMs, budget.keys)) {
+      if (isUsedUp(budget)) return;
       const record = this.#keys.stored(key);
-      assert(record !== undefined && recordExpiresAtMs(record) === atMs, 'the expiry index matches the records');
-      this.#end(key, record, room);
+      assert(
+        record !== undefined && recordExpiresAtMs(record) === atMs,
+        'the expiry index matches the records',
+      );
+      this.#end(key, record, budget);
     }
   }
 
@@ -139,26 +142,26 @@ export class Removal {
    * Removes ended leases, each after all its keys. No lease uses more than half of the remaining budget, so
    * that a lease with many keys does not delay the release of a lock on a later one.
    */
-  #endLeases(room: Room): void {
-    for (const lease of this.#leases.due(this.#keys.goneThroughMs, room.keys)) {
-      if (isUsedUp(room)) return;
-      const share = Math.ceil(room.keys / 2);
+  #endLeases(budget: Budget): void {
+    for (const lease of this.#leases.due(this.#keys.goneThroughMs, budget.keys)) {
+      if (isUsedUp(budget)) return;
+      const share = Math.ceil(budget.keys / 2);
       const keys = this.#leases.keysOf(lease, share);
       for (const key of keys) {
-        if (isUsedUp(room)) return;
+        if (isUsedUp(budget)) return;
         const record = this.#keys.stored(key);
         assert(record !== undefined && recordLease(record) === lease, 'the lease index matches the records');
-        this.#end(key, record, room);
+        this.#end(key, record, budget);
       }
       if (keys.length === share) continue;
       this.#leases.remove(lease);
-      room.keys--;
+      budget.keys--;
     }
   }
 
-  #end(key: string, record: Uint8Array, room: Room): void {
-    room.keys--;
-    room.bytes -= record.length;
+  #end(key: string, record: Uint8Array, budget: Budget): void {
+    budget.keys--;
+    budget.bytes -= record.length;
     this.#keys.removeGone(key, record);
   }
 
@@ -181,7 +184,7 @@ export class Removal {
       if (this.#keys.isFlushed(record)) flushed.push([key, record]);
     }
     for (const [key, record] of flushed) this.#keys.removeGone(key, record);
-    this.#passOver(start, cursor === '' ? RECORDS.end : recordKey(cursor));
+    this.#recordGap(start, cursor === '' ? RECORDS.end : recordKey(cursor));
     this.#purgeCursor = this.#keys.flushedCount === 0 ? '' : cursor;
     this.#purgeDueMs = stampMs + Math.ceil(share * REMOVAL_INTERVAL_MS);
     assert(cursor !== '' || this.#keys.flushedCount === 0, 'a complete purge finds every flushed record');
@@ -191,7 +194,7 @@ export class Removal {
    * Scans the range that was just purged, so that the storage records it as a gap (`Gaps`). After another
    * flush, the purge restarts at the first key and would otherwise skip all earlier tombstones in one step.
    */
-  #passOver(start: string, end: string): void {
+  #recordGap(start: string, end: string): void {
     for (const [, record] of this.#storage.range({ start, end })) {
       assert(!this.#keys.isFlushed(record), 'a purge leaves no flushed record in its range');
     }

@@ -237,10 +237,10 @@ test('watches from before a restore are notified and find their versions compact
   const { machine } = release2();
   new Client(machine).batch(0, [set('a', '1'), { op: 'flush' }]);
   expire(machine, 100);
-  let told = 0;
-  machine.onChange = () => told++;
+  let reported = 0;
+  machine.onChange = () => reported++;
   begin(machine, 200);
-  assert.equal(told, 1);
+  assert.equal(reported, 1);
   assert.equal(machine.changes(3, 10), 'compacted');
   assert.equal(machine.changes(FAR, 10), 'compacted');
   assert.deepEqual(machine.changes(FAR + 1, 10), []);

@@ -75,7 +75,11 @@ test('deleting or replacing a large value uses the budget, because the value mus
   fill();
   client.do(0, { op: 'flush' });
   const others = keys.map((key) => set(key, ''));
-  assert.deepEqual(statusesOf(others), ['ok', 'ok', 'deferred', 'deferred', 'deferred'], 'flushed records also count');
+  assert.deepEqual(
+    statusesOf(others),
+    ['ok', 'ok', 'deferred', 'deferred', 'deferred'],
+    'flushed records also count',
+  );
   fill();
   const all = keys.map(() => 'deleted');
   assert.deepEqual(statusesOf(removals, true), all, 'an atomic batch is exempt, or it could never succeed');

@@ -62,7 +62,7 @@ export function runAppend(txn: Txn, op: ops.AppendOp): OpResult {
   const version = txn.version + 1;
   const record =
     op.op === 'append'
-      ? appendToRecord(current, version, value, txn.making)
+      ? appendToRecord(current, version, value, txn.recordOptions)
       : replaceValue(txn, current, { version, value: Buffer.concat([value, recordValue(current)]) });
   txn.put(key, record);
   return { status: 'ok', version };
@@ -108,7 +108,7 @@ export function runTouch(txn: Txn, { key, ttlMs }: ops.TouchOp): OpResult {
   const current = txn.get(key);
   if (current === undefined) return failed('not-found');
   const { version, value, flags } = decodeRecord(current);
-  txn.touch(key, changeRecord(current, { expiresAtMs: expiryOf(txn, ttlMs) }, txn.making));
+  txn.touch(key, changeRecord(current, { expiresAtMs: expiryOf(txn, ttlMs) }, txn.recordOptions));
   return { status: 'ok', version, value, flags };
 }
 
@@ -150,7 +150,8 @@ export function runVisit(txn: Txn, op: ops.VisitOp): OpResult {
   const wins = (recordMarks(current) & mark.won) === 0 && mayWin(txn, op, current);
   const expiresAtMs = nextExpiry(txn, current, op.ttlMs);
   const marks = recordMarks(current) | (wins ? mark.won : 0);
-  if (wins || op.ttlMs !== null) txn.touch(op.key, changeRecord(current, { expiresAtMs, marks }, txn.making));
+  if (wins || op.ttlMs !== null)
+    txn.touch(op.key, changeRecord(current, { expiresAtMs, marks }, txn.recordOptions));
   const result = { status: wins ? 'won' : 'ok', version: recordVersion(current), expiresAtMs } as const;
   return marks === 0 ? result : { ...result, marks };
 }
@@ -168,7 +169,7 @@ export function runInvalidate(txn: Txn, op: ops.InvalidateOp): OpResult {
   if (!hasVersion(current, op.version)) return mismatch(current);
   const version = txn.version + 1;
   const expiresAtMs = nextExpiry(txn, current, op.ttlMs);
-  txn.put(op.key, changeRecord(current, { version, expiresAtMs, marks: mark.stale }, txn.making));
+  txn.put(op.key, changeRecord(current, { version, expiresAtMs, marks: mark.stale }, txn.recordOptions));
   return { status: 'ok', version };
 }
 
@@ -222,10 +223,10 @@ const carrying = (result: OpResult, fields: Pick<OpResult, 'value' | 'flags' | '
 
 /** The record with these changes and without marks. */
 const replaceValue = (
-  { making }: Txn,
+  { recordOptions }: Txn,
   current: Uint8Array,
   changes: Pick<RecordView, 'version' | 'value'> & Partial<RecordView>,
-): Uint8Array => encodeRecord({ ...decodeRecord(current), marks: 0, ...changes }, current, making);
+): Uint8Array => encodeRecord({ ...decodeRecord(current), marks: 0, ...changes }, current, recordOptions);
 
 interface NewRecord {
   readonly value: Uint8Array;
@@ -244,7 +245,11 @@ export function put(txn: Txn, key: string, next: NewRecord, isLock = false): OpR
   if (lease !== 0 && !txn.isLeaseAlive(lease)) return failed('lease-not-found');
   const version = txn.version + 1;
   const expiresAtMs = next.expiresAtMs ?? expiryOf(txn, next.ttlMs);
-  const record = encodeRecord({ version, flags, expiresAtMs, lease, marks, value }, txn.get(key), txn.making);
+  const record = encodeRecord(
+    { version, flags, expiresAtMs, lease, marks, value },
+    txn.get(key),
+    txn.recordOptions,
+  );
   txn.put(key, record, isLock);
   return { status: 'ok', version };
 }

@@ -11,7 +11,7 @@ import type { Leases } from './leases.ts';
 import type { BatchCommand, KeyOp } from './ops.ts';
 import type { KvOptions } from './options.ts';
 import type { Quotas, RecordChange } from './quotas.ts';
-import { lastingRecord, passingRecords, type RecordMaking } from './records.ts';
+import { permanentRecord, transientRecords, type RecordOptions } from './records.ts';
 import type { Removal } from './removal.ts';
 import { failed, type OpResult } from './replies.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
@@ -55,7 +55,7 @@ export class Txn {
   readonly #plainBudget: RewriteBudget;
   /** Atomic batches have their own budget, because a large one would never fit alongside other writes. */
   readonly #atomicBudget: RewriteBudget;
-  #singleMaking: RecordMaking = { hasHistory: false, isAtomic: false, allocate: passingRecords() };
+  #singleRecordOptions: RecordOptions = { hasHistory: false, isAtomic: false, allocate: transientRecords() };
 
   /** The log time of the batch. */
   stampMs = 0;
@@ -65,7 +65,7 @@ export class Txn {
   #replyBytes = 0;
 
   /** How operations must encode the records that they write. */
-  making = this.#singleMaking;
+  recordOptions = this.#singleRecordOptions;
   #mode: Mode = 'single';
   /** Whether earlier batches of the entry have used the budget, so that a later entry would have more. */
   #mayDefer = false;
@@ -95,7 +95,8 @@ export class Txn {
 
   /** Prepares for a batch. Returns false if users or roles have changed since its permissions were checked: it must not run. */
   open({ atomic, access }: BatchCommand, stampMs: number, release: number): boolean {
-    if (release !== this.#release) this.#singleMaking = { ...this.#singleMaking, hasHistory: release >= 2 };
+    if (release !== this.#release)
+      this.#singleRecordOptions = { ...this.#singleRecordOptions, hasHistory: release >= 2 };
     this.stampMs = stampMs;
     this.#release = release;
     this.#budget = atomic ? this.#atomicBudget : this.#plainBudget;
@@ -141,7 +142,7 @@ export class Txn {
     for (const key of keys) this.removeIfExpired(key);
     this.#mode = mode;
     this.#mayDefer = !this.#budget.isUnused;
-    this.making = { hasHistory: this.#release >= 2, isAtomic: isGrouped, allocate: lastingRecord };
+    this.recordOptions = { hasHistory: this.#release >= 2, isAtomic: isGrouped, allocate: permanentRecord };
   }
 
   /**
@@ -156,7 +157,7 @@ export class Txn {
     // Removing an expired or flushed record costs as much as a delete.
     if (record !== stored) this.#budget.spend(cost);
     this.#mode = 'single';
-    this.making = this.#singleMaking;
+    this.recordOptions = this.#singleRecordOptions;
     this.#readKey = key;
     this.#readRecord = record;
     return true;

@@ -16,7 +16,7 @@ import type { Sessions } from './sessions.ts';
  * take 40 µs per record before the code is optimized. An idle leader uses full batches, because it starts
  * only one per tick.
  */
-const PURGED_BESIDE_WRITES = 200;
+const PURGED_DURING_WRITES = 200;
 const QUIET_AFTER_MS = 250;
 
 interface UpkeepParts {
@@ -53,8 +53,8 @@ export class Upkeep {
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
       const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs());
-      const walks = [removal.nextPurgeMs, migration.nextMs, quotas.nextMs];
-      this.#found = { nextMs: mayScan ? earliest(nextMs, ...walks) : nextMs, mayScan };
+      const scans = [removal.nextPurgeMs, migration.nextMs, quotas.nextMs];
+      this.#found = { nextMs: mayScan ? earliest(nextMs, ...scans) : nextMs, mayScan };
       keys.hasNewDeadlines = false;
     }
     // The session and history deadlines change with every write, so they are not cached.
@@ -72,7 +72,7 @@ export class Upkeep {
       command: 'expire',
       ...(this.#mayScan ? {} : { walks: false }),
       ...(oldest === null ? {} : { oldest }),
-      ...(purgesLess ? { purges: PURGED_BESIDE_WRITES } : {}),
+      ...(purgesLess ? { purges: PURGED_DURING_WRITES } : {}),
     };
   }
 

@@ -63,12 +63,19 @@ test('users and roles can be created, changed and removed, and survive a restart
   assert.deepEqual(bench.change(bob), ['not-found'], 'there is no such role yet');
   assert.deepEqual(bench.change(makeApp, bob, { ...bob, when: 'absent' }), ['ok', 'ok', 'exists']);
   bench.restart();
-  const rights = bench.access.permissionsOf('Jürgen 🦊');
+  const permissions = bench.access.permissionsOf('Jürgen 🦊');
   assert.deepEqual(
-    [rights.may('read', 'config/a'), rights.may('write', 'config/a'), rights.may('read', 'other')],
+    [
+      permissions.may('read', 'config/a'),
+      permissions.may('write', 'config/a'),
+      permissions.may('read', 'other'),
+    ],
     [true, false, false],
   );
-  assert.deepEqual([rights.may('read', 'sessions/a'), rights.may('write', 'sessions/a')], [true, true]);
+  assert.deepEqual(
+    [permissions.may('read', 'sessions/a'), permissions.may('write', 'sessions/a')],
+    [true, true],
+  );
   assert.deepEqual(bench.change({ action: 'remove-role', role: 'app' }), ['ok']);
   assert.equal(bench.access.permissionsOf('Jürgen 🦊').mayAny('read'), false);
   assert.deepEqual(bench.change({ action: 'remove-user', user: 'Jürgen 🦊' }), ['ok']);
@@ -222,18 +229,20 @@ test('a role can grant key ranges, and write permission without read permission'
   );
   bench.restart();
   assert.deepEqual(bench.access.roles.get('r'), grants);
-  const rights = bench.access.permissionsOf('u');
+  const permissions = bench.access.permissionsOf('u');
   const may = (right: 'read' | 'write'): string =>
-    ['a', 'b', 'c\xff', 'd', 'd\xff', 'e', 'x', '\xff'].filter((key) => rights.may(right, key)).join(' ');
+    ['a', 'b', 'c\xff', 'd', 'd\xff', 'e', 'x', '\xff']
+      .filter((key) => permissions.may(right, key))
+      .join(' ');
   assert.equal(may('read'), 'b c\xff x \xff');
   assert.equal(may('write'), 'b c\xff d d\xff');
   assert.deepEqual(
     [
-      rights.mayRange('write', 'b', 'e'),
-      rights.mayRange('read', 'b', 'e'),
-      rights.mayRange('read', 'y', null),
-      rights.mayRange('read', 'a', null),
-      rights.mayAll('read'),
+      permissions.mayRange('write', 'b', 'e'),
+      permissions.mayRange('read', 'b', 'e'),
+      permissions.mayRange('read', 'y', null),
+      permissions.mayRange('read', 'a', null),
+      permissions.mayAll('read'),
     ],
     [true, false, true, false, false],
   );

@@ -55,7 +55,7 @@ export class Access {
   version = initial.version;
   #lastUser = initial.lastUser;
   /** Caches the permissions of each user until the next change. */
-  readonly #rights = new Map<string, Permissions>();
+  readonly #permissions = new Map<string, Permissions>();
   /** The log time of the next token expiry, Infinity if there is none, or undefined if it must be recomputed. */
   #nextMs: number | undefined = undefined;
 
@@ -79,20 +79,20 @@ export class Access {
   }
 
   permissionsOf(user: string): Permissions {
-    const known = this.#rights.get(user);
+    const known = this.#permissions.get(user);
     if (known !== undefined) return known;
     const entry = this.#users.get(user);
     if (entry === undefined) return NO_PERMISSIONS;
-    const rights = new Permissions(entry.roles.flatMap((role) => this.#grantsOf(role) ?? []));
-    this.#rights.set(user, rights);
-    return rights;
+    const permissions = new Permissions(entry.roles.flatMap((role) => this.#grantsOf(role) ?? []));
+    this.#permissions.set(user, permissions);
+    return permissions;
   }
 
   load(): void {
     this.#users.clear();
     this.#roles.clear();
     this.#tokens.clear();
-    this.#rights.clear();
+    this.#permissions.clear();
     this.#nextMs = undefined;
     const settings = this.#storage.get(SETTINGS_KEY);
     const { on, version, lastUser } = settings === undefined ? initial : (parse(settings) as AccessSettings);
@@ -274,7 +274,7 @@ export class Access {
   }
 
   #changed(): void {
-    this.#rights.clear();
+    this.#permissions.clear();
     this.#nextMs = undefined;
     this.version++;
     const settings: AccessSettings = { on: this.isOn, version: this.version, lastUser: this.#lastUser };

@@ -67,7 +67,7 @@ function findChanges(
   const found: FoundChange[] = [];
   const last = new Map<StateKey, FoundChange>();
   let bytes = 0;
-  for (const { type, key: storageKey, value: before } of history.walk(moment)) {
+  for (const { type, key: storageKey, value: before } of history.scan(moment)) {
     const replaced = last.get(storageKey);
     if (replaced !== undefined) replaced.left = before;
     last.delete(storageKey);
@@ -90,7 +90,7 @@ export function changedKeys(history: History, from: number, limit: number): stri
   const keys: string[] = [];
   const moment = { ...history.after(from - 1) };
   const end = limit === Infinity ? Infinity : moment.position + KEY_SCAN_BYTES_MAX;
-  for (const { type, key } of history.walk(moment)) {
+  for (const { type, key } of history.scan(moment)) {
     if (!takesVersion(type)) continue;
     keys.push(key.slice(1));
     if (keys.length >= limit || moment.position >= end) break;

@@ -44,16 +44,16 @@ test('a damaged history file is detected by the state check and never produces a
   const storage = saved();
   checkState(storage);
   const sound = open({}, storage.copy(), limits).machine;
-  const pieces = [...storage.range({ start: FILES, end: `${FILES}\xff` })].map(([key]) => key);
-  assert.ok(new Set(pieces.map((key) => key.split('/')[0])).size >= 3, 'there are several files');
+  const chunks = [...storage.range({ start: FILES, end: `${FILES}\xff` })].map(([key]) => key);
+  assert.ok(new Set(chunks.map((key) => key.split('/')[0])).size >= 3, 'there are several files');
   const prng = createPrng(1);
   let refused = 0;
-  for (const piece of pieces) {
+  for (const chunk of chunks) {
     const damaged = storage.copy();
-    const bytes = Buffer.from(damaged.get(piece) as Uint8Array);
-    const place = prng.below(bytes.length);
-    bytes.writeUInt8(bytes.readUInt8(place) ^ (1 << prng.below(8)), place);
-    damaged.put(piece, bytes);
+    const bytes = Buffer.from(damaged.get(chunk) as Uint8Array);
+    const offset = prng.below(bytes.length);
+    bytes.writeUInt8(bytes.readUInt8(offset) ^ (1 << prng.below(8)), offset);
+    damaged.put(chunk, bytes);
     assert.throws(() => checkState(damaged.copy()), {
       code: 'STORE_DAMAGED',
       message: /^history file [\da-f]{10} is damaged from byte \d+ to \d+/,
@@ -72,8 +72,8 @@ test('a damaged history file is detected by the state check and never produces a
     }
   }
   assert.ok(
-    refused > 0 && refused < pieces.length,
-    `${refused} of ${pieces.length} were rejected at startup`,
+    refused > 0 && refused < chunks.length,
+    `${refused} of ${chunks.length} were rejected at startup`,
   );
 });
 

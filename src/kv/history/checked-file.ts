@@ -40,9 +40,9 @@ export class CheckedFile implements StateFile {
 
   append(bytes: Uint8Array, written?: () => void): void {
     for (let done = 0; done < bytes.length;) {
-      const place = this.#file.bytes + done;
-      const block = Math.floor(place / BLOCK_BYTES);
-      const part = bytes.subarray(done, done + BLOCK_BYTES - (place % BLOCK_BYTES));
+      const offset = this.#file.bytes + done;
+      const block = Math.floor(offset / BLOCK_BYTES);
+      const part = bytes.subarray(done, done + BLOCK_BYTES - (offset % BLOCK_BYTES));
       this.#sums[block] = crc32(part, this.#sums[block] ?? 0);
       done += part.length;
     }
@@ -50,10 +50,10 @@ export class CheckedFile implements StateFile {
   }
 
   /** Throws `STORE_DAMAGED` if a block fails its checksum. */
-  read(place: number, length: number): Uint8Array {
-    const end = Math.min(place + length, this.#file.bytes, this.#ownFrom * BLOCK_BYTES);
-    for (let block = Math.floor(place / BLOCK_BYTES); block * BLOCK_BYTES < end; block++) this.#check(block);
-    return this.#file.read(place, length);
+  read(offset: number, length: number): Uint8Array {
+    const end = Math.min(offset + length, this.#file.bytes, this.#ownFrom * BLOCK_BYTES);
+    for (let block = Math.floor(offset / BLOCK_BYTES); block * BLOCK_BYTES < end; block++) this.#check(block);
+    return this.#file.read(offset, length);
   }
 
   /** Verifies all blocks. Throws `STORE_DAMAGED` if any is corrupt. */
@@ -66,8 +66,8 @@ export class CheckedFile implements StateFile {
     const start = block * BLOCK_BYTES;
     const bytes = this.#file.read(start, BLOCK_BYTES);
     if (crc32(bytes) !== this.#sums[block]) {
-      const place = `from byte ${start} to ${start + bytes.length}`;
-      const message = `history file ${this.#name} is damaged ${place}: rebuild this server from the others`;
+      const range = `from byte ${start} to ${start + bytes.length}`;
+      const message = `history file ${this.#name} is damaged ${range}: rebuild this server from the others`;
       throw new KvraftError('STORE_DAMAGED', message);
     }
     this.#checked.add(block);

@@ -89,14 +89,14 @@ export class EntryLog {
    * Reads up to `length` bytes from an entry's offset. The result may be shorter, but includes the whole
    * entry if that fits in `length`. The caller may keep it.
    */
-  read(place: number, length: number): Buffer {
-    assert(place < this.end, 'the offset is within the log');
+  read(offset: number, length: number): Buffer {
+    assert(offset < this.end, 'the offset is within the log');
     // Copy the bytes, because the buffer will be reused.
-    if (place >= this.#start)
+    if (offset >= this.#start)
       return Buffer.from(
-        this.#buffer.subarray(place - this.#start, Math.min(place - this.#start + length, this.#used)),
+        this.#buffer.subarray(offset - this.#start, Math.min(offset - this.#start + length, this.#used)),
       );
-    return bufferOf(this.#file.read(place, Math.min(length, this.#start - place)));
+    return bufferOf(this.#file.read(offset, Math.min(length, this.#start - offset)));
   }
 
   /** Appends all buffered entries to the file. */

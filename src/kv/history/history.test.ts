@@ -132,16 +132,16 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
     ];
     assert.deepEqual(listed.toReversed().map(shown), events.filter((event) => event.key === key).map(shown));
   }
-  const told = ({ version, key, type, record }: ChangeEvent): unknown => [
+  const reported = ({ version, key, type, record }: ChangeEvent): unknown => [
     ...[version, key, type, record && textual(record)],
   ];
-  assert.deepEqual(changesFrom(machine, oldestVersion, 3).map(told), events.map(told));
+  assert.deepEqual(changesFrom(machine, oldestVersion, 3).map(reported), events.map(reported));
   return events.length;
 }
 
 test('every retained version matches the model, whatever happened after it', () => {
   let compared = 0;
-  let forgotten = 0;
+  let compacted = 0;
   /** Small enough that old versions are compacted from time to time. */
   const limits = { bytesMax: 40_000, msMax: 400 };
   const options = { purgedRecordsMax: 2 };
@@ -172,14 +172,14 @@ test('every retained version matches the model, whatever happened after it', () 
       }
     }
     compared += compare(opened.machine, model);
-    forgotten += opened.machine.oldestVersion - 1;
+    compacted += opened.machine.oldestVersion - 1;
     checkSaved(opened);
     const other = open(options, opened.storage.copy(), limits);
     assert.equal(compare(other.machine, model), opened.machine.version + 1 - opened.machine.oldestVersion);
   });
   fc.assert(property, { seed: 22, numRuns: runs });
   assert(compared >= 10 * runs, `only ${compared} old versions were compared`);
-  assert(forgotten >= runs, `only ${forgotten} versions were compacted`);
+  assert(compacted >= runs, `only ${compacted} versions were compacted`);
 });
 
 test('an ended pin keeps reading from the history until its version is compacted', () => {

@@ -19,11 +19,11 @@ export interface HistoryLimits {
 const SEGMENTS = 16;
 const SEGMENT_BYTES_MAX = 32 * 1024 * 1024;
 /** Compaction by age runs at most this many times per `msMax`. */
-const FORGET_TIMES = 8;
+const COMPACTIONS_PER_RETENTION = 8;
 /** The share of the size limit that may be kept only for watches. */
 const WATCHED_SHARE = 1 / 4;
 
-const nowhere: Moment = {
+const INITIAL_MOMENT: Moment = {
   ...{ position: 0, version: 0, stampMs: 0, goneThroughMs: 0, flushedThrough: 0, transaction: 0 },
 };
 
@@ -49,9 +49,9 @@ export class History {
   /** The total size of all segments except the last. */
   #sealedBytes = 0;
   readonly #buffers = new Buffers();
-  readonly #now: MutableMoment = { ...nowhere };
+  readonly #now: MutableMoment = { ...INITIAL_MOMENT };
   /** Caches the last result of `after`, because a watcher usually asks for the next moment. */
-  #found: Moment = nowhere;
+  #found: Moment = INITIAL_MOMENT;
   /** Caches the log time of the change that follows `version`, which determines the next compaction by age. */
   #first = { version: -1, stampMs: 0 };
   /** The history before this version has been compacted. The state hash covers this number. */
@@ -137,7 +137,7 @@ export class History {
   compact(version: number): void {
     if (!this.isOn || version <= this.compactedTo || version > this.#now.version) return;
     this.compactedTo = version;
-    this.#dropForgotten();
+    this.#dropCompacted();
   }
 
   /** The log time at which the limits next require a compaction, or null if they do not. */
@@ -148,7 +148,7 @@ export class History {
     if (this.#limits.msMax === Infinity || oldestVersion >= this.#now.version) return null;
     if (this.#first.version !== oldestVersion)
       this.#first = { version: oldestVersion, stampMs: this.after(oldestVersion + 1).stampMs };
-    return this.#first.stampMs + this.#limits.msMax * (1 + 1 / FORGET_TIMES);
+    return this.#first.stampMs + this.#limits.msMax * (1 + 1 / COMPACTIONS_PER_RETENTION);
   }
 
   /** Returns the version to compact to at log time `nowMs`, or null if no compaction is due. */
@@ -168,9 +168,8 @@ export class History {
     const before = this.#segmentBefore('version', version).momentBefore('version', version);
     const isNearer = this.#found.version <= version && this.#found.position > before.position;
     const moment = { ...(isNearer ? this.#found : before) };
-    const entries = this.walk(moment);
-    while (moment.version < version)
-      assert(entries.next().done !== true, 'the history reaches this version');
+    const entries = this.scan(moment);
+    while (moment.version < version) assert(entries.next().done !== true, 'the history reaches this version');
     this.#found = { ...moment };
     return moment;
   }
@@ -208,7 +207,7 @@ export class History {
   versionAt(stampMs: number): number | null {
     const moment = { ...this.#segmentBefore('stampMs', stampMs + 1).momentBefore('stampMs', stampMs + 1) };
     let found: Moment = { ...moment };
-    const entries = this.walk(moment);
+    const entries = this.scan(moment);
     while (entries.next().done !== true && moment.stampMs <= stampMs) found = { ...moment };
     const isKnown = found.stampMs !== 0 && found.stampMs <= stampMs && found.version >= this.oldestVersion;
     return isKnown ? found.version : null;
@@ -237,9 +236,9 @@ export class History {
   }
 
   /** Yields all entries after a moment, advancing the moment past each entry before yielding it. */
-  *walk(moment: MutableMoment): Generator<HistoryEntry, undefined> {
+  *scan(moment: MutableMoment): Generator<HistoryEntry, undefined> {
     for (let i = this.#indexOf(moment.position); i < this.#segments.length; i++)
-      yield* this.#at(i).walk(moment);
+      yield* this.#at(i).scan(moment);
     return undefined;
   }
 
@@ -262,7 +261,7 @@ export class History {
   load(state: Pick<Moment, 'version' | 'goneThroughMs' | 'flushedThrough'>, compactedTo: number): void {
     this.compactedTo = compactedTo;
     this.epoch++;
-    this.#found = nowhere;
+    this.#found = INITIAL_MOMENT;
     this.#segments.length = 0;
     const saved = getSaved(this.#storage);
     if (saved === null) return this.#restart(state);
@@ -305,9 +304,9 @@ export class History {
     flushedThrough,
   }: Omit<Moment, 'position' | 'stampMs' | 'transaction'>): void {
     this.epoch++;
-    this.#found = nowhere;
+    this.#found = INITIAL_MOMENT;
     const { position } = this.#now;
-    Object.assign(this.#now, { ...nowhere, position, version, goneThroughMs, flushedThrough });
+    Object.assign(this.#now, { ...INITIAL_MOMENT, position, version, goneThroughMs, flushedThrough });
     this.goneThroughMs = goneThroughMs;
     this.transaction = 0;
     this.#number += this.#segments.length;
@@ -333,7 +332,7 @@ export class History {
   }
 
   /** Removes the files of compacted segments, except those that hold the recent changes kept for watches. */
-  #dropForgotten(): void {
+  #dropCompacted(): void {
     while (this.#segments.length > 1) {
       const { version, position } = this.#at(1).first;
       if (version >= this.compactedTo || this.#now.position - position < this.#watchedBytes) return;
@@ -348,7 +347,7 @@ export class History {
       segment.seal();
       this.#sealedBytes += segment.bytes;
       segment = this.#beginSegment();
-      this.#dropForgotten();
+      this.#dropCompacted();
     }
     segment.append(type, key, value, this.#now);
     pass(this.#now, type, value ?? NOTHING, segment.end);

@@ -84,14 +84,14 @@ export class KeyIndex {
   }
 
   /** Entries must be added in offset order. */
-  add(key: string, place: number): void {
+  add(key: string, offset: number): void {
     const at = 2 * this.#count++;
     if (at === this.#pairs.length) {
       const pairs = new Uint32Array(2 * at);
       pairs.set(this.#pairs);
       this.#pairs = pairs;
     }
-    this.#pairs[at] = place;
+    this.#pairs[at] = offset;
     this.#pairs[at + 1] = hashKey(key);
     this.#runs.grown(this.#count);
   }
@@ -105,10 +105,10 @@ export class KeyIndex {
   }
 
   /** Yields, in order, the offsets at or after `offset` of the entries whose key has the same hash as this key. */
-  *find(key: string, place: number): Generator<number, undefined> {
+  *find(key: string, offset: number): Generator<number, undefined> {
     const hash = this.#hashOf(key);
     for (const [start, end] of this.#runs.of(this.#count)) {
-      for (let i = this.#lowerBound(start, end, hash, place); i < end; i++) {
+      for (let i = this.#lowerBound(start, end, hash, offset); i < end; i++) {
         if (this.#pairs[2 * i + 1] !== hash) break;
         yield this.#pairs[2 * i] as number;
       }
@@ -117,10 +117,10 @@ export class KeyIndex {
   }
 
   /** Returns the offset of the last entry below `offset` whose key has the same hash as this key, or null. */
-  findLast(key: string, place: number): number | null {
+  findLast(key: string, offset: number): number | null {
     const hash = this.#hashOf(key);
     for (const [start, end] of this.#runs.of(this.#count).toReversed()) {
-      const i = this.#lowerBound(start, end, hash, place) - 1;
+      const i = this.#lowerBound(start, end, hash, offset) - 1;
       if (i >= start && this.#pairs[2 * i + 1] === hash) return this.#pairs[2 * i] as number;
     }
     return null;
@@ -130,13 +130,13 @@ export class KeyIndex {
     return (this.#secret === null ? hashKey(key) : halfSipHash(key, ...this.#secret)) >>> 0;
   }
 
-  #lowerBound(start: number, end: number, hash: number, place: number): number {
+  #lowerBound(start: number, end: number, hash: number, offset: number): number {
     let low = start;
     let high = end;
     while (low < high) {
       const middle = (low + high) >>> 1;
       const found = this.#pairs[2 * middle + 1] as number;
-      if (found < hash || (found === hash && (this.#pairs[2 * middle] as number) < place)) low = middle + 1;
+      if (found < hash || (found === hash && (this.#pairs[2 * middle] as number) < offset)) low = middle + 1;
       else high = middle;
     }
     return low;

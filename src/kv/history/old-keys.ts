@@ -17,7 +17,7 @@ export interface HistoryParts {
 const RECORDS_END = String.fromCharCode(namespaces.record.charCodeAt(0) + 1);
 
 /** Returns the error for a read at a future or compacted version, or null if the version can be read. */
-export function refusalAt(
+export function versionError(
   at: number,
   { version, oldestVersion }: { readonly version: number; readonly oldestVersion: number },
 ): KvraftError | null {
@@ -61,11 +61,11 @@ export class OldKeys {
 
   /** Returns a page of the keys that were visible. */
   range(query: RangeQuery): RangePage {
-    return takePage(this.#walk(query), query, (record) => this.#isVisible(record));
+    return takePage(this.#scan(query), query, (record) => this.#isVisible(record));
   }
 
   /** Scans the current keys merged with the keys removed since the moment. */
-  *#walk(query: RangeQuery): Generator<[string, Uint8Array | null], undefined> {
+  *#scan(query: RangeQuery): Generator<[string, Uint8Array | null], undefined> {
     const { storage, history } = this.#parts;
     const { reverse = false } = query;
     const start = recordKey(query.start);

@@ -34,7 +34,7 @@ export class RemovedKeys {
   }
 
   /** Records that the entry at this offset removed the key. */
-  add(key: string, place: number): void {
+  add(key: string, offset: number): void {
     const start = this.#end;
     this.#end = start + KEY_AT + key.length;
     if (this.#end > this.#bytes.length) {
@@ -47,7 +47,7 @@ export class RemovedKeys {
       references.set(this.#references);
       this.#references = references;
     }
-    writeUint32(this.#bytes, start, place);
+    writeUint32(this.#bytes, start, offset);
     this.#bytes.writeUInt16LE(key.length, start + 4);
     this.#bytes.write(key, start + KEY_AT, 'latin1');
     this.#references[this.#count++] = start;
@@ -67,16 +67,16 @@ export class RemovedKeys {
    * Returns the keys from `start` to `end` that were removed by an entry at or after `offset`. A key may
    * appear in several layers.
    */
-  layers(start: string, end: string, reverse: boolean, place: number): Layer<Uint8Array>[] {
-    return this.#runs.of(this.#count).map((run) => this.#walk(run, start, end, reverse, place));
+  layers(start: string, end: string, reverse: boolean, offset: number): Layer<Uint8Array>[] {
+    return this.#runs.of(this.#count).map((run) => this.#scan(run, start, end, reverse, offset));
   }
 
-  *#walk(
+  *#scan(
     [first, last]: readonly [number, number],
     start: string,
     end: string,
     reverse: boolean,
-    place: number,
+    offset: number,
   ): Generator<[string, Uint8Array], undefined> {
     let i = reverse ? this.#lowerBound(first, last, end) - 1 : this.#lowerBound(first, last, start);
     while (i >= first && i < last) {
@@ -87,7 +87,7 @@ export class RemovedKeys {
       let other = i;
       if (neighbor >= first && neighbor < last && this.#keyOf(neighbor) === key)
         other = reverse ? this.#lowerBound(first, i, key) : this.#lowerBound(i, last, `${key}\0`) - 1;
-      if (readUint32(this.#bytes, this.#references[Math.max(i, other)] as number) >= place)
+      if (readUint32(this.#bytes, this.#references[Math.max(i, other)] as number) >= offset)
         yield [key, REMOVED];
       i = reverse ? other - 1 : other + 1;
     }

@@ -10,7 +10,7 @@ import { RemovedKeys } from './removed-keys.ts';
 const MOMENT_EVERY_BYTES = 32 * 1024;
 /** The size of the first read for a single entry. Most entries are shorter. */
 const ENTRY_WINDOW_BYTES = 2 * 1024;
-const WALK_WINDOW_BYTES = 64 * 1024;
+const SCAN_WINDOW_BYTES = 64 * 1024;
 
 export interface HistoryEntry {
   readonly type: number;
@@ -80,7 +80,7 @@ export class Segment {
   /** Indexes the entries in the file, and advances `now` from the segment's first moment to its end. */
   replay(now: MutableMoment): void {
     let before = { ...now };
-    for (const { type, key } of this.walk(now)) {
+    for (const { type, key } of this.scan(now)) {
       this.#note(type, key, before);
       before = { ...now };
     }
@@ -144,8 +144,8 @@ export class Segment {
    */
   find(key: string, position: number): Uint8Array | null {
     const from = Math.max(0, position - this.first.position);
-    for (const place of this.#found.keys.find(key, from)) {
-      const bytes = this.#entryAt(place);
+    for (const offset of this.#found.keys.find(key, from)) {
+      const bytes = this.#entryAt(offset);
       // Two keys may have the same hash.
       if (isKey(bytes, key)) return bytes.subarray(keyEnd(bytes, 0), entryEnd(bytes, 0));
     }
@@ -164,7 +164,7 @@ export class Segment {
       const moment = { ...this.momentBefore('position', first + last + 1) };
       below = moment.position - first;
       const block: KeyEntry[] = [];
-      for (const entry of this.walk(moment)) {
+      for (const entry of this.scan(moment)) {
         if (entry.key === key) block.push({ ...entry, moment: { ...moment } });
         if (moment.position > first + last) break;
       }
@@ -179,11 +179,11 @@ export class Segment {
   }
 
   /** Yields the segment's entries after a moment, advancing the moment past each entry before yielding it. */
-  *walk(moment: MutableMoment): Generator<HistoryEntry, undefined> {
+  *scan(moment: MutableMoment): Generator<HistoryEntry, undefined> {
     while (moment.position < this.end) {
-      const place = moment.position - this.first.position;
-      let bytes = this.#log.read(place, WALK_WINDOW_BYTES);
-      if (!isWhole(bytes, 0)) bytes = this.#entryAt(place);
+      const offset = moment.position - this.first.position;
+      let bytes = this.#log.read(offset, SCAN_WINDOW_BYTES);
+      if (!isWhole(bytes, 0)) bytes = this.#entryAt(offset);
       for (let at = 0; isWhole(bytes, at);) {
         const end = entryEnd(bytes, at);
         const type = bytes[at] as number;
@@ -202,10 +202,10 @@ export class Segment {
   }
 
   #load({ entries, keys, removedKeys, references, moments, secret }: SegmentParts): Index {
-    let place = entries;
+    let offset = entries;
     const read = (length: number): Uint8Array => {
-      place += length;
-      return this.#file.read(place - length, length);
+      offset += length;
+      return this.#file.read(offset - length, length);
     };
     return {
       keys: new KeyIndex({ bytes: read(keys), secret }),
@@ -217,18 +217,18 @@ export class Segment {
   /** Indexes an entry that is about to be written. */
   #note(type: number, key: string, now: Moment): void {
     const { keys, removed, moments } = this.#found;
-    const place = now.position - this.first.position;
-    if (place >= this.#nextMomentAt) {
+    const offset = now.position - this.first.position;
+    if (offset >= this.#nextMomentAt) {
       moments.add(now);
-      this.#nextMomentAt = place + MOMENT_EVERY_BYTES;
+      this.#nextMomentAt = offset + MOMENT_EVERY_BYTES;
     }
-    if (key !== '') keys.add(key, place);
-    if (removesKey(type)) removed.add(key, place);
+    if (key !== '') keys.add(key, offset);
+    if (removesKey(type)) removed.add(key, offset);
   }
 
-  #entryAt(place: number): Buffer {
-    const bytes = this.#log.read(place, ENTRY_WINDOW_BYTES);
-    return isWhole(bytes, 0) ? bytes : this.#log.read(place, entryEnd(bytes, 0));
+  #entryAt(offset: number): Buffer {
+    const bytes = this.#log.read(offset, ENTRY_WINDOW_BYTES);
+    return isWhole(bytes, 0) ? bytes : this.#log.read(offset, entryEnd(bytes, 0));
   }
 }
 

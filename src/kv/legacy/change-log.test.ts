@@ -116,7 +116,11 @@ test('saving writes the new events that remain and deletes the dropped ones', ()
   const bytes = saved.reduce((sum, [, segment]) => sum + segment.length, 0);
   assert(bytes < log.bytes, 'events dropped before a save are never written');
   log.save();
-  assert.deepEqual([...storage.range({ start: 'c', end: 'd' })], saved, 'a save without new events writes nothing');
+  assert.deepEqual(
+    [...storage.range({ start: 'c', end: 'd' })],
+    saved,
+    'a save without new events writes nothing',
+  );
   fill(log, 5_001, 10_000);
   log.save();
   for (const [key] of saved) assert.equal(storage.get(key), undefined);

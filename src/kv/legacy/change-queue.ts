@@ -65,7 +65,7 @@ export class ChangeQueue {
   /** Appends a copy of the change with the next version. Returns its encoded size. */
   push(type: ChangeType, key: string, record: Uint8Array | null): number {
     const bytes = encodedBytes(key, record);
-    const chunk = this.#room(bytes);
+    const chunk = this.#chunkFor(bytes);
     chunk.end = writeChange(chunk.buffer, chunk.end, type, key, record);
     this.#last++;
     chunk.last = this.#last;
@@ -74,7 +74,7 @@ export class ChangeQueue {
 
   /** Appends a copy of one or more already encoded changes with the next versions. */
   pushEncoded(bytes: Uint8Array, changes: number): void {
-    const chunk = this.#room(bytes.length);
+    const chunk = this.#chunkFor(bytes.length);
     chunk.buffer.set(bytes, chunk.end);
     chunk.end += bytes.length;
     this.#last += changes;
@@ -129,7 +129,7 @@ export class ChangeQueue {
   }
 
   /** Returns a chunk with at least `bytes` free. */
-  #room(bytes: number): Chunk {
+  #chunkFor(bytes: number): Chunk {
     const open = this.#open;
     return open !== null && open.end + bytes <= open.buffer.length ? open : this.#begin(bytes);
   }

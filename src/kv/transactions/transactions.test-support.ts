@@ -164,8 +164,8 @@ export function runPlainly(
       )
       .toSorted((a, b) => orderOf(a[sortedBy], b[sortedBy]) * (isDescending ? -1 : 1));
     const found = limit === 0 ? chosen : chosen.slice(0, limit);
-    const told = what === 'keys' ? found.map((each) => ({ ...each, value: Buffer.alloc(0) })) : found;
-    return { step: 'get', found: told, isMore: found.length < chosen.length, count: all.length };
+    const reported = what === 'keys' ? found.map((each) => ({ ...each, value: Buffer.alloc(0) })) : found;
+    return { step: 'get', found: reported, isMore: found.length < chosen.length, count: all.length };
   };
   const run = (each: Transaction): TransactionResult => {
     const isTrue = held.get(each) === true;
