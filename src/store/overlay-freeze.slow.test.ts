@@ -121,7 +121,7 @@ test('large in-memory state is saved in chunks, and the generation is frozen aft
   let calls = 0;
   store.beforeFreeze = (bytesMax) => {
     limits.add(bytesMax);
-    store.put(`s${++calls}`, bytes('piece'));
+    store.put(`s${++calls}`, bytes('chunk'));
     if (calls < 4) return false;
     store.put('s', bytes(`at ${store.position.index}`));
     return true;
@@ -143,7 +143,7 @@ test('large in-memory state is saved in chunks, and the generation is frozen aft
   assert.deepEqual(backend.position, at(index));
   assert.equal(text(backend.get('s')), `at ${index}`);
   assert.equal(text(backend.get('k')), `${index}`);
-  for (const chunk of ['s1', 's2', 's3', 's4']) assert.equal(text(backend.get(chunk)), 'piece');
+  for (const chunk of ['s1', 's2', 's3', 's4']) assert.equal(text(backend.get(chunk)), 'chunk');
   assert.deepEqual([...limits], [1_000]);
 });
 
@@ -198,7 +198,7 @@ test('closing a store during a freeze first writes the generation to disk', () =
   const limits: number[] = [];
   store.beforeFreeze = (bytesMax) => {
     limits.push(bytesMax);
-    store.put('s', bytes(`piece ${limits.length}`));
+    store.put('s', bytes(`chunk ${limits.length}`));
     return limits.length === 2;
   };
   store.setLogDurable(100);
@@ -213,5 +213,5 @@ test('closing a store during a freeze first writes the generation to disk', () =
   backend.pending?.finish(null);
   assert.equal(closed, true);
   assert.deepEqual(backend.position, at(4));
-  assert.equal(text(backend.get('s')), 'piece 2');
+  assert.equal(text(backend.get('s')), 'chunk 2');
 });
