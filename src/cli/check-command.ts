@@ -18,6 +18,7 @@ import {
 } from '../verification/linearizability/index.ts';
 import { coloured } from './colours.ts';
 import { counted } from './counted.ts';
+import { withExitCodes } from './help.ts';
 import { durationOption } from './options.ts';
 
 interface CheckCommandOptions {
@@ -35,8 +36,13 @@ const exitCodeOf = { ok: 0, illegal: 1, unknown: 3 } as const;
 
 /** `kvraft check` tests a history of operations for linearizability (docs/internals/history-format.md). */
 export function registerCheck(program: Command): void {
-  program
-    .command('check')
+  withExitCodes(program.command('check'), {
+    0: 'linearizable',
+    1: 'not linearizable',
+    2: 'invalid usage or history file',
+    3: 'not decided in time',
+  })
+    .summary('check linearizability')
     .description('check whether a recorded history of operations is linearizable')
     .argument(
       '<file>',
@@ -50,10 +56,6 @@ export function registerCheck(program: Command): void {
     .option('--html <file>', 'write an HTML report that shows the history and any violations')
     .addOption(durationOption('--timeout <duration>', 'give up after this time', '60s'))
     .option('--json', 'print the result as JSON')
-    .addHelpText(
-      'after',
-      '\nExit codes: 0 linearizable · 1 not linearizable · 2 wrong usage or file · 3 not decided in time',
-    )
     .action((file: string, options: CheckCommandOptions) => {
       process.exitCode = exitCodeOf[runCheck(file, options).verdict];
     });

@@ -9,6 +9,7 @@ import { lockDirectory } from '../wal/directory-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 
 const KVRAFT = join(import.meta.dirname, '..', '..', 'bin', 'kvraft.js');
 
@@ -46,10 +47,10 @@ function isWritable(folder: string): boolean {
 }
 
 export function registerCheckStore(program: Command): void {
-  program
-    .command('check-store')
+  withExitCodes(program.command('check-store'), { ...basicExitCodes, 3: 'the state is damaged' })
+    .summary("verify a server's data")
     .description("read a stopped server's entire state and verify it against the stored digest")
-    .argument('<folder>', "the server's data directory")
+    .argument('<directory>', "the server's data directory")
     .option('--json', 'print the result as JSON')
     .addOption(new Option('--unguarded').hideHelp())
     .action(async (folder: string, options: CheckOptions) => {

@@ -9,6 +9,7 @@ import type { ClusterKeys } from '../net/tcp-sockets.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
+import { serverExitCodes, withExitCodes } from './help.ts';
 import { NODE_FLAGS, serverEnvironment } from './node-flags.ts';
 import { configOption, DEFAULT_CONFIG, dialectOption, logLevelOption } from './options.ts';
 import { onSignals, STOP_SIGNALS } from './signals.ts';
@@ -24,8 +25,8 @@ const IS_WINDOWS = process.platform === 'win32';
 const KVRAFT = join(import.meta.dirname, '..', '..', 'bin', 'kvraft.js');
 
 export function registerCluster(program: Command): void {
-  program
-    .command('cluster')
+  withExitCodes(program.command('cluster'), serverExitCodes)
+    .summary('run a local cluster')
     .description('run every server in the configuration on this machine, each in its own process')
     .addOption(configOption())
     .addOption(dialectOption())

@@ -1,26 +1,36 @@
-import { accessCommands, clientCommands, ofClient } from './client/client-commands.ts';
+import {
+  accessCommands,
+  backupCommands,
+  clientTools,
+  keyCommands,
+  ofClient,
+} from './client/client-commands.ts';
 import { dataCommands } from './client/data-commands.ts';
 import { commandsOf, type LoadCommands } from './load-commands.ts';
 
 /** All commands of the full package. */
 export const loadCommands: LoadCommands = commandsOf({
-  'Data:': clientCommands,
-  'Servers:': {
+  'Keys:': keyCommands,
+  'Backup and migration:': backupCommands,
+  'Cluster:': {
     dev: async (program) => (await import('./dev-command.ts')).registerDev(program),
     init: async (program) => (await import('./init-command.ts')).registerInit(program),
     cluster: async (program) => (await import('./cluster-command.ts')).registerCluster(program),
     server: async (program) => (await import('./server-command.ts')).registerServer(program),
     status: async (program) => (await import('./status-command.ts')).registerStatus(program),
-    explain: async (program) => (await import('./explain-command.ts')).registerExplain(program),
+    'slow-requests': async (program) =>
+      (await import('./slow-requests-command.ts')).registerSlowRequests(program),
     probe: async (program) => (await import('./probe-command.ts')).registerProbe(program),
     upgrade: async (program) => (await import('./upgrade-command.ts')).registerUpgrade(program),
     member: async (program) => (await import('./member-command.ts')).registerMember(program),
+    leader: async (program) => (await import('./member-command.ts')).registerLeader(program),
     remove: async (program) => (await import('./member-command.ts')).registerRemove(program),
     transfer: async (program) => (await import('./member-command.ts')).registerTransfer(program),
     monitor: async (program) => (await import('./monitor-command.ts')).registerMonitor(program),
   },
-  'Users:': accessCommands,
-  'Checks:': {
+  'Access control:': accessCommands,
+  'Tools:': {
+    ...clientTools,
     'check-store': async (program) => (await import('./check-store-command.ts')).registerCheckStore(program),
     wal: async (program) => (await import('./wal-command.ts')).registerWal(program),
     check: async (program) => (await import('./check-command.ts')).registerCheck(program),

@@ -7,6 +7,7 @@ import { findCluster } from './client/servers.ts';
 import { candidatesFor, type FindKeys } from './completion.ts';
 import { completionScripts } from './completion-scripts.ts';
 import { exitCodes } from './exit-codes.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 
 /** The timeout for looking up keys. It is short because the user is waiting at the prompt. */
 const KEYS_MS_MAX = 500;
@@ -14,8 +15,8 @@ const KEYS_MAX = 200;
 
 /** `load` returns a program with the named command, or with all commands if the name is unknown. */
 export function registerCompletion(program: Command, load: (name: string) => Promise<Command>): void {
-  program
-    .command('completion')
+  withExitCodes(program.command('completion'), basicExitCodes)
+    .summary('set up shell completion')
     .description('print a shell completion script for commands, options and keys')
     .addArgument(new Argument('<shell>').choices(Object.keys(completionScripts)))
     .addOption(new Option('--line <line>', 'print the completions for this line').hideHelp())

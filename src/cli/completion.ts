@@ -42,14 +42,24 @@ export async function candidatesFor(
   const help = command.createHelp();
   if (last.startsWith('-'))
     return startingWith(
-      help
-        .visibleOptions(command)
-        .map(({ long, short, description }) => ({ word: long ?? short ?? '', description })),
+      help.visibleOptions(command).flatMap(({ long, short, description }) => {
+        // Commander stores the first of two long flags as the short one.
+        const words = short?.startsWith('--') ? [short, long ?? ''] : [long ?? short ?? ''];
+        return words.map((word) => ({ word, description }));
+      }),
     );
-  if (command.commands.length > 0)
-    return startingWith(
-      help.visibleCommands(command).map((each) => ({ word: each.name(), description: each.description() })),
-    );
+  if (command.commands.length > 0) {
+    const matching = (wordsOf: (each: Command) => readonly string[]): Candidate[] =>
+      startingWith(
+        help
+          .visibleCommands(command)
+          .flatMap((each) =>
+            wordsOf(each).map((word) => ({ word, description: help.subcommandDescription(each) })),
+          ),
+      );
+    const names = matching((each) => [each.name()]);
+    return names.length > 0 ? names : matching((each) => each.aliases());
+  }
   const argument = command.registeredArguments[count];
   if (argument === undefined) return [];
   if (argument.argChoices !== undefined) return startingWith(argument.argChoices.map((word) => ({ word })));

@@ -4,14 +4,15 @@ import type { ClusterConfig } from '../server/config.ts';
 import type { RunningServer } from '../server/server.ts';
 import { ALONE, companyFault, startAlone } from '../server/start-alone.ts';
 import { startServer } from '../server/start-server.ts';
+import { serverExitCodes, withExitCodes } from './help.ts';
 import { logLevelOption } from './options.ts';
 import { serve } from './serve.ts';
 
 const POLL_MS = 10;
 
 export function registerDev(program: Command): void {
-  program
-    .command('dev')
+  withExitCodes(program.command('dev'), serverExitCodes)
+    .summary('run a dev server')
     .description(
       'run a single development server that accepts local connections and stores its data in ./data',
     )

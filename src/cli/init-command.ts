@@ -7,6 +7,7 @@ import { PRIVATE_FILE } from '../base/private-files.ts';
 import { parseConfig, type ClusterConfig } from '../server/config.ts';
 import { plainServers } from '../server/plain-config.ts';
 import { counted } from './counted.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 import { configOption, DEFAULT_CONFIG } from './options.ts';
 
 /** The secret file is created in the same directory as the configuration. */
@@ -20,8 +21,8 @@ interface InitOptions {
 }
 
 export function registerInit(program: Command): void {
-  program
-    .command('init')
+  withExitCodes(program.command('init'), basicExitCodes)
+    .summary('write a config.json')
     .description(
       'write a config.json for one or more servers, and a secret with which the servers authenticate each other',
     )

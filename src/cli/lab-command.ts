@@ -4,14 +4,15 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { InvalidArgumentError, type Command } from 'commander';
 import { KvraftError, messageOf } from '../base/errors.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 import { labPage } from './lab-page.ts';
 
 const HOST = '127.0.0.1';
 const PORT_MAX = 65_535;
 
 export function registerLab(program: Command): void {
-  program
-    .command('lab')
+  withExitCodes(program.command('lab'), basicExitCodes)
+    .summary('simulate in a browser')
     .description(
       'serve an interactive simulation in which you can watch a cluster and inject faults in the browser',
     )

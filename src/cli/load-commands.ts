@@ -18,6 +18,9 @@ export type LoadCommands = (program: Command, name: string) => Promise<void>;
 const aliases = new Map([
   ['set', 'put'],
   ['del', 'delete'],
+  ['rm', 'delete'],
+  ['list', 'ls'],
+  ['explain', 'slow-requests'],
   ['increment', 'incr'],
 ]);
 
@@ -25,7 +28,7 @@ const aliases = new Map([
 export function commandsOf(groups: CommandGroups): LoadCommands {
   const completion: Load = async (program) =>
     (await import('./completion-command.ts')).registerCompletion(program, programWith);
-  const all: CommandGroups = { ...groups, 'Help:': { completion } };
+  const all: CommandGroups = { ...groups, 'Tools:': { ...groups['Tools:'], completion } };
   const commands = new Map(Object.values(all).flatMap((group) => Object.entries(group)));
 
   const load: LoadCommands = async (program, name) => {
@@ -37,7 +40,6 @@ export function commandsOf(groups: CommandGroups): LoadCommands {
       program.commandsGroup(heading);
       for (const each of Object.values(group)) await each(program);
     }
-    program.helpCommand('help [command]', 'show the help for a command');
   };
 
   /** Returns a program with the named command, or with all commands if the name is unknown. */

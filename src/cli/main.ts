@@ -7,12 +7,7 @@ export function main(argv: readonly string[]): Promise<void> {
   settleServer();
   return run(argv, {
     description: 'A replicated, linearizable key-value store with its own Raft.',
-    firstSteps: [
-      'kvraft dev                     run a development server',
-      'kvraft init --servers 3        write a ./config.json',
-      'kvraft cluster                 run every server of ./config.json on this machine',
-      'kvraft status                  show the status of each server',
-    ],
+    firstSteps: 'Start with kvraft dev, or with kvraft init --servers 3 and kvraft cluster.',
     loadCommands,
   });
 }

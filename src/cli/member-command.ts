@@ -26,12 +26,13 @@ const alternatives = {
 export function registerMember(program: Command): void {
   const member = program
     .command('member')
+    .summary('add or remove servers')
     .description('add, move, remove and list servers without restarting the cluster');
   addPlaceOptions(addClusterOptions(member.command('add')))
     .description('register a new server, which then joins with kvraft server --join')
     .argument('<id>', 'ID of the new server', parseServerId)
     .argument('<host>', 'host name or address at which the other servers can reach it')
-    .option('--copy', 'add a read replica, which serves nearby reads and never votes')
+    .option('--read-replica, --copy', 'add a read replica, which serves nearby reads and never votes')
     .action((server: number, host: string, options: ServerOptions & NamedPorts & { readonly copy?: true }) =>
       change('add', options, (places) => {
         return { kind: 'add', server, place: newPlace(host, options, places), copy: options.copy === true };
@@ -46,19 +47,30 @@ export function registerMember(program: Command): void {
         return { kind: 'move', server, place: nextPlace(server, host, options, places) };
       }),
     );
-  addRemove(member, 'the same as kvraft remove');
+  addRemove(member.command('remove'));
   addClusterOptions(member.command('list'))
     .description('list all servers and their addresses')
     .option('--json', 'print the list as JSON')
     .action(list);
 }
 
-export function registerRemove(program: Command): void {
-  addRemove(program, 'permanently remove a server from the cluster, whether or not it is running');
+export function registerLeader(program: Command): void {
+  const leader = program.command('leader').summary('transfer leadership').description('manage the leader');
+  addTransfer(leader.command('transfer'));
 }
 
+/** `kvraft remove`, the released spelling of `kvraft member remove`. */
+export function registerRemove(program: Command): void {
+  addRemove(program.command('remove', { hidden: true }));
+}
+
+/** `kvraft transfer`, the released spelling of `kvraft leader transfer`. */
 export function registerTransfer(program: Command): void {
-  addClusterOptions(program.command('transfer'))
+  addTransfer(program.command('transfer', { hidden: true }));
+}
+
+function addTransfer(command: Command): void {
+  addClusterOptions(command)
     .description('transfer leadership to a server; clients wait a few milliseconds at most')
     .argument('<id>', 'ID of a voter', parseServerId)
     .action((server: number, options: ServerOptions) =>
@@ -66,9 +78,9 @@ export function registerTransfer(program: Command): void {
     );
 }
 
-function addRemove(parent: Command, description: string): void {
-  addClusterOptions(parent.command('remove'))
-    .description(description)
+function addRemove(command: Command): void {
+  addClusterOptions(command)
+    .description('permanently remove a server from the cluster, whether or not it is running')
     .argument('<id>', 'ID of the server, which need not be in the configuration', parseServerId)
     .action((server: number, options: ServerOptions) =>
       change('remove', options, () => ({ kind: 'remove', server })),

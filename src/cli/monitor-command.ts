@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { readConfig } from '../server/config.ts';
 import { startViewServer } from '../server/view-server.ts';
+import { serverExitCodes, withExitCodes } from './help.ts';
 import { createLogger } from './logger.ts';
 import { configOption, logLevelOption, parseServerId } from './options.ts';
 import { ownId } from './own-id.ts';
@@ -13,8 +14,8 @@ interface MonitorOptions {
 }
 
 export function registerMonitor(program: Command): void {
-  program
-    .command('monitor')
+  withExitCodes(program.command('monitor'), serverExitCodes)
+    .summary('run a view server')
     .description('run one monitor (view server) for the primary-backup engine')
     .argument('[id]', 'ID of the monitor; optional if the configuration has only one', parseServerId)
     .addOption(configOption())

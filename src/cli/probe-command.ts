@@ -6,6 +6,7 @@ import { KvraftError, messageOf } from '../base/errors.ts';
 import { clientFiles } from '../server/config-tls.ts';
 import { readConfig } from '../server/config.ts';
 import { openTls } from '../tls/open-tls.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 import { configOption, parseServerId } from './options.ts';
 import { ownId } from './own-id.ts';
 
@@ -19,11 +20,12 @@ interface ProbeOptions {
 
 /** A health check for process supervisors. It reads the port and the TLS settings from the server's configuration. */
 export function registerProbe(program: Command): void {
-  program
-    .command('probe')
-    .description(
-      "check through a server's HttpPort whether it is ready to serve requests; exit code 4 if it is not",
-    )
+  withExitCodes(program.command('probe'), {
+    ...basicExitCodes,
+    4: 'the server is not ready, or does not respond',
+  })
+    .summary("check a server's health")
+    .description("check through a server's HttpPort whether it is ready to serve requests")
     .argument('[id]', 'ID of the server (default: the server that runs on this machine)', parseServerId)
     .addOption(configOption())
     .option('--live', 'check only that the process responds, even without a quorum', false)

@@ -1,7 +1,8 @@
 import { Command } from 'commander';
 import { programVersion } from '../server/program-version.ts';
-import { coloured, hasColours, helpStyles } from './colours.ts';
+import { coloured, hasColours } from './colours.ts';
 import { asksForJson, reportError } from './errors.ts';
+import { configureHelp } from './help.ts';
 import type { LoadCommands } from './load-commands.ts';
 import { prepareSignals } from './signals.ts';
 
@@ -17,8 +18,8 @@ const asksVersion = (words: readonly string[]): boolean =>
 /** The parts that differ between the full command line and the client-only one. */
 export interface CommandLine {
   readonly description: string;
-  /** Example commands for new users, shown in the help. */
-  readonly firstSteps: readonly string[];
+  /** One line of the help that gets a new user started. */
+  readonly firstSteps: string;
   readonly loadCommands: LoadCommands;
 }
 
@@ -36,20 +37,12 @@ export async function run(
     .version(programVersion, '-v, --version')
     .showHelpAfterError('(run "kvraft --help" for a list of commands)')
     .exitOverride()
-    .configureHelp(helpStyles)
     .configureOutput({
       getOutHasColors: () => hasColours(process.stdout),
       getErrHasColors: () => hasColours(process.stderr),
       outputError: (text, write) => write(coloured(process.stderr, 'red', text)),
     });
-  program.addHelpText(
-    'after',
-    `
-Exit codes: 0 done · 1 the answer is no, or it failed · 2 wrong usage or configuration · 3 damaged data, or undecided · 4 nobody answers, or no majority · 5 a write that may or may not have happened
-
-First steps:
-${firstSteps.map((line) => `  ${line}`).join('\n')}`,
-  );
+  configureHelp(program, firstSteps);
   let asJson = false;
   try {
     await loadCommands(program, words[0] ?? '');

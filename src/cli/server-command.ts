@@ -6,6 +6,7 @@ import { readConfig } from '../server/config.ts';
 import type { RunningServer, ServerSetup } from '../server/server.ts';
 import { startServer } from '../server/start-server.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
+import { serverExitCodes, withExitCodes } from './help.ts';
 import {
   configOption,
   DEFAULT_CONFIG,
@@ -29,8 +30,8 @@ interface ServerOptions {
 }
 
 export function registerServer(program: Command): void {
-  program
-    .command('server')
+  withExitCodes(program.command('server'), serverExitCodes)
+    .summary('run one server')
     .description('run one server of the cluster')
     .argument(
       '[id]',

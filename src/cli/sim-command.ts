@@ -12,6 +12,7 @@ import { runPrimaryBackupWorld } from '../verification/sim/primary-backup/world.
 import { runWorld } from '../verification/sim/world.ts';
 import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 import { parseCount } from './options.ts';
 import { describeFailure, describeScenarioFailure } from './sim-failure.ts';
 
@@ -26,8 +27,8 @@ interface SimOptions {
 }
 
 export function registerSim(program: Command): void {
-  program
-    .command('sim')
+  withExitCodes(program.command('sim'), { ...basicExitCodes, 1: 'an invariant was violated' })
+    .summary('run simulations')
     .description(
       'run clusters on a simulated clock, network and disk, inject faults, and check all invariants',
     )
@@ -42,7 +43,7 @@ export function registerSim(program: Command): void {
       'run a named scenario instead of random simulations; "list" prints the names',
     )
     .option('--trace', 'print every event as it happens')
-    .option('--history <folder>', 'write the client histories to this directory, for kvraft check')
+    .option('--history <directory>', 'write the client histories to this directory, for kvraft check')
     .addHelpText('after', '\nThe same seed always produces exactly the same run.')
     .action((options: SimOptions) => {
       if (options.scenario !== undefined) return playScenario(options.scenario, options);

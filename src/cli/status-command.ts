@@ -3,6 +3,7 @@ import type { ServerStatus } from '../server/status.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
 import { exitCodes } from './exit-codes.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
 import { leaderOf, placesOf, type MonitorRow, type StatusRow } from './status-rows.ts';
@@ -14,10 +15,15 @@ import { unnamedLeader, unnamedVoters } from './unnamed-voters.ts';
 const textColumns = new Set([1, 8, 9]);
 
 export function registerStatus(program: Command): void {
-  addClusterOptions(program.command('status'))
-    .description(
-      'show the status of every server and monitor; exit code 1 if there is no leader, 4 if no server responds',
-    )
+  addClusterOptions(
+    withExitCodes(program.command('status'), {
+      ...basicExitCodes,
+      1: 'there is no leader',
+      4: 'no server responds',
+    }),
+  )
+    .summary('show cluster status')
+    .description('show the status of every server and monitor')
     .option('--json', 'print {"servers": […]} as JSON, with "monitors" if there are any')
     .action(async (options: ServerOptions & { readonly json?: true }) => {
       const { rows, monitors } = await (await findMembers(options)).ask();

@@ -27,6 +27,7 @@ import {
 } from '../protocols/text/wire/text-dialects.ts';
 import { counted } from './counted.ts';
 import { exitCodes } from './exit-codes.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 import { durationOption } from './options.ts';
 import { onSignals, STOP_SIGNALS } from './signals.ts';
 
@@ -51,8 +52,8 @@ const SEEDS = 2 ** 31;
 const SCALE_MAX = 1_000;
 
 export function registerTester(program: Command): void {
-  program
-    .command('tester')
+  withExitCodes(program.command('tester'), { ...basicExitCodes, 0: 'all checks passed', 1: 'a check failed' })
+    .summary('run black-box tests')
     .description('run black-box tests over TCP against any implementation of the text protocol')
     .option('-c, --config <file>', 'file with the Id, Hostname and ClientPort of each server', 'config.json')
     .addOption(
@@ -98,9 +99,7 @@ servers are skipped.
 Examples:
   kvraft tester --start 'kvraft server {id}'
   kvraft tester --dialect raft-golang --start './bin/kvstore {id}'
-  kvraft tester --dialect redirect --host localhost --ports 9000,9001,9002
-
-Exit codes: 0 all passed · 1 a check failed · 2 invalid usage or configuration`,
+  kvraft tester --dialect redirect --host localhost --ports 9000,9001,9002`,
     )
     .action(async (options: TesterOptions) => {
       if (options.list) {

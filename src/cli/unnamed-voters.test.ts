@@ -16,7 +16,7 @@ test('there is no warning if every voter is in the configuration', () => {
 test('a voter that is missing from the configuration is reported with a remedy', () => {
   const lines = unnamedVoters([row(0, [0, 1, 3]), row(1, [0, 1, 3])]);
   assert.equal(lines.length, 1);
-  assert.match(lines[0] ?? '', /^server 3 is a voter .*"kvraft remove 3"/);
+  assert.match(lines[0] ?? '', /^server 3 is a voter .*"kvraft member remove 3"/);
 });
 
 test('the voter list comes from the leader, or else from the server with the highest commit index', () => {

@@ -22,7 +22,7 @@ export function unnamedVoters(rows: readonly Row[]): string[] {
     id === leader
       ? `server ${id} is the leader but is missing from the configuration: add it back`
       : `server ${id} is a voter but is missing from the configuration: ` +
-        `remove it with "kvraft remove ${id}", or add it back and start it`,
+        `remove it with "kvraft member remove ${id}", or add it back and start it`,
   );
 }
 

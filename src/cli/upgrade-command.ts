@@ -7,6 +7,7 @@ import { programVersion } from '../server/program-version.ts';
 import type { Address } from '../net/tcp-sockets.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { exitCodes } from './exit-codes.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
 import type { MonitorRow, StatusRow } from './status-rows.ts';
@@ -20,11 +21,18 @@ interface UpgradeOptions extends ServerOptions {
 const FINISH_MS_MAX = 15_000;
 
 export function registerUpgrade(program: Command): void {
-  addClusterOptions(program.command('upgrade'))
+  addClusterOptions(
+    withExitCodes(program.command('upgrade'), {
+      ...basicExitCodes,
+      1: 'the upgrade is blocked',
+      4: 'no server responds, or --finish could not complete',
+    }),
+  )
+    .summary('check or finish upgrade')
     .description(
       'check whether the cluster is ready for a rolling upgrade to this version, or complete an upgrade with --finish',
     )
-    .option('--check', 'only check (the default); exit code 1 if the upgrade is blocked')
+    .option('--check', 'only check (the default)')
     .option('--finish', 'enable the new features; afterwards, servers cannot be downgraded')
     .action(async (options: UpgradeOptions) => {
       if (options.check && options.finish)

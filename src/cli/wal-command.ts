@@ -5,14 +5,16 @@ import { SLOTS_FILE } from '../wal/hard-state-slots.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { sequenceOf } from '../wal/segment.ts';
 import { exitCodes } from './exit-codes.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 
 export function registerWal(program: Command): void {
-  program
+  const wal = program
     .command('wal')
-    .description('inspect a write-ahead log')
-    .command('dump')
+    .summary('dump a write-ahead log')
+    .description('inspect a write-ahead log');
+  withExitCodes(wal.command('dump'), { ...basicExitCodes, 3: 'the log is damaged' })
     .description('print a log in readable form; read-only, so it is safe while the server is running')
-    .argument('<folder>', "a server's data directory, or the log directory in it")
+    .argument('<directory>', "a server's data directory, or the log directory in it")
     .action((folder: string) => {
       const inner = `${folder}/log`;
       const path = nodeVfs.exists(inner) ? inner : folder;

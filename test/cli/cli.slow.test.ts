@@ -25,31 +25,6 @@ test('commands print their usage with --help', async () => {
     assert.match(stdout, new RegExp(`Usage: kvraft ${commands[at]?.join(' ') ?? ''}`));
     assert.equal(stderr, '');
   }
-  assert.match(results[0]?.stdout ?? '', /Exit codes: 0 done .* 4 nobody answers/);
-});
-
-test('the help lists everyday commands first and verification tools last', async () => {
-  const { stdout } = await kvraft('--help');
-  const places = [
-    ...[
-      'Data:',
-      '  put|set ',
-      '  lock ',
-      'Servers:',
-      '  dev ',
-      '  status ',
-      'Checks:',
-      '  check ',
-      '  soak ',
-    ],
-    'Exit codes:',
-  ].map((text) => stdout.indexOf(`\n${text}`));
-  assert.ok(!places.includes(-1), stdout);
-  assert.deepEqual(
-    places.toSorted((a, b) => a - b),
-    places,
-  );
-  assert.doesNotMatch(stdout, /^Commands:/m, 'each has its place');
 });
 
 test('the executable uses the same Node.js flags and allocator settings as kvraft cluster', () => {

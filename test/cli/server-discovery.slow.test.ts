@@ -43,6 +43,19 @@ test('administrative commands discover the cluster through any of its servers', 
   assert.match(nobody.stderr, /^kvraft: server 127\.0\.0\.1:\d+ cannot be reached: .*\n$/);
 });
 
+test('leader transfer and its released spelling both move the leadership', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  await cluster.leader();
+  await cluster.converged();
+  for (const words of [['leader', 'transfer'], ['transfer']]) {
+    const next = ((await cluster.leader()) + 1) % 3;
+    const { code, stderr } = await kvraft(...words, String(next), '--config', cluster.configFile);
+    assert.equal(code, 0, stderr);
+    assert.equal(await cluster.leader(), next);
+  }
+});
+
 test('the monitors are also discovered through a server', async () => {
   await using cluster = await PrimaryBackupCluster.create(2, 1);
   await cluster.startAll();

@@ -108,7 +108,7 @@ test('the package of the client is whole by itself, and has all of the client an
   const { stdout, stderr } = spawnSync(process.execPath, [join(folder, 'bin', 'kvraft.js'), '--help'], {
     encoding: 'utf8',
   });
-  assert.match(stdout, /^Usage: kvraft.*\n  put\|set .*\n  lock /s, stderr);
+  assert.match(stdout, /^Usage: kvraft.*\n  put  .*  lock  /s, stderr);
 });
 
 test('the client loads no native code', () => {

@@ -11,10 +11,13 @@ interface OutputOptions {
 }
 
 export function registerAuth(program: Command, session: ClientSession): void {
-  const auth = program.command('auth').description('enable, disable and inspect authentication');
+  const auth = program
+    .command('auth')
+    .summary('require authentication')
+    .description('enable, disable and inspect authentication');
 
   session
-    .addOptions(auth.command('on'))
+    .addOptions(auth.command('on').alias('enable'))
     .description('require all clients to authenticate; you must log in as an administrator')
     .addHelpText(
       'after',
@@ -30,7 +33,7 @@ To find clients that still connect anonymously, run kvraft auth watch first.`,
     );
 
   session
-    .addOptions(auth.command('off'))
+    .addOptions(auth.command('off').alias('disable'))
     .description('disable authentication, which gives every client full access')
     .action((_options: object, command: Command) =>
       change(session, command, (access, options) => access.disable(options)),

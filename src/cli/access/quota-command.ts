@@ -11,6 +11,7 @@ type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests'>;
 export function registerQuota(program: Command, session: ClientSession): void {
   const quota = program
     .command('quota')
+    .summary('limit usage by prefix')
     .description('limit the keys, bytes and request rate under a key prefix');
 
   session

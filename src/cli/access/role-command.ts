@@ -13,7 +13,10 @@ interface SetOptions {
 }
 
 export function registerRole(program: Command, session: ClientSession): void {
-  const role = program.command('role').description('manage roles and their permissions');
+  const role = program
+    .command('role')
+    .summary('manage roles')
+    .description('manage roles and their permissions');
 
   session
     .addOptions(role.command('set'))
@@ -42,7 +45,7 @@ Examples:
     );
 
   session
-    .addOptions(role.command('remove'))
+    .addOptions(role.command('remove').alias('delete'))
     .description('remove a role and revoke it from all users')
     .argument('<name>')
     .action((name: string, _options: object, command: Command) =>

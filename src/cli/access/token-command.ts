@@ -15,6 +15,7 @@ const HOUR_MS = 3_600_000;
 export function registerToken(program: Command, session: ClientSession): void {
   const token = program
     .command('token')
+    .summary('manage tokens')
     .description('manage tokens, which programs use instead of a password');
 
   session
@@ -31,7 +32,7 @@ export function registerToken(program: Command, session: ClientSession): void {
     );
 
   session
-    .addOptions(token.command('remove'))
+    .addOptions(token.command('remove').alias('revoke'))
     .description('revoke a token immediately')
     .argument('<id>', 'ID from kvraft token list, or the token itself')
     .action((given: string, _options: object, command: Command) =>

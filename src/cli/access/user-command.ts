@@ -23,7 +23,7 @@ The password is read from standard input, or prompted for on a terminal:
   echo "$password" | kvraft user`;
 
 export function registerUser(program: Command, session: ClientSession): void {
-  const user = program.command('user').description('manage users');
+  const user = program.command('user').summary('manage users').description('manage users');
 
   session
     .addOptions(user.command('add'))
@@ -51,7 +51,7 @@ export function registerUser(program: Command, session: ClientSession): void {
     );
 
   session
-    .addOptions(user.command('password'))
+    .addOptions(user.command('password').alias('passwd'))
     .description("change a user's password; all users can change their own")
     .argument('<name>')
     .addHelpText('after', `${PASSWORD_HELP} password ada`)
@@ -63,7 +63,7 @@ export function registerUser(program: Command, session: ClientSession): void {
     });
 
   session
-    .addOptions(user.command('remove'))
+    .addOptions(user.command('remove').alias('delete'))
     .description("remove a user and revoke the user's tokens")
     .argument('<name>')
     .action((name: string, _options: object, command: Command) =>
@@ -83,10 +83,10 @@ export function registerUser(program: Command, session: ClientSession): void {
     );
 
   session
-    .addOptions(user.command('may'))
+    .addOptions(user.command('may').alias('check'))
     .description('check whether a user is allowed to read, write or manage a key; exit code 1 if not')
     .argument('<name>')
-    .argument('<right>', rights.join(', '))
+    .argument('<permission>', rights.join(', '))
     .argument('<key>')
     .action((name: string, right: string, key: string, _options: object, command: Command) =>
       session.run(command, async (client, signal) => {

@@ -9,6 +9,7 @@ import { createProgress, noProgress, type Progress } from '../client/progress.ts
 import type { ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
 import { reportNotice } from '../errors.ts';
+import { clientExitCodes, withExitCodes } from '../help.ts';
 import { durationOption } from '../options.ts';
 import { atSomeServer, followersOf } from './choose-server.ts';
 import { promised } from './promised.ts';
@@ -32,7 +33,10 @@ const NOTE_MS_MAX = 10_000;
 
 export function registerBackup(program: Command, session: ClientSession): void {
   session
-    .addOptions(program.command('backup'))
+    .addOptions(
+      withExitCodes(program.command('backup'), { ...clientExitCodes, 3: 'the backup is damaged (--verify)' }),
+    )
+    .summary('back up the cluster')
     .description('write a consistent backup of the whole cluster to one file')
     .argument('<file>', 'output file, or - for standard output; with --every, a directory')
     .option('--verify', 'verify an existing backup and describe it, without contacting a cluster')

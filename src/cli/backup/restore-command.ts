@@ -10,6 +10,7 @@ import { createProgress, noProgress, type Progress } from '../client/progress.ts
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { withSourceFile } from '../client/source-file.ts';
 import { counted } from '../counted.ts';
+import { clientExitCodes, withExitCodes } from '../help.ts';
 import { promised } from './promised.ts';
 import { protectionWarnings } from './protection.ts';
 import { restoreAll } from './restore-all.ts';
@@ -36,7 +37,8 @@ interface Restoring {
 
 export function registerRestore(program: Command, session: ClientSession): void {
   session
-    .addOptions(program.command('restore'))
+    .addOptions(withExitCodes(program.command('restore'), { ...clientExitCodes, 3: 'the backup is damaged' }))
+    .summary('restore a backup')
     .description('restore a backup into an empty cluster, or restore the keys with one prefix')
     .argument('[file]', 'file written by kvraft backup, or - for standard input')
     .option(

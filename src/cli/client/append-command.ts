@@ -12,6 +12,7 @@ interface AppendOptions {
 export function registerAppend(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('append'))
+    .summary('append to a value')
     .description('append to a value, creating the key if needed')
     .argument('<key>')
     .argument('<value>', 'value to append, or - for standard input')

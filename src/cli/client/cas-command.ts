@@ -13,6 +13,7 @@ interface CasOptions {
 export function registerCas(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('cas'))
+    .summary('compare and swap')
     .description(
       'compare and swap: replace a value only if the key has this version; exit code 1 if it does not',
     )

@@ -20,15 +20,23 @@ export const accessCommands: Readonly<Record<string, Load>> = {
   quota: ofClient(async () => (await import('../access/quota-command.ts')).registerQuota),
 };
 
-/** The commands that read and write a cluster's data as a client. */
-export const clientCommands: Readonly<Record<string, Load>> = {
+/** The commands that read and write keys. */
+export const keyCommands: Readonly<Record<string, Load>> = {
   ...Object.fromEntries(Object.entries(data).map(([name, load]) => [name, ofClient(load)])),
   edit: ofClient(async () => (await import('./edit-command.ts')).registerEdit),
-  shell: async (program) => (await import('./shell-command.ts')).registerShell(program),
   lock: ofClient(async () => (await import('./lock-command.ts')).registerLock),
+};
+
+/** The commands that copy data out of a cluster or into it. */
+export const backupCommands: Readonly<Record<string, Load>> = {
+  backup: ofClient(async () => (await import('../backup/backup-command.ts')).registerBackup),
+  restore: ofClient(async () => (await import('../backup/restore-command.ts')).registerRestore),
   export: ofClient(async () => (await import('./export-command.ts')).registerExport),
   load: ofClient(async () => (await import('./load-command.ts')).registerLoad),
   import: async (program) => (await import('../import/import-command.ts')).registerImport(program),
-  backup: ofClient(async () => (await import('../backup/backup-command.ts')).registerBackup),
-  restore: ofClient(async () => (await import('../backup/restore-command.ts')).registerRestore),
+};
+
+/** The tools that the client-only package also has. */
+export const clientTools: Readonly<Record<string, Load>> = {
+  shell: async (program) => (await import('./shell-command.ts')).registerShell(program),
 };

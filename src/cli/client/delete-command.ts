@@ -12,7 +12,8 @@ interface DeleteOptions {
 
 export function registerDelete(program: Command, session: ClientSession): void {
   session
-    .addOptions(program.command('delete').alias('del'))
+    .addOptions(program.command('delete').aliases(['del', 'rm']))
+    .summary('delete a key')
     .description('delete a key; exit code 1 if it does not exist')
     .argument('<key>')
     .addOption(ifVersionOption())

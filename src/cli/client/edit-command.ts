@@ -13,6 +13,7 @@ const NOTHING = new Uint8Array();
 export function registerEdit(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('edit'))
+    .summary('edit a value in $EDITOR')
     .description('edit a value in your editor ($VISUAL, $EDITOR or vi)')
     .argument('<key>', 'key to edit; created if it does not exist')
     .addHelpText(

@@ -20,6 +20,7 @@ interface ExportOptions {
 export function registerExport(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('export'))
+    .summary('write keys as JSON')
     .description('export a consistent snapshot of all keys as JSON lines')
     .argument('[file]', 'output file; - or none for standard output')
     .option('--prefix <prefix>', 'export only keys with this prefix')

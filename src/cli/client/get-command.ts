@@ -15,6 +15,7 @@ interface GetOptions {
 export function registerGet(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('get'))
+    .summary('print a value')
     .description('print the raw value of a key; exit code 1 if the key does not exist')
     .argument('<key>')
     .addOption(atOption())

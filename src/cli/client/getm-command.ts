@@ -13,6 +13,7 @@ interface GetmOptions {
 export function registerGetm(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('getm'))
+    .summary('get with metadata')
     .description("print a key's version, TTL in seconds (0 if it does not expire), length and value")
     .argument('<key>')
     .addOption(staleOption())

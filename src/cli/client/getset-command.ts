@@ -12,6 +12,7 @@ interface GetsetOptions {
 export function registerGetset(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('getset'))
+    .summary('set, print old value')
     .description('set a key and print its previous value, if it had one')
     .argument('<key>')
     .argument('<value>', 'new value, or - for standard input')

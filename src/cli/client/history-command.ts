@@ -23,6 +23,7 @@ const HOUR = 60 * MINUTE;
 export function registerHistory(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('history'))
+    .summary("show a key's changes")
     .description(
       'list the recent changes to a key, newest first; exit code 1 if it has no history and does not exist',
     )

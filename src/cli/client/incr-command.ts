@@ -12,6 +12,7 @@ interface IncrOptions {
 export function registerIncr(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('incr').alias('increment'))
+    .summary('increment a counter')
     .description('increment a counter and print its new value, creating the key if needed')
     .argument('<key>')
     .argument('[by]', 'amount to add, which can be negative', parseChange, 1)

@@ -15,7 +15,8 @@ interface ListOptions {
 
 export function registerList(program: Command, session: ClientSession): void {
   session
-    .addOptions(program.command('ls'))
+    .addOptions(program.command('ls').alias('list'))
+    .summary('list keys as folders')
     .description('list keys like files in folders, with / as the separator; exit code 1 if nothing matches')
     .argument('[folder]', 'folder to list (default: the top level)')
     .option('-r, --recursive', 'list all keys in the folder and its subfolders')

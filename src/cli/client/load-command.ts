@@ -8,6 +8,7 @@ import { withSourceFile } from './source-file.ts';
 export function registerLoad(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('load'))
+    .summary('load keys from JSON')
     .description(
       'apply the JSON lines of a file in atomic batches; run it again to resume an interrupted load',
     )

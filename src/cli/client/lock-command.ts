@@ -4,6 +4,7 @@ import { Command, type ParseOptionsResult } from 'commander';
 import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { HeldLock } from '../../client/index.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { clientExitCodes, withExitCodes } from '../help.ts';
 import { foreignEnvironment } from '../node-flags.ts';
 import { durationOption } from '../options.ts';
 import { ENDING_SIGNALS, ignoredSignals, onSignals, signalExitCode } from '../signals.ts';
@@ -34,10 +35,17 @@ class LockCommand extends Command {
 
 export function registerLock(program: Command, session: ClientSession): void {
   const lock = new LockCommand('lock').copyInheritedSettings(program).passThroughOptions();
-  program.addCommand(lock);
+  program.addCommand(
+    withExitCodes(lock, {
+      ...clientExitCodes,
+      0: 'success; once the command has run, its own exit code is returned',
+      1: 'the lock was not acquired in time, or was lost',
+    }),
+  );
   session
     .addOptions(lock)
     .usage('[options] <name> [--] <command> [arguments…]')
+    .summary('run a command in a lock')
     .description("run a command while holding a lock, and exit with the command's exit code")
     .argument('<name>', 'name of the lock: a key that exists while the lock is held')
     .argument('<command...>')

@@ -16,6 +16,7 @@ interface PutOptions {
 export function registerPut(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('put').alias('set'))
+    .summary('set a value')
     .description('set the value of a key')
     .argument('<key>')
     .argument('<value>', 'new value, or - for standard input')

@@ -12,6 +12,7 @@ interface PutHashOptions {
 export function registerPutHash(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('put-hash'))
+    .summary('hash-chained test write')
     .description(
       'set a key to the hash of its old value and the given value, and print the old value; this exposes lost or duplicated writes',
     )

@@ -23,6 +23,7 @@ interface RangeCommandOptions {
 export function registerRange(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('range'))
+    .summary('print a range of keys')
     .description('print keys and values from a consistent snapshot, in key order')
     .argument('[prefix]', 'print only keys with this prefix')
     .option('--prefix <prefix>', 'same as the prefix argument')

@@ -4,11 +4,12 @@ import { runShell } from './shell.ts';
 
 export function registerShell(program: Command): void {
   addConnectionOptions(program.command('shell'))
+    .summary('interactive shell')
     .description('start an interactive shell with history and tab completion')
     .addHelpText(
       'after',
-      '\nThe history is stored in KVRAFT_HISTORY or ~/.kvraft_history. Without a terminal,' +
-        '\nthe shell runs the lines of standard input and stops at the first failure.',
+      '\nThe history is stored in KVRAFT_HISTORY or ~/.kvraft_history. Without a' +
+        '\nterminal, the shell runs the lines of standard input until one fails.',
     )
     .action(async (_options: object, command: Command) => {
       const client = await connectBy(command);

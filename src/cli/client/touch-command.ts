@@ -12,6 +12,7 @@ interface TouchOptions {
 export function registerTouch(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('touch'))
+    .summary("change a key's TTL")
     .description('change the TTL of a key without changing its value; exit code 1 if the key does not exist')
     .argument('<key>')
     .argument('<ttl>', 'new TTL, such as 30s, 5m or 1h30m, or "never"', parseLastingTtl)

@@ -16,6 +16,7 @@ interface UndoOptions {
 export function registerUndo(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('undo'))
+    .summary('revert a change')
     .description('revert the last change to a key with a new write; fails if the key is changed concurrently')
     .argument('[key]')
     .option('--prefix <prefix>', 'revert all keys with this prefix; requires --to')

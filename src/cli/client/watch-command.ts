@@ -20,6 +20,7 @@ interface WatchCommandOptions {
 export function registerWatch(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('watch'))
+    .summary('stream changes')
     .description('print each change exactly once as it happens, until Ctrl-C')
     .argument('[prefix]', 'watch only keys with this prefix')
     .option('--prefix <prefix>', 'same as the prefix argument')

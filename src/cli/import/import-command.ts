@@ -42,7 +42,10 @@ const TELL_MS = 10_000;
 const PATIENCE_MS = 1_500;
 
 export function registerImport(program: Command): void {
-  const parent = program.command('import').description('import data from another store');
+  const parent = program
+    .command('import')
+    .summary('import from etcd')
+    .description('import data from another store');
   addClusterOptions(parent.command('etcd'))
     .description('copy a running etcd, then keep copying its changes while its clients migrate')
     .argument('<endpoints>', 'etcd endpoints, such as host:2379,host:2379')

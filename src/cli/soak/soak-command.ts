@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { Totals } from '../../verification/sim/totals.ts';
 import { counted } from '../counted.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { basicExitCodes, withExitCodes } from '../help.ts';
 import { parseCount, parsePositive } from '../options.ts';
 import { onSignals } from '../signals.ts';
 import { runPool } from './pool.ts';
@@ -26,8 +27,8 @@ const SEED_MS_MAX = 300_000;
 const FAILURES_TOLD = 10;
 
 export function registerSoak(program: Command): void {
-  program
-    .command('soak')
+  withExitCodes(program.command('soak'), { ...basicExitCodes, 1: 'an invariant was violated' })
+    .summary('run many simulations')
     .description('run simulations and scenarios with many seeds on all cores, and summarize the results')
     .option(
       '--minutes <number>',
@@ -37,10 +38,7 @@ export function registerSoak(program: Command): void {
     .option('--seeds <count>', 'number of seeds to run', parseCount)
     .option('--first-seed <number>', 'first of the consecutive seeds (default: random)', parseCount)
     .option('--workers <count>', 'number of worker processes', parseCount, availableParallelism())
-    .addHelpText(
-      'after',
-      '\nIf an invariant is violated, prints how to reproduce the failure and exits\nwith code 1.',
-    )
+    .addHelpText('after', '\nIf an invariant is violated, prints how to reproduce the failure.')
     .action(soak);
 }
 

@@ -1,6 +1,6 @@
 import { spanText } from '../../ui/figures.ts';
 
-/** A part of the time of a request, as `kvraft explain` names it. */
+/** A part of the time of a request, as `kvraft slow-requests` names it. */
 export interface Step {
   readonly name: string;
   /** Where; absent: at the server that was asked. */

@@ -19,7 +19,7 @@ test('the latency breakdown of slow requests is shown, and unreachable servers a
     assert.ok(names.includes(name), name);
 
   await cluster.kill('SIGKILL', 2);
-  const { stdout, stderr } = await run('explain', '--limit', '1000');
+  const { stdout, stderr } = await run('slow-requests', '--limit', '1000');
   assert.match(stdout, /ms: set slow\\tkey, at server \d, 2/);
   // If the killed server was the leader, only the total duration of its part is known.
   assert.match(stdout, /(majority|leader) +#/);

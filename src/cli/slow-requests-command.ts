@@ -7,6 +7,7 @@ import { askAll, askAt, type ServerResponse } from '../server/admin/client.ts';
 import { jsonBytes, lineText } from './client/output.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { coloured } from './colours.ts';
+import { basicExitCodes, withExitCodes } from './help.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions, parseCount } from './options.ts';
 import { waterfall } from './waterfall.ts';
@@ -18,8 +19,14 @@ interface ExplainOptions extends ServerOptions {
   readonly json?: true;
 }
 
-export function registerExplain(program: Command): void {
-  addClusterOptions(program.command('explain'))
+export function registerSlowRequests(program: Command): void {
+  addClusterOptions(
+    withExitCodes(program.command('slow-requests').alias('explain'), {
+      ...basicExitCodes,
+      4: 'no server responds',
+    }),
+  )
+    .summary('show slow requests')
     .description('show the slowest requests of the last ten minutes, with a breakdown of their latency')
     .option('-n, --limit <count>', 'number of requests to show', parseCount, SHOWN)
     .option('--json', 'print {"requests": […]} as JSON')
