@@ -28,11 +28,11 @@ const illegal = [
   .join('\n');
 
 /** Creates a directory that contains one file, `history.jsonl`. */
-function folderWith(t: TestContext, history: string): string {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-check-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  writeFileSync(join(folder, 'history.jsonl'), history);
-  return folder;
+function directoryWith(t: TestContext, history: string): string {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-check-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  writeFileSync(join(directory, 'history.jsonl'), history);
+  return directory;
 }
 
 /** Runs the command and returns its output, its exit code and any error that it threw. */
@@ -54,13 +54,13 @@ function run(t: TestContext, ...argv: string[]): { printed: string; exitCode: un
 }
 
 test('a linearizable history exits with code 0', (t) => {
-  const { printed, exitCode } = run(t, join(folderWith(t, legal), 'history.jsonl'));
+  const { printed, exitCode } = run(t, join(directoryWith(t, legal), 'history.jsonl'));
   assert.equal(printed, 'history.jsonl: linearizable (50 operations on 2 keys, model append)');
   assert.equal(exitCode, 0);
 });
 
 test('a non-linearizable history exits with code 1 and reports the offending operation', (t) => {
-  const { printed, exitCode } = run(t, join(folderWith(t, illegal), 'history.jsonl'));
+  const { printed, exitCode } = run(t, join(directoryWith(t, illegal), 'history.jsonl'));
   assert.equal(exitCode, 1);
   assert.match(printed, /history.jsonl: NOT linearizable \(2 operations on 1 key, model register\)/);
   assert.match(printed, /key "x": cannot linearize the get by client 7 \(2 to 3 ms\)/);
@@ -68,7 +68,7 @@ test('a non-linearizable history exits with code 1 and reports the offending ope
 });
 
 test('--json prints the result as JSON', (t) => {
-  const { printed, exitCode } = run(t, join(folderWith(t, illegal), 'history.jsonl'), '--json');
+  const { printed, exitCode } = run(t, join(directoryWith(t, illegal), 'history.jsonl'), '--json');
   assert.equal(exitCode, 1);
   const result = JSON.parse(printed) as {
     verdict: string;
@@ -84,16 +84,16 @@ test('--json prints the result as JSON', (t) => {
 });
 
 test('--html writes the report', (t) => {
-  const folder = folderWith(t, illegal);
-  run(t, join(folder, 'history.jsonl'), '--html', join(folder, 'report.html'));
+  const directory = directoryWith(t, illegal);
+  run(t, join(directory, 'history.jsonl'), '--html', join(directory, 'report.html'));
   assert.match(
-    readFileSync(join(folder, 'report.html'), 'utf8'),
+    readFileSync(join(directory, 'report.html'), 'utf8'),
     /^<!doctype html>.*<title>history.jsonl<\/title>/s,
   );
 });
 
 test('--model selects the model to check against', (t) => {
-  const file = join(folderWith(t, illegal), 'history.jsonl');
+  const file = join(directoryWith(t, illegal), 'history.jsonl');
   assert.match(run(t, file, '--model', 'append', '--json').printed, /"model":"append"/);
   const { error } = run(t, file, '--model', 'versioned');
   assert.match((error as KvraftError).message, /the model versioned knows no put/);
@@ -110,18 +110,18 @@ test('a check that times out exits with code 3', (t) => {
     values: 2,
     unknownRate: 0.1,
   });
-  const file = join(folderWith(t, [...formatHistory(hard)].join('')), 'history.jsonl');
+  const file = join(directoryWith(t, [...formatHistory(hard)].join('')), 'history.jsonl');
   const { printed, exitCode } = run(t, file, '--timeout', '0.2');
   assert.match(printed, /history.jsonl: not decided .*\n {2}not decided: 1 of 1 key; out of time/);
   assert.equal(exitCode, 3);
 });
 
 test('an invalid file or argument is rejected with the reason', (t) => {
-  const folder = folderWith(t, `${illegal}\n{"client":1}`);
-  const file = join(folder, 'history.jsonl');
+  const directory = directoryWith(t, `${illegal}\n{"client":1}`);
+  const file = join(directory, 'history.jsonl');
   const refusals: [argv: string[], code: string, message: RegExp][] = [
     [[file], 'INVALID_ARGUMENT', /history.jsonl: line 3: "kind" must be one of/],
-    [[join(folder, 'absent')], 'INVALID_ARGUMENT', /cannot read .*absent: ENOENT/],
+    [[join(directory, 'absent')], 'INVALID_ARGUMENT', /cannot read .*absent: ENOENT/],
     [[], 'commander.missingArgument', /missing required argument 'file'/],
     [
       [file, '--model', 'queue'],
@@ -136,6 +136,6 @@ test('an invalid file or argument is rejected with the reason', (t) => {
     assert.match((error as Error).message, message);
   }
   writeFileSync(file, illegal);
-  const { error } = run(t, file, '--html', join(folder, 'no', 'report.html'));
+  const { error } = run(t, file, '--html', join(directory, 'no', 'report.html'));
   assert.match((error as Error).message, /cannot write .*report.html/);
 });

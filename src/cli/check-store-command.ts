@@ -22,9 +22,9 @@ interface CheckOptions {
  * Runs the check in a child process, because a corrupt file can crash LMDB. The data directory is locked
  * during the check, because a server would crash if another process had its state open.
  */
-async function checkGuarded(folder: string, { json }: CheckOptions): Promise<void> {
-  const lock = isWritable(folder) ? await lockDirectory(folder) : null;
-  const args = [KVRAFT, 'check-store', folder, '--unguarded', ...(json ? ['--json'] : [])];
+async function checkGuarded(directory: string, { json }: CheckOptions): Promise<void> {
+  const lock = isWritable(directory) ? await lockDirectory(directory) : null;
+  const args = [KVRAFT, 'check-store', directory, '--unguarded', ...(json ? ['--json'] : [])];
   const { status, signal } = spawnSync(process.execPath, args, { stdio: 'inherit' });
   lock?.release();
   if (signal === 'SIGSEGV' || signal === 'SIGBUS' || signal === 'SIGABRT') {
@@ -37,9 +37,9 @@ async function checkGuarded(folder: string, { json }: CheckOptions): Promise<voi
 }
 
 /** A read-only directory, such as a mounted backup, needs no lock because no server can run in it. */
-function isWritable(folder: string): boolean {
+function isWritable(directory: string): boolean {
   try {
-    accessSync(folder, constants.W_OK);
+    accessSync(directory, constants.W_OK);
     return true;
   } catch {
     return false;
@@ -53,15 +53,15 @@ export function registerCheckStore(program: Command): void {
     .argument('<directory>', "the server's data directory")
     .option('--json', 'print the result as JSON')
     .addOption(new Option('--unguarded').hideHelp())
-    .action(async (folder: string, options: CheckOptions) => {
-      const path = `${folder}/state`;
+    .action(async (directory: string, options: CheckOptions) => {
+      const path = `${directory}/state`;
       if (!nodeVfs.exists(path)) {
         throw new KvraftError(
           'INVALID_ARGUMENT',
-          `${folder} is not a server's data directory: it has no state/`,
+          `${directory} is not a server's data directory: it has no state/`,
         );
       }
-      if (options.unguarded !== true) return checkGuarded(folder, options);
+      if (options.unguarded !== true) return checkGuarded(directory, options);
       const state = openReadOnly(path);
       try {
         const check = checkState(state.storage);

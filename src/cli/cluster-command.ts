@@ -14,7 +14,7 @@ import { NODE_FLAGS, serverEnvironment } from './node-flags.ts';
 import { configOption, DEFAULT_CONFIG, dialectOption, logLevelOption } from './options.ts';
 import { onSignals, STOP_SIGNALS } from './signals.ts';
 import { askStatus, leaderOf, type StatusRow } from './status-rows.ts';
-import { unnamedVoters } from './unnamed-voters.ts';
+import { unlistedVoters } from './unlisted-voters.ts';
 
 const POLL_MS = 100;
 /** If there is no leader after this time, print diagnostics and keep waiting. */
@@ -91,12 +91,12 @@ class Cluster {
       if (this.#isStopping) return;
       const end = `${name} exited (${how})`;
       // A restart cannot fix an invalid configuration or damaged data.
-      const mayMend = this.#started && code !== exitCodes.usage && code !== exitCodes.damaged;
-      if (!mayMend || !this.#options.restart) {
+      const isRecoverable = this.#started && code !== exitCodes.usage && code !== exitCodes.damaged;
+      if (!isRecoverable || !this.#options.restart) {
         this.#kept.delete(name);
-        const goesOn = this.#started && this.#hasServers;
-        console.error(goesOn && mayMend ? `${end}. To restart it: ${this.#commandFor(name)}` : end);
-        if (goesOn) return;
+        const continues = this.#started && this.#hasServers;
+        console.error(continues && isRecoverable ? `${end}. To restart it: ${this.#commandFor(name)}` : end);
+        if (continues) return;
         this.#exitCode = code;
         return this.#stop();
       }
@@ -174,7 +174,7 @@ class Cluster {
         patient = false;
         if (leader === undefined) {
           console.error('still waiting for a leader: check that the servers can reach each other');
-          for (const line of unnamedVoters(rows)) console.error(line);
+          for (const line of unlistedVoters(rows)) console.error(line);
         }
       }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
@@ -193,7 +193,7 @@ class Cluster {
     return [
       `kvraft is running ${counted(servers.length, 'server')}, data in ${path}; server ${leaderId} is the leader.`,
       ...lines,
-      ...unnamedVoters(rows),
+      ...unlistedVoters(rows),
       '',
       serving.length === servers.length
         ? 'You can connect to any server. Try:'

@@ -41,14 +41,14 @@ Add the line for your shell to its startup file:
     });
 }
 
-const findKeys: FindKeys = async (begin, options) => {
+const findKeys: FindKeys = async (prefix, options) => {
   const signal = AbortSignal.timeout(KEYS_MS_MAX);
   const names: string[] = [];
   try {
-    const place = findCluster(options, process.env);
-    const credentials = await findCredentials(place.servers, process.env);
-    const client = await connect({ ...place, ...credentials, signal });
-    for await (const { name } of itemsOf(client, begin, { signal })) {
+    const location = findCluster(options, process.env);
+    const credentials = await findCredentials(location.servers, process.env);
+    const client = await connect({ ...location, ...credentials, signal });
+    for await (const { name } of itemsOf(client, prefix, { signal })) {
       const text = name.toString();
       // oxlint-disable-next-line no-control-regex -- newlines and tabs delimit the output
       if (!/[\x00-\x1f\x7f]/.test(text)) names.push(text);

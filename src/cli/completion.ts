@@ -11,7 +11,7 @@ export interface Candidate {
 const keyArguments = new Set(['key', 'prefix', 'folder']);
 
 /** The parsed part of the line that precedes the word being completed. */
-interface Begun {
+interface ParsedLine {
   readonly command: Command;
   /** The number of positional arguments typed so far. */
   readonly count: number;
@@ -22,7 +22,7 @@ interface Begun {
 }
 
 /** Finds the keys and folders with a prefix, in the cluster that the command's options specify. */
-export type FindKeys = (begin: string, options: Begun['values']) => Promise<readonly string[]>;
+export type FindKeys = (prefix: string, options: ParsedLine['values']) => Promise<readonly string[]>;
 
 /**
  * Returns the completions for the last word of a line that starts with the program name. Returns nothing for
@@ -35,7 +35,7 @@ export async function candidatesFor(
 ): Promise<Candidate[]> {
   const words = shellWords(line).slice(1);
   const last = /\s$/.test(line) ? '' : (words.pop() ?? '');
-  const { command, count, open, values } = begun(program, words);
+  const { command, count, open, values } = parseWords(program, words);
   const startingWith = (candidates: readonly Candidate[]): Candidate[] =>
     candidates.filter(({ word }) => word.startsWith(last));
   if (open !== null) return startingWith((open.argChoices ?? []).map((word) => ({ word })));
@@ -66,7 +66,7 @@ export async function candidatesFor(
   return keyArguments.has(argument.name()) ? (await findKeys(last, values)).map((word) => ({ word })) : [];
 }
 
-function begun(program: Command, words: readonly string[]): Begun {
+function parseWords(program: Command, words: readonly string[]): ParsedLine {
   let command = program;
   let count = 0;
   let open: Option | null = null;

@@ -18,12 +18,12 @@ export function registerDev(program: Command): void {
     )
     .addOption(logLevelOption('warn'))
     .action(({ logLevel }: { logLevel: string }) =>
-      serve(ALONE, logLevel, async (life) => {
+      serve(ALONE, logLevel, async (incarnation) => {
         const { config, server } = await startAlone({ environment: process.env }, (config) =>
-          startServer({ config, serverId: ALONE, rebuild: false, ...life }),
+          startServer({ config, serverId: ALONE, rebuild: false, ...incarnation }),
         );
         const fault = companyFault(config, server.status());
-        if (fault !== null) life.onFatal(fault);
+        if (fault !== null) incarnation.onFatal(fault);
         void greet(config, server);
         return server;
       }),

@@ -48,7 +48,8 @@ export function withExitCodes(command: Command, codes: ExitCodeHelp): Command {
 export function configureHelp(program: Command, firstSteps: string): void {
   program
     .configureHelp({
-      ...helpStyles, minWidthToWrap: DESCRIPTION_WIDTH_MIN,
+      ...helpStyles,
+      minWidthToWrap: DESCRIPTION_WIDTH_MIN,
       formatHelp: (command, help) =>
         command === program
           ? overview(program, help, firstSteps)

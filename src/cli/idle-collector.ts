@@ -2,7 +2,7 @@ import type { Clock } from '../base/clock.ts';
 
 const INTERVAL_MS = 1_000;
 /** The interval doubles after each check that finds nothing to collect, up to this limit. */
-const REST_INTERVAL_MS_MAX = 4_000;
+const IDLE_INTERVAL_MS_MAX = 4_000;
 /**
  * Below this event-loop utilization the process is idle, and a collection (tens of milliseconds) delays no
  * client. Above it, proportionally more garbage is required to justify a collection.
@@ -49,7 +49,7 @@ export function collectWhenIdle(options: IdleCollectorOptions): void {
   let share = 0;
   let intervalMs = INTERVAL_MS;
   /** Returns true if there was too little garbage to collect. */
-  const look = (): boolean => {
+  const check = (): boolean => {
     const then = heldThen;
     heldThen = null;
     const shareBefore = share;
@@ -69,11 +69,11 @@ export function collectWhenIdle(options: IdleCollectorOptions): void {
     busyShare();
     return false;
   };
-  const lookLater = (): void => {
+  const scheduleCheck = (): void => {
     clock.setTimer(intervalMs, () => {
-      intervalMs = look() ? Math.min(2 * intervalMs, REST_INTERVAL_MS_MAX) : INTERVAL_MS;
-      lookLater();
+      intervalMs = check() ? Math.min(2 * intervalMs, IDLE_INTERVAL_MS_MAX) : INTERVAL_MS;
+      scheduleCheck();
     });
   };
-  lookLater();
+  scheduleCheck();
 }

@@ -25,7 +25,7 @@ import { findCredentials } from './client/credentials.ts';
 const FILE = 'joined.json';
 const ASK_MS_MAX = 3_000;
 /** How long to keep retrying, since the cluster may be electing a leader. */
-const PATIENCE_MS = 10_000;
+const JOIN_TIMEOUT_MS = 10_000;
 const ASK_EVERY_MS = 200;
 
 export interface JoinedCluster {
@@ -33,7 +33,7 @@ export interface JoinedCluster {
   /** Null if the cluster did not respond and the server starts from the cached configuration. */
   readonly joins: NewIncarnation | null;
   /** Why the cluster did not respond. Empty if it responded. */
-  readonly silence: string;
+  readonly failure: string;
 }
 
 /** A placeholder configuration that contains only the settings from this machine's environment. */
@@ -64,36 +64,36 @@ export async function joinCluster(
   environment: Environment,
 ): Promise<JoinedCluster> {
   const address = parseAddress(target);
-  const parse = (told: ToldConfig): ClusterConfig =>
-    parseConfig(JSON.stringify(told), `the configuration received from ${target}`, { environment });
+  const parse = (received: ToldConfig): ClusterConfig =>
+    parseConfig(JSON.stringify(received), `the configuration received from ${target}`, { environment });
   const own = ownConfig(serverId, environment);
-  const folder = dataFolder(own, serverId);
-  const file = join(folder, FILE);
-  const withOwnPlace = ({ servers, ...shared }: ToldConfig): ClusterConfig => {
+  const directory = dataFolder(own, serverId);
+  const file = join(directory, FILE);
+  const withOwnAddress = ({ servers, ...shared }: ToldConfig): ClusterConfig => {
     // A server that is being moved may restart at its old address. The address that the cluster reports is
     // for the new machine.
-    const place = lastPlace(nodeVfs, folder);
+    const place = lastPlace(nodeVfs, directory);
     const others = servers.filter((server) => (server as ServerInput).id !== serverId);
     return parse({ ...shared, servers: place === null ? servers : [...others, entryAt(serverId, place)] });
   };
   try {
     const answer = await askToJoin(address, await openClusterKeys(own), serverId);
-    mkdirSync(folder, { recursive: true, mode: PRIVATE_DIRECTORY });
+    mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
     writeFileSync(file, `${JSON.stringify(answer.config, null, 2)}\n`, { mode: PRIVATE_FILE });
-    return { config: withOwnPlace(answer.config), joins: answer, silence: '' };
+    return { config: withOwnAddress(answer.config), joins: answer, failure: '' };
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
-    const isStranger = error.code === 'UNAUTHENTICATED';
-    if ((error.retryable || isStranger) && existsSync(file)) {
-      const told = JSON.parse(readFileSync(file, 'utf8')) as ToldConfig;
-      return { config: withOwnPlace(told), joins: null, silence: error.message };
+    const isAnonymous = error.code === 'UNAUTHENTICATED';
+    if ((error.retryable || isAnonymous) && existsSync(file)) {
+      const received = JSON.parse(readFileSync(file, 'utf8')) as ToldConfig;
+      return { config: withOwnAddress(received), joins: null, failure: error.message };
     }
-    throw isStranger ? strangerAt(target, error) : error;
+    throw isAnonymous ? withLogPortHint(target, error) : error;
   }
 }
 
 /** Suggests the LogPort, which needs no user because servers authenticate with the cluster secret. */
-const strangerAt = (target: string, { code, message }: KvraftError): KvraftError =>
+const withLogPortHint = (target: string, { code, message }: KvraftError): KvraftError =>
   new KvraftError(
     code,
     `${target}: ${message}. Alternatively, pass a server's LogPort to --join, which requires only the cluster secret`,
@@ -111,7 +111,7 @@ type Expected = Extract<JoinAnswer, { state: 'expected' }>;
 
 /** Retries the join request until the cluster expects this server. */
 async function askToJoin(target: ServerAddress, keys: ClusterKeys, server: number): Promise<Expected> {
-  const endMs = performance.now() + PATIENCE_MS;
+  const endMs = performance.now() + JOIN_TIMEOUT_MS;
   for (;;) {
     const answer = await ask(target, keys, { ask: 'join', server });
     if (answer.state === 'expected') return answer;

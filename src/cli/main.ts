@@ -1,10 +1,10 @@
 import { loadCommands } from './commands.ts';
-import { settleServer } from './node-settings.ts';
+import { reexecServer } from './node-settings.ts';
 import { run } from './run.ts';
 
 /** Runs the command line of the full package. */
 export function main(argv: readonly string[]): Promise<void> {
-  settleServer();
+  reexecServer();
   return run(argv, {
     description: 'A replicated, linearizable key-value store with its own Raft.',
     firstSteps: 'Start with kvraft dev, or with kvraft init --servers 3 and kvraft cluster.',

@@ -10,7 +10,7 @@ import type { KnownAddress } from '../server/status.ts';
 import type { ServerOptions } from './client/servers.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions, listenOption, parseServerId } from './options.ts';
-import { placesOf } from './status-rows.ts';
+import { memberAddresses } from './status-rows.ts';
 
 const CHANGE_CONFIG = 'change the configuration, then restart the monitors and servers one at a time';
 
@@ -28,7 +28,7 @@ export function registerMember(program: Command): void {
     .command('member')
     .summary('add or remove servers')
     .description('add, move, remove and list servers without restarting the cluster');
-  addPlaceOptions(addClusterOptions(member.command('add')))
+  addPortOptions(addClusterOptions(member.command('add')))
     .description('register a new server, which then joins with kvraft server --join')
     .argument('<id>', 'ID of the new server', parseServerId)
     .argument('<host>', 'host name or address at which the other servers can reach it')
@@ -38,7 +38,7 @@ export function registerMember(program: Command): void {
         return { kind: 'add', server, place: newPlace(host, options, places), copy: options.copy === true };
       }),
     );
-  addPlaceOptions(addClusterOptions(member.command('move')))
+  addPortOptions(addClusterOptions(member.command('move')))
     .description('move a server to a new address; ports that you omit stay the same')
     .argument('<id>', 'ID of the server', parseServerId)
     .argument('<host>', 'new host name or address')
@@ -87,7 +87,7 @@ function addRemove(command: Command): void {
     );
 }
 
-function addPlaceOptions(command: Command): Command {
+function addPortOptions(command: Command): Command {
   const listen = listenOption();
   listen.description = 'additional client port, such as redirect:8100; can be repeated';
   return command
@@ -120,7 +120,7 @@ async function change(
   const { rows } = await found.ask();
   const up = rows.filter((row) => row.up).toSorted((a, b) => b.commitIndex - a.commitIndex);
   if (up[0] === undefined) throw new KvraftError('UNREACHABLE', 'no server responded');
-  const places = placesOf(rows);
+  const places = memberAddresses(rows);
   const addresses = found.locate(rows);
   const plan = planChange(changeOf(places), {
     places,
@@ -135,7 +135,7 @@ async function change(
 async function list(options: ServerOptions & { readonly json?: true }): Promise<void> {
   const found = await findMembers(options);
   const { rows } = await found.ask();
-  const places = placesOf(rows);
+  const places = memberAddresses(rows);
   const voters = rows.find((row) => row.up && row.places === places);
   if (places.length === 0) throw new KvraftError('UNREACHABLE', 'no server reported the member addresses');
   const votes = (id: number): boolean => voters?.up === true && voters.voters.includes(id);

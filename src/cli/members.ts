@@ -51,15 +51,15 @@ async function askMoved(
 
 /** Discovers the members through the specified servers, at least one of which must respond. */
 async function askNamed(options: ServerOptions): Promise<FoundMembers> {
-  const place = findCluster(options, process.env);
-  const given = place.servers.map(parseAddress);
+  const location = findCluster(options, process.env);
+  const given = location.servers.map(parseAddress);
   const secret = secretOfEnvironment(process.env);
-  const keys = await openClusterKeys({ tls: place.tls ?? null, secret });
-  const credentials = await findCredentials(place.servers, process.env);
+  const keys = await openClusterKeys({ tls: location.tls ?? null, secret });
+  const credentials = await findCredentials(location.servers, process.env);
   const ask = (address: ServerAddress): Promise<Described> => askDescription(address, keys.tls, credentials);
   const answers = await Promise.allSettled(given.map(ask));
-  const told = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
-  const [first] = told;
+  const described = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+  const [first] = described;
   if (first === undefined) {
     const reasons = answers.flatMap((answer): unknown[] =>
       answer.status === 'rejected' ? [answer.reason] : [],
@@ -70,7 +70,7 @@ async function askNamed(options: ServerOptions): Promise<FoundMembers> {
     throw refusal ?? new KvraftError('UNREACHABLE', reasons.map(messageOf).join('; '), { retryable: true });
   }
   return found(first.members, keys, () =>
-    Promise.all(first.members.servers.map((server) => askServer(server, { first, told, keys, ask }))),
+    Promise.all(first.members.servers.map((server) => askServer(server, { first, described, keys, ask }))),
   );
 }
 
@@ -95,7 +95,7 @@ const found = (
 /** The responses of the specified servers, and the means to query the others. */
 interface Asked {
   readonly first: Described;
-  readonly told: readonly Described[];
+  readonly described: readonly Described[];
   readonly keys: ClusterKeys;
   readonly ask: (address: ServerAddress) => Promise<Described>;
 }
@@ -106,13 +106,13 @@ interface Asked {
  */
 async function askServer(
   server: Members['servers'][number],
-  { first, told, keys, ask }: Asked,
+  { first, described, keys, ask }: Asked,
 ): Promise<StatusRow> {
-  const known = told.find(({ status }) => status.id === server.id);
+  const known = described.find(({ status }) => status.id === server.id);
   if (known !== undefined) return { ...known.status, up: true };
   const address = first.clientAddresses.find(({ id }) => id === server.id);
-  const described = address && (await ask(address).catch(() => null));
-  if (described?.status.id === server.id) return { ...described.status, up: true };
+  const response = address && (await ask(address).catch(() => null));
+  if (response?.status.id === server.id) return { ...response.status, up: true };
   const [row = { id: server.id, up: false as const }] = await askStatus([server], keys);
   return row;
 }

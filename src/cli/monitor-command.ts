@@ -5,7 +5,7 @@ import { serverExitCodes, withExitCodes } from './help.ts';
 import { createLogger } from './logger.ts';
 import { configOption, logLevelOption, parseServerId } from './options.ts';
 import { ownId } from './own-id.ts';
-import { die, stopOnSignals, tellVariables } from './process-lifecycle.ts';
+import { die, stopOnSignals, logOverrides } from './process-lifecycle.ts';
 
 interface MonitorOptions {
   readonly config: string;
@@ -29,7 +29,7 @@ export function registerMonitor(program: Command): void {
         level: options.logLevel,
       });
       process.on('uncaughtException', (error) => die(logger, error));
-      tellVariables(config, logger);
+      logOverrides(config, logger);
       const runs = stopOnSignals(logger);
       const monitor = await startViewServer({
         config,

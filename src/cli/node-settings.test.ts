@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NODE_FLAGS } from './node-flags.ts';
-import { settleServer, type OwnProcess } from './node-settings.ts';
+import { reexecServer, type OwnProcess } from './node-settings.ts';
 
 /** Returns the arguments with which the process re-executes itself, or null if it does not. */
 function argumentsOf(command: string, own: Partial<OwnProcess> = {}): readonly string[] | null {
   let given: readonly string[] | null = null;
-  settleServer({
+  reexecServer({
     platform: 'linux',
     execPath: '/bin/node',
     execArgv: [],

@@ -14,7 +14,7 @@ export type OwnProcess = Pick<NodeJS.Process, 'argv' | 'execArgv' | 'execPath' |
  * example through npm's link. Both take effect only at startup, and execve keeps the process ID. If execve is
  * unavailable, the server runs without them.
  */
-export function settleServer(own: OwnProcess = process): void {
+export function reexecServer(own: OwnProcess = process): void {
   const { execve, execPath, execArgv, argv } = own;
   // Respect flags that the user chose. An IPC channel to the parent would not survive execve.
   const isSettled = execArgv.length > 0 || own.send !== undefined;

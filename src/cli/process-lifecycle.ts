@@ -15,7 +15,7 @@ export function die(logger: Logger, error: unknown): never {
 }
 
 /** Logs the environment variables that override the configuration, since overrides are otherwise hard to discover. */
-export function tellVariables({ variables }: ClusterConfig, logger: Logger): void {
+export function logOverrides({ variables }: ClusterConfig, logger: Logger): void {
   if (variables.length > 0) logger.info({ variables }, 'environment variables override the configuration');
 }
 

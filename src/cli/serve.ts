@@ -14,7 +14,7 @@ export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
 export async function serve(
   id: number,
   logLevel: string,
-  start: (life: ServerIncarnation) => Promise<RunningServer>,
+  start: (incarnation: ServerIncarnation) => Promise<RunningServer>,
 ): Promise<void> {
   const logger = await createLogger({ server: id, level: logLevel });
   // Corrupt data may be detected only when it is read. That stops the server, as a disk failure does.

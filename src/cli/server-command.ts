@@ -16,7 +16,7 @@ import {
   parseServerId,
 } from './options.ts';
 import { ownId } from './own-id.ts';
-import { tellVariables } from './process-lifecycle.ts';
+import { logOverrides } from './process-lifecycle.ts';
 import { serve, type ServerIncarnation } from './serve.ts';
 
 interface ServerOptions {
@@ -59,9 +59,9 @@ async function runServer(given: number | undefined, options: ServerOptions): Pro
   if (join !== undefined) return runJoining(given, join, options);
   const config = readConfig(options.config, { dialect, environment: process.env });
   const serverId = given ?? ownId('server', config.servers);
-  await serve(serverId, options.logLevel, (life) => {
-    tellVariables(config, life.logger);
-    return started(options, life, { config, serverId, rebuild, listen });
+  await serve(serverId, options.logLevel, (incarnation) => {
+    logOverrides(config, incarnation.logger);
+    return started(options, incarnation, { config, serverId, rebuild, listen });
   });
 }
 
@@ -79,23 +79,29 @@ async function runJoining(given: number | undefined, target: string, options: Se
   if (serverId === undefined)
     throw new KvraftError('INVALID_ARGUMENT', 'specify the server ID that you passed to kvraft member add');
   const { joinCluster } = await import('./join.ts');
-  const { config, joins, silence } = await joinCluster(serverId, target, process.env);
-  await serve(serverId, logLevel, (life) => {
-    if (silence !== '')
-      life.logger.warn({ target }, `starting with the cached cluster configuration: ${silence}`);
-    return started(options, life, { config, serverId, rebuild, listen, ...(joins !== null && { joins }) });
+  const { config, joins, failure } = await joinCluster(serverId, target, process.env);
+  await serve(serverId, logLevel, (incarnation) => {
+    if (failure !== '')
+      incarnation.logger.warn({ target }, `starting with the cached cluster configuration: ${failure}`);
+    return started(options, incarnation, {
+      config,
+      serverId,
+      rebuild,
+      listen,
+      ...(joins !== null && { joins }),
+    });
   });
 }
 
 async function started(
   { adminToken }: ServerOptions,
-  life: ServerIncarnation,
+  incarnation: ServerIncarnation,
   setup: Omit<ServerSetup, keyof ServerIncarnation>,
 ): Promise<RunningServer> {
-  const server = await startServer({ ...setup, ...life });
+  const server = await startServer({ ...setup, ...incarnation });
   if (adminToken !== undefined) {
     const { writeAdminToken } = await import('./admin-token.ts');
-    void writeAdminToken(server, adminToken, life.logger);
+    void writeAdminToken(server, adminToken, incarnation.logger);
   }
   return server;
 }

@@ -42,7 +42,7 @@ const end = (signal: NodeJS.Signals): never => process.exit(signalExitCode(signa
 /** Installs the default signal handlers for all commands. Call it once, before anything else. */
 export function prepareSignals(): void {
   for (const signal of ignoredSignals) process.on(signal, ignore);
-  if (process.pid === 1) for (const signal of heard(STOP_SIGNALS)) process.on(signal, end);
+  if (process.pid === 1) for (const signal of notIgnored(STOP_SIGNALS)) process.on(signal, end);
 }
 
 /** Calls `callback` for each of these signals that is not ignored. Returns a function that removes the handlers. */
@@ -50,7 +50,7 @@ export function onSignals(
   signals: readonly NodeJS.Signals[],
   callback: (signal: NodeJS.Signals) => void,
 ): () => void {
-  const own = heard(signals);
+  const own = notIgnored(signals);
   for (const signal of own) process.off(signal, end).on(signal, callback);
   return () => {
     for (const signal of own) process.off(signal, callback);
@@ -65,5 +65,5 @@ export function endBy(signal: NodeJS.Signals): never {
   return end(signal);
 }
 
-const heard = (signals: readonly NodeJS.Signals[]): NodeJS.Signals[] =>
+const notIgnored = (signals: readonly NodeJS.Signals[]): NodeJS.Signals[] =>
   signals.filter((signal) => !ignoredSignals.includes(signal));

@@ -46,7 +46,7 @@ export function registerSim(program: Command): void {
     .option('--history <directory>', 'write the client histories to this directory, for kvraft check')
     .addHelpText('after', '\nThe same seed always produces exactly the same run.')
     .action((options: SimOptions) => {
-      if (options.scenario !== undefined) return playScenario(options.scenario, options);
+      if (options.scenario !== undefined) return runNamedScenario(options.scenario, options);
       const startedMs = performance.now();
       const totals = new Totals();
       for (let seed = options.seed; seed < options.seed + options.seeds; seed++) {
@@ -69,23 +69,23 @@ export function registerSim(program: Command): void {
 }
 
 /** Writes one file per model, because a history is checked against a single model. */
-function writeHistories(folder: string, seed: number, histories: ReadonlyMap<string, string>): void {
+function writeHistories(directory: string, seed: number, histories: ReadonlyMap<string, string>): void {
   try {
-    mkdirSync(folder, { recursive: true });
-    for (const [model, text] of histories) writeFileSync(join(folder, `${seed}-${model}.jsonl`), text);
+    mkdirSync(directory, { recursive: true });
+    for (const [model, text] of histories) writeFileSync(join(directory, `${seed}-${model}.jsonl`), text);
   } catch (error) {
-    throw new KvraftError('INVALID_ARGUMENT', `cannot write to ${folder}: ${messageOf(error)}`);
+    throw new KvraftError('INVALID_ARGUMENT', `cannot write to ${directory}: ${messageOf(error)}`);
   }
 }
 
 /** Runs the named scenario with each seed, or lists all scenarios. */
-function playScenario(name: string, { seed, seeds, trace }: SimOptions): void {
+function runNamedScenario(name: string, { seed, seeds, trace }: SimOptions): void {
   if (name === 'list') {
     for (const scenario of [...scenarios, ...primaryBackupScenarios])
       console.log(`${scenario.name.padEnd(32)}${scenario.about}`);
     return;
   }
-  const play = playerOf(name);
+  const play = runnerOf(name);
   if (play === null) {
     const message = `unknown scenario ${name}: use "--scenario list" to see the names`;
     throw new KvraftError('INVALID_ARGUMENT', message);
@@ -104,7 +104,7 @@ function playScenario(name: string, { seed, seeds, trace }: SimOptions): void {
 type Play = (seed: number, onLine: ((line: string) => void) | null) => ScenarioResult;
 
 /** Returns a function that runs the named scenario of either engine, or null if the name is unknown. */
-function playerOf(name: string): Play | null {
+function runnerOf(name: string): Play | null {
   const scenario = scenarios.find((each) => each.name === name);
   if (scenario !== undefined) return (seed, onLine) => runScenario(scenario, seed, onLine);
   const other = primaryBackupScenarios.find((each) => each.name === name);

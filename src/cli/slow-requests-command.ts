@@ -44,9 +44,10 @@ async function explain({ limit, json, ...options }: ExplainOptions): Promise<voi
 async function ask(options: ServerOptions): Promise<readonly ServerResponse<SlowAnswer>[]> {
   const members = await findMembers(options);
   const { rows } = await members.ask();
-  const places = new Map(members.locate(rows).map(({ id, ...address }) => [id, address]));
-  const askOne = (server: number): Promise<unknown> => askAt(places.get(server) as Address)({ ask: 'slow' });
-  const { responses, silent } = await askAll<SlowAnswer>([...places.keys()], askOne, 'requests');
+  const addresses = new Map(members.locate(rows).map(({ id, ...address }) => [id, address]));
+  const askOne = (server: number): Promise<unknown> =>
+    askAt(addresses.get(server) as Address)({ ask: 'slow' });
+  const { responses, silent } = await askAll<SlowAnswer>([...addresses.keys()], askOne, 'requests');
   if (responses.length === 0) throw new KvraftError('UNREACHABLE', 'no server responded');
   for (const { server, why } of silent)
     console.error(`server ${server} ${why}: its requests are not included`);

@@ -6,10 +6,10 @@ import { exitCodes } from './exit-codes.ts';
 import { basicExitCodes, withExitCodes } from './help.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
-import { leaderOf, placesOf, type MonitorRow, type StatusRow } from './status-rows.ts';
+import { leaderOf, memberAddresses, type MonitorRow, type StatusRow } from './status-rows.ts';
 import { tableOf } from './table.ts';
 import { programOf, releaseLine } from './upgrade-check.ts';
-import { unnamedLeader, unnamedVoters } from './unnamed-voters.ts';
+import { unlistedLeader, unlistedVoters } from './unlisted-voters.ts';
 
 /** The indexes of the left-aligned text columns. All other columns are numeric. */
 const textColumns = new Set([1, 8, 9]);
@@ -42,7 +42,7 @@ export function registerStatus(program: Command): void {
               : [
                   ...formatField(rows, 'waiting', 'is waiting'),
                   ...formatLeaderless(rows),
-                  ...unnamedVoters(rows),
+                  ...unlistedVoters(rows),
                 ]),
             ...formatClusters(rows),
             ...formatDifferences(rows),
@@ -57,7 +57,7 @@ export function registerStatus(program: Command): void {
 /** Reports a missing leader, unless every running server already reports what it is waiting for. */
 const formatLeaderless = (rows: readonly StatusRow[]): string[] =>
   leaderOf(rows) !== undefined ||
-  unnamedLeader(rows) !== null ||
+  unlistedLeader(rows) !== null ||
   !rows.some((row) => row.up && row.waiting === '')
     ? []
     : [
@@ -68,7 +68,7 @@ const listens = ({ listeners }: ServerStatus): string =>
   listeners.map(({ name, port }) => `${name}:${port}`).join(' ');
 
 function formatStatus(rows: readonly StatusRow[]): string {
-  const copies = placesOf(rows).flatMap(({ id, copy }) => (copy === true ? [id] : []));
+  const copies = memberAddresses(rows).flatMap(({ id, copy }) => (copy === true ? [id] : []));
   const table = [
     ['server', 'role', 'term', 'leader', 'commit', 'applied', 'keys', 'pid', 'kvraft', 'listens'],
     ...rows.map((row) =>
@@ -114,11 +114,11 @@ function formatClusters(rows: readonly StatusRow[]): string[] {
 
 /** Lists the servers that are running with an outdated configuration. */
 function formatDifferences(rows: readonly StatusRow[]): string[] {
-  const told = new Map<string, number[]>();
+  const serversByText = new Map<string, number[]>();
   for (const row of rows)
     for (const text of row.up ? (row.differences ?? []) : [])
-      told.set(text, [...(told.get(text) ?? []), row.id]);
-  return [...told].map(
+      serversByText.set(text, [...(serversByText.get(text) ?? []), row.id]);
+  return [...serversByText].map(
     ([text, ids]) => `${ids.length === 1 ? 'server' : 'servers'} ${ids.join(', ')}: ${text}`,
   );
 }

@@ -18,9 +18,9 @@ export const askMonitors = (monitors: Members['monitors'], keys: ClusterKeys): P
 /**
  * Returns the member addresses reported by the server with the highest commit index, or none if no server reports them.
  */
-export function placesOf(rows: readonly StatusRow[]): readonly KnownAddress[] {
-  const told = rows.flatMap((row) => (row.up && row.places !== undefined ? [row] : []));
-  return told.toSorted((a, b) => b.commitIndex - a.commitIndex)[0]?.places ?? [];
+export function memberAddresses(rows: readonly StatusRow[]): readonly KnownAddress[] {
+  const reporting = rows.flatMap((row) => (row.up && row.places !== undefined ? [row] : []));
+  return reporting.toSorted((a, b) => b.commitIndex - a.commitIndex)[0]?.places ?? [];
 }
 
 /**
@@ -29,7 +29,7 @@ export function placesOf(rows: readonly StatusRow[]): readonly KnownAddress[] {
  */
 export const replicatedServers = (rows: readonly StatusRow[]): Members['servers'] =>
   rows.some((row) => row.up && row.arePlacesReplicated === true)
-    ? placesOf(rows).flatMap(({ id, at }) =>
+    ? memberAddresses(rows).flatMap(({ id, at }) =>
         at === null ? [] : [{ id, hostname: at.host, logPort: at.logPort }],
       )
     : [];

@@ -1,6 +1,6 @@
 import { RELEASE, versionFor } from '../base/releases.ts';
 import { programVersion } from '../server/program-version.ts';
-import { unnamedLeader } from './unnamed-voters.ts';
+import { unlistedLeader } from './unlisted-voters.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 
 /** The maximum number of entries by which a server may lag behind the leader before an upgrade. */
@@ -10,29 +10,30 @@ const LAG_MAX = 10_000;
  * Returns one message for each problem that blocks a rolling upgrade to this version. While one server is
  * being replaced, the others must form a quorum and have all the data.
  */
-export function upgradeFaults(servers: readonly StatusRow[], monitors: readonly MonitorRow[]): string[] {
+export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonly MonitorRow[]): string[] {
   const leader = leaderOf(servers);
-  const faults = [...downFaults('server', servers), ...downFaults('monitor', monitors)];
-  const unnamed = unnamedLeader(servers);
-  if (unnamed !== null) faults.push(`server ${unnamed} is the leader but is missing from the configuration`);
-  else if (leader === undefined) faults.push('there is no leader');
+  const blockers = [...downMembers('server', servers), ...downMembers('monitor', monitors)];
+  const unlisted = unlistedLeader(servers);
+  if (unlisted !== null)
+    blockers.push(`server ${unlisted} is the leader but is missing from the configuration`);
+  else if (leader === undefined) blockers.push('there is no leader');
   for (const row of servers) {
     if (!row.up) continue;
     const name = `server ${row.id}`;
     if ((row.release ?? 1) > RELEASE) {
-      faults.push(
+      blockers.push(
         `${name} is at cluster version ${row.release}, but this kvraft supports only up to ${RELEASE}: use a newer kvraft`,
       );
     }
-    if (row.waiting !== '') faults.push(`${name} is waiting: ${row.waiting}`);
-    if (row.refusal !== '') faults.push(`${name} rejects writes: ${row.refusal}`);
+    if (row.waiting !== '') blockers.push(`${name} is waiting: ${row.waiting}`);
+    if (row.refusal !== '') blockers.push(`${name} rejects writes: ${row.refusal}`);
     const lag = leader?.up === true ? leader.commitIndex - row.lastApplied : 0;
-    if (lag > LAG_MAX) faults.push(`${name} is ${lag} entries behind: wait until it has caught up`);
+    if (lag > LAG_MAX) blockers.push(`${name} is ${lag} entries behind: wait until it has caught up`);
   }
-  return faults;
+  return blockers;
 }
 
-const downFaults = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
+const downMembers = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
   rows.flatMap((row) =>
     row.up ? [] : [`${what} ${row.id} is not responding${row.reason === undefined ? '' : `: ${row.reason}`}`],
   );

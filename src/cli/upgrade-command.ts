@@ -11,7 +11,7 @@ import { basicExitCodes, withExitCodes } from './help.ts';
 import { findMembers } from './members.ts';
 import { addClusterOptions } from './options.ts';
 import type { MonitorRow, StatusRow } from './status-rows.ts';
-import { outdatedLeader, programOf, releaseLine, upgradeFaults } from './upgrade-check.ts';
+import { outdatedLeader, programOf, releaseLine, upgradeBlockers } from './upgrade-check.ts';
 
 interface UpgradeOptions extends ServerOptions {
   readonly check?: true;
@@ -53,14 +53,14 @@ export function registerUpgrade(program: Command): void {
       const { rows, monitors } = await members.ask();
       for (const row of rows) if (row.up) console.log(`server ${row.id} runs kvraft ${programOf(row)}`);
       for (const line of releaseLine(rows)) console.log(line);
-      const faults = upgradeFaults(rows, monitors);
-      if (faults.length === 0) {
+      const blockers = upgradeBlockers(rows, monitors);
+      if (blockers.length === 0) {
         const next = rows.every((row) => row.up && row.program === programVersion)
           ? `all servers run kvraft ${programVersion}`
           : `ready: upgrade the servers to kvraft ${programVersion} one at a time`;
         return console.log(next);
       }
-      for (const fault of faults) console.log(`blocked: ${fault}`);
+      for (const blocker of blockers) console.log(`blocked: ${blocker}`);
       process.exitCode = rows.some(({ up }) => up) ? exitCodes.failed : exitCodes.unreachable;
     });
 }

@@ -15,13 +15,13 @@ export function registerWal(program: Command): void {
   withExitCodes(wal.command('dump'), { ...basicExitCodes, 3: 'the log is damaged' })
     .description('print a log in readable form; read-only, so it is safe while the server is running')
     .argument('<directory>', "a server's data directory, or the log directory in it")
-    .action((folder: string) => {
-      const inner = `${folder}/log`;
-      const path = nodeVfs.exists(inner) ? inner : folder;
-      if (!nodeVfs.exists(path)) throw new KvraftError('INVALID_ARGUMENT', `${folder}: no such directory`);
+    .action((directory: string) => {
+      const inner = `${directory}/log`;
+      const path = nodeVfs.exists(inner) ? inner : directory;
+      if (!nodeVfs.exists(path)) throw new KvraftError('INVALID_ARGUMENT', `${directory}: no such directory`);
       const names = nodeVfs.list(path);
       if (!names.some((name) => name === SLOTS_FILE || sequenceOf(name) !== null)) {
-        throw new KvraftError('INVALID_ARGUMENT', `${folder} contains no log`);
+        throw new KvraftError('INVALID_ARGUMENT', `${directory} contains no log`);
       }
       for (const line of dumpWal(nodeVfs, path)) {
         console.log(line);

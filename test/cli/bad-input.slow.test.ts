@@ -28,7 +28,7 @@ function flipByte(file: string, offset: number): void {
 }
 
 /** Makes a sparse copy, because most of a log is zeros. */
-function copyFolder(from: string, to: string): void {
+function copyDirectory(from: string, to: string): void {
   execFileSync('cp', ['-a', '--sparse=always', from, to]);
 }
 
@@ -42,7 +42,7 @@ function assertRefused(result: CommandResult, code: number, message: RegExp): vo
 describe('a damaged data directory', () => {
   let cluster: ProcessCluster;
   let folder: string;
-  let sound: string;
+  let intact: string;
   let keys = 0;
 
   /** Prepares a cleanly stopped server with a compacted log and its state on disk. */
@@ -58,17 +58,17 @@ describe('a damaged data directory', () => {
     assert.equal(keys, 50);
     assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
     folder = join(cluster.folder, 'data', 'server-0');
-    sound = join(cluster.folder, 'sound');
+    intact = join(cluster.folder, 'sound');
     for (const name of readdirSync(folder)) if (name.startsWith('lock.')) rmSync(join(folder, name));
     // The server recreates a missing spare segment, so remove it to save copying it for every test.
     rmSync(join(folder, 'log', segments().at(-1) ?? ''));
-    copyFolder(folder, sound);
+    copyDirectory(folder, intact);
   });
   after(() => cluster[Symbol.asyncDispose]());
 
   const restore = (): void => {
     rmSync(folder, { recursive: true });
-    copyFolder(sound, folder);
+    copyDirectory(intact, folder);
   };
   /** Lists the log segments, oldest first. */
   const segments = (): string[] =>

@@ -59,14 +59,14 @@ test('invalid usage exits with code 2', async () => {
 });
 
 describe('an unusable configuration', () => {
-  let folder: string;
+  let directory: string;
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+    directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(directory, { recursive: true, force: true }));
 
   const file = (name: string, text: string): string => {
-    const path = join(folder, name);
+    const path = join(directory, name);
     writeFileSync(path, text);
     return path;
   };
@@ -97,7 +97,7 @@ describe('an unusable configuration', () => {
   });
 
   test('is reported if the file is missing', async () => {
-    const path = join(folder, 'none.json');
+    const path = join(directory, 'none.json');
     assertRefused(
       await kvraft('status', '--config', path),
       2,
@@ -122,9 +122,9 @@ describe('an unusable configuration', () => {
 
 test('status reports every server, and only the ID of a server that is down', async () => {
   await using cluster = await ProcessCluster.create(3);
-  const nobody = await kvraft('status', '--json', '--config', cluster.configFile);
-  assert.equal(nobody.code, 4);
-  assert.deepEqual(JSON.parse(nobody.stdout), { servers: cluster.ids.map((id) => ({ id, up: false })) });
+  const unreachable = await kvraft('status', '--json', '--config', cluster.configFile);
+  assert.equal(unreachable.code, 4);
+  assert.deepEqual(JSON.parse(unreachable.stdout), { servers: cluster.ids.map((id) => ({ id, up: false })) });
 
   cluster.start(0, 2);
   const leader = await cluster.leader();
@@ -153,17 +153,17 @@ test('status reports every server, and only the ID of a server that is down', as
 });
 
 test('kvraft check accepts the client histories of a simulation', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-histories-'));
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-histories-'));
   try {
-    const { code, stderr } = await kvraft('sim', '--seed', '6', '--history', folder);
+    const { code, stderr } = await kvraft('sim', '--seed', '6', '--history', directory);
     assert.equal(code, 0, stderr);
-    const files = readdirSync(folder);
+    const files = readdirSync(directory);
     assert.deepEqual(files.toSorted(), ['6-append.jsonl', '6-register.jsonl', '6-versioned.jsonl']);
     for (const file of files) {
-      const checked = await kvraft('check', join(folder, file));
+      const checked = await kvraft('check', join(directory, file));
       assert.match(checked.stdout, /linearizable \([1-9]/, checked.stderr);
     }
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });

@@ -16,11 +16,11 @@ const KVRAFT = join(root, 'bin', 'kvraft.js');
 
 describe('client commands', () => {
   let cluster: ProcessCluster;
-  let folder: string;
+  let directory: string;
   let servers: string[];
 
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+    directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
     cluster = await ProcessCluster.create(1);
     cluster.startAll();
     await cluster.leader();
@@ -28,7 +28,7 @@ describe('client commands', () => {
   });
   after(async () => {
     await cluster[Symbol.asyncDispose]();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   const run = (command: string, ...args: string[]): Promise<CommandResult> =>
@@ -63,7 +63,7 @@ describe('client commands', () => {
       // Simulate a full disk, and a nearly full one by limiting the file size.
       for (const script of ['exec "$@" > /dev/full', 'ulimit -f 1; exec "$@" > "$0"']) {
         const command = [process.execPath, KVRAFT, 'get', 'long', ...servers];
-        const { status, stderr } = spawnSync('sh', ['-c', script, join(folder, 'long'), ...command], {
+        const { status, stderr } = spawnSync('sh', ['-c', script, join(directory, 'long'), ...command], {
           encoding: 'utf8',
         });
         assert.equal(status, 1, `${script}: ${stderr}`);
@@ -122,7 +122,7 @@ describe('client commands', () => {
 
   test('exit codes distinguish negative results, usage errors and outages', async () => {
     const [unused = 0] = await freePorts(1);
-    const nobody = ['--servers', `127.0.0.1:${unused}`, '--timeout', '300ms'];
+    const unreachable = ['--servers', `127.0.0.1:${unused}`, '--timeout', '300ms'];
     assert.equal((await run('put', 'key', 'value')).code, 0);
     const cases: [Promise<CommandResult>, number, RegExp][] = [
       [run('get', 'none'), 1, /key "none" not found/],
@@ -130,7 +130,7 @@ describe('client commands', () => {
       [run('put', 'key', 'other', '--if-absent', '--if-version', '1'), 2, /cannot be used together/],
       [run('put', 'key', 'other', '--ttl', 'soon'), 2, /a duration is a number/],
       [run('put', 'k'.repeat(300), 'value'), 1, /key/],
-      [kvraft('get', 'key', ...nobody), 4, /cannot be reached/],
+      [kvraft('get', 'key', ...unreachable), 4, /cannot be reached/],
       [kvraft('get', 'key', '--servers', 'nonsense'), 2, /is no address of a server/],
     ];
     for (const [result, code, message] of cases) {
@@ -177,7 +177,7 @@ describe('client commands', () => {
   });
 
   test('a load that is killed repeatedly applies every line exactly once', async () => {
-    const file = join(folder, 'lines.jsonl');
+    const file = join(directory, 'lines.jsonl');
     const lines = 8_000;
     // Append to each key many times, so that a duplicated, missing or reordered line is detected.
     const text = Array.from({ length: lines }, (_, i) =>
@@ -207,7 +207,7 @@ describe('client commands', () => {
 
   test('a file can be loaded again after a completed load', async () => {
     const files = ['A', 'B'].map((value) => {
-      const file = join(folder, `settings-${value}.jsonl`);
+      const file = join(directory, `settings-${value}.jsonl`);
       writeFileSync(file, `{"key": "setting", "value": "${value}"}\n`);
       return file;
     });
@@ -235,7 +235,7 @@ describe('client commands', () => {
     const lines = '{"key": "piped/two", "value": "2"}\n'.repeat(3);
     assert.equal((await pipe(lines, 'load', '-')).stdout.toString(), 'loaded 3 lines of standard input\n');
     assert.equal((await run('get', 'piped/two')).stdout, '2');
-    const fifo = join(folder, 'fifo');
+    const fifo = join(directory, 'fifo');
     execFileSync('mkfifo', [fifo]);
     const [loaded] = await Promise.all([run('load', fifo), writeFile(fifo, lines)]);
     assert.equal(loaded.stdout, `loaded 3 lines of ${fifo}\n`);
@@ -282,7 +282,7 @@ describe('client commands', () => {
   });
 
   test('nothing is loaded from a file with an invalid line', async () => {
-    const file = join(folder, 'faulty.jsonl');
+    const file = join(directory, 'faulty.jsonl');
     writeFileSync(file, `${'{"key": "faulty", "value": "1"}\n'.repeat(600)}{"key": 1}\n`);
     const { code, stderr } = await run('load', file);
     assert.equal(code, 2);
@@ -293,7 +293,7 @@ describe('client commands', () => {
   test('an export can be loaded back, and an interrupted export can be resumed', async () => {
     await run('put', 'export/ä', 'schön');
     await pipe(Buffer.of(0, 255), 'put', 'export/bytes', '-');
-    const file = join(folder, 'export.jsonl');
+    const file = join(directory, 'export.jsonl');
     const exported = await run('export', file, '--prefix', 'export/', '--quiet');
     assert.deepEqual([exported.code, exported.stderr], [0, '']);
     const lines = readFileSync(file, 'utf8');

@@ -12,7 +12,7 @@ const KVRAFT = join(root, 'bin', 'kvraft.js');
 
 describe('kvraft completion', () => {
   let cluster: ProcessCluster;
-  let folder: string;
+  let directory: string;
   let env: Record<string, string>;
   before(async () => {
     cluster = await ProcessCluster.create(1);
@@ -21,19 +21,19 @@ describe('kvraft completion', () => {
     for (const key of ['user:1', 'user:2', 'app/a', 'app/b/c'])
       assert.match(await client.set(key, 'value'), /^OK/);
     client.close();
-    folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+    directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
     // Put a `kvraft` executable in PATH, as an installation would.
-    const program = join(folder, 'kvraft');
+    const program = join(directory, 'kvraft');
     writeFileSync(program, `#!/bin/sh\nexec '${process.execPath}' '${KVRAFT}' "$@"\n`);
     chmodSync(program, 0o755);
     env = {
-      PATH: `${folder}:${process.env['PATH']}`,
+      PATH: `${directory}:${process.env['PATH']}`,
       KVRAFT_SERVERS: `127.0.0.1:${cluster.address(0).ClientPort}`,
     };
   });
   after(async () => {
     await cluster[Symbol.asyncDispose]();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   /** Returns the completions for a line. */

@@ -13,19 +13,19 @@ const KVRAFT = join(root, 'bin', 'kvraft.js');
 
 describe('kvraft edit', () => {
   let cluster: ProcessCluster;
-  let folder: string;
+  let directory: string;
   let env: Record<string, string>;
 
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+    directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
     cluster = await ProcessCluster.create(1);
     cluster.startAll();
     await cluster.leader();
-    env = { KVRAFT_SERVERS: `127.0.0.1:${cluster.address(0).ClientPort}`, TMPDIR: folder, VISUAL: '' };
+    env = { KVRAFT_SERVERS: `127.0.0.1:${cluster.address(0).ClientPort}`, TMPDIR: directory, VISUAL: '' };
   });
   after(async () => {
     await cluster[Symbol.asyncDispose]();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   const run = (...args: string[]): Promise<CommandResult> => kvraftIn({ env }, ...args);
@@ -33,7 +33,7 @@ describe('kvraft edit', () => {
 
   /** Creates an editor command that runs a shell script with the file as `$1`. */
   function editor(name: string, script: string): string {
-    const path = join(folder, `${name}.sh`);
+    const path = join(directory, `${name}.sh`);
     writeFileSync(path, script);
     return `sh ${path}`;
   }
@@ -41,7 +41,7 @@ describe('kvraft edit', () => {
     `'${process.execPath}' '${KVRAFT}' put ${key} '${text}'\n`;
   const edit = (key: string, EDITOR: string): Promise<CommandResult> =>
     kvraftIn({ env: { ...env, EDITOR } }, 'edit', key);
-  const drafts = (): string[] => readdirSync(folder).filter((name) => name.startsWith('kvraft-edit-'));
+  const drafts = (): string[] => readdirSync(directory).filter((name) => name.startsWith('kvraft-edit-'));
 
   test('writes the edited value and keeps the TTL', async () => {
     await run('put', 'app/config.json', '{}', '--ttl', '1h');
@@ -93,7 +93,7 @@ describe('kvraft edit', () => {
 
   const hasScript = spawnSync('script', ['--version']).status === 0;
   test('prompts on a terminal for how to resolve a conflict', { skip: !hasScript }, async () => {
-    const once = join(folder, 'once');
+    const once = join(directory, 'once');
     // Another client writes the key during the first edit.
     const both = editor(
       'both',

@@ -9,7 +9,7 @@ import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 
 /** An empty temporary working directory. */
-class Folder {
+class TempDirectory {
   readonly path = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 
   [Symbol.dispose](): void {
@@ -42,8 +42,8 @@ async function paste(greeting: string, cwd: string): Promise<string> {
 }
 
 test('a development server can grow into a cluster and keep its data', async () => {
-  using folder = new Folder();
-  const cwd = folder.path;
+  using directory = new TempDirectory();
+  const cwd = directory.path;
   // Occupy the default port, unless another process already has it.
   const other = createServer().unref();
   await new Promise<void>((resolve) => {
@@ -83,8 +83,8 @@ test('a development server can grow into a cluster and keep its data', async () 
 });
 
 test('init writes a readable configuration and overwrites it only with --force', async () => {
-  using folder = new Folder();
-  const cwd = folder.path;
+  using directory = new TempDirectory();
+  const cwd = directory.path;
   const file = join(cwd, 'config.json');
   const { stdout } = await kvraftIn({ cwd }, 'init', 'kv-0.example', 'kv-1.example');
   assert.equal(
@@ -132,8 +132,8 @@ test('init writes a readable configuration and overwrites it only with --force',
 });
 
 test('a server takes its settings and its ID from the environment', async () => {
-  using folder = new Folder();
-  const cwd = folder.path;
+  using directory = new TempDirectory();
+  const cwd = directory.path;
   const [a, b, c, d] = await freePorts(4);
   const servers = [
     { Id: 0, Hostname: 'localhost', ClientPort: a, LogPort: b },

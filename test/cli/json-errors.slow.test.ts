@@ -17,12 +17,12 @@ test('with --json, every kind of error is printed as JSON', async () => {
   await cluster.leader();
   const [unused = 0] = await freePorts(1);
   const servers = ['--servers', `127.0.0.1:${cluster.address(0).ClientPort}`];
-  const nobody = ['--servers', `127.0.0.1:${unused}`, '--timeout', '300ms'];
+  const unreachable = ['--servers', `127.0.0.1:${unused}`, '--timeout', '300ms'];
   await kvraft('put', 'there', 'value', ...servers);
   const cases: [args: string[], code: number, error: object][] = [
     [['cas', 'there', '99999', 'other', ...servers], 1, { code: 'VERSION_MISMATCH', outcome: 'not-applied' }],
     [['incr', 'there', ...servers], 1, { outcome: 'not-applied', retryable: false }],
-    [['get', 'there', ...nobody], 4, { code: 'UNREACHABLE', retryable: true }],
+    [['get', 'there', ...unreachable], 4, { code: 'UNREACHABLE', retryable: true }],
     [['get', 'there', '--servers', 'nonsense'], 2, { code: 'INVALID_ARGUMENT' }],
     [['get'], 2, { code: 'INVALID_ARGUMENT', message: "missing required argument 'key'" }],
     [['range', '--limit', 'few'], 2, { code: 'INVALID_ARGUMENT' }],
@@ -42,8 +42,8 @@ test('with --json, every kind of error is printed as JSON', async () => {
 
 test('with --json, notices are JSON too, and --json after -- is only a value', async () => {
   const [unused = 0] = await freePorts(1);
-  const nobody = ['--servers', `127.0.0.1:${unused}`, '--timeout', '2500ms'];
-  const [notice, error] = linesOf(await kvraft('get', 'key', '--json', ...nobody));
+  const unreachable = ['--servers', `127.0.0.1:${unused}`, '--timeout', '2500ms'];
+  const [notice, error] = linesOf(await kvraft('get', 'key', '--json', ...unreachable));
   assert.match(String(notice?.['notice']), /^retrying for up to 1.5 s: /);
   assert.ok(error?.['error']);
   const { stderr } = await kvraft('put', '--servers', 'nonsense', 'key', '--', '--json');

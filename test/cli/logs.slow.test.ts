@@ -27,9 +27,9 @@ interface Talk {
 }
 
 describe('a blocked log', () => {
-  let folder: string;
-  before(() => void (folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'))));
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  let directory: string;
+  before(() => void (directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'))));
+  after(() => rmSync(directory, { recursive: true, force: true }));
 
   const kinds: Record<string, (command: string[]) => Talk> = {
     socket([file = '', ...args]) {
@@ -37,7 +37,7 @@ describe('a blocked log', () => {
       return { child, log: child.stderr };
     },
     pipe(command) {
-      const path = join(folder, 'pipe-log');
+      const path = join(directory, 'pipe-log');
       execFileSync('mkfifo', [path]);
       const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
       const child = spawn('sh', ['-c', `exec "$0" "$@" 2>'${path}'`, ...command], { stdio: 'pipe' });
@@ -57,7 +57,7 @@ describe('a blocked log', () => {
       `on a ${kind} does not block the process, and reports the exact number of dropped lines`,
       { skip },
       async () => {
-        const done = join(folder, `${kind}-done`);
+        const done = join(directory, `${kind}-done`);
         const { child, log, release = '' } = start([process.execPath, CHATTERBOX, String(LINES), done]);
         try {
           child.stdin?.write('go\n');
@@ -82,7 +82,7 @@ describe('a blocked log', () => {
   }
 
   test('blocks neither the startup nor the shutdown of a server', async () => {
-    const path = join(folder, 'full-log');
+    const path = join(directory, 'full-log');
     execFileSync('mkfifo', [path]);
     const log = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
     fill(log);

@@ -11,9 +11,9 @@ import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
 test('probe distinguishes a ready server, a live server and a stopped server', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-  context.after(() => rmSync(folder, { recursive: true }));
-  const files = await (await Authority.create(folder)).issue('server', { hosts: ['127.0.0.1'] });
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  context.after(() => rmSync(directory, { recursive: true }));
+  const files = await (await Authority.create(directory)).issue('server', { hosts: ['127.0.0.1'] });
   const ports = await freePorts(2);
   await using cluster = await ProcessCluster.create(2, { tls: { ...files, clientCertAuth: true } }, (id) => ({
     HttpPort: ports[id],

@@ -38,9 +38,9 @@ test('administrative commands discover the cluster through any of its servers', 
   assert.equal(removed.code, 0, removed.stderr);
   assert.match(removed.stdout, /voters: 0, 1\./);
   await cluster.kill('SIGKILL', 0, 1);
-  const nobody = await kvraft('status', '--servers', address);
-  assert.deepEqual([nobody.code, nobody.stdout], [4, '']);
-  assert.match(nobody.stderr, /^kvraft: server 127\.0\.0\.1:\d+ cannot be reached: .*\n$/);
+  const unreachable = await kvraft('status', '--servers', address);
+  assert.deepEqual([unreachable.code, unreachable.stdout], [4, '']);
+  assert.match(unreachable.stderr, /^kvraft: server 127\.0\.0\.1:\d+ cannot be reached: .*\n$/);
 });
 
 test('leader transfer and its released spelling both move the leadership', async () => {

@@ -4,7 +4,7 @@ import { jsonOption } from '../client/arguments.ts';
 import type { ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
 import { change } from './change.ts';
-import { watchUnnamed } from './watch-unnamed.ts';
+import { watchAnonymous } from './watch-anonymous.ts';
 
 interface OutputOptions {
   readonly json?: true;
@@ -60,7 +60,7 @@ To find clients that still connect anonymously, run kvraft auth watch first.`,
     .description('print the clients that connect anonymously to any server, until Ctrl-C')
     .addOption(jsonOption())
     .action(({ json }: OutputOptions, command: Command) =>
-      session.run(command, (client, signal) => watchUnnamed(session, command, { client, signal, json })),
+      session.run(command, (client, signal) => watchAnonymous(session, command, { client, signal, json })),
     );
 }
 

@@ -16,7 +16,7 @@ interface AddOptions {
   readonly password: boolean;
 }
 
-const rights: readonly Right[] = ['read', 'write', 'manage'];
+const permissions: readonly Right[] = ['read', 'write', 'manage'];
 
 const PASSWORD_HELP = `
 The password is read from standard input, or prompted for on a terminal:
@@ -86,7 +86,7 @@ export function registerUser(program: Command, session: ClientSession): void {
     .addOptions(user.command('may').alias('check'))
     .description('check whether a user is allowed to read, write or manage a key; exit code 1 if not')
     .argument('<name>')
-    .argument('<permission>', rights.join(', '))
+    .argument('<permission>', permissions.join(', '))
     .argument('<key>')
     .action((name: string, right: string, key: string, _options: object, command: Command) =>
       session.run(command, async (client, signal) => {
@@ -98,17 +98,20 @@ export function registerUser(program: Command, session: ClientSession): void {
 }
 
 function rowOf({ name, roles, hasPassword, tokens }: UserInfo): string[] {
-  const ways = [
+  const methods = [
     ...(hasPassword ? ['password'] : []),
     ...(tokens.length > 0 ? [counted(tokens.length, 'token')] : []),
   ];
-  return [name, roles.join(', ') || '-', ways.join(', ') || 'certificate'];
+  return [name, roles.join(', ') || '-', methods.join(', ') || 'certificate'];
 }
 
 function rightOf(text: string): Right {
-  const right = rights.find((each) => each === text);
+  const right = permissions.find((each) => each === text);
   if (right !== undefined) return right;
-  throw new KvraftError('INVALID_ARGUMENT', `unknown permission ${text}: use one of ${rights.join(', ')}`);
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    `unknown permission ${text}: use one of ${permissions.join(', ')}`,
+  );
 }
 
 function mayDo({ users, roles }: AccessInfo, name: string, right: Right, key: string): boolean {

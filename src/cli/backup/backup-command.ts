@@ -106,8 +106,8 @@ async function takeOnce(file: string, run: Run): Promise<void> {
   }
 }
 
-const serve = (folder: string, everyMs: number, run: Run): Promise<void> =>
-  keepBackingUp(folder, {
+const serve = (directory: string, everyMs: number, run: Run): Promise<void> =>
+  keepBackingUp(directory, {
     everyMs,
     keep: run.options.keep ?? KEEP,
     keepDays: run.options.keepDays ?? 0,
@@ -127,7 +127,7 @@ async function take(file: string, run: Run, progress: Progress): Promise<TakenBa
     const servers = stale ? [] : await followersOf(client, signal);
     const taken = await atSomeServer(servers, by, { client, command, signal, target });
     await target.finish();
-    if (!stale) await tellCluster(client, command, signal, taken);
+    if (!stale) await recordBackup(client, command, signal, taken);
     return taken;
   } catch (error) {
     await target.discard();
@@ -136,7 +136,7 @@ async function take(file: string, run: Run, progress: Progress): Promise<TakenBa
 }
 
 /** Records the backup time, which the servers export as a metric. A failure here does not affect the backup. */
-async function tellCluster(
+async function recordBackup(
   client: Client,
   command: Command,
   signal: AbortSignal,

@@ -44,7 +44,7 @@ export async function atSomeServer<T>(
       await target.begin();
       return await take(other);
     } catch (error) {
-      if (!mayGoOn(error, target)) throw error;
+      if (!canRetry(error, target)) throw error;
       const name = `server ${server.id} (${addressText(server)})`;
       reportNotice(
         command,
@@ -62,5 +62,5 @@ export async function atSomeServer<T>(
 const FINAL = ['ABORTED', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 
 /** True if the failure is specific to this server and the target can be restarted. */
-const mayGoOn = (error: unknown, target: BackupTarget): boolean =>
+const canRetry = (error: unknown, target: BackupTarget): boolean =>
   target.mayBegin && error instanceof KvraftError && !FINAL.includes(error.code);

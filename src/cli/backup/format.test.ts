@@ -20,12 +20,12 @@ const head: BackupHead = {
 };
 
 async function written(blocks: readonly (readonly BackupEntry[])[]): Promise<Buffer> {
-  const pieces: Uint8Array[] = [];
-  const writer = new BackupWriter((bytes) => Promise.resolve(void pieces.push(Uint8Array.from(bytes))));
+  const chunks: Uint8Array[] = [];
+  const writer = new BackupWriter((bytes) => Promise.resolve(void chunks.push(Uint8Array.from(bytes))));
   await writer.begin(head);
   for (const entries of blocks) await writer.add(encodeEntries(entries));
   await writer.finish();
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
 async function* inChunks(file: Buffer, size = file.length || 1): AsyncGenerator<Buffer> {

@@ -39,7 +39,7 @@ export async function restoreAll(
   const restorer = new Restorer(core, clock, STEP_MS_MAX, { id, version, logTimeMs });
   const attempt = randomInt(ATTEMPT_MAX);
   const { next: firstBlock } = await promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
-  const underWay: Promise<unknown>[] = [];
+  const inFlight: Promise<unknown>[] = [];
   let keys = 0;
   let number = 0;
   for await (const { bytes, entries } of file.blocks()) {
@@ -49,11 +49,11 @@ export async function restoreAll(
     const sent = promised<null>(signal, (done) => restorer.send(own, bytes, done));
     // Prevent an unhandled rejection. The error is thrown when the promise is awaited below.
     sent.catch(() => undefined);
-    underWay.push(sent);
-    if (underWay.length >= AHEAD) await underWay.shift();
+    inFlight.push(sent);
+    if (inFlight.length >= AHEAD) await inFlight.shift();
     onProgress(keys);
   }
-  await Promise.all(underWay);
+  await Promise.all(inFlight);
   await promised<null>(signal, (done) => restorer.end(number, done));
   return { keys, version, firstBlock };
 }

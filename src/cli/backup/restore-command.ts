@@ -64,7 +64,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
         if (file === undefined) return discard(client, signal);
         const progress = options.quiet ? noProgress : createProgress('restoring', 'keys');
         try {
-          const said = await withSourceFile(file, signal, async ({ path, name }) => {
+          const summary = await withSourceFile(file, signal, async ({ path, name }) => {
             // Verify the whole file first, so that nothing is restored from a damaged backup.
             const backup = { ...(await verifyBackup(path)), name };
             const restoring = { client, signal, path, backup, progress };
@@ -73,7 +73,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
               : restoreSome(restoring, options.prefix, options.existing);
           });
           progress.end();
-          if (!options.quiet) console.error(said);
+          if (!options.quiet) console.error(summary);
         } finally {
           progress.end();
         }
@@ -160,14 +160,14 @@ async function restoreSome(
     const file = await openBackup(path);
     written = await restorePrefix(client, file, prefix, existing ?? 'keep', { signal, onProgress });
   } catch (error) {
-    throw endedHalfWay(error, written, total);
+    throw partialRestoreError(error, written, total);
   }
   const kept = existing === 'replace' ? found.same : found.same + found.changed;
   const above = raised === null ? '' : `; new versions are above ${raised}`;
   return `restored ${counted(written, 'key')} as they were ${ageOf(backup)} ago, and left ${counted(kept, 'key')} unchanged${above}`;
 }
 
-function endedHalfWay(error: unknown, written: number, total: number): unknown {
+function partialRestoreError(error: unknown, written: number, total: number): unknown {
   if (!(error instanceof KvraftError)) return error;
   const message =
     `${error.message}; at least ${written} of ${counted(total, 'key')} were restored: ` +

@@ -30,12 +30,12 @@ test('retention keeps the newest backups and the last backup of each recent day'
 });
 
 test('retention removes only scheduled backups', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   try {
-    for (const name of [...hourly(3), 'mine.kvb', 'a.txt']) writeFileSync(join(folder, name), '');
-    await removeSurplus(folder, 1, 0);
-    assert.deepEqual(readdirSync(folder).sort(), ['a.txt', hourly(3)[2], 'mine.kvb'].sort());
+    for (const name of [...hourly(3), 'mine.kvb', 'a.txt']) writeFileSync(join(directory, name), '');
+    await removeSurplus(directory, 1, 0);
+    assert.deepEqual(readdirSync(directory).sort(), ['a.txt', hourly(3)[2], 'mine.kvb'].sort());
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });

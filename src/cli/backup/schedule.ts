@@ -15,8 +15,8 @@ export function timeOf(name: string): number | null {
 }
 
 /** Lists the scheduled backups in a directory, oldest first. */
-export async function backupsIn(folder: string): Promise<string[]> {
-  return (await readdir(folder)).filter((name) => timeOf(name) !== null).sort();
+export async function backupsIn(directory: string): Promise<string[]> {
+  return (await readdir(directory)).filter((name) => timeOf(name) !== null).sort();
 }
 
 /**
@@ -32,6 +32,6 @@ export function surplus(names: readonly string[], keep: number, keepDays: number
 const newest = (names: readonly string[], count: number): readonly string[] =>
   names.slice(Math.max(0, names.length - count));
 
-export async function removeSurplus(folder: string, keep: number, keepDays: number): Promise<void> {
-  for (const name of surplus(await backupsIn(folder), keep, keepDays)) await rm(join(folder, name));
+export async function removeSurplus(directory: string, keep: number, keepDays: number): Promise<void> {
+  for (const name of surplus(await backupsIn(directory), keep, keepDays)) await rm(join(directory, name));
 }

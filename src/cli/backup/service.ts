@@ -19,18 +19,18 @@ export interface ServiceOptions {
  * Writes a backup to the directory at every interval until interrupted. The schedule continues from the
  * newest existing backup, so a restart does not trigger an extra one.
  */
-export async function keepBackingUp(folder: string, options: ServiceOptions): Promise<void> {
+export async function keepBackingUp(directory: string, options: ServiceOptions): Promise<void> {
   const { everyMs, keep, keepDays, signal, take } = options;
-  const last = (await backupsIn(folder)).at(-1);
+  const last = (await backupsIn(directory)).at(-1);
   let dueMs = last === undefined ? 0 : (timeOf(last) ?? 0) + everyMs;
   while (!signal.aborted) {
     await sleep(Math.max(0, dueMs - Date.now()), undefined, { signal }).catch(() => undefined);
     if (signal.aborted) return;
     const startMs = Date.now();
     try {
-      console.error(await take(join(folder, backupName(startMs))));
+      console.error(await take(join(directory, backupName(startMs))));
       dueMs = startMs + everyMs;
-      await removeSurplus(folder, keep, keepDays);
+      await removeSurplus(directory, keep, keepDays);
     } catch (error) {
       if (signal.aborted) return;
       dueMs = Math.min(startMs + everyMs, Date.now() + AGAIN_MS);

@@ -30,9 +30,9 @@ test('control characters and invalid UTF-8 are escaped in line output', () => {
 });
 
 test('servers come from --servers, the configuration file or the environment, in that order', (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const config = join(folder, 'config.json');
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const config = join(directory, 'config.json');
   const servers = [
     { Id: 0, Hostname: 'a', ClientPort: 1, LogPort: 2 },
     { Id: 1, Hostname: 'b', ClientPort: 1, LogPort: 2, RpcPort: 3 },
@@ -48,7 +48,7 @@ test('servers come from --servers, the configuration file or the environment, in
   assert.deepEqual(findCluster({}, environment), { servers: ['e:1', 'f:2'] });
   const ofServers = { ca: '/ca', cert: '/cert', key: '/key' };
   const secure = (clientCertAuth: boolean): string => {
-    const file = join(folder, `secure-${clientCertAuth}.json`);
+    const file = join(directory, `secure-${clientCertAuth}.json`);
     writeFileSync(file, JSON.stringify({ servers, tls: { ...ofServers, clientCertAuth } }));
     return file;
   };
@@ -67,5 +67,5 @@ test('servers come from --servers, the configuration file or the environment, in
     code: 'INVALID_ARGUMENT',
     message: /--servers names no/,
   });
-  assert.throws(() => findCluster({ config: join(folder, 'none') }, {}), { code: 'INVALID_CONFIG' });
+  assert.throws(() => findCluster({ config: join(directory, 'none') }, {}), { code: 'INVALID_CONFIG' });
 });

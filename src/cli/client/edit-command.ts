@@ -52,10 +52,10 @@ async function readText(client: Client, key: string, signal: AbortSignal): Promi
   const entry = await client.get(key, { signal });
   if (entry === null) return null;
   if (textOf(entry.value) === null) {
-    const ways = 'use "kvraft get" and "kvraft put <key> -" instead';
+    const advice = 'use "kvraft get" and "kvraft put <key> -" instead';
     throw new KvraftError(
       'INVALID_ARGUMENT',
-      `the value of ${JSON.stringify(key)} is not UTF-8 text: ${ways}`,
+      `the value of ${JSON.stringify(key)} is not UTF-8 text: ${advice}`,
     );
   }
   const { value, version, flags, ttl } = entry;

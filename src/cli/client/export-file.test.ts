@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { ExportFile, partialName } from './export-file.ts';
 
-let folder: string;
-before(() => void (folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'))));
-after(() => rmSync(folder, { recursive: true, force: true }));
+let directory: string;
+before(() => void (directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'))));
+after(() => rmSync(directory, { recursive: true, force: true }));
 
 test('an export that is truncated at any byte resumes at the incomplete line', async () => {
-  const file = join(folder, 'export.jsonl');
+  const file = join(directory, 'export.jsonl');
   const lines = ['a', 'b'].map((key) => `${JSON.stringify({ key, value: 'ä' })}\n`);
   const text = Buffer.from(lines.join(''));
   const first = text.length / 2;
@@ -26,7 +26,7 @@ test('an export that is truncated at any byte resumes at the incomplete line', a
 });
 
 test('if the final rename fails, the partial file is kept and can be closed', async () => {
-  const taken = join(folder, 'taken');
+  const taken = join(directory, 'taken');
   mkdirSync(taken);
   const target = await ExportFile.open(taken, false);
   await target.write('line\n');

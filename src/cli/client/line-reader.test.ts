@@ -9,13 +9,13 @@ import type { Line } from '../../base/text-lines.ts';
 import { readLines } from './line-reader.ts';
 import type { SourceFile } from './source-file.ts';
 
-let folder: string;
+let directory: string;
 before(() => {
-  folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 });
-after(() => rmSync(folder, { recursive: true, force: true }));
+after(() => rmSync(directory, { recursive: true, force: true }));
 
-const sourceFile = (name: string): SourceFile => ({ path: join(folder, name), name });
+const sourceFile = (name: string): SourceFile => ({ path: join(directory, name), name });
 
 async function all(text: string, offset = 0, number = 1): Promise<Line[]> {
   const file = sourceFile('lines');

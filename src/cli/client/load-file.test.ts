@@ -9,17 +9,17 @@ import { startTestCluster, type TestCluster } from '../../testing/index.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { entryJson } from './output.ts';
 
-let folder: string;
+let directory: string;
 let cluster: TestCluster;
 let client: Client;
 before(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   cluster = await startTestCluster({ servers: 1 });
   client = await cluster.client();
 });
 after(async () => {
   await cluster.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function load(...lines: readonly object[]): Promise<LoadResult> {
@@ -27,7 +27,7 @@ function load(...lines: readonly object[]): Promise<LoadResult> {
 }
 
 function loadUnder(signal: AbortSignal, ...lines: readonly object[]): Promise<LoadResult> {
-  const path = join(folder, 'lines.jsonl');
+  const path = join(directory, 'lines.jsonl');
   writeFileSync(path, lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
   return loadFile(
     client,
@@ -86,7 +86,7 @@ test('an interruption during validation fails with ABORTED', async () => {
 });
 
 function loadBytes(bytes: Buffer): Promise<LoadResult> {
-  const path = join(folder, 'bytes.jsonl');
+  const path = join(directory, 'bytes.jsonl');
   writeFileSync(path, bytes);
   const { signal } = new AbortController();
   return loadFile(

@@ -175,14 +175,14 @@ async function executeBatch(
     const { versions } = await client.batch([...operations, marking], { signal });
     return versions.at(-1) ?? 0;
   } catch (error) {
-    const place = steps.length === 1 ? `${file}:${mark.lines}` : `${file}: up to line ${mark.lines}`;
-    throw explained(error, operations.length, place, file);
+    const location = steps.length === 1 ? `${file}:${mark.lines}` : `${file}: up to line ${mark.lines}`;
+    throw explained(error, operations.length, location, file);
   }
 }
 
 const isTooLarge = (error: unknown): boolean => error instanceof KvraftError && error.code === 'TOO_LARGE';
 
-function explained(error: unknown, markIndex: number, place: string, file: string): unknown {
+function explained(error: unknown, markIndex: number, location: string, file: string): unknown {
   if (!(error instanceof KvraftError)) return error;
   const { code, outcome, index } = error;
   if (index === markIndex) {
@@ -191,6 +191,6 @@ function explained(error: unknown, markIndex: number, place: string, file: strin
   }
   // A value that grew through appends in the source cluster can exceed the limit for a single put.
   const when = code === 'TOO_LARGE' ? 'raise the limit on the servers, then ' : '';
-  const message = `${place}: ${error.message}; ${when}run the same command again to resume`;
+  const message = `${location}: ${error.message}; ${when}run the same command again to resume`;
   return new KvraftError(code, message, { outcome, cause: error });
 }

@@ -15,7 +15,7 @@ import type { ClientSession } from './session.ts';
 const GRACE_MS = 5_000;
 /** How long to wait for processes to exit after SIGKILL. */
 const KILLED_MS_MAX = 1_000;
-const LOOK_EVERY_MS = 20;
+const POLL_MS = 20;
 
 interface LockCommandOptions {
   readonly ttl: number;
@@ -99,7 +99,7 @@ function runUnder(
   const env = { ...foreignEnvironment(), KVRAFT_FENCE: `${lock.fencingToken}:${name}` };
   const [file = '', ...args] = withIgnoredSignals(words);
   let ending: Promise<void> | null = null;
-  const end = (): void => void (ending ??= endGently(child.pid));
+  const end = (): void => void (ending ??= terminateTree(child.pid));
   // Every terminating signal, even a repeated one, stops the command first, so that it never runs without the lock.
   const stopListening = onSignals(ENDING_SIGNALS, end);
   const child = spawn(file, args, { stdio: 'inherit', env });
@@ -129,17 +129,17 @@ function withIgnoredSignals(words: readonly string[]): readonly string[] {
 }
 
 /** Terminates a process and its descendants, any of which may be doing the work, and resolves once they have exited. */
-async function endGently(pid: number | undefined): Promise<void> {
+async function terminateTree(pid: number | undefined): Promise<void> {
   if (pid === undefined) return;
-  const begunMs = performance.now();
+  const startMs = performance.now();
   let left = withDescendants([pid]);
   for (const [name, untilMs] of [
     ['SIGTERM', GRACE_MS],
     ['SIGKILL', GRACE_MS + KILLED_MS_MAX],
   ] as const) {
     for (const each of left) signal(each, name);
-    while (left.size > 0 && performance.now() - begunMs < untilMs) {
-      await sleep(LOOK_EVERY_MS);
+    while (left.size > 0 && performance.now() - startMs < untilMs) {
+      await sleep(POLL_MS);
       left = withDescendants(left);
     }
   }

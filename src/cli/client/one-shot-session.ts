@@ -33,9 +33,16 @@ export async function connectTo(
   options: Pick<ConnectOptions, 'clusterId' | 'connectTimeout' | 'signal'>,
 ): Promise<Client> {
   const { timeout, ...named } = command.opts<ConnectionOptions>();
-  const place = findCluster(named, process.env);
-  const credentials = await findCredentials(place.servers, process.env);
-  return connect({ ...place, ...credentials, ...options, servers: [server], learnServers: false, timeout });
+  const location = findCluster(named, process.env);
+  const credentials = await findCredentials(location.servers, process.env);
+  return connect({
+    ...location,
+    ...credentials,
+    ...options,
+    servers: [server],
+    learnServers: false,
+    timeout,
+  });
 }
 
 /** Connects using the command's options. If `only` is given, connects only to those servers. */
@@ -47,10 +54,10 @@ export async function connectBy(
 ): Promise<Client> {
   const options = command.opts<ConnectionOptions>();
   const { timeout } = options;
-  const place = findCluster(options, process.env);
+  const location = findCluster(options, process.env);
   const given = {
-    ...place,
-    ...(isAnonymous ? null : await findCredentials(place.servers, process.env)),
+    ...location,
+    ...(isAnonymous ? null : await findCredentials(location.servers, process.env)),
     ...(only !== undefined && { servers: only, learnServers: false }),
     timeout,
     ...(signal === undefined ? {} : { signal }),
@@ -86,7 +93,7 @@ async function withClient(
     return connectBy(command, connecting.signal, undefined, true);
   });
   interrupted.removeEventListener('abort', giveUp);
-  const timer = setTimeout(() => void tellLeaderless(command, client), SILENT_MS_MAX);
+  const timer = setTimeout(() => void reportLeaderless(command, client), SILENT_MS_MAX);
   try {
     return (await action(client, interrupted)) ?? exitCodes.done;
   } catch (error) {
@@ -102,7 +109,7 @@ const isUnauthenticated = (error: unknown): boolean =>
   error instanceof KvraftError && error.code === 'UNAUTHENTICATED';
 
 /** Prints a notice if the command is waiting because there is no leader. */
-async function tellLeaderless(command: Command, client: Client): Promise<void> {
+async function reportLeaderless(command: Command, client: Client): Promise<void> {
   const status = await client.status().catch(() => null);
   if (status?.leaderId === null)
     reportNotice(command, 'waiting for a leader: a majority of the servers must be running');

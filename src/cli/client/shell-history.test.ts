@@ -6,9 +6,9 @@ import { test } from 'node:test';
 import { HISTORY_LINES_MAX, ShellHistory } from './shell-history.ts';
 
 test('the history is persisted in a private file of bounded size', (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const file = join(folder, 'history');
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const file = join(directory, 'history');
   const history = new ShellHistory({ KVRAFT_HISTORY: file });
   assert.deepEqual(history.load(), []);
   for (const line of ['first', '  ', 'second']) history.add(line);

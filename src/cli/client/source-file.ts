@@ -22,12 +22,12 @@ export async function withSourceFile<T>(
   const isInput = file === '-';
   const name = isInput ? 'standard input' : file;
   if (!isInput && statSync(file).isFile()) return use({ path: file, name });
-  const folder = await mkdtemp(join(tmpdir(), 'kvraft-'));
+  const directory = await mkdtemp(join(tmpdir(), 'kvraft-'));
   try {
-    const path = join(folder, 'input');
+    const path = join(directory, 'input');
     await pipeline(isInput ? process.stdin : createReadStream(file), createWriteStream(path), { signal });
     return await use({ path, name });
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   }
 }

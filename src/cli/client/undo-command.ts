@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Moment, StoredValue } from '../../client/index.ts';
 import { atOption, jsonOption } from './arguments.ts';
-import { bringBack } from './bring-back.ts';
+import { revertKey } from './revert-key.ts';
 import { writeVersion } from './results.ts';
 import type { ClientSession } from './session.ts';
 import { undoPrefix } from './undo-prefix.ts';
@@ -51,7 +51,7 @@ async function undoKey(
   const now = await client.get(key, { signal });
   const before =
     to === undefined ? await previous(client, key, signal) : await client.get(key, { signal, at: to });
-  const written = await bringBack(client, key, before, now, signal);
+  const written = await revertKey(client, key, before, now, signal);
   if (written === null) return session.write(json ? '{"deleted":true}\n' : 'OK deleted\n');
   return writeVersion(session, written, json);
 }

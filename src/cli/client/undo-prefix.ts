@@ -1,6 +1,6 @@
 import { KvraftError } from '../../base/errors.ts';
 import type { Client, Entry, Moment, Range } from '../../client/index.ts';
-import { bringBack } from './bring-back.ts';
+import { revertKey } from './revert-key.ts';
 import { isHidden } from './own-keys.ts';
 
 /** The maximum number of writes in flight. */
@@ -28,16 +28,16 @@ export async function undoPrefix(
   const present = client.range({ prefix, signal });
   const version = await present.version;
   const counts = { restored: 0, deleted: 0 };
-  const lost: string[] = [];
+  const conflicts: string[] = [];
   let writes: Promise<unknown>[] = [];
   for await (const [before, now] of pairs(client.range({ prefix, at, signal }), present)) {
     const key = (before ?? now) as Entry;
     if (before?.version === now?.version || isHidden(key.key, prefix)) continue;
-    const noted = bringBack(client, key.keyBytes, before, now, signal).then(
+    const noted = revertKey(client, key.keyBytes, before, now, signal).then(
       (written) => counts[written === null ? 'deleted' : 'restored']++,
       (error: unknown) => {
         if (!isConflict(error)) throw error;
-        lost.push(JSON.stringify(key.key));
+        conflicts.push(JSON.stringify(key.key));
       },
     );
     if (writes.push(noted) < WRITES_MAX) continue;
@@ -45,9 +45,9 @@ export async function undoPrefix(
     writes = [];
   }
   await Promise.all(writes);
-  if (lost.length === 0) return { ...counts, version };
-  const names = `${lost.slice(0, NAMED_MAX).join(', ')}${lost.length > NAMED_MAX ? ', …' : ''}`;
-  const message = `another client changed ${lost.length} of the keys during the undo, so these were not reverted: ${names}`;
+  if (conflicts.length === 0) return { ...counts, version };
+  const names = `${conflicts.slice(0, NAMED_MAX).join(', ')}${conflicts.length > NAMED_MAX ? ', …' : ''}`;
+  const message = `another client changed ${conflicts.length} of the keys during the undo, so these were not reverted: ${names}`;
   throw new KvraftError('VERSION_MISMATCH', message);
 }
 

@@ -12,7 +12,7 @@ import { decodeMessage, encodeMessage } from '../../protocols/etcd/wire/protobuf
 import { tlsFault } from '../../tls/tls-faults.ts';
 import { services, type Services, type Unary } from '../../protocols/etcd/wire/services.ts';
 
-export interface EtcdPlace {
+export interface EtcdConnection {
   /** One or more URLs, such as `http://host:2379`. */
   readonly endpoints: readonly string[];
   readonly tls: SecureClientSessionOptions;
@@ -41,14 +41,14 @@ export class EtcdRefusal extends Error {
   }
 
   /** True if a retry may succeed, on this server or another. */
-  get isPassing(): boolean {
+  get isTransient(): boolean {
     return this.code === grpcCode.unavailable || this.code === grpcCode.deadlineExceeded;
   }
 }
 
 /** A client for the etcd protocol, used for both etcd and kvraft. Requests fail over to the next endpoint. */
 export class EtcdClient {
-  readonly #place: EtcdPlace;
+  readonly #connection: EtcdConnection;
   /** The number of failovers so far, which selects the current endpoint. */
   choice = 0;
   #session: ClientHttp2Session | null = null;
@@ -56,13 +56,13 @@ export class EtcdClient {
   /** The most recent failure and its endpoint, or null if there has been none. */
   fault: string | null = null;
 
-  constructor(place: EtcdPlace) {
-    this.#place = place;
-    this.#token = place.login !== null && 'token' in place.login ? place.login.token : null;
+  constructor(connection: EtcdConnection) {
+    this.#connection = connection;
+    this.#token = connection.login !== null && 'token' in connection.login ? connection.login.token : null;
   }
 
   get endpoint(): string {
-    return this.#place.endpoints[this.choice % this.#place.endpoints.length] ?? '';
+    return this.#connection.endpoints[this.choice % this.#connection.endpoints.length] ?? '';
   }
 
   async ask<S extends keyof Services, M extends Names[S]>(
@@ -81,8 +81,8 @@ export class EtcdClient {
       } catch (error) {
         if (!(error instanceof EtcdRefusal)) throw error;
         if (error.code === grpcCode.unauthenticated && attempt === 1) this.#forgetToken();
-        else if (!error.isPassing || attempt === ATTEMPTS) throw this.#failure(error);
-        else await this.goOn(choice, error);
+        else if (!error.isTransient || attempt === ATTEMPTS) throw this.#failure(error);
+        else await this.failOver(choice, error);
       }
     }
   }
@@ -113,7 +113,7 @@ export class EtcdClient {
    * Fails over to the next endpoint and waits briefly. Concurrent failures with the same `choice` cause only
    * one failover.
    */
-  async goOn(choice: number, { message }: EtcdRefusal): Promise<void> {
+  async failOver(choice: number, { message }: EtcdRefusal): Promise<void> {
     if (choice === this.choice) {
       this.fault = `${this.endpoint}: ${message}`;
       this.close();
@@ -124,7 +124,7 @@ export class EtcdClient {
 
   #open(): ClientHttp2Session {
     if (this.#session !== null && !this.#session.closed && !this.#session.destroyed) return this.#session;
-    const session = connect(this.endpoint, this.#place.tls);
+    const session = connect(this.endpoint, this.#connection.tls);
     // Session errors are reported through the affected requests.
     session.on('error', () => undefined);
     session.setTimeout(SILENT_MS_MAX, () => session.ping(() => undefined));
@@ -133,11 +133,11 @@ export class EtcdClient {
   }
 
   #forgetToken(): void {
-    if (this.#place.login !== null && 'name' in this.#place.login) this.#token = null;
+    if (this.#connection.login !== null && 'name' in this.#connection.login) this.#token = null;
   }
 
   async #login(): Promise<void> {
-    const { login } = this.#place;
+    const { login } = this.#connection;
     if (this.#token !== null || login === null || 'token' in login) return;
     try {
       const { token } = await this.ask('etcdserverpb.Auth', 'Authenticate', login);
@@ -150,7 +150,7 @@ export class EtcdClient {
   }
 
   #failure(error: EtcdRefusal): KvraftError {
-    const code = error.isPassing ? 'UNREACHABLE' : 'INVALID_ARGUMENT';
+    const code = error.isTransient ? 'UNREACHABLE' : 'INVALID_ARGUMENT';
     return new KvraftError(code, `${this.endpoint}: ${error.message}`, { cause: error });
   }
 }

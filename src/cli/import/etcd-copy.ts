@@ -105,7 +105,7 @@ export class EtcdCopy {
       await Promise.all(page.kvs.map((kv) => this.#copy(kv)));
       const last = page.more ? page.kvs.at(-1) : undefined;
       const next = last && `${textOf(last.key)}\0`;
-      await this.others.look(range.key, next === undefined ? range_end : bytesOf(next), page.kvs);
+      await this.others.checkRange(range.key, next === undefined ? range_end : bytesOf(next), page.kvs);
       onProgress();
       if (next === undefined) break;
       start = next;
@@ -134,8 +134,8 @@ export class EtcdCopy {
         }
       } catch (error) {
         if (signal.aborted) return;
-        if (!(error instanceof EtcdRefusal && error.isPassing)) throw error;
-        await this.#source.goOn(choice, error);
+        if (!(error instanceof EtcdRefusal && error.isTransient)) throw error;
+        await this.#source.failOver(choice, error);
       }
       signal.removeEventListener('abort', close);
     }

@@ -11,7 +11,7 @@ import { askSecret } from '../secret-input.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
 import { copyAccess } from './copy-access.ts';
 import { endpointsOf } from './endpoints.ts';
-import { EtcdClient, type EtcdPlace } from './etcd-client.ts';
+import { EtcdClient, type EtcdConnection } from './etcd-client.ts';
 import { EtcdCopy } from './etcd-copy.ts';
 import { ImportNotes, type Note } from './import-notes.ts';
 import type { KeyNames } from './key-names.ts';
@@ -37,7 +37,7 @@ interface ImportOptions {
 }
 
 /** The interval between progress reports. */
-const TELL_MS = 10_000;
+const REPORT_MS = 10_000;
 /** After this time, report that an endpoint is not responding. */
 const PATIENCE_MS = 1_500;
 
@@ -69,8 +69,8 @@ export function registerImport(program: Command): void {
         '\nUsers are copied without passwords. Set them with kvraft user password <name>.',
     )
     .action(async (endpoints: string, options: ImportOptions) => {
-      const source = new EtcdClient(await etcdPlace(endpoints, options));
-      const target = new EtcdClient(await ownPlace(options));
+      const source = new EtcdClient(await etcdConnection(endpoints, options));
+      const target = new EtcdClient(await kvraftConnection(options));
       try {
         const from = await refuseItself(source, target);
         const notes = new ImportNotes(target, from, Buffer.from(options.prefix).toString('latin1'));
@@ -93,7 +93,7 @@ async function refuseItself(source: EtcdClient, target: EtcdClient): Promise<num
 
 /** Returns the cluster ID, or 0 if the cluster has none yet. */
 async function clusterAt(client: EtcdClient): Promise<number> {
-  const telling = setTimeout(
+  const reportTimer = setTimeout(
     () => console.error(`${client.endpoint} is not responding: retrying${because(client.fault)}`),
     PATIENCE_MS,
   );
@@ -101,7 +101,7 @@ async function clusterAt(client: EtcdClient): Promise<number> {
     const { header } = await client.ask('etcdserverpb.Maintenance', 'Status', {});
     return header?.cluster_id ?? 0;
   } finally {
-    clearTimeout(telling);
+    clearTimeout(reportTimer);
   }
 }
 
@@ -161,29 +161,29 @@ async function copy(
     console.error(
       `copied ${counted(counts.copied, 'key')} and ${counted(leases.count, 'lease')}${same}${kept}`,
     );
-    tellKept(copy);
-    tellDeletedHere(copy.deletedHere, existing);
-    tellOthers(copy.others, deletesOthers);
+    reportKept(copy);
+    reportDeleted(copy.deletedHere, existing);
+    reportOthers(copy.others, deletesOthers);
     await notes.write(copy.note);
     if (notes.refusal !== null)
       console.error(
         `cannot record the import's progress, so a later import will restore keys that are deleted in kvraft: ${notes.refusal}`,
       );
-    if (wantsUsers) tellAccess(await copyAccess(source, target));
+    if (wantsUsers) reportAccess(await copyAccess(source, target));
     if (once) return;
     console.error('following etcd: switch its clients to kvraft one at a time, then press Ctrl-C');
     // From here on, count changes instead of keys.
     Object.assign(counts, { copied: 0, kept: 0 });
-    const telling = setInterval(() => {
-      tellStanding(copy);
+    const reportTimer = setInterval(() => {
+      reportChanges(copy);
       // A failed progress write is retried at the next interval.
       notes.write(copy.note).catch(() => undefined);
-    }, TELL_MS);
+    }, REPORT_MS);
     try {
       await Promise.race([copy.follow(signal), renewing]);
     } finally {
-      clearInterval(telling);
-      tellStanding(copy);
+      clearInterval(reportTimer);
+      reportChanges(copy);
     }
     await notes.write(copy.note);
   } finally {
@@ -202,7 +202,7 @@ async function noteBefore(source: EtcdClient, notes: ImportNotes): Promise<Note 
   return null;
 }
 
-function tellKept({ kept, isCompacted }: EtcdCopy): void {
+function reportKept({ kept, isCompacted }: EtcdCopy): void {
   if (kept.count === 0) return;
   console.error(
     `not copied, now or later: ${kept.text}; use --existing replace to overwrite these keys with etcd's values`,
@@ -213,7 +213,7 @@ function tellKept({ kept, isCompacted }: EtcdCopy): void {
     );
 }
 
-function tellDeletedHere(names: KeyNames, existing: ImportOptions['existing']): void {
+function reportDeleted(names: KeyNames, existing: ImportOptions['existing']): void {
   if (names.count === 0) return;
   const keys = counted(names.count, 'key');
   console.error(
@@ -223,7 +223,7 @@ function tellDeletedHere(names: KeyNames, existing: ImportOptions['existing']): 
   );
 }
 
-function tellOthers({ names }: OtherKeys, areDeleted: boolean): void {
+function reportOthers({ names }: OtherKeys, areDeleted: boolean): void {
   if (names.count === 0) return;
   console.error(
     areDeleted
@@ -233,7 +233,7 @@ function tellOthers({ names }: OtherKeys, areDeleted: boolean): void {
   );
 }
 
-function tellStanding({ counts, lastChangeMs }: EtcdCopy): void {
+function reportChanges({ counts, lastChangeMs }: EtcdCopy): void {
   const quietS = Math.round((Date.now() - lastChangeMs) / 1_000);
   const last = lastChangeMs === 0 ? 'no change in etcd yet' : `last change in etcd ${quietS} s ago`;
   const kept =
@@ -243,7 +243,7 @@ function tellStanding({ counts, lastChangeMs }: EtcdCopy): void {
   console.error(`${counted(counts.copied, 'change')} copied, ${last}${kept}`);
 }
 
-function tellAccess({ users, roles, kept }: Awaited<ReturnType<typeof copyAccess>>): void {
+function reportAccess({ users, roles, kept }: Awaited<ReturnType<typeof copyAccess>>): void {
   if (users.length + roles.length === 0) return;
   const known = kept.length === 0 ? '' : `; these already existed: ${kept.join(', ')}`;
   console.error(
@@ -251,7 +251,7 @@ function tellAccess({ users, roles, kept }: Awaited<ReturnType<typeof copyAccess
   );
 }
 
-async function etcdPlace(endpoints: string, options: ImportOptions): Promise<EtcdPlace> {
+async function etcdConnection(endpoints: string, options: ImportOptions): Promise<EtcdConnection> {
   const { etcdUser: name, etcdCa: ca, etcdCert: cert, etcdKey: key } = options;
   const password = process.env['KVRAFT_ETCD_PASSWORD'];
   const hasTls = ca !== undefined || cert !== undefined;
@@ -265,7 +265,7 @@ async function etcdPlace(endpoints: string, options: ImportOptions): Promise<Etc
   };
 }
 
-async function ownPlace(options: ImportOptions): Promise<EtcdPlace> {
+async function kvraftConnection(options: ImportOptions): Promise<EtcdConnection> {
   const { to, ca, cert, key } = options;
   const file = findConfig(options, process.env);
   const config = file === null ? null : readConfig(file, { environment: process.env });
@@ -291,7 +291,7 @@ async function ownPlace(options: ImportOptions): Promise<EtcdPlace> {
   };
 }
 
-const tlsFiles = (files: Readonly<Record<string, string | undefined>>): EtcdPlace['tls'] =>
+const tlsFiles = (files: Readonly<Record<string, string | undefined>>): EtcdConnection['tls'] =>
   Object.fromEntries(
     Object.entries(files).flatMap(([name, file]) => (file === undefined ? [] : [[name, readFileSync(file)]])),
   );

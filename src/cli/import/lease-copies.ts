@@ -77,7 +77,7 @@ export class LeaseCopies {
       const answers = call.responses();
       while ((await answers.next()).done !== true);
     } catch (error) {
-      if (error instanceof EtcdRefusal && !this.#isClosed) await this.#target.goOn(choice, error);
+      if (error instanceof EtcdRefusal && !this.#isClosed) await this.#target.failOver(choice, error);
     }
     // The next `renew` opens a new stream and resends the keep-alives that may have been lost.
     for (const copy of this.#copies.values()) copy.renewedMs = -Infinity;

@@ -31,7 +31,7 @@ export class OtherKeys {
   }
 
   /** Checks one range. `known` holds all of etcd's keys from `key` up to `range_end`. */
-  async look(key: Uint8Array, range_end: Uint8Array, known: readonly Kv[]): Promise<void> {
+  async checkRange(key: Uint8Array, range_end: Uint8Array, known: readonly Kv[]): Promise<void> {
     const names = new Set(known.map((kv) => textOf(kv.key)));
     let start = key;
     for (;;) {

@@ -24,7 +24,7 @@ const RANDOM_SEED_MAX = 2 ** 31;
 /** The timeout for one seed. A simulation normally takes a tenth of a second. */
 const SEED_MS_MAX = 300_000;
 /** The number of failures to print in detail. Further failures are only counted. */
-const FAILURES_TOLD = 10;
+const FAILURES_SHOWN_MAX = 10;
 
 export function registerSoak(program: Command): void {
   withExitCodes(program.command('soak'), { ...basicExitCodes, 1: 'an invariant was violated' })
@@ -60,7 +60,7 @@ async function soak(options: SoakOptions): Promise<void> {
   });
 
   const fail = (text: string): void => {
-    if (++failures <= FAILURES_TOLD) display.say(text);
+    if (++failures <= FAILURES_SHOWN_MAX) display.say(text);
   };
   const show = (): void => {
     const done = Math.max(totals.worlds / seeds, elapsedMs() / (minutes * 60_000));

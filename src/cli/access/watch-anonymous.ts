@@ -17,7 +17,7 @@ interface Watching {
 }
 
 /** Polls every server for its count of anonymous connections, which is not replicated, and prints the changes. */
-export async function watchUnnamed(
+export async function watchAnonymous(
   session: ClientSession,
   command: Command,
   { client, signal, json }: Watching,
@@ -26,7 +26,7 @@ export async function watchUnnamed(
   const watched = servers.map((server) => new WatchedServer(command, server));
   try {
     while (!signal.aborted) {
-      const found = await Promise.all(watched.map((server) => server.news(signal)));
+      const found = await Promise.all(watched.map((server) => server.poll(signal)));
       for (const unnamed of found.flat())
         await session.write(json ? `${JSON.stringify(unnamed)}\n` : lineOf(unnamed));
       await sleep(POLL_MS, undefined, { signal });
@@ -41,14 +41,14 @@ export async function watchUnnamed(
 }
 
 /** A client address that has connected anonymously. */
-interface Unnamed {
+interface AnonymousClient {
   readonly server: number;
   readonly address: string;
   /** The number of anonymous connections since the server started. */
   readonly connections: number;
 }
 
-const lineOf = ({ server, address, connections }: Unnamed): string =>
+const lineOf = ({ server, address, connections }: AnonymousClient): string =>
   `${address}\tconnected to server ${server} anonymously ${connections === 1 ? 'once' : `${connections} times`}\n`;
 
 class WatchedServer {
@@ -56,7 +56,7 @@ class WatchedServer {
   readonly #server: ClusterServer;
   readonly #seen = new Map<string, number>();
   #client: Client | null = null;
-  #isLost = false;
+  #isDown = false;
 
   constructor(command: Command, server: ClusterServer) {
     this.#command = command;
@@ -64,23 +64,23 @@ class WatchedServer {
   }
 
   /** Returns the clients whose connection count has changed since the previous call. */
-  async news(signal: AbortSignal): Promise<Unnamed[]> {
+  async poll(signal: AbortSignal): Promise<AnonymousClient[]> {
     const { id } = this.#server;
     try {
       this.#client ??= await connectBy(this.#command, signal, [this.#server]);
       const { unnamed } = await this.#client.access.list({ signal });
-      this.#isLost = false;
+      this.#isDown = false;
       const changed = unnamed.filter(({ address, connections }) => this.#seen.get(address) !== connections);
       for (const { address, connections } of changed) this.#seen.set(address, connections);
       return changed.map((each) => ({ server: id, ...each }));
     } catch (error) {
       if (signal.aborted || !(error instanceof KvraftError && error.retryable)) throw error;
-      if (!this.#isLost)
+      if (!this.#isDown)
         reportNotice(
           this.#command,
           `server ${id} at ${addressText(this.#server)} is not responding: ${messageOf(error)}`,
         );
-      this.#isLost = true;
+      this.#isDown = true;
       return [];
     }
   }

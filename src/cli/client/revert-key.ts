@@ -5,7 +5,7 @@ import { KvClient } from '../../client/kv-client.ts';
  * Restores a key to an earlier value, or deletes it if `before` is null. Fails if the key has changed since
  * `now` was read. Resolves with the new version, or with null if the key was deleted.
  */
-export async function bringBack(
+export async function revertKey(
   client: Client,
   key: string | Uint8Array,
   before: StoredValue | null,

@@ -10,15 +10,15 @@ type Row =
  * voter is no longer started but still counts towards the quorum, so the cluster tolerates fewer failures
  * than it appears to.
  */
-export function unnamedVoters(rows: readonly Row[]): string[] {
+export function unlistedVoters(rows: readonly Row[]): string[] {
   const up = rows.filter((row) => row.up);
   // Prefer the leader's voter list. Without a leader, the server with the highest commit index has the most recent one.
   up.sort(
     (a, b) => Number(b.leaderId === b.id) - Number(a.leaderId === a.id) || b.commitIndex - a.commitIndex,
   );
-  const unnamed = new Set(up[0]?.voters.filter((voter) => !rows.some(({ id }) => id === voter)));
-  const leader = unnamedLeader(rows);
-  return [...unnamed].map((id) =>
+  const unlisted = new Set(up[0]?.voters.filter((voter) => !rows.some(({ id }) => id === voter)));
+  const leader = unlistedLeader(rows);
+  return [...unlisted].map((id) =>
     id === leader
       ? `server ${id} is the leader but is missing from the configuration: add it back`
       : `server ${id} is a voter but is missing from the configuration: ` +
@@ -27,7 +27,7 @@ export function unnamedVoters(rows: readonly Row[]): string[] {
 }
 
 /** Returns the leader that the servers report if it is missing from the configuration, and null otherwise. */
-export function unnamedLeader(rows: readonly Row[]): number | null {
+export function unlistedLeader(rows: readonly Row[]): number | null {
   const leaders = rows.flatMap((row) =>
     row.up && row.leaderId !== null && row.leaderId >= 0 ? [row.leaderId] : [],
   );
