@@ -65,7 +65,7 @@ test('servers come from --servers, the configuration file or the environment, in
   assert.deepEqual(tlsOf({ config: secure(true) }), ofServers);
   assert.throws(() => findCluster({ servers: ' , ' }, {}), {
     code: 'INVALID_ARGUMENT',
-    message: /--servers names no/,
+    message: /--servers contains no server address/,
   });
   assert.throws(() => findCluster({ config: join(directory, 'none') }, {}), { code: 'INVALID_CONFIG' });
 });
