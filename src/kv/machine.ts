@@ -350,7 +350,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     return true;
   }
 
-  /** Throws `STORE_DAMAGED`. */
+  /** Replaces the in-memory state with the one saved in the storage. Throws `STORE_DAMAGED`. */
   load(): void {
     const header = loadHeader(this.#storage);
     this.#stampMs = 0;

@@ -135,7 +135,7 @@ test('the state machine matches a naive model under random operations and restar
         if (opened.machine.release < 2) continue;
         const change = { action: 'set-quota', prefix, ...limits } as const;
         client.machine = opened.machine;
-        // A flush may be due.
+        // An empty batch makes the model apply any delayed flush that is due.
         model.batch([], false, stampMs);
         assert.equal(client.do(stampMs, { op: 'access', change }).status, 'ok');
         // The model counts keys instantly, so wait until the machine has finished counting.

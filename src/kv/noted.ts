@@ -17,7 +17,7 @@ export function* notes(state: Pick<StateStorage, 'get'>): IterableIterator<[Stat
 const keyOf = (name: Name): StateKey => namespaces.machine + name;
 
 /** Returns the note with this name in a state, or null if there is none. */
-// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the type is the writer's word
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller asserts the stored type
 export function notedIn<T>(state: Pick<StateStorage, 'get'>, name: Name): T | null {
   const bytes = state.get(keyOf(name));
   return bytes === undefined ? null : (JSON.parse(Buffer.from(bytes).toString('utf8')) as T);

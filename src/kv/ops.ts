@@ -62,7 +62,7 @@ export interface AppendOp<Name extends 'append' | 'prepend' = 'append' | 'prepen
  */
 export interface IncrementOp extends Keyed {
   readonly op: 'increment';
-  /** From 0 to 2^64 − 1. */
+  /** The amount, from 0 to 2^64 − 1. */
   readonly by: bigint;
   readonly down: boolean;
   /** The value for a missing key, which is created with `ttlMs`. If null, a missing key is not created. */
@@ -158,7 +158,7 @@ export interface FlushOp {
  */
 export interface LeaseGrantOp {
   readonly op: 'lease-grant';
-  /** At least 1. */
+  /** The TTL of the lease, at least 1. */
   readonly ttlMs: number;
   /** The id of the user who may renew and revoke the lease. Absent or 0 allows any user with write permission. */
   readonly owner?: number;
@@ -167,7 +167,7 @@ export interface LeaseGrantOp {
 /** Creates a lease with a client-chosen name. The result is `exists` if a live lease already has that name. */
 export interface LeaseOpenOp extends Omit<LeaseGrantOp, 'op'> {
   readonly op: 'lease-open';
-  /** From 1 to 2^64 − 1. */
+  /** The name of the lease, from 1 to 2^64 − 1. */
   readonly name: bigint;
 }
 

@@ -18,7 +18,7 @@ const request = (number: number, lowest: number, more: Partial<BatchCommand> = {
 const statusOf = (machine: KvStateMachine, number: number, lowest: number, stampMs = 0): Reply['status'] =>
   run(machine, request(number, lowest), stampMs).status;
 
-test('a repeated number is not executed again and gets the recorded reply', () => {
+test('a repeated request number is not executed again and gets the recorded reply', () => {
   const { machine } = open();
   register(machine);
   const first = run(machine, request(1, 1), 0);
@@ -164,7 +164,7 @@ test('session ids are not reused, even after a restart', () => {
   assert.equal(register(open({}, opened.storage).machine), 4);
 });
 
-test('a number too far above the lowest unanswered one is not executed', () => {
+test('a request number too far above the lowest unanswered one is not executed', () => {
   const { machine } = open({ sessionRepliesMax: 4 });
   register(machine);
   assert.equal(statusOf(machine, 4, 1), 'ok');

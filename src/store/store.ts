@@ -31,7 +31,7 @@ export const namespaces = {
 export interface RangeOptions {
   /** First key, inclusive. */
   readonly start: StateKey;
-  /** Last key, exclusive. */
+  /** End key, exclusive. */
   readonly end: StateKey;
   readonly reverse?: boolean;
   readonly limit?: number;
@@ -76,7 +76,7 @@ export interface StateStorage {
 export interface Position {
   readonly index: number;
   readonly term: number;
-  /** Log time of that entry, in milliseconds. */
+  /** The log time of the entry at `index`, in milliseconds. */
   readonly stampMs: number;
 }
 
@@ -161,7 +161,7 @@ export interface Store extends StateStorage {
    * nothing while a checkpoint is in progress.
    */
   checkpoint(): void;
-  /** A snapshot of `durablePosition`. */
+  /** Opens a snapshot of the state at `durablePosition`. */
   openSnapshot(): StoreSnapshot;
   /**
    * Holds the state at `durablePosition` open for reading. The hold expires when it is idle or when

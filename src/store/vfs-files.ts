@@ -47,7 +47,7 @@ export function* withFiles(
 export interface HeldFiles {
   /** All file chunks, in the layout of `EntryFiles`. */
   entries(): Generator<[StateKey, Uint8Array], undefined>;
-  /** Idempotent. */
+  /** Lets removed files be deleted. Idempotent. */
   release(): void;
 }
 

@@ -13,7 +13,7 @@ export interface PendingWrite {
 export interface Taken {
   /** True if any call whose records were taken requires a sync. */
   readonly mustSync: boolean;
-  /** The calls that have no records left. */
+  /** The calls whose records have all been taken. */
   readonly finished: readonly PendingWrite[];
 }
 
