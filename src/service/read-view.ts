@@ -87,14 +87,19 @@ export class ReadView {
     return this.#source.machine.lease(id);
   }
 
+  /** The principal's own leases; all leases if it can read all keys. */
   leaseIds(): number[] {
     this.#admit(MAY_READ);
-    return this.#source.machine.leases().map(([id]) => id);
+    const { rights, userId } = this.#principal;
+    const seesAll = rights?.mayAll('read') !== false;
+    return this.#source.machine
+      .leases()
+      .flatMap(([id, { owner }]) => (seesAll || owner === userId ? [id] : []));
   }
 
-  /** The keys of a lease. The principal must be allowed to read all of them. */
+  /** The keys of a lease that the principal can read. A denial would reveal that the lease has others. */
   leaseKeys(id: number): string[] {
-    const keys = [...this.#source.machine.leaseKeys(id)];
+    const keys = [...this.#source.machine.leaseKeys(id)].filter((key) => this.#principal.can('read', key));
     this.#admit({ type: 'keys', keys, action: 'lease-keys' });
     return keys;
   }

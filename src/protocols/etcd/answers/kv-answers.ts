@@ -106,7 +106,11 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     guarded((request, call) => {
       const isKnown = [...named(request)].every((lease) => lease === 0n || leaseOf(store, lease) !== 0);
       if (isKnown) answer(request, call);
-      else read(backend, call, () => answer(request, call));
+      // Only a user who is allowed to write learns that a lease does not exist.
+      else
+        read(backend, call, () =>
+          ifAllowed(backend, { type: 'any', right: 'write' }, call, () => answer(request, call)),
+        );
     });
 
   return {
