@@ -184,8 +184,13 @@ function* countedBy(
     const { range, isPartial = false } = request;
     yield onlyKeyOf(range) ?? (isPartial && rights !== null ? rights.partsOf('read', range) : [range]);
   } else if (request.type === 'write') {
+    let written: ReadonlySet<string> | undefined;
     for (const op of request.ops) {
-      if (isKeyOp(op) && op.op !== 'check') yield op.key;
+      if (op.op === 'check') {
+        // A condition on a key that the request writes is part of that write. Any other condition is a read.
+        written ??= new Set(request.ops.flatMap((op) => (isKeyOp(op) && op.op !== 'check' ? [op.key] : [])));
+        if (!written.has(op.key)) yield op.key;
+      } else if (isKeyOp(op)) yield op.key;
       else if (op.op === 'transaction' && op.transaction !== null)
         for (const { range } of touchedBy(op.transaction)) yield onlyKeyOf(range) ?? [range];
     }
