@@ -42,6 +42,11 @@ export class MemcachedMetaAnswers {
   /** `mg` by its operation. Returns whether the value is still the one that this found. */
   visited(request: MetaRequest, result: WriteResult, stampMs: number): boolean {
     const { status, version, record, expiresAtMs = 0, marks = 0 } = result;
+    // Creating a missing key needs storage.
+    if (status === 'quota-exceeded') {
+      this.#replies.line(metaCodeOf(request.kind, false, status));
+      return true;
+    }
     if (status !== 'not-found' && record?.version !== version) return false;
     // Later operations may have changed the rest.
     const found = record === undefined ? undefined : { ...record, expiresAtMs, marks };
