@@ -56,7 +56,12 @@ export class HttpLocks {
   }
 
   acquire(query: LockQuery, exchange: HttpExchange): void {
-    const { keyBytesMax } = this.#options;
+    const { keyBytesMax, valueBytesMax } = this.#options;
+    if (query.value.length > valueBytesMax)
+      throw new KvraftError(
+        'TOO_LARGE',
+        `the value of the lock is too large: the limit is ${valueBytesMax} bytes`,
+      );
     if (query.key === '' || query.key.length > keyBytesMax)
       throw new KvraftError('INVALID_ARGUMENT', `the name of a lock has from 1 to ${keyBytesMax} bytes`);
     new Acquiring(this, this.#options, query, exchange).begin();

@@ -3,6 +3,7 @@ import { KvraftError } from '../../base/errors.ts';
 import { limits } from '../../base/limits.ts';
 import { readsBack } from '../../kv/operations.ts';
 import { isKeyOp } from '../../kv/ops.ts';
+import type { Transaction, TransactionStep } from '../../kv/transactions/transaction.ts';
 import { clientFeature } from './wire/rpc-handshake.ts';
 import { rpcLimits } from './wire/rpc-limits.ts';
 import { encodeReply, type RpcStatus } from './wire/rpc-replies.ts';
@@ -271,6 +272,10 @@ export class RpcExecution {
     for (const op of ops) {
       if (!isKeyOp(op)) {
         if (atomic) return invalid('an atomic batch holds operations on keys only');
+        for (const { key, value } of op.op === 'transaction' ? putsOf(op.transaction) : []) {
+          const fault = keyFault(key, keyBytesMax) ?? (value && valueFault(value, valueBytesMax));
+          if (fault !== null) return fault;
+        }
         continue;
       }
       const fault =
@@ -287,6 +292,13 @@ export class RpcExecution {
 
 /** What no store has more of, by whatever protocol it came. */
 const ceilings = { keyBytesMax: limits.keyBytesCeiling, valueBytesMax: limits.valueBytesCeiling } as const;
+
+function* putsOf(transaction: Transaction | null): Generator<Extract<TransactionStep, { step: 'put' }>> {
+  for (const step of transaction === null ? [] : [...transaction.ifHeld, ...transaction.otherwise]) {
+    if (step.step === 'put') yield step;
+    else if (step.step === 'transaction') yield* putsOf(step.transaction);
+  }
+}
 
 const keyFault = ({ length }: string, bytesMax: number = ceilings.keyBytesMax): KvraftError | null =>
   length <= bytesMax
