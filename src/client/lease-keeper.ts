@@ -3,6 +3,7 @@ import { KvraftError } from '../base/errors.ts';
 import { Stopwatch } from '../base/stopwatch.ts';
 import type { OpResult } from '../protocols/rpc/wire/rpc-replies.ts';
 import type { Op } from '../protocols/rpc/wire/rpc-requests.ts';
+import { failureOf } from '../wire/op-failures.ts';
 import type { ClientCore } from './core.ts';
 import type { CallOutcome, PendingCall } from './pending-call.ts';
 
@@ -59,9 +60,10 @@ export class LeaseKeeper {
   /** Asks for the lease until it is granted; `done` is called once, unless `abandon` is called before. */
   grant(deadlineMs: number, done: (error: KvraftError | null) => void): void {
     this.#state = 'granting';
-    this.#write({ op: 'lease-grant', ttlMs: this.#options.ttlMs }, deadlineMs, (outcome, asked) => {
+    const op = { op: 'lease-grant', ttlMs: this.#options.ttlMs } as const;
+    this.#write(op, deadlineMs, (outcome, asked) => {
       if (this.#state !== 'granting') return;
-      const error = outcome.ok ? refusalOf(outcome.value.status) : outcome.error;
+      const error = outcome.ok ? failureOf(op, outcome.value) : outcome.error;
       if (error !== null || !outcome.ok) {
         this.#end();
         return done(error);
@@ -158,11 +160,6 @@ export class LeaseKeeper {
 
 type LeaseOp = Extract<Op, { op: 'lease-grant' | 'lease-keep-alive' | 'lease-revoke' }>;
 type LeaseOutcome = CallOutcome<OpResult>;
-
-const refusalOf = (status: OpResult['status']): KvraftError | null =>
-  status === 'ok'
-    ? null
-    : new KvraftError('OVERLOADED', `the cluster gives no lease: ${status}`, { retryable: true });
 
 const lost = (reason: string): KvraftError => new KvraftError('LEASE_LOST', `the lease is lost: ${reason}`);
 
