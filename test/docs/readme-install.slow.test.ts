@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { run } from '../support/installed.ts';
+import { blocks } from '../support/pages.ts';
+import { freePorts } from '../support/ports.ts';
+import { until } from '../support/processes.ts';
+import { root } from '../support/root.ts';
+
+/** Runs a shell command against the servers, and returns its output. */
+type Client = (command: string) => Promise<string>;
+
+/** Copies a configuration with free ports in place of the default ones, which the machine may be using. */
+async function withFreePorts(from: string, to: string) {
+  const text = readFileSync(from, 'utf8');
+  const ports = await freePorts(text.split('Port": ').length - 1);
+  writeFileSync(
+    to,
+    text.replaceAll(/(Port": )\d+/g, (_, name: string) => `${name}${ports.pop()}`),
+  );
+}
+
+/** Starts a command that runs servers, calls `use`, and then presses Ctrl-C. */
+async function whileServing(cwd: string, command: string, use: (client: Client) => Promise<void>) {
+  const shell = spawn('bash', ['-c', command], { cwd, detached: true });
+  const closed = once(shell, 'close');
+  let output = '';
+  for (const stream of [shell.stdout, shell.stderr])
+    stream.on('data', (chunk: Buffer) => (output += chunk.toString()));
+  try {
+    await until(
+      `${command} is ready`,
+      async () => output.includes('Ctrl-C') || shell.exitCode !== null,
+      120_000,
+    );
+    const [, servers] = /(localhost:\d+)/.exec(output) ?? assert.fail(output);
+    await use((client) => run(cwd, 'bash', ['-c', client], { KVRAFT_SERVERS: servers }));
+  } finally {
+    if (shell.exitCode === null) process.kill(-shell.pid!, 'SIGINT');
+    await closed;
+  }
+}
+
+test('the shell commands of the README work in the order in which they are printed', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const project = join(directory, 'project');
+  mkdirSync(project);
+  writeFileSync(join(project, 'package.json'), '{ "private": true }');
+  const lines = blocks('sh', 'README.md').flatMap((block) => block.trimEnd().split('\n'));
+  const [start = '', runTests, pack = '', install = '', dev = '', init = '', cluster = '', ...others] =
+    lines.map((line) => line.replace(/\s+#.*/, ''));
+  assert.deepEqual(others, [], 'every command of the README has a step in this test');
+  // CI runs this command itself.
+  assert.equal(runTests, 'npm test');
+  const put = async (client: Client) => assert.equal(await client('npx kvraft put greeting hello'), 'OK 1\n');
+
+  const config = join(directory, 'config.json');
+  await withFreePorts(join(root, 'config.json'), config);
+  await whileServing(root, `KVRAFT_PATH=${directory}/data ${start} -- --config ${config}`, put);
+
+  await run(root, 'bash', ['-c', pack], { npm_config_pack_destination: directory });
+  await run(project, 'bash', ['-c', install.replace('/path/to/kvraft', directory)]);
+  await whileServing(project, dev, put);
+
+  await run(project, 'bash', ['-c', init]);
+  await withFreePorts(join(project, 'config.json'), join(project, 'config.json'));
+  await whileServing(project, cluster, async (client) =>
+    assert.equal(await client('npx kvraft get greeting'), 'hello'),
+  );
+});
