@@ -122,7 +122,7 @@ async function fixtureFor(
 
 /** Remaining lifetimes, other times, the cluster's id, and the id of a new session. */
 const VARYING =
-  /("(ttl|since|TTL|cluster_id|ago|at)":"?|\bexp=| t(?=\d)|\[(?=\d+,600000\])|(?<=\bb; ))\d+|(?<=[[,])3[56]\d{5}(?=,)|(?<=^\[\[\[\d+,\d,)\d+/g;
+  /("(ttl|since|TTL|cluster_id|ago|at)":"?|\bexp=| t(?=\d)|\[(?=\d+,600000\])|(?<=\bb; ))\d+|(?<=[[,])3\d{6}(?=,)|(?<=^\[\[\[\d+,\d,)\d+/g;
 
 function comparable({ verdict, text }: Reply, { traits }: Entry<Disposable>): string {
   if (traits.includes('totals')) return `${verdict} ${text.includes(MARK) ? text : ''}`;

@@ -213,8 +213,36 @@ test('waiting requests of an RPC connection', async () => {
   using connection = await rpc.connect(server.ports, server.login);
   const replies = times(limits.rpcWatchesMax + 1, () => connection.send({ type: 'turn', key: 'lock' }));
   await assertRefused(Promise.race(replies), 'OVERLOADED', limits.rpcWatchesMax);
-  await server.root.apply([{ op: 'delete', key: 'lock', version: 0 }]);
-  await assertOk(Promise.race(replies.slice(0, -1)));
+  for (let id = connection.id - limits.rpcWatchesMax; id < connection.id; id++) connection.cancel(id);
+  for (const reply of replies.slice(0, -1)) await assertRefused(reply, 'ABORTED', null);
+});
+
+test('watches and lock waiters of a server', async () => {
+  const max = limits.watchesMax;
+  const turn = { type: 'turn', key: 'lock' } as const;
+  await server.root.apply([setOp('lock', '')]);
+  const connections = await Promise.all(
+    times(max / limits.rpcWatchesMax, () => rpc.connect(server.ports, server.login)),
+  );
+  const waiting = connections.flatMap((connection) =>
+    times(limits.rpcWatchesMax, () => connection.send(turn)),
+  );
+  let refused = 0;
+  for (const reply of waiting) void reply.then(() => refused++);
+  try {
+    // Each read passes its barrier after the waiters of its connection.
+    await Promise.all(
+      connections.map((connection) => connection.send({ type: 'get', stale: false, keys: ['lock'] })),
+    );
+    assert.equal(refused, 0);
+    await assertRefused(server.root.send(turn), 'OVERLOADED', max);
+    await assertRefused(server.root.send({ type: 'watch', prefix: '', from: 1 }), 'OVERLOADED', max);
+    await assertRefused(web.send('GET', '/v1/changes'), 'OVERLOADED', max);
+    await assertRefused(web.send('POST', '/v1/locks/lock', { ttl: '1h', wait: '1h' }), 'OVERLOADED', max);
+    await assertEtcdRefuses('Watch', { create_request: { key: bytes('lock') } }, max, '"canceled":true');
+  } finally {
+    for (const connection of connections) connection[Symbol.dispose]();
+  }
 });
 
 test('parts of an HTTP request', async () => {
@@ -292,4 +320,11 @@ test('leases of a cluster', async () => {
     await assertRefused(web.send('POST', path, { ttl: '1h' }), 'OVERLOADED', max);
   await assertEtcdRefuses('LeaseGrant', { TTL: 60 }, null, ETCD_EXHAUSTED);
   await assertEtcdRefuses('Lock', { name: bytes('more') }, null, ETCD_EXHAUSTED);
+});
+
+test('sessions of a cluster', async () => {
+  // Only an idle session can be evicted, so all of them are registered at once.
+  const replies = times(limits.sessionsMax + 1, () => server.root.send({ type: 'register' }));
+  await assertRefused(replies.at(-1) as Promise<Reply>, 'OVERLOADED', limits.sessionsMax);
+  await assertOk(replies[0] as Promise<Reply>);
 });
