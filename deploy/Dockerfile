@@ -1,6 +1,6 @@
 # syntax=docker/dockerfile:1
 #
-# From the top folder of a checkout:
+# From the root of the repository:
 #   docker build --file deploy/Dockerfile --tag kvraft .
 
 FROM node:22-bookworm-slim AS build
@@ -8,7 +8,7 @@ WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
-# The package as users install it, with the versions of the lock file and without the tools of developers.
+# Install the package as users would, with the lock file's versions and without development dependencies.
 RUN npm pack --pack-destination /tmp \
   && mkdir /kvraft \
   && tar --extract --gzip --file /tmp/kvraft-[0-9]*.tgz --directory /kvraft --strip-components 1 \
@@ -17,7 +17,7 @@ RUN npm pack --pack-destination /tmp \
   && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 
 FROM node:22-bookworm-slim
-# Linux tells the first process of a container only of signals that it listens to, which Node does after half a second.
+# PID 1 gets only the signals that it handles, and Node.js takes half a second to install its handlers, so use tini.
 RUN apt-get update \
   && apt-get install --yes --no-install-recommends tini \
   && rm -rf /var/lib/apt/lists/*
@@ -27,12 +27,12 @@ RUN ln -s /opt/kvraft/bin/kvraft.js /usr/local/bin/kvraft \
 ENV NODE_ENV=production \
   KVRAFT_CONFIG=/etc/kvraft/config.json \
   KVRAFT_PATH=/var/lib/kvraft
-# A number, by which Kubernetes sees that it is not root.
+# Use a numeric id, so that Kubernetes can verify that the user is not root.
 USER 1000:1000
 VOLUME /var/lib/kvraft
-# ClientPort: programs. HttpPort: programs, probes and Prometheus. LogPort: the other servers alone.
+# ClientPort for clients; HttpPort for clients, probes and Prometheus; LogPort only for the other servers.
 EXPOSE 8000 8100 9000
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["kvraft", "probe"]
-# tini passes SIGTERM on, also while the server starts. The server hands its leadership over before it ends.
+# tini forwards SIGTERM, even during startup. The server transfers leadership before it exits.
 ENTRYPOINT ["tini", "--", "kvraft"]
 CMD ["server"]

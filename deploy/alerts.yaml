@@ -1,4 +1,4 @@
-# Rules for Prometheus, for servers that it asks in a job named kvraft. Each description says what to do.
+# Prometheus alerting rules for servers scraped in a job named kvraft. Each description says what to do.
 groups:
   - name: kvraft
     rules:
@@ -7,50 +7,50 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not answer'
+          summary: '{{ $labels.instance }} is down'
           description: >-
-            Start the server, and read the last line of its log: it names what ended the server. The cluster
-            serves as long as a majority of its servers runs.
+            Check the last line of the server's log for the reason that it exited, then restart it. The cluster
+            stays available as long as a majority of its servers is running.
 
       - alert: KvraftNoLeader
         expr: sum(kvraft_is_leader{job="kvraft"}) == 0 or sum(up{job="kvraft"}) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: No server leads, so nothing can be read or written
+          summary: The cluster has no leader, so reads and writes fail
           description: >-
-            Run `kvraft status`. Start servers that are down until a majority runs. If a majority runs, check that
-            the servers reach each other at their LogPorts.
+            Run `kvraft status`. Start the servers that are down until a majority is running. If a majority is
+            already running, check that the servers can reach each other's LogPorts.
 
       - alert: KvraftServerAlone
         expr: kvraft_has_leader{job="kvraft"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} hears no leader'
+          summary: '{{ $labels.instance }} has no contact with a leader'
           description: >-
-            Run `kvraft status`: it says what the server waits for. Check that the server reaches the LogPorts of
-            the others.
+            Run `kvraft status` to see what the server is waiting for. Check that it can reach the LogPorts of the
+            other servers.
 
       - alert: KvraftTakesNoChanges
         expr: kvraft_takes_changes{job="kvraft"} == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The disk of {{ $labels.instance }} is full or cannot be written to
+          summary: The disk of {{ $labels.instance }} is full or not writable
           description: >-
-            Free some space on the disk that holds the data folder, but delete nothing in that folder. The server
-            then goes on by itself.
+            Free space on the disk that holds the data directory, but do not delete anything in that directory. The
+            server recovers automatically.
 
       - alert: KvraftFollowerBehind
         expr: kvraft_follower_lag_entries{job="kvraft"} > 10000
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Server {{ $labels.server }} lacks {{ $value }} log entries
+          summary: Server {{ $labels.server }} is {{ $value }} log entries behind
           description: >-
-            Run `kvraft status` to see whether the server runs. If it does, compare its disk and its network with
-            those of the others. Restart no other server until this one has caught up.
+            Run `kvraft status` to see whether the server is running. If it is, compare its disk and network
+            performance with the other servers. Do not restart another server until this one has caught up.
 
       - alert: KvraftManyElections
         expr: changes(kvraft_term{job="kvraft"}[10m]) > 3
@@ -58,8 +58,8 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} saw {{ $value }} elections in ten minutes'
           description: >-
-            Look at how long the syncs of the log take, and whether the machines have processor time to spare. If
-            neither can be helped, raise `electionTimeoutMs`.
+            Check the log sync latency and the CPU usage of the machines. If neither can be improved, raise
+            `electionTimeoutMs`.
 
       - alert: KvraftSlowDisk
         expr: >-
@@ -67,50 +67,49 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync
+          summary: Log syncs on {{ $labels.instance }} take {{ $value | humanizeDuration }} (p99)
           description: >-
-            Find out which other programs write to this disk, and move them or the server. Writes take as long as
-            the disks of a majority.
+            Find out which other programs write to this disk, and move them or the server. Every write waits for the
+            disks of a majority of the servers.
 
       - alert: KvraftWritesFail
         expr: rate(kvraft_proposals_failed_total{job="kvraft"}[5m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Writes fail at {{ $labels.instance }}
+          summary: Writes are failing on {{ $labels.instance }}
           description: >-
-            Run `kvraft status`, and look for warnings in the log of the server. Without a leader or with full
-            disks, writes fail until that is mended.
+            Run `kvraft status` and check the server's log for warnings. Writes fail while the cluster has no leader
+            or its disks are full.
 
       - alert: KvraftReadsFail
         expr: rate(kvraft_reads_failed_total{job="kvraft"}[5m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Reads fail at {{ $labels.instance }}
+          summary: Reads are failing on {{ $labels.instance }}
           description: >-
-            Run `kvraft status`. A server that does not reach the leader cannot answer linearizable reads: check
-            its network.
+            Run `kvraft status`. A server that cannot reach the leader cannot serve linearizable reads, so check its
+            network.
 
       - alert: KvraftServerBusy
         expr: rate(kvraft_event_loop_busy_seconds_total{job="kvraft"}[5m]) > 0.9
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has no processor time to spare'
+          summary: The event loop of {{ $labels.instance }} is over 90% busy
           description: >-
-            Find out which programs send so much, and have them send less or in batches. A faster processor helps,
-            and more servers do not.
+            Find the clients that cause the load, and reduce or batch their requests. A faster CPU helps; adding
+            servers does not.
 
-      # Remove it if you make no backups with `kvraft backup`, or change the time if you make them less often.
+      # Remove this rule if you do not use `kvraft backup`, or raise the threshold if you back up less than daily.
       - alert: KvraftBackupOld
         expr: time() - max(kvraft_backup_timestamp_seconds{job="kvraft"}) > 26 * 3600
         labels: { severity: warning }
         annotations:
           summary: The last backup is {{ $value | humanizeDuration }} old
           description: >-
-            Look at the log of whatever runs `kvraft backup`: it says why there is no newer one. Then run the command
-            by hand.
+            Check the log of the job that runs `kvraft backup` for the reason, then run the command manually.
 
       - alert: KvraftQuotaNearlyUsed
         expr: >-
@@ -119,10 +118,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The quota of keys under "{{ $labels.prefix }}" is nearly used up
+          summary: The quota for the prefix "{{ $labels.prefix }}" is over 90% used
           description: >-
-            Programs that need more room there get QUOTA_EXCEEDED soon. Delete what nobody needs, or run
-            `kvraft quota set` with higher limits.
+            Writes under this prefix will soon fail with QUOTA_EXCEEDED. Delete unneeded keys, or raise the limits
+            with `kvraft quota set`.
 
       - alert: KvraftCertificateExpires
         expr: kvraft_certificate_expiry_timestamp_seconds{job="kvraft"} - time() < 7 * 86400
@@ -130,4 +129,4 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: >-
-            Write a new certificate and its key over the old files. No restart is needed.
+            Replace the certificate and key files with new ones. No restart is needed.

@@ -1,7 +1,7 @@
-# Three servers on one machine, to develop against. Programs that run in the same network use
-# kvraft-0:8000, those of this machine http://localhost:8100.
+# Three servers on one machine, for development. Clients in the same Docker network connect to
+# kvraft-0:8000, and clients on the host to http://localhost:8100.
 #
-# From the top folder of a checkout:
+# From the root of the repository:
 #   docker build --file deploy/Dockerfile --tag kvraft .
 #   echo "KVRAFT_CLUSTER_SECRET=$(openssl rand -hex 32)" > deploy/.env
 #   docker compose --file deploy/compose.yaml up --detach
@@ -14,7 +14,7 @@ x-server: &server
   security_opt: ['no-new-privileges:true']
   ulimits: { nofile: 65536 }
   configs: [{ source: config, target: /etc/kvraft/config.json }]
-  # By this, servers know each other.
+  # The servers authenticate one another with this secret.
   environment: { KVRAFT_CLUSTER_SECRET: '${KVRAFT_CLUSTER_SECRET:?see the top of this file}' }
 
 services:

@@ -1,4 +1,4 @@
-# Backups of the cluster in kubernetes.yaml, every hour, on a volume of their own. Name your image, then:
+# Hourly backups of the cluster in kubernetes.yaml, on a separate volume. Set your image name, then run:
 #   kubectl apply --filename deploy/kubernetes-backup.yaml
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -16,7 +16,7 @@ metadata:
   labels: { app: kvraft-backup }
 spec:
   replicas: 1
-  # Never two that write to the same volume.
+  # Never run two pods that write to the same volume.
   strategy: { type: Recreate }
   selector: { matchLabels: { app: kvraft-backup } }
   template:

@@ -1,4 +1,4 @@
-# Three servers on three nodes. Name your image, then:
+# Three servers on three nodes. Set your image name, then run:
 #   kubectl create secret generic kvraft --from-literal=cluster-secret="$(openssl rand -base64 32)"
 #   kubectl apply --filename deploy/kubernetes.yaml
 apiVersion: v1
@@ -18,7 +18,7 @@ data:
       ]
     }
 ---
-# Gives each server its name. Servers find each other by these names before they are ready.
+# Gives each server a DNS name. The servers must resolve these names before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -33,7 +33,7 @@ spec:
     - { name: http, port: 8100 }
     - { name: log, port: 9000 }
 ---
-# For programs: any server that is ready.
+# The service for clients. It routes to any ready server.
 apiVersion: v1
 kind: Service
 metadata:
@@ -59,7 +59,7 @@ spec:
     - ports: [{ port: log }]
       from: [{ podSelector: { matchLabels: { app: kvraft } } }]
 ---
-# Nodes are emptied one by one: a majority stays.
+# Drain only one server's node at a time, so that the cluster keeps its quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -77,7 +77,7 @@ metadata:
 spec:
   serviceName: kvraft-servers
   replicas: 3
-  # Servers wait for each other, so none may wait for another one to be ready.
+  # Start all pods at once: no server becomes ready until the others are running.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   updateStrategy: { type: RollingUpdate }
@@ -87,7 +87,7 @@ spec:
       labels: { app: kvraft }
     spec:
       automountServiceAccountToken: false
-      # Kubernetes' own variables for the services above would begin with KVRAFT_, as kvraft's settings do.
+      # The service link variables would start with KVRAFT_ and could be mistaken for kvraft settings.
       enableServiceLinks: false
       affinity:
         podAntiAffinity:
@@ -109,12 +109,12 @@ spec:
             - { name: client, containerPort: 8000 }
             - { name: http, containerPort: 8100 }
             - { name: log, containerPort: 9000 }
-          # `kvraft probe` reads the configuration, so these are right with TLS, too.
+          # `kvraft probe` reads the configuration, so these probes also work with TLS.
           readinessProbe:
             exec: { command: [kvraft, probe] }
             periodSeconds: 10
             timeoutSeconds: 5
-          # A server that cannot go on ends by itself. This is for one that hangs, not for one that is busy.
+          # A server exits on fatal errors. This probe is lenient: it should catch a hung server, not a busy one.
           livenessProbe:
             exec: { command: [kvraft, probe, --live] }
             initialDelaySeconds: 60
@@ -132,7 +132,7 @@ spec:
             - { name: config, mountPath: /etc/kvraft, readOnly: true }
             - { name: data, mountPath: /var/lib/kvraft }
       volumes:
-        # The configuration, and the secret by which servers know each other.
+        # The configuration, and the secret with which the servers authenticate one another.
         - name: config
           projected:
             defaultMode: 0440

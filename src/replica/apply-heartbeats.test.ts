@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { nodeClock } from '../base/node-clock.ts';
 import { ApplyHeartbeats } from './apply-heartbeats.ts';
 
-/** Steps of a millisecond each, and when signs were given. */
+/** Each step takes one millisecond. `givenMs` records when heartbeats were sent. */
 function open() {
   let nowMs = 0;
   const givenMs: number[] = [];
@@ -17,7 +17,7 @@ function open() {
   return { signs, steps, givenMs };
 }
 
-test('short executions give no signs, nor does what is read between them', () => {
+test('short applies send no heartbeats, and neither do reads between them', () => {
   const { signs, steps, givenMs } = open();
   for (let i = 0; i < 10; i++) {
     signs.during(() => steps(100));
@@ -26,7 +26,7 @@ test('short executions give no signs, nor does what is read between them', () =>
   assert.deepEqual(givenMs, []);
 });
 
-test('a long execution gives signs until it has taken as long as a disk may stall', () => {
+test('a long apply sends heartbeats until it reaches the disk stall limit', () => {
   const { signs, steps, givenMs } = open();
   signs.during(() => steps(10_000));
   assert.deepEqual(

@@ -1,42 +1,43 @@
 import type { Clock } from '../base/clock.ts';
 
-/** To read the clock for every step would cost a hundredth of a write. */
+/** Reading the clock at every step would add about 1% to the cost of a write. */
 const STEPS_BETWEEN_LOOKS = 16;
 
 interface SignsParts {
   readonly clock: Clock;
   readonly intervalMs: number;
-  /** Of one execution: none are given after that. */
+  /** No more heartbeats are sent once a single apply has taken this long. */
   readonly durationMsMax: number;
 }
 
 /**
- * Lets the others hear of a server while it executes entries, and no timer runs. An entry is executed in one go, and may have thousands of
- * keys: where these have to come from the disk, that takes longer than an election timeout. A server that takes as long as a disk may
- * stall falls silent, so that another one takes its place. With TLS they come too late: Node ends such writes in a later turn.
+ * Sends heartbeats while the server applies entries and timers cannot run. An entry is applied synchronously
+ * and can touch thousands of keys; reading those from disk can take longer than an election timeout. After
+ * the disk stall limit the heartbeats stop, so that another server takes over. With TLS they arrive too late,
+ * because Node.js completes TLS writes in a later event-loop iteration.
  */
 export class ApplyHeartbeats {
   readonly #parts: SignsParts;
   readonly #give: () => void;
-  /** Null: nothing is being executed. */
+  /** The number of steps in the current apply, or null outside of one. */
   #steps: number | null = null;
   #beganMs = 0;
   #givenMs = 0;
 
-  /** `give` sends one at once. */
+  /** `send` must send a heartbeat immediately. */
   constructor(parts: SignsParts, give: () => void) {
     this.#parts = parts;
     this.#give = give;
   }
 
-  /** Runs the execution. */
+  /** Runs `execute`, during which `step` may send heartbeats. */
   during(execute: () => void): void {
     this.#steps = 0;
     execute();
     this.#steps = null;
   }
 
-  /** The execution, if there is one, has got a little further. */
+  /** Reports progress of the current apply, and sends a heartbeat if one is due. Does nothing outside of `during`. */
   step(): void {
     if (this.#steps === null || this.#steps++ % STEPS_BETWEEN_LOOKS !== 0) return;
     const { clock, intervalMs, durationMsMax } = this.#parts;

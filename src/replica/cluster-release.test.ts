@@ -23,7 +23,7 @@ const entry = (record: ReleaseRecord): Entry => ({
   data: encodeRecord(record),
 });
 
-/** Server 0, whose program knows a release, with the others as a test says. */
+/** Server 0, running a build that supports `release`. The test plays the other members. */
 class TestServer {
   readonly clock = new ManualClock();
   readonly store = new MemoryStorage();
@@ -75,25 +75,25 @@ class TestServer {
 
 const risen = { kind: 'record', record: RELEASE_2 };
 
-test('a cluster rises when all members have known a release for a while', () => {
+test('a cluster upgrades once all members have supported a release for the whole rollback window', () => {
   const server = new TestServer();
   server.meet(1, 2);
   assert.equal(server.tick(), undefined);
-  assert.match(server.release.waiting(MEMBERS), /^server 2 to be reached$/);
+  assert.match(server.release.waiting(MEMBERS), /^server 2 to be reachable$/);
   server.meet(2, 1);
   server.clock.advance(FINISH_MS);
   assert.equal(server.tick(), undefined);
   assert.match(server.release.waiting(MEMBERS), /^server 2 to run kvraft 0\.2\.0 or newer$/);
   server.meet(2, 2);
-  assert.equal(server.tick(), undefined, 'the time begins when the last one is new');
+  assert.equal(server.tick(), undefined, 'the window starts when the last member is upgraded');
   server.clock.advance(FINISH_MS - 1);
   assert.equal(server.tick(), undefined);
   server.clock.advance(1);
   assert.deepEqual(server.tick(), risen);
-  assert.equal(server.tick(), undefined, 'it is written once');
+  assert.equal(server.tick(), undefined, 'the record is appended once');
 });
 
-test('who asks for it need not wait, and nothing is kept of a wish that cannot be met', () => {
+test('a finish request skips the rollback window, and a failed one is not remembered', () => {
   const server = new TestServer();
   server.meet(1, 2);
   server.meet(2, 2);
@@ -105,7 +105,7 @@ test('who asks for it need not wait, and nothing is kept of a wish that cannot b
   assert.deepEqual(server.written, [risen]);
 });
 
-test('a server knows how long all have been ready when it comes to lead', () => {
+test('the rollback window also runs on followers, so a new leader does not restart it', () => {
   const server = new TestServer();
   server.meet(1, 2);
   server.meet(2, 2);
@@ -114,10 +114,10 @@ test('a server knows how long all have been ready when it comes to lead', () => 
   assert.equal(server.tick(false), undefined);
   assert.deepEqual(server.tick(), risen);
   server.release.rest();
-  assert.deepEqual(server.tick(), risen, 'a later term may have lost what an earlier one wrote');
+  assert.deepEqual(server.tick(), risen, 'the record of an earlier term may have been lost');
 });
 
-test('a cluster is founded at what all know who have met', () => {
+test('a new cluster starts at the newest release that all connected members support', () => {
   const server = new TestServer();
   server.meet(1, 2);
   server.release.found(MEMBERS);
@@ -128,15 +128,18 @@ test('a cluster is founded at what all know who have met', () => {
   assert.deepEqual(mixed.written, []);
 });
 
-test('before a release is written, the folder says so and older members are not talked with any more', () => {
+test('before a release record is written, the data directory is marked and older members are disconnected', () => {
   const server = new TestServer();
   server.meet(1, 1);
   server.meet(2, 2);
   server.release.need(releaseNeededBy([entry(RELEASE_2)]));
   assert.deepEqual(server.dismissed, [1]);
-  assert.match(server.meet(1, 1) ?? '', /server 1 knows release 1.* run kvraft 0\.2\.0 or newer there/);
+  assert.match(
+    server.meet(1, 1) ?? '',
+    /server 1 supports only release 1.* run kvraft 0\.2\.0 or newer there/,
+  );
   assert.equal(server.meet(2, 2), null);
-  assert.equal(server.release.current, 1, 'it counts when it is applied');
+  assert.equal(server.release.current, 1, 'the version changes only when the record is applied');
   assert.throws(() => server.open(1), {
     code: 'UNSUPPORTED_VERSION',
     message: /run version 0\.2\.0 or newer; nothing/,
@@ -144,19 +147,22 @@ test('before a release is written, the folder says so and older members are not 
   assert.equal(server.open().needs.release, 2);
 });
 
-test('an older program does not write what it does not know', () => {
+test('an older build refuses to write the record of a release that it does not support', () => {
   const server = new TestServer(1);
   assert.throws(() => server.release.need(releaseNeededBy([entry(RELEASE_2)])), { code: 'INTERNAL' });
   assert.equal(server.identity.needs.release, 1);
 });
 
-test('an older program ends when it meets its cluster, and says which one it takes', () => {
+test('an older build fails on contact with an upgraded cluster, and names the required version', () => {
   const server = new TestServer(1);
-  const error = { code: 'UNSUPPORTED_VERSION', message: /knows release 1: run version 0\.2\.0 or newer/ };
+  const error = {
+    code: 'UNSUPPORTED_VERSION',
+    message: /supports only release 1: run version 0\.2\.0 or newer/,
+  };
   assert.throws(() => server.meet(1, 2, RELEASE_2), error);
 });
 
-test('the release stands in the state, and the machine is told once', () => {
+test('the cluster version is stored in the state, and the state machine is upgraded once', () => {
   const server = new TestServer();
   server.release.apply(RELEASE_2, 5);
   server.release.apply(RELEASE_2, 6);
@@ -167,7 +173,7 @@ test('the release stands in the state, and the machine is told once', () => {
   assert.equal(releaseNeeded(server.store, []).release, 2);
 });
 
-test('a folder whose log has lost a release again needs it no more', () => {
+test('a data directory no longer requires a release whose record was truncated from the log', () => {
   const server = new TestServer();
   assert.equal(releaseNeeded(server.store, [entry(RELEASE_2)]).release, 2);
   server.identity.need(RELEASE_2);

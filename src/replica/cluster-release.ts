@@ -26,30 +26,30 @@ export interface ClusterReleaseParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly options: { readonly finishUpgradeMs: number };
-  /** Appends an entry, if this server may do that now. */
+  /** Appends an entry. Returns false if this server cannot do so now. */
   readonly append: (data: Uint8Array) => boolean;
 }
 
 /**
- * The release at which the cluster stands: one number in the replicated state. What is new in a release comes into use when
- * the log says that the cluster has risen to it. That happens when every member runs a program that knows it, after a while
- * in which each of them can still go back to the program before, or as soon as somebody asks for it.
+ * The cluster version: one release number in the replicated state. The features of a release are enabled by a
+ * log entry that upgrades the cluster to it. The leader appends that entry when all members support the
+ * release and either the rollback window has passed or an operator finishes the upgrade.
  *
- * From then on there is no way back: an older program would not understand the log, and its state would part from the
- * others' in silence. So a folder says what it needs before anything of a release is written to it, and servers that know
- * less are not talked with.
+ * The upgrade is irreversible: an older build would misread the log, and its state would silently diverge. So
+ * a data directory is marked with the release before any data of that release is written to it, and older
+ * servers are rejected.
  */
 export class ClusterRelease {
   readonly #parts: ClusterReleaseParts;
-  /** As of the last applied entry. */
+  /** The cluster version as of the last applied entry. */
   current = RELEASE_1.release;
-  /** What members know that have introduced themselves. */
+  /** The newest release that each member supports, according to its handshake. */
   readonly #peers = new Map<MemberId, number>();
-  /** The newest release that no member is known to lack, and since when. The rollback window is counted from that time. */
+  /** The newest release that no member is known to lack, and since when. The rollback window starts at that time. */
   #ready = { release: 0, sinceMs: 0 };
-  /** The store has just begun. */
+  /** True for a brand-new store, which needs no rollback window. */
   #isNew = false;
-  /** What this leader has written into the log. */
+  /** The newest release that this leader has appended to the log. */
   #written = 1;
 
   constructor(parts: ClusterReleaseParts) {
@@ -57,24 +57,24 @@ export class ClusterRelease {
     this.load();
   }
 
-  /** The newest release that this program knows. */
+  /** The newest release that this build supports. */
   get #known(): number {
     return this.#parts.identity.release;
   }
 
-  /** What a program must know to go on with this server's folder, and with the snapshots that it sends. */
+  /** The release that a build must support to open this server's data directory or install its snapshots. */
   get needs(): ReleaseNeed {
     return this.#parts.identity.needs;
   }
 
-  /** Reads the release from the state, after opening it and after a snapshot was installed. */
+  /** Reads the cluster version from the state. Called at startup and after a snapshot is installed. */
   load(): void {
     this.current = releaseOf(this.#parts.store).release;
   }
 
   /**
-   * Whether to talk with a member that introduced itself: null, or why not. Throws where its cluster is ahead of this program:
-   * there is no use in going on.
+   * Checks a peer's handshake. Returns the reason to reject the peer, or null. Throws if the peer's cluster
+   * version is newer than this build, because this server then cannot continue.
    */
   admit(peer: PeerIdentity): string | null {
     const { member, release, needs: theirs } = peer;
@@ -82,7 +82,7 @@ export class ClusterRelease {
     const { needs } = this;
     if (release < needs.release) {
       return (
-        `server ${serverOf(member)} knows release ${release}, and its cluster has risen to release ${needs.release}: ` +
+        `server ${serverOf(member)} supports only release ${release}, but the cluster version is ${needs.release}: ` +
         `run kvraft ${needs.version} or newer there`
       );
     }
@@ -99,32 +99,32 @@ export class ClusterRelease {
     return null;
   }
 
-  /** To be called before anything of that release comes into this folder; null: it is nothing new. */
+  /**
+   * Marks the data directory with a release. Call this before writing any data of that release. Null requires
+   * nothing new.
+   */
   need(needs: ReleaseNeed | null): void {
     const { identity, transport } = this.#parts;
     if (needs === null || needs.release <= identity.needs.release) return;
     if (needs.release > identity.release) {
-      // Whoever sent this has not looked at whom he talks with.
+      // The sender should have checked in the handshake that this server supports the release.
       throw new KvraftError('INTERNAL', this.#tooOld(needs));
     }
     identity.need(needs);
-    // Who has gone back to an older program since the leader looked has to introduce itself again, and is refused.
+    // Disconnect members that were rolled back after the leader checked them. Their next handshake is rejected.
     for (const [member, release] of this.#peers) {
       if (release < needs.release) transport.dismiss(serverOf(member));
     }
   }
 
-  /** The cluster rises, at this log time. A record that comes again changes nothing. */
+  /** Applies a release record at this log time. A duplicate record changes nothing. */
   apply({ release, version, draft }: ReleaseRecord, stampMs: number): void {
     if (release <= this.current) return;
     const { store, machine, logger } = this.#parts;
     this.current = release;
     store.put(KEY, Buffer.from(JSON.stringify({ release, version, draft }), 'utf8'));
     machine.upgrade?.(release, stampMs);
-    logger.info(
-      { release },
-      `the cluster has risen to release ${release}: older programs cannot join it any more`,
-    );
+    logger.info({ release }, `the cluster version is now ${release}; older servers can no longer join`);
   }
 
   /**
@@ -136,18 +136,18 @@ export class ClusterRelease {
       this.#rise(this.#known);
   }
 
-  /** A store begins that has nothing yet that an older program could go on with: it rises as soon as all are there. */
+  /** Marks the store as new. It has no data to roll back to, so it upgrades as soon as all members are connected. */
   begin(): void {
     this.#isNew = true;
   }
 
-  /** This server does not lead any more, or not yet. */
+  /** Resets the leader's state. Called on a leadership change when this server is not the leader. */
   rest(): void {
     this.#isNew = false;
     this.#written = 1;
   }
 
-  /** Has the cluster of these members rise when it is time, if this server leads it. */
+  /** Tracks the rollback window and, on the leader, upgrades the cluster when the window has passed. */
   tick(members: readonly MemberId[], leads: boolean): void {
     if (this.current >= this.#known) return;
     const { clock, options } = this.#parts;
@@ -161,16 +161,16 @@ export class ClusterRelease {
   }
 
   /**
-   * By the leader that founds a cluster of these members: nobody has anything that an older program could go on with, so it
-   * begins with the newest release that all know who have met.
+   * Called by the leader that bootstraps a cluster. There is no data to roll back to, so the cluster starts
+   * at the newest release that all connected members support.
    */
   found(members: readonly MemberId[]): void {
     this.#rise(this.#knownByAll(members));
   }
 
   #tooOld({ release, version }: ReleaseNeed): string {
-    const known = `this kvraft knows release ${this.#known}`;
-    return `the cluster has risen to release ${release}, and ${known}: run version ${version} or newer`;
+    const known = `this kvraft supports only release ${this.#known}`;
+    return `the cluster version is ${release}, but ${known}: run version ${version} or newer`;
   }
 
   #rise(release: number): void {
@@ -179,7 +179,7 @@ export class ClusterRelease {
     if (this.#parts.append(record)) this.#written = release;
   }
 
-  /** Why the cluster does not rise to what this program knows, for people; empty where nothing is in the way, or it has risen. */
+  /** What the upgrade to this build's release is waiting for, as text. Empty once the cluster has upgraded. */
   waiting(members: readonly MemberId[]): string {
     if (this.current >= this.#known) return '';
     const older = this.#others(members).filter(
@@ -187,12 +187,12 @@ export class ClusterRelease {
     );
     if (older.length > 0) return `${serversText(older)} to run kvraft ${versionFor(this.#known)} or newer`;
     const missing = this.#missing(members);
-    if (missing.length > 0) return `${serversText(missing)} to be reached`;
+    if (missing.length > 0) return `${serversText(missing)} to be reachable`;
     const { clock, options } = this.#parts;
     const elapsedMs = this.#ready.release === this.#known ? clock.monotonicMs() - this.#ready.sinceMs : 0;
     const leftMs = options.finishUpgradeMs - elapsedMs;
     if (leftMs === Infinity) return 'kvraft upgrade --finish';
-    return `kvraft upgrade --finish, or the end of the time to go back, in ${aboutText(leftMs)}`;
+    return `kvraft upgrade --finish, or the end of the rollback window in ${aboutText(leftMs)}`;
   }
 
   #others(members: readonly MemberId[]): MemberId[] {
@@ -206,7 +206,7 @@ export class ClusterRelease {
     );
   }
 
-  /** Those of which nobody knows what they run now. */
+  /** The members whose current release is unknown, because they are not connected. */
   #missing(members: readonly MemberId[]): MemberId[] {
     return this.#others(members).filter(
       (member) => !this.#peers.has(member) || !this.#parts.transport.connected(serverOf(member)),
@@ -214,7 +214,7 @@ export class ClusterRelease {
   }
 }
 
-/** What a program must know to go on with this state and these entries of the log behind it. */
+/** The release that a build must support for this state and the log entries that follow it. */
 export function releaseNeeded(state: StateStorage, entries: readonly Entry[]): ReleaseNeed {
   const inState = releaseOf(state);
   const inLog = releaseNeededBy(entries) ?? inState;
@@ -228,7 +228,7 @@ function releaseOf(storage: StateStorage): ReleaseNeed {
 
 const MINUTE_MS = 60_000;
 
-/** A time as people speak of it: hours while there are several. */
+/** Formats a duration in whole minutes, or in hours from two hours on. */
 function aboutText(ms: number): string {
   const minutes = Math.max(1, Math.ceil(ms / MINUTE_MS));
   if (minutes === 1) return 'a minute';

@@ -1,34 +1,36 @@
-/** What the decision to cut the log is made from. Indexes are of log entries. */
+/** The inputs to the log compaction decision. Indexes refer to log entries. */
 export interface CompactionState {
   readonly logBytes: number;
   readonly logBytesMax: number;
-  /** A log that is longer is cut. */
+  /** The log size above which compaction starts. */
   readonly cutAboveBytes: number;
-  /** What is left of a log that is cut. */
+  /** The log size that compaction aims for. */
   readonly keptBytes: number;
   readonly firstIndex: number;
-  /** The state on disk holds everything up to here; a restart replays from here. */
+  /** The last index in the durable state. A restart replays the log from here. */
   readonly durableIndex: number;
-  /** The lowest index that some active follower still needs, or infinity: respected while the log is not far too long. */
+  /** The lowest index that an active follower still needs, or Infinity. Respected up to twice `logBytesMax`. */
   readonly neededIndex: number;
   /**
-   * The lowest index behind a snapshot that is being sent, or infinity: respected for longer, but not until the log
-   * is so long that the leader takes no more. The follower then needs another snapshot; the cluster goes on.
+   * The lowest index of a snapshot in transfer, or Infinity. Respected up to three times `logBytesMax`,
+   * before the leader would stop accepting writes. Beyond that, the follower needs another snapshot but the
+   * cluster stays available.
    */
   readonly heldIndex: number;
 }
 
 export type CompactionStep =
   | { readonly step: 'none' }
-  /** The state on disk is too far behind to cut enough: it needs a checkpoint. */
+  /** The durable state is too far behind to compact enough of the log, so a checkpoint must come first. */
   | { readonly step: 'checkpoint' }
   | { readonly step: 'cut'; readonly index: number };
 
 /**
- * How to keep the log within its bytes: cut to well below, so that cutting is rare, and with it the checkpoints that it needs, but
- * never past what the state on disk holds.
+ * Decides how to keep the log within its limit. Compacts to well below the limit, so that compactions and the
+ * checkpoints that they need are rare, but never past the durable state.
  *
- * @param indexBelow the first index from which on the log takes no more than the given bytes
+ * @param indexBelow returns the first index from which the rest of the log fits into the given number of
+ * bytes
  */
 export function planCompaction(
   state: CompactionState,

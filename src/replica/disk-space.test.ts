@@ -4,7 +4,7 @@ import { createPrng } from '../base/prng.ts';
 import type { RawNode } from '../raft/raw-node.ts';
 import { SpaceHandOver } from './disk-space.ts';
 
-/** A leader of three; tells whom it asked to take over. */
+/** A mock leader of three servers that records the targets of leadership transfers. */
 class Leader {
   readonly id = 1;
   readonly role = 'leader';
@@ -24,7 +24,7 @@ class Leader {
   }
 }
 
-test('a leader without space hands over in the first tick in which a follower is heard, then waits', () => {
+test('a leader with a full disk transfers leadership as soon as a follower is active, then waits before retrying', () => {
   const leader = new Leader();
   const handOver = new SpaceHandOver({ node: leader as unknown as RawNode, prng: createPrng(1) });
   handOver.tick(10, true);
@@ -35,7 +35,7 @@ test('a leader without space hands over in the first tick in which a follower is
   assert.deepEqual(leader.asked, [3]);
   leader.heard = [2];
   handOver.tick(5_029, false);
-  assert.deepEqual(leader.asked, [3], 'whoever was asked has some time');
+  assert.deepEqual(leader.asked, [3], 'the first target gets time to take over');
   handOver.tick(5_030, false);
   assert.deepEqual(leader.asked, [3, 2]);
 });

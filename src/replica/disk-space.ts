@@ -6,7 +6,7 @@ import type { Store } from '../store/store.ts';
 
 type Leading = Pick<RawNode, 'id' | 'role' | 'progress' | 'transferLeadership'>;
 
-/** A leader without space asks the next server this long after the last one. */
+/** The interval between leadership transfers that a leader with a full disk attempts. */
 const HAND_OVER_EVERY_MS = 5_000;
 
 export interface DiskSpaceParts {
@@ -15,37 +15,37 @@ export interface DiskSpaceParts {
 }
 
 /**
- * Whether this server's disk takes changes: the log must have its next segment reserved, and the last checkpoint of the
- * state must not have failed. Both are tried again by themselves.
+ * Tracks whether this server's disk accepts writes: the log must have reserved its next segment, and the last
+ * checkpoint must have succeeded. The log and the store retry on their own.
  */
 export class DiskSpace {
   readonly #parts: DiskSpaceParts;
   #wasRefusing = false;
-  /** Why the log has no next segment. */
+  /** Why the log could not reserve its next segment, or null. */
   logError: Error | null = null;
 
   constructor(parts: DiskSpaceParts) {
     this.#parts = parts;
   }
 
-  /** Why changes are refused; empty when they are taken. */
+  /** Why writes are rejected, or empty if they are accepted. */
   get refusal(): string {
     return (this.logError ?? this.#parts.store.checkpointError)?.message ?? '';
   }
 
-  /** Says when changes begin to be refused, with the first reason, and when they are taken again. */
+  /** Logs when the server starts rejecting writes, with the first reason, and when it accepts them again. */
   tick(): void {
     const { logger } = this.#parts;
     const { refusal } = this;
     const isRefusing = refusal !== '';
     if (isRefusing === this.#wasRefusing) return;
     this.#wasRefusing = isRefusing;
-    if (isRefusing) logger.error({}, `changes are refused, reads go on: ${refusal}`);
-    else logger.info({}, 'changes are taken again');
+    if (isRefusing) logger.error({}, `rejecting writes, but still serving reads: ${refusal}`);
+    else logger.info({}, 'accepting writes again');
   }
 }
 
-/** A leader that cannot take changes lets another server lead, which perhaps can. */
+/** Transfers leadership away from a leader whose disk rejects writes, since another server may have space. */
 export class SpaceHandOver {
   readonly #node: RawNode;
   readonly #prng: Prng;
@@ -60,16 +60,19 @@ export class SpaceHandOver {
     const node = this.#node;
     const prng = this.#prng;
     if (hasSpace || node.role !== 'leader' || nowMs < this.#atMs) return;
-    // By chance among those that have everything: who of them has space is not known here.
+    // Pick a random up-to-date voter, because the leader does not know which ones have space.
     const heirs = activeVoters(node).filter(({ matchIndex }) => matchIndex >= node.commitIndex);
     const heir = heirs[heirs.length > 0 ? prng.below(heirs.length) : 0];
-    // Right after a leader has counted who is there, nobody has been heard yet: it looks again in the next tick.
+    // Right after a quorum check no follower counts as active, so try again in the next tick.
     if (heir === undefined || !node.transferLeadership(heir.member)) return;
     this.#atMs = nowMs + HAND_OVER_EVERY_MS;
   }
 }
 
-/** A leader asks its most advanced follower to take over, of those that may; false when there is none to ask. */
+/**
+ * Transfers leadership to the most up-to-date active voter that `mayLead` accepts. Returns false if no
+ * transfer was started.
+ */
 export function handOver(node: Leading, mayLead: (member: MemberId) => boolean = () => true): boolean {
   if (node.role !== 'leader') return false;
   const heirs = activeVoters(node).filter(({ member }) => mayLead(member));

@@ -13,7 +13,7 @@ const proposal: fc.Arbitrary<Proposal> = fc.record(
   { noNullPrototype: true },
 );
 
-test('proposals come out of an entry as they went in', () => {
+test('proposals survive a round trip through a log entry', () => {
   fc.assert(
     fc.property(fc.array(proposal, { minLength: 1, maxLength: 8 }), (proposals) => {
       assert.deepEqual(decodeEntry(encodeProposals(proposals)), { kind: 'proposals', proposals });
@@ -22,18 +22,18 @@ test('proposals come out of an entry as they went in', () => {
   );
 });
 
-test('records come out of an entry as they went in', () => {
+test('records survive a round trip through a log entry', () => {
   const record = { record: 'bind', member: 65_538, incarnation: '00ff' } as const;
   assert.deepEqual(decodeEntry(encodeRecord(record)), { kind: 'record', record });
 });
 
-test('an entry without data says nothing', () => {
+test('an entry without data decodes as empty', () => {
   assert.deepEqual(decodeEntry(new Uint8Array(0)), { kind: 'empty' });
 });
 
-test('a cut entry and one of an unknown kind are errors', () => {
+test('truncated entries and unknown kinds are rejected', () => {
   const data = encodeProposals([{ origin: 1, boot: 2, id: 3, command: Buffer.from('abc') }]);
-  assert.throws(() => decodeEntry(data.subarray(0, data.length - 1)), /cut proposal/);
-  assert.throws(() => decodeEntry(data.subarray(0, 9)), /cut|range/);
+  assert.throws(() => decodeEntry(data.subarray(0, data.length - 1)), /truncated proposal/);
+  assert.throws(() => decodeEntry(data.subarray(0, 9)), /truncated|range/);
   assert.throws(() => decodeEntry(Buffer.of(9)), /unknown kind/);
 });

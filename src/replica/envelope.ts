@@ -1,6 +1,7 @@
 /**
- * What a normal log entry holds. The first byte says what: client proposals, each under the name of the server
- * that made it, a slice of a long one, or one of the replica's own records as JSON (rare, so for people's eyes).
+ * The payload of a normal log entry. The first byte gives its kind: client proposals, each tagged with the
+ * server that proposed it; a slice of a large proposal; or one of the replica's own records. Records are
+ * rare, so they use readable JSON.
  */
 import { bufferOf } from '../base/buffer-of.ts';
 import { KvraftError } from '../base/errors.ts';
@@ -16,10 +17,16 @@ const KIND_SLICE = 3;
 const PROPOSAL_HEADER_BYTES = 20;
 const SLICE_HEADER_BYTES = 25;
 
-/** A leader keeps all of it in its log; a follower sends it on, and soon drops all of it. */
+/**
+ * Slab allocation suits entries: a leader keeps all of them in its log, and a follower forwards them and soon
+ * frees all of them.
+ */
 const slabs = new Slabs();
 
-/** A command and who wants its reply: unique per member, start (`boot`, 32 random bits) and `id`. */
+/**
+ * A command and the proposer that awaits its reply. `origin`, `boot` (32 random bits per process start) and
+ * `id` identify it.
+ */
 export interface Proposal {
   readonly origin: MemberId;
   readonly boot: number;
@@ -27,52 +34,52 @@ export interface Proposal {
   readonly command: Uint8Array;
 }
 
-/** A part of a long command, which is executed with its last one. From release 2 on. */
+/** A part of a large command, which is applied when its last slice is. Since release 2. */
 export interface Slice extends Omit<Proposal, 'command'> {
-  /** Of the whole command. */
+  /** The length of the whole command. */
   readonly commandBytes: number;
-  /** Where the slice begins in it. */
+  /** The offset of this slice in the command. */
   readonly offset: number;
   readonly bytes: Uint8Array;
 }
 
-/** The first record of a cluster: makes it one. Later ones are ignored. */
+/** The first record of a cluster, which assigns its id. Later records of this kind are ignored. */
 export interface FoundRecord {
   readonly record: 'found';
   readonly clusterId: string;
-  /** Server ids that the founding configuration names. */
+  /** The server ids in the bootstrap configuration. */
   readonly servers: readonly number[];
 }
 
-/** Ties a member to the data folder that it was first seen with. The first record of a member counts. */
+/** Binds a member to the data directory that it was first seen with. Only the first record for a member counts. */
 export interface BindRecord {
   readonly record: 'bind';
   readonly member: MemberId;
   readonly incarnation: string;
 }
 
-/** The cluster rises to a release, which every member knows. From release 2 on. */
+/** Upgrades the cluster to a release that every member supports. Since release 2. */
 export interface ReleaseRecord extends ReleaseNeed {
   readonly record: 'release';
 }
 
-/** What the replicated state says of one server. */
+/** The addresses and role of one server in the replicated state. */
 export interface ServerEntry {
-  /** Where it is; null: it has not come yet. */
+  /** The server's current endpoints, or null if it has not joined yet. */
   readonly at: ServerEndpoints | null;
-  /** Where it is expected, too. */
+  /** The target endpoints of a pending addition or move. */
   readonly to?: ServerEndpoints;
-  /** It only copies, and never votes. */
+  /** Set for a read replica, which never votes. */
   readonly copy?: true;
 }
 
-/** Changes what the state says of servers, by their ids; null: nothing more. From release 2 on. */
+/** Updates the entries of servers by id. A null entry is deleted. Since release 2. */
 export interface ServersRecord {
   readonly record: 'servers';
   readonly entries: Readonly<Record<string, ServerEntry | null>>;
 }
 
-/** What the engine executes. */
+/** The records that the engine applies. */
 export type MembersRecord = FoundRecord | BindRecord | ServersRecord;
 
 export type ReplicaRecord = MembersRecord | ReleaseRecord;
@@ -83,7 +90,7 @@ export type EntryContent =
   | { readonly kind: 'slice'; readonly slice: Slice }
   | { readonly kind: 'record'; readonly record: ReplicaRecord };
 
-/** Bytes that a proposal takes in an entry. */
+/** The encoded size of a proposal in an entry. */
 export const proposalBytes = (command: Uint8Array): number => PROPOSAL_HEADER_BYTES + command.length;
 
 export function encodeProposals(proposals: readonly Proposal[]): Uint8Array {
@@ -119,7 +126,7 @@ export function encodeRecord(record: ReplicaRecord): Uint8Array {
   return Buffer.concat([Buffer.of(KIND_RECORD), Buffer.from(JSON.stringify(record), 'utf8')]);
 }
 
-/** Reads what one of the functions above wrote; commands alias `data`. */
+/** Decodes the payload of a normal entry. The returned commands share memory with `data`. */
 export function decodeEntry(data: Uint8Array): EntryContent {
   if (data.length === 0) return { kind: 'empty' };
   const bytes = bufferOf(data);
@@ -128,10 +135,13 @@ export function decodeEntry(data: Uint8Array): EntryContent {
   if (bytes[0] === KIND_RECORD) {
     return { kind: 'record', record: JSON.parse(bytes.toString('utf8', 1)) as ReplicaRecord };
   }
-  throw new KvraftError('INTERNAL', `log entry of an unknown kind ${bytes[0]}: written by a newer version?`);
+  throw new KvraftError(
+    'INTERNAL',
+    `log entry of unknown kind ${bytes[0]}; it may have been written by a newer version`,
+  );
 }
 
-/** The newest release that is needed for these entries, or null where they raise none. */
+/** The newest release that these entries upgrade to, or null if they contain no release record. */
 export function releaseNeededBy(entries: readonly Entry[]): ReleaseNeed | null {
   let need: ReleaseNeed | null = null;
   for (const { type, data } of entries) {
@@ -149,7 +159,7 @@ function decodeSlice(data: Buffer): Slice {
   const bytes = data.subarray(SLICE_HEADER_BYTES);
   const isWithin = bytes.length > 0 && offset + bytes.length <= commandBytes;
   if (!isWithin || commandBytes > limits.entryBytesMax)
-    throw new KvraftError('INTERNAL', 'log entry with a slice that fits no command');
+    throw new KvraftError('INTERNAL', 'log entry with an out-of-range slice');
   const [origin, boot, id] = [data.readUInt32LE(1), data.readUInt32LE(5), data.readDoubleLE(9)];
   return { origin, boot, id, commandBytes, offset, bytes };
 }
@@ -159,7 +169,7 @@ function decodeProposals(bytes: Buffer): Proposal[] {
   let at = 1;
   while (at < bytes.length) {
     const end = at + PROPOSAL_HEADER_BYTES + bytes.readUInt32LE(at + 16);
-    if (end > bytes.length) throw new KvraftError('INTERNAL', 'log entry with a cut proposal');
+    if (end > bytes.length) throw new KvraftError('INTERNAL', 'log entry with a truncated proposal');
     proposals.push({
       origin: bytes.readUInt32LE(at),
       boot: bytes.readUInt32LE(at + 4),

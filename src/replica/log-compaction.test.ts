@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { createPrng } from '../base/prng.ts';
 import { LogCompaction } from './log-compaction.ts';
 
-test('a store is made to checkpoint what the replica stops at, even if it would hold more by itself', () => {
+test("a checkpoint is forced when the store's dirty bytes exceed the replica's limit", () => {
   let checkpoints = 0;
   const checkpoint = (): number => ++checkpoints;
   const at = (dirtyBytes: number): ConstructorParameters<typeof LogCompaction>[0] =>
@@ -19,7 +19,7 @@ test('a store is made to checkpoint what the replica stops at, even if it would 
   assert.equal(checkpoints, 1);
 });
 
-test('at rest a log is cut that would be left alone under load', () => {
+test('an idle server compacts a log that it would keep under load', () => {
   const cuts: number[] = [];
   const at = (logBytes: number, dirty: number): ConstructorParameters<typeof LogCompaction>[0] =>
     ({
@@ -31,7 +31,7 @@ test('at rest a log is cut that would be left alone under load', () => {
         termAt: () => 1,
         compact: (index: number) => cuts.push(index),
       },
-      // State that is kept in memory alone shows in no bytes of the store.
+      // The store's byte counts do not include state that is kept only in memory.
       store: {
         dirtyBytes: 0,
         bytesOnDisk: 0,
@@ -45,12 +45,12 @@ test('at rest a log is cut that would be left alone under load', () => {
   new LogCompaction(at(70, 1)).run(Infinity);
   new LogCompaction(at(25, 0)).run(Infinity);
   assert.deepEqual(cuts, []);
-  assert.equal(new LogCompaction(at(0, 0)).bytesMin, 25, 'up to there nobody need ask');
+  assert.equal(new LogCompaction(at(0, 0)).bytesMin, 25, 'a smaller log needs no compaction check');
   new LogCompaction(at(70, 0)).run(Infinity);
   assert.deepEqual(cuts, [57.5], 'the last 12.5 are kept');
 });
 
-test('at rest, or nearly so, the log takes a share of the state, but holds some minutes', () => {
+test("an idle or nearly idle server limits its log to a share of the state's size, with a minimum and a maximum", () => {
   const MIB = 1024 * 1024;
   const leftOf = (logBytes: number, stateBytes: number, dirtyBytes = 0): number => {
     let left = logBytes;
@@ -80,12 +80,12 @@ test('at rest, or nearly so, the log takes a share of the state, but holds some 
   assert.deepEqual(
     [leftOf(5 * MIB, MIB, MIB / 2), leftOf(5 * MIB, MIB, MIB)],
     [2, 5],
-    'with a little to do, and with more',
+    'under light and under heavier load',
   );
   assert.deepEqual([leftOf(48 * MIB, 1_000 * MIB), leftOf(49 * MIB, 1_000 * MIB)], [48, 24]);
 });
 
-test('a log is cut at another length each time, and never later than it must be', () => {
+test('the compaction threshold varies randomly but never exceeds the limit', () => {
   const node = {
     logBytes: 0,
     firstIndex: 1,

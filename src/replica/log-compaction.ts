@@ -6,7 +6,7 @@ import type { Wal } from '../wal/wal-types.ts';
 import { planCompaction } from './compaction.ts';
 import type { ReplicaOptions } from './options.ts';
 
-/** The part of a core that holds the log. */
+/** The part of a replication core that log compaction uses. */
 export type LogNode = Pick<
   CoreNode,
   'id' | 'logBytes' | 'firstIndex' | 'commitIndex' | 'indexFromEnd' | 'termAt' | 'compact' | 'progress'
@@ -20,34 +20,37 @@ interface CompactionParts {
   readonly options: ReplicaOptions;
 }
 
-/** The log is cut when it takes at least this share of the bytes that it may, and up to all of them. */
+/** The compaction threshold is a random share of `logBytesMax`, between this value and 1. */
 const CUT_SHARE_MIN = 0.75;
-/** What is left of it; but never more than half. */
+/** The share of `logBytesMax` that compaction keeps, up to half of the threshold. */
 const KEPT_SHARE = 0.125;
 /**
- * At rest, when the state on disk holds everything or nearly so, memory is worth more than a log that saves little of a snapshot: it is cut at a
- * share of what the state takes. Also of a large state it keeps no more than a share of what it may, and of a small one it keeps some minutes for
- * servers that restart.
+ * An idle server, whose durable state is nearly up to date, frees memory rather than keep a log that would
+ * save little over a snapshot. Its threshold is a share of the state's size, capped at a share of
+ * `logBytesMax`. The minimum keeps a few minutes of log for servers that restart.
  */
 const STATE_SHARE_AT_REST = 1 / 8;
 const CUT_SHARE_AT_REST = 0.25;
 const CUT_BYTES_AT_REST_MIN = 4 * 1024 * 1024;
-/** A cluster that always has a little to do counts as at rest where a checkpoint leaves no more than this share of the log to be written. */
+/**
+ * A lightly loaded server counts as idle if the entries after its last checkpoint take at most this share of
+ * `logBytesMax`.
+ */
 const REST_SHARE_MAX = 1 / 256;
 
-/** Has the store checkpoint what is too much for memory, and cuts a log that has grown too long. */
+/** Checkpoints the store when it has too many dirty bytes, and compacts the log when it is too large. */
 export class LogCompaction {
   readonly #parts: CompactionParts;
-  /** A log that takes no more is never cut. */
+  /** A log of up to this size is never compacted. */
   readonly bytesMin: number;
   /**
-   * The share of its bytes at which the log is cut: another one each time, and on every server. Servers with the same log
-   * would otherwise checkpoint their states for it at the same moment, and none of them be quick then; so a majority is.
+   * The compaction threshold as a share of `logBytesMax`, redrawn at random after each compaction. Otherwise
+   * all servers would checkpoint at the same moment and be slow together; this way a majority stays fast.
    */
   #cutShare: number;
-  /** What the state takes on disk, and up to which index: it grows with checkpoints alone. */
+  /** The cached size of the state on disk and the durable index at which it was read. Only checkpoints change it. */
   #state = { index: -1, bytes: 0 };
-  /** Of the last checkpoint that it has seen. */
+  /** The durable index of the last checkpoint that `#isIdle` has examined. */
   #seenIndex = -1;
 
   constructor(parts: CompactionParts) {
@@ -56,10 +59,10 @@ export class LogCompaction {
     this.#cutShare = drawCutShare(parts.prng);
   }
 
-  /** `heldIndex` is what snapshots under way need. */
+  /** Checkpoints and compacts as needed. `heldIndex` is the lowest index of a snapshot in transfer. */
   run(heldIndex: number): void {
     const { node, store, wal, prng, options } = this.#parts;
-    // By itself the store may be content to hold more than what the replica stops at.
+    // The store's own checkpoint threshold may be above the limit at which the replica stops applying entries.
     if (store.dirtyBytes > options.dirtyBytesMax) store.checkpoint();
     const cutAboveBytes = this.#isIdle() ? this.#cutAboveAtRest : this.#cutShare * options.logBytesMax;
     if (node.logBytes <= cutAboveBytes) return;
@@ -85,7 +88,7 @@ export class LogCompaction {
     if (plan.step === 'checkpoint') store.checkpoint();
     if (plan.step !== 'cut') return;
     const term = node.termAt(plan.index);
-    assert(term !== undefined, 'the log holds the entry that it is cut behind');
+    assert(term !== undefined, 'the log contains the entry up to which it is compacted');
     node.compact(plan.index);
     wal.compact(plan.index, term);
     this.#cutShare = drawCutShare(prng);
@@ -95,7 +98,7 @@ export class LogCompaction {
     const { node, store, options } = this.#parts;
     const { index } = store.durablePosition;
     if (index === store.position.index) return true;
-    // Once for each checkpoint: it is a walk over entries.
+    // Check only once per checkpoint, because the check scans log entries.
     if (index === this.#seenIndex) return false;
     this.#seenIndex = index;
     return node.indexFromEnd(REST_SHARE_MAX * options.logBytesMax) <= index + 1;

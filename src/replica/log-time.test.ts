@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Clock } from '../base/clock.ts';
 import { LogTime } from './log-time.ts';
 
-test('log time goes on by the own clock and takes up every new word of the leader', () => {
+test('log time advances with the local clock and adopts each newer timestamp from the leader', () => {
   let nowMs = 5_000;
   const clock: Pick<Clock, 'monotonicMs'> = { monotonicMs: () => nowMs };
   const time = new LogTime(clock as Clock, 100);
@@ -12,28 +12,28 @@ test('log time goes on by the own clock and takes up every new word of the leade
   assert.equal(time.nowMs(), 150);
   time.observe(140, 1);
   nowMs += 10;
-  assert.equal(time.nowMs(), 150, 'the first word of a leader counts');
+  assert.equal(time.nowMs(), 150, "a leader's first timestamp is adopted");
   time.observe(120, 1);
-  assert.equal(time.nowMs(), 150, 'an entry that was long on its way');
+  assert.equal(time.nowMs(), 150, 'a delayed entry is ignored');
   time.observe(151, 1);
   assert.equal(time.nowMs(), 151);
   nowMs += 10;
   time.observe(151, 1);
-  assert.equal(time.nowMs(), 161, 'the same again says nothing');
+  assert.equal(time.nowMs(), 161, 'a repeated timestamp is ignored');
   time.observe(1_000, 1);
   nowMs += 1;
-  assert.equal(time.nowMs(), 1_001, 'the leader knows better than a server that has just started');
+  assert.equal(time.nowMs(), 1_001, 'the leader overrides a server that has just started');
 });
 
-test('what the leaders before said does not count: keys of the one who leads keep their time to live', () => {
+test("timestamps of earlier leaders are ignored, so that the current leader's TTLs do not expire early", () => {
   let nowMs = 0;
   const clock: Pick<Clock, 'monotonicMs'> = { monotonicMs: () => nowMs };
   const time = new LogTime(clock as Clock, 0);
   time.observe(5_000, 1);
   time.observe(1_000, 2);
-  assert.equal(time.nowMs(), 1_000, 'the next leader did not know better');
+  assert.equal(time.nowMs(), 1_000, 'the new leader is behind the old one');
   time.observe(5_100, 1);
-  assert.equal(time.nowMs(), 1_000, 'a late word of the leader before');
+  assert.equal(time.nowMs(), 1_000, 'a delayed timestamp from the previous leader');
   time.lead(3);
   nowMs += 100;
   time.observe(1_000, 2);
@@ -41,7 +41,7 @@ test('what the leaders before said does not count: keys of the one who leads kee
   assert.equal(time.nowMs(), 1_100, 'a leader keeps its own time');
 });
 
-test('what a clock counted too much since the last word of the leader is taken back', () => {
+test('each timestamp from the leader corrects the drift of a fast local clock', () => {
   let nowMs = 0;
   const clock: Pick<Clock, 'monotonicMs'> = { monotonicMs: () => nowMs };
   const time = new LogTime(clock as Clock, 0);
@@ -53,7 +53,7 @@ test('what a clock counted too much since the last word of the leader is taken b
   assert.equal(time.nowMs(), 3_600_010);
 });
 
-test('the stamps of its own entries do not hold a leader back', () => {
+test("the rounded timestamps of a leader's own entries do not slow its log time", () => {
   let nowMs = 0;
   const clock: Pick<Clock, 'monotonicMs'> = { monotonicMs: () => nowMs };
   const time = new LogTime(clock as Clock, 0);

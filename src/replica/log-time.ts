@@ -6,28 +6,29 @@ import type { MemberId } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
 
 /**
- * The cluster's own time: the stamp of the last entry plus the monotonic time since this server received it. Not
- * wall time: a leader whose clock is an hour off changes nothing, and the time in which the whole cluster is down
- * does not count.
+ * The cluster's own clock: the timestamp of the last entry plus the monotonic time since this server received
+ * it. It is not wall time: a leader whose clock is an hour off has no effect, and time does not pass while
+ * the whole cluster is down.
  *
- * A server that restarts knows the stamp, but not how long ago it received the entry: the leader tells it the time.
+ * A restarted server knows the last timestamp but not how old it is, so the leader sends it the current log
+ * time.
  *
- * The latest word of the leader counts, also where it is less than what was counted since the one before: the clock
- * here may be faster, and what it counted too much in a long term would end keys early once this server leads. It may
- * be behind by the time that the word was under way; keys may live longer.
+ * The leader's latest timestamp wins, even if the local estimate is ahead of it: the local clock may run
+ * fast, and drift accumulated over a long term would expire keys early once this server leads. Log time can
+ * thus lag by the network delay, which only makes keys live longer.
  *
- * The next leader may know less, and be behind: from its first word on only its own count, else keys that it gave
- * a time to live would end before that is over.
+ * A new leader may be behind the old one. From its first timestamp on, only its timestamps count; otherwise
+ * keys to which it gave a TTL would expire early.
  */
 export class LogTime {
   readonly #clock: Clock;
-  /** The latest word. */
+  /** The latest timestamp from a leader. */
   #knownMs: number;
-  /** When it was heard, on the monotonic clock. */
+  /** When `#knownMs` was received, on the monotonic clock. */
   #atMs: number;
-  /** In which it was said. */
+  /** The term of the leader that sent `#knownMs`. */
   #term = 0;
-  /** The last term that this server led. */
+  /** The last term in which this server was the leader. */
   #ledTerm = 0;
 
   constructor(clock: Clock, lastStampMs: number) {
@@ -36,23 +37,23 @@ export class LogTime {
     this.#atMs = clock.monotonicMs();
   }
 
-  /** The leader of the term says that it is this late: by the stamp of an entry, or in so many words. */
+  /** Adopts a timestamp from the leader of `term`, taken from an entry or a `LogTime` message. */
   observe(logTimeMs: number, term: number): void {
     if (term < this.#term || term === this.#ledTerm) return;
-    // An older word that was longer on its way, or the same one again.
+    // Ignore a delayed or repeated timestamp.
     if (term === this.#term && logTimeMs <= this.#knownMs) return;
     this.#term = term;
     this.#knownMs = logTimeMs;
     this.#atMs = this.#clock.monotonicMs();
   }
 
-  /** This server leads: its time is the cluster's in this term. */
+  /** Makes this server's clock the cluster's log time for this term. */
   lead(term: number): void {
     this.#term = term;
     this.#ledTerm = term;
   }
 
-  /** Whole milliseconds. */
+  /** The current log time, in whole milliseconds. */
   nowMs(): number {
     return Math.floor(this.#knownMs + (this.#clock.monotonicMs() - this.#atMs));
   }
@@ -63,11 +64,11 @@ interface TimeTellerOptions {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly logTime: LogTime;
-  /** So often at least. */
+  /** The interval between broadcasts. */
   readonly intervalMs: number;
 }
 
-/** As the leader, tells the others what time it is in the cluster. */
+/** On the leader, periodically sends the log time to the other members. */
 export class TimeTeller {
   readonly #options: TimeTellerOptions;
   #toldMs = -Infinity;
@@ -76,7 +77,10 @@ export class TimeTeller {
     this.#options = options;
   }
 
-  /** Before the first entry of the term leaves, whose stamp is an old one: who counts from that would lose the time since. */
+  /**
+   * Call this before the term's first entry is sent. That entry has an old timestamp, and followers that
+   * counted from it would fall behind.
+   */
   leads(): void {
     const { node, logTime } = this.#options;
     logTime.lead(node.term);
@@ -88,7 +92,7 @@ export class TimeTeller {
     if (node.role === 'leader' && nowMs - this.#toldMs >= intervalMs) this.#tellAll();
   }
 
-  /** Whoever comes anew may have been away. */
+  /** Sends the log time to a member that has just connected, since it may have been down. */
   onConnected(peer: MemberId): void {
     if (this.#options.node.progress().some(({ member }) => member === peer)) this.#tell(peer);
   }
@@ -112,19 +116,20 @@ interface DeadlineParts {
 }
 
 interface Appender {
-  /** Appends a command that nobody waits for; null when it was refused. */
+  /** Appends a command without a waiting caller. Returns its index, or null if it was rejected. */
   appendOwn(command: Uint8Array, stampMs: number): number | null;
 }
 
 /**
- * A leader appends the entry that drops what is due before it takes a write or confirms a read, so that neither sees
- * what the cluster's time has ended; with nothing to do, when it falls due.
+ * Appends the entries that expire keys and other state whose deadline has passed. The leader does this before
+ * it accepts a write or confirms a read, so that neither sees expired state. An idle leader does it when the
+ * deadline passes.
  */
 export class Deadlines {
   readonly #parts: DeadlineParts;
   readonly #router: Appender;
   readonly #logTime: LogTime;
-  /** The last entry that was appended for this, and its stamp: it covers everything that was due by then. */
+  /** The last expiry entry that was appended. It covers all deadlines up to its timestamp. */
   #appended = { index: 0, stampMs: -1 };
 
   constructor(parts: DeadlineParts, router: Appender, logTime: LogTime) {
@@ -133,19 +138,22 @@ export class Deadlines {
     this.#logTime = logTime;
   }
 
-  /** Another leader: what was appended may be gone. */
+  /** Call this on a leader change, which may have discarded the appended entry. */
   reset(): void {
     this.#appended = { index: 0, stampMs: -1 };
   }
 
-  /** Milliseconds until there is something to drop; 0: it is due. */
+  /** Milliseconds until the next deadline, or 0 if one has passed. */
   get dueInMs(): number {
     const { node, machine } = this.#parts;
     const due = node.role === 'leader' ? machine.nextDeadlineMs() : null;
     return due === null ? Infinity : Math.max(0, due - this.#logTime.nowMs());
   }
 
-  /** Appends that entry if anything is due. Gives the index that a read must include, 0 for any. */
+  /**
+   * Appends an expiry entry if a deadline has passed. Returns the index that a read must include, or 0 for no
+   * constraint.
+   */
   take(): number {
     const { node, machine, store } = this.#parts;
     if (node.role !== 'leader') return 0;

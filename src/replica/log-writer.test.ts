@@ -37,19 +37,19 @@ function writer(): { writer: LogWriter; batches: WalBatch[]; sync: () => void; d
   };
 }
 
-test('a commit index never stands in the log before an entry that it speaks of', () => {
+test('a commit index is never written before an entry that it covers', () => {
   const { writer: log, batches } = writer();
   log.write({ hardState: state(17), entries: [entry(7), entry(8)], mustSync: true }, true, () => undefined);
   assert.deepEqual(
     batches[0]?.hardState,
     state(6),
-    'torn behind the hard state, the old entry 7 is not committed',
+    'after a torn write, the old entry 7 must not count as committed',
   );
   log.write({ hardState: null, entries: [], mustSync: false }, true, () => undefined);
-  assert.deepEqual(batches[1]?.hardState, state(17), 'the rest goes with the next write');
+  assert.deepEqual(batches[1]?.hardState, state(17), 'the full commit index goes with the next write');
 });
 
-test('a commit index alone waits for the next write', () => {
+test('a change of only the commit index is deferred to the next write', () => {
   const { writer: log, batches } = writer();
   log.write({ hardState: state(3), entries: [], mustSync: false }, false, () => undefined);
   assert.equal(batches.length, 0);
@@ -57,7 +57,7 @@ test('a commit index alone waits for the next write', () => {
   assert.deepEqual(batches[0]?.hardState, state(3));
 });
 
-test('the store is told how far the log is durable, and again when it is', () => {
+test('the store is given the durable index of the log before and after each sync', () => {
   const { writer: log, sync, durable } = writer();
   let done = false;
   log.write({ hardState: null, entries: [entry(1)], mustSync: true }, false, () => (done = true));

@@ -2,11 +2,11 @@ import type { HardState } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal, WalBatch } from '../wal/wal-types.ts';
 
-/** Writes what a core wants durable, and tells the store how far its log is. */
+/** Writes the core's entries and hard state to the log, and reports the log's durable index to the store. */
 export class LogWriter {
   readonly #wal: Wal;
   readonly #store: Store;
-  /** A commit index that was not written yet; it goes with the next write. */
+  /** A hard state whose commit index has not been written yet. It goes with the next write. */
   #unwritten: HardState | null = null;
 
   constructor({ wal, store }: { readonly wal: Wal; readonly store: Store }) {
@@ -14,18 +14,22 @@ export class LogWriter {
     this.#store = store;
   }
 
-  /** `done` is called once this batch and all before it are durable; `isAwaited` where something waits for that. */
+  /**
+   * Calls `done` once this batch and all earlier ones are durable. `isAwaited` is true if a message is
+   * waiting for that.
+   */
   write(batch: WalBatch, isAwaited: boolean, done: () => void): void {
     let hardState = batch.hardState ?? this.#unwritten;
     if (!batch.mustSync && batch.entries.length === 0 && !isAwaited) {
-      // A commit index alone is not worth a write: recovery finds it again.
+      // A new commit index alone is not worth a write, because the server relearns it after a restart.
       this.#unwritten = hardState;
       return;
     }
     this.#unwritten = null;
     const first = batch.entries[0]?.index ?? Infinity;
     if (hardState !== null && hardState.commitIndex >= first) {
-      // It stands before the entries. After a write that was torn in between, it would speak of those that they replace.
+      // The hard state is written before the entries. After a torn write, this commit index would cover the
+      // old entries that they replace.
       this.#unwritten = hardState;
       hardState = { ...hardState, commitIndex: first - 1 };
     }
@@ -33,7 +37,7 @@ export class LogWriter {
       this.#store.setLogDurable(this.#wal.durableIndex);
       done();
     });
-    // A conflict takes entries back that were durable: what replaces them is not yet.
+    // A conflict truncates durable entries, and their replacements are not durable yet.
     this.#store.setLogDurable(this.#wal.durableIndex);
   }
 }

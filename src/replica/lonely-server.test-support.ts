@@ -10,9 +10,9 @@ import { openSimStore } from '../verification/sim/store/backend.ts';
 import { openReplica, type OpenReplica } from './open-replica.ts';
 import { defaultReplicaOptions } from './options.ts';
 
-/** Server 0, which reaches no other one. Each start is one of a new process on the same disk. */
+/** A simulated server 0 that cannot reach any peer. Each `start` runs a new process on the same disk. */
 export function lonelyServer(logger = silentLogger) {
-  /** What it says to the others, in vain. */
+  /** The messages that the server tried to send. */
   const sent: PeerMessage[] = [];
   const scheduler = new Scheduler();
   const prng = createPrng(1);

@@ -7,8 +7,9 @@ interface LostEntriesParts {
 }
 
 /**
- * Whether entries are gone that this server had acknowledged, as in an older copy of its folder. It can only be found out
- * while the same server leads; the next leader sends them again, and nobody knows what else was forgotten.
+ * Detects that entries which this server acknowledged are gone, for example after an older copy of its data
+ * directory was restored. This is detectable only under the same leader: the next leader resends the entries,
+ * and whatever else was lost goes unnoticed.
  */
 export class LostEntries {
   readonly #parts: LostEntriesParts;
@@ -18,13 +19,13 @@ export class LostEntries {
     this.#parts = parts;
   }
 
-  /** Why this server must not go on; empty where it may. */
+  /** Why this server must not continue, or empty if no entries were lost. */
   get waiting(): string {
     const { lastIndex, lostIndex } = this.#parts.node;
     if (lostIndex === 0) return '';
     return (
-      `to be rebuilt from the others: it has acknowledged entries up to ${lostIndex}, and its log ends at ${lastIndex}; ` +
-      'its folder is an older copy, or its disk has lost what was synced'
+      `to be rebuilt from the others: it has acknowledged entries up to ${lostIndex}, but its log ends at ${lastIndex}; ` +
+      'its data directory is an older copy, or its disk lost synced data'
     );
   }
 
@@ -32,6 +33,6 @@ export class LostEntries {
     const { waiting } = this;
     if (this.#isSaid || waiting === '') return;
     this.#isSaid = true;
-    this.#parts.logger.error({}, `this server waits ${waiting}`);
+    this.#parts.logger.error({}, `this server is waiting ${waiting}`);
   }
 }

@@ -1,14 +1,14 @@
 import type { Durations } from '../base/durations.ts';
 
-/** What a server has measured of its own requests since it started, whoever led. */
+/** Statistics of a server's own requests since it started, across all leaders. */
 export interface Measures {
-  /** Commands for the log: each holds what clients wrote here in one turn, or a batch of one client. */
+  /** Proposed commands. Each holds the writes of this server's clients in one turn, or one client's batch. */
   readonly proposals: {
-    /** Not answered yet. */
+    /** The number of proposals in flight. */
     readonly count: number;
     readonly failed: number;
     readonly durations: Durations;
   };
-  /** Linearizable reads: each is for what one connection asked in one turn. */
+  /** Linearizable reads. Each covers the requests of one connection in one turn. */
   readonly reads: { readonly failed: number; readonly durations: Durations };
 }

@@ -16,22 +16,22 @@ import { assertOptions, type ReplicaOptions } from './options.ts';
 import type { ConfiguredAddresses } from './members/address-book.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 
-/** What the machine answers. */
+/** The result type of a state machine's commands. */
 export type ResultOf<Machine extends StateMachine> = ReturnType<Machine['apply']>;
 
-/** What a replica of any engine is opened with. */
+/** The options for opening a replica of either engine. */
 export interface ReplicaSetup<Machine extends StateMachine> {
   readonly serverId: number;
-  /** The server ids of the configuration; they found the cluster when the folder is new. */
+  /** The configured server ids, which bootstrap the cluster if the data directory is new. */
   readonly servers: readonly number[];
-  /** Where they are; absent: nobody is told, and no command moves them. */
+  /** The configured addresses. Without them, no addresses are announced and servers cannot be moved. */
   readonly places?: ConfiguredAddresses;
-  /** As of `IdentitySetup`. */
+  /** See `IdentitySetup.release`. */
   readonly release?: number;
-  /** The data folder of this server alone. */
+  /** The data directory, which only this server uses. */
   readonly folder: string;
   readonly vfs: Vfs;
-  /** Opens the state in the given folder. */
+  /** Opens the store in the given directory. */
   readonly openStore: (folder: string) => Store;
   readonly makeMachine: (storage: StateStorage) => Machine;
   readonly transport: Transport;
@@ -40,9 +40,9 @@ export interface ReplicaSetup<Machine extends StateMachine> {
   readonly logger: Logger;
   readonly options: ReplicaOptions;
   readonly segmentBytes: number;
-  /** The disk failed, or the state contradicts itself: the process must end. */
+  /** Called if the disk fails or the state is inconsistent. The process must exit. */
   readonly onFatal: (error: Error) => void;
-  /** Is given the state and the log, each once it is open: where something fails after that, they are still to be closed. */
+  /** Receives the store and the log as each is opened, so that the caller can close them if a later step fails. */
   readonly onOpened?: (part: OpenPart) => void;
 }
 
@@ -59,8 +59,8 @@ export interface OpenFolder<Machine extends StateMachine> {
 }
 
 /**
- * Opens a data folder: identity, state, log, in this order, and checks that they belong together. Throws a
- * `KvraftError` that names what is wrong where they do not.
+ * Opens the identity, the store and the log of a data directory, in this order, and checks that they are
+ * consistent. Throws a `KvraftError` that describes the problem if they are not.
  */
 export function openFolder<Machine extends StateMachine>(
   setup: Omit<ReplicaSetup<Machine>, 'transport'>,
@@ -73,7 +73,7 @@ export function openFolder<Machine extends StateMachine>(
   identity.checkEngine(engine);
   const walFolder = `${folder}/log`;
   if (identity.logCreated && !(vfs.exists(walFolder) && vfs.list(walFolder).length > 0)) {
-    throw new KvraftError('LOG_DAMAGED', `${walFolder} is gone: ${REMEDY}`);
+    throw new KvraftError('LOG_DAMAGED', `${walFolder} is missing or empty: ${REMEDY}`);
   }
   const store = setup.openStore(`${folder}/state`);
   setup.onOpened?.(store);
@@ -91,7 +91,7 @@ export function openFolder<Machine extends StateMachine>(
   store.beforeFreeze = (bytesMax) => machine.save(bytesMax);
   store.onFatal = onFatal;
   const initial = fitTogether(recovered, store, wal, logger);
-  // A conflict may have taken back what raised it.
+  // A conflict may have truncated the entry that raised the required release.
   identity.need(releaseNeeded(store, initial.entries));
   store.setLogDurable(initial.entries.at(-1)?.index ?? initial.baseIndex);
   return { identity, store, wal, machine, space, initial };
@@ -100,9 +100,10 @@ export function openFolder<Machine extends StateMachine>(
 const REMEDY = 'restore it from a backup, or rebuild this server from the others';
 
 /**
- * Fits log and state together. The state must lie within the log: one that is older than the log's first entry
- * leaves a gap, one that is newer than its last shows that the log lost entries that were durable once. The one
- * exception is a crash while a snapshot was installed, between the switch of the state and the new log.
+ * Reconciles the log with the state, whose position must lie within the log. A state older than the log's
+ * first entry leaves a gap; a state newer than its last entry shows that the log lost durable entries. The
+ * only exception is a crash during a snapshot installation, after the state was switched and before the log
+ * was reset.
  */
 function fitTogether(recovered: RecoveredLog, store: Store, wal: Wal, logger: Logger): Required<InitialLog> {
   const { index, term, stampMs } = store.position;
@@ -111,7 +112,7 @@ function fitTogether(recovered: RecoveredLog, store: Store, wal: Wal, logger: Lo
   if (index < baseIndex) {
     throw new KvraftError(
       'STORE_DAMAGED',
-      `the state stands at index ${index}, the log begins at ${baseIndex + 1}: what lies between is lost; ${REMEDY}`,
+      `the state is at index ${index}, but the log starts at ${baseIndex + 1}: the entries in between are lost; ${REMEDY}`,
     );
   }
   const termInLog = index === baseIndex ? baseTerm : entries[index - baseIndex - 1]?.term;
@@ -130,12 +131,12 @@ function fitTogether(recovered: RecoveredLog, store: Store, wal: Wal, logger: Lo
   if (store.installedIndex !== index) {
     throw new KvraftError(
       'LOG_DAMAGED',
-      `the state stands at index ${index} of term ${term}, the log ends at ${lastIndex} and does not hold it: ` +
+      `the state is at index ${index} of term ${term}, but the log ends at ${lastIndex} and does not contain that entry: ` +
         `the log lost entries that were durable; ${REMEDY}`,
     );
   }
   logger.info({ index }, 'finishing the installation of a snapshot');
-  // The term of the snapshot may not have reached the disk: nobody was voted for in it then.
+  // The snapshot's term may not have reached the disk. In that case this server has not voted in it.
   const known = recovered.hardState.term >= term ? recovered.hardState : { term, votedFor: NO_MEMBER };
   const hardState = { ...known, commitIndex: index };
   wal.reset(index, term, hardState, () => undefined);

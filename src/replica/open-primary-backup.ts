@@ -7,14 +7,14 @@ import { Replica } from './replica.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 
 export interface PrimaryBackupTimings {
-  /** How often a server tells the view service that it lives. */
+  /** The interval at which a server pings the view service. */
   readonly pingIntervalMs: number;
-  /** Silent ping intervals after which it counts as dead. */
+  /** The number of missed pings after which a server counts as dead. */
   readonly deadPings: number;
 }
 
 export interface OpenPrimaryBackupOptions<Machine extends StateMachine> extends ReplicaSetup<Machine> {
-  /** Who keeps the views. */
+  /** The monitors that run the view service. */
   readonly viewServers: readonly MemberId[];
   readonly timings: PrimaryBackupTimings;
 }
@@ -23,7 +23,7 @@ export interface OpenPrimaryBackup<Machine extends StateMachine> extends OpenFol
   readonly replica: Replica<ResultOf<Machine>, PrimaryBackupEngine>;
 }
 
-/** Recovers a server of the primary/backup engine from its data folder. Throws as `openFolder` does. */
+/** Recovers a server of the primary-backup engine from its data directory. Throws like `openDataDirectory`. */
 export function openPrimaryBackup<Machine extends StateMachine>(
   setup: OpenPrimaryBackupOptions<Machine>,
 ): OpenPrimaryBackup<Machine> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lonelyServer } from './lonely-server.test-support.ts';
 
-test('a server that has taken part in nothing goes by the configuration of today', () => {
+test('a server that has never taken part in an election uses the current configuration', () => {
   const { start, run } = lonelyServer();
   const first = start(0, 1, 2);
   run();
@@ -12,7 +12,7 @@ test('a server that has taken part in nothing goes by the configuration of today
   assert.equal(second.replica.isLeader, true);
 });
 
-test('a server that has voted goes by the configuration of then', () => {
+test('a server that has voted keeps its original bootstrap configuration', () => {
   const { start, run } = lonelyServer();
   const { replica } = start(0, 1, 2);
   run();

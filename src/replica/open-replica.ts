@@ -9,7 +9,10 @@ import { RaftEngine, type RaftReplica } from './raft-engine.ts';
 import { Replica } from './replica.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 
-/** At rest, so many heartbeats are sent in an election timeout: to wake up for them is most of what an idle cluster costs. */
+/**
+ * The number of heartbeats per election timeout in an idle cluster. Waking up for them is most of what an
+ * idle cluster costs.
+ */
 const BEATS_IN_TIMEOUT = 2;
 
 export type OpenReplicaOptions<Machine extends StateMachine> = ReplicaSetup<Machine>;
@@ -19,14 +22,14 @@ export interface OpenReplica<Machine extends StateMachine> extends OpenFolder<Ma
   readonly places: AddressBook;
 }
 
-/** Recovers a server of a Raft cluster from its data folder. Throws as `openFolder` does. */
+/** Recovers a Raft server from its data directory. Throws like `openDataDirectory`. */
 export function openReplica<Machine extends StateMachine>(
   setup: ReplicaSetup<Machine>,
 ): OpenReplica<Machine> {
   const { prng, options, servers, places: configured } = setup;
   const { initial, ...folder } = openFolder(setup, 'raft');
   const { identity, store } = folder;
-  // In term 0 it has neither voted nor been given an entry: nobody counts on it, and it is as good as new.
+  // In term 0 the server has neither voted nor received an entry, so it can safely adopt a changed configuration.
   if (initial.hardState.term === 0) identity.reconfigure(servers);
   const membership = new Membership(store);
   const electionTicks = Math.ceil(options.electionTimeoutMs / options.tickMs);
@@ -45,6 +48,6 @@ export function openReplica<Machine extends StateMachine>(
   return { ...folder, places, replica: new Replica(parts, (loop) => new RaftEngine(parts, loop)) };
 }
 
-/** What a server starts from that holds nothing yet. A rebuilt one is no member until the others made it one. */
+/** The Raft configuration of a server without data. A rebuilt server is not a member until the others add it. */
 const firstConf = ({ member, foundingServers }: Identity): ConfState =>
   generationOf(member) === 0 ? foundingConf(foundingServers) : NO_CONF;

@@ -16,7 +16,7 @@ export interface OpenViewServer extends OpenReplica<ViewMachine> {
   readonly viewServer: ViewServer;
 }
 
-/** Recovers a view server from its data folder; `serverId` and `servers` are those of view servers, on the transport. */
+/** Recovers a monitor from its data directory. `serverId` and `servers` are the monitors' ids in the transport. */
 export function openViewServer(setup: OpenViewServerOptions): OpenViewServer {
   const transport = new ViewServerTransport(setup.transport, (id) => serverOf(id) >= VIEW_SERVER_IDS_FROM);
   const open = openReplica({

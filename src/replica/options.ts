@@ -1,32 +1,40 @@
 import { assert } from '../base/assert.ts';
 import { limits } from '../base/limits.ts';
 
-/** Timings and bounds of a replica. A configuration may change each under the same name. */
+/** The timings and limits of a replica. The configuration can override most of them. */
 export interface ReplicaOptions {
-  /** What the other timings are counted in. */
+  /** The length of a tick, the unit in which the core counts the other timings. */
   readonly tickMs: number;
   readonly heartbeatIntervalMs: number;
-  /** A follower that hears nothing for this long, up to twice as long at random, starts an election. */
+  /** A follower starts an election after a random time without a leader, between this and twice this. */
   readonly electionTimeoutMs: number;
-  /** At rest, heartbeats are so many ticks apart; 1: as always. By default half of the election timeout. */
+  /**
+   * The number of ticks between heartbeats while idle; 1 keeps the normal interval. Default: half of the
+   * election timeout.
+   */
   readonly restTicks?: number;
-  /** A leader whose oldest disk write has been under way for longer steps down. */
+  /** A leader steps down if a disk write has been in flight for longer than this. */
   readonly diskStallMsMax: number;
-  /** Log kept in memory and on disk for followers that are behind. */
+  /** The size limit of the log that is kept in memory and on disk for lagging followers. */
   readonly logBytesMax: number;
-  /** State that only the log has on disk, past which nothing more is applied until the store has caught up. */
+  /**
+   * The limit of changes not yet flushed to the store. Above it, no entries are applied until the store has caught up.
+   */
   readonly dirtyBytesMax: number;
   readonly uncommittedBytesMax: number;
-  /** Longer commands go through the log in slices of so many bytes, and shorter ones pass them; by default, those of over 1.25 MiB do. */
+  /**
+   * Larger commands are replicated in slices of this size, which smaller commands can overtake. By default,
+   * commands over 1.25 MiB are sliced.
+   */
   readonly sliceBytes?: number;
   /**
-   * How long new servers wait for those of the configuration that they have not met before a majority of them founds a
-   * cluster; Infinity: until all have met.
+   * How long new servers wait for all configured servers to connect before a majority bootstraps the cluster.
+   * With Infinity, all must connect.
    */
   readonly foundingWaitMs: number;
   /**
-   * How long all members run a program that knows a new release before the cluster rises to it, and no older program can come
-   * back; Infinity: until somebody asks for it.
+   * The rollback window: how long all members must support a new release before the cluster upgrades to it
+   * and rejects older builds. With Infinity, an operator must finish the upgrade.
    */
   readonly finishUpgradeMs: number;
 }
@@ -43,9 +51,12 @@ export const defaultReplicaOptions: ReplicaOptions = {
   finishUpgradeMs: 24 * 60 * 60 * 1_000,
 };
 
-/** Checks how the timings relate; a configuration is checked before, with a better message. */
+/** Asserts that the timings are consistent. A configuration file is validated earlier, with better messages. */
 export function assertOptions(options: ReplicaOptions): void {
-  assert(options.tickMs > 0, 'a tick takes time');
-  assert(options.heartbeatIntervalMs >= options.tickMs, 'a heartbeat is at least a tick apart from the next');
-  assert(options.electionTimeoutMs >= 4 * options.heartbeatIntervalMs, 'a lost heartbeat is no election');
+  assert(options.tickMs > 0, 'tickMs is positive');
+  assert(options.heartbeatIntervalMs >= options.tickMs, 'the heartbeat interval is at least one tick');
+  assert(
+    options.electionTimeoutMs >= 4 * options.heartbeatIntervalMs,
+    'the election timeout is at least four heartbeat intervals',
+  );
 }

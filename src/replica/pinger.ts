@@ -12,22 +12,25 @@ interface PingerParts {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly options: { readonly diskStallMsMax: number };
-  /** Why the disk takes no changes; empty when it does. */
+  /** Why the disk is not accepting writes, or empty if it is. */
   readonly space: { readonly refusal: string };
   readonly pingIntervalMs: number;
 }
 
-/** Tells every view server once an interval that this server lives, and at once when it has news. The leading one answers. */
+/**
+ * Pings every monitor once per interval, and immediately when this server's state changes. The leading
+ * monitor responds.
+ */
 export class Pinger {
   readonly #parts: PingerParts;
   #timer: Timer | null = null;
-  /** Each view server as the member that it was when it was met last: a rebuilt one is another. */
+  /** The member id with which each monitor last connected. It changes when a monitor is rebuilt. */
   readonly #viewServers: Map<number, MemberId>;
   #isStopping = false;
   #told = '';
-  /** The last question that was asked. */
+  /** The number of the last question from the view service, which pings echo. */
   #answer = 0;
-  /** Why no view can follow, as the view service said last; empty when nothing is in the way. */
+  /** Why the next view cannot start, as last reported by the view service. Empty if nothing is blocking. */
   waiting = '';
 
   constructor(parts: PingerParts) {
@@ -39,7 +42,7 @@ export class Pinger {
     return this.#viewServers.has(serverOf(member));
   }
 
-  /** A connection with a view server stands. */
+  /** Called when a monitor has connected. */
   onConnected(viewServer: MemberId): void {
     this.#viewServers.set(serverOf(viewServer), viewServer);
     this.ping();
@@ -62,21 +65,22 @@ export class Pinger {
     this.ping();
   }
 
-  /** The server is about to stop. */
+  /** Tells the view service that this server is about to stop. */
   leave(): void {
     this.#isStopping = true;
     this.ping();
   }
 
-  /** Pings at once if what the view service waits for has changed. */
+  /** Pings immediately if a field that the view service acts on has changed. */
   tellChanges(): void {
     const { acknowledged, inSync, unreachable } = this.#parts.node.ping();
     if (this.#told !== `${acknowledged} ${inSync} ${unreachable} ${this.#leaves}`) this.ping();
   }
 
   /**
-   * Whether to ask to be replaced. A server without room does so while there is somebody who may have some: a primary
-   * whose backup is in sync and answers, or another server that hears the primary. Else it is needed, for reads at least.
+   * Whether to ask to be replaced. A server with a full disk asks only while another server could take over:
+   * as a primary whose backup is in sync and responding, or as another server in contact with the primary.
+   * Otherwise it is still needed, at least for reads.
    */
   get #leaves(): boolean {
     const { node, space } = this.#parts;
@@ -86,7 +90,7 @@ export class Pinger {
 
   ping(): void {
     const { node, wal, transport, options } = this.#parts;
-    // A server whose disk hangs can do nothing: it is to count as dead, so that another one takes its place.
+    // A server with a stalled disk stops pinging, so that it counts as dead and is replaced.
     if (wal.stalledMs > options.diskStallMsMax) return;
     const ping: Ping = { type: 'Ping', ...node.ping(), leaving: this.#leaves, answer: this.#answer };
     this.#told = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;

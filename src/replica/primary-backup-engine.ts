@@ -11,23 +11,23 @@ import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 
 export interface PrimaryBackupParts extends EngineParts {
   readonly node: PrimaryBackup;
-  /** All servers of the configuration. */
+  /** All configured servers. */
   readonly servers: readonly MemberId[];
-  /** Who keeps the views. */
+  /** The monitors that run the view service. */
   readonly viewServers: readonly MemberId[];
   readonly pingIntervalMs: number;
 }
 
-/** Views that a store may see before anybody writes to it. */
+/** The maximum number of entries in a log that still counts as blank. Each view adds one empty entry. */
 const BEGINNINGS_MAX = 10;
 
-/** Primary and backup: a view service, which every server tells that it lives, appoints them. */
+/** The primary-backup engine. Every server pings a view service, which appoints the primary and the backup. */
 export class PrimaryBackupEngine implements ReplicaEngine {
   readonly node: PrimaryBackup;
   readonly #parts: PrimaryBackupParts;
   readonly #loop: Loop;
   readonly #pinger: Pinger;
-  /** That of another view service, when one was heard. */
+  /** The cluster id of a foreign view service, kept so that it is logged only once. */
   #otherClusterId = '';
 
   constructor(parts: PrimaryBackupParts, loop: Loop) {
@@ -71,7 +71,9 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     this.#pinger.ping();
   }
 
-  /** Whether nobody has written anything yet: the log has no more than the empty entries with which primaries begin. */
+  /**
+   * Whether nothing has been written yet: the log holds only the empty entries with which primaries start their views.
+   */
   get #isBlank(): boolean {
     const { firstIndex, lastIndex } = this.node;
     if (firstIndex > 1 || lastIndex > BEGINNINGS_MAX) return false;
@@ -91,18 +93,18 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     };
   }
 
-  /** The view service is told. */
+  /** Asks the view service to replace this server. Returns whether an in-sync backup can take over. */
   handOver(): boolean {
     this.#pinger.leave();
     return this.node.sync === 'in-sync';
   }
 
-  // Other servers.
+  // Peer connections and messages.
 
-  /** Any folder may come: what it counts for is for the view service to say. */
+  /** Admits a peer with any data directory, because the view service decides whether its data counts. */
   admit(peer: PeerIdentity, self: PeerIdentity): string | null {
     const refusal = refusalOf(peer, self, { incarnation: undefined, conf: NO_CONF });
-    // View servers are a cluster of their own, and rise by themselves.
+    // The monitors are a separate cluster with their own cluster version.
     if (refusal !== null || this.#pinger.isViewServer(peer.member)) return refusal;
     return this.#loop.release.admit(peer);
   }
@@ -122,7 +124,8 @@ export class PrimaryBackupEngine implements ReplicaEngine {
           this.#loop.requests.readIndex(message.context, from);
         break;
       case 'Prepare':
-        // Also where it only asks what came of earlier ones: the answer would bring them again.
+        // While the store catches up, drop even empty probes, because a response would make the primary
+        // resend its entries.
         if (!mustWaitForStore(this.#parts)) node.step(message);
         break;
       default:
@@ -142,19 +145,20 @@ export class PrimaryBackupEngine implements ReplicaEngine {
   }
 
   /**
-   * View servers that lost their data found another cluster, and are still heard where the connection is older than that.
-   * What stands goes on without a view service, as it does when that is down.
+   * Logs and ignores a notice from another cluster. Monitors that lost their data bootstrap a new cluster,
+   * and can still be heard over older connections. The current view continues, as it does when the view
+   * service is down.
    */
   #passOver({ clusterId }: ViewNotice): void {
     if (clusterId === '' || clusterId === this.#otherClusterId) return;
     this.#otherClusterId = clusterId;
     const message =
-      `the view service belongs to cluster ${clusterId}, this data folder to ${this.#parts.identity.clusterId}: ` +
-      'no view follows until the monitors have their data again';
+      `the view service belongs to cluster ${clusterId}, but this data directory belongs to ${this.#parts.identity.clusterId}: ` +
+      "no new view can start until the monitors' data is restored";
     this.#parts.logger.error({}, message);
   }
 
   installed(index: number): void {
-    this.#parts.logger.info({ index }, 'took over the state of the primary');
+    this.#parts.logger.info({ index }, 'installed a snapshot from the primary');
   }
 }

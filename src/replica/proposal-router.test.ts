@@ -7,7 +7,7 @@ import { ProposalRouter } from './proposal-router.ts';
 
 const LEADER = 3;
 
-/** A server that takes everything, or nothing, while it leads. */
+/** A router on a mock node, which starts as the leader and accepts every proposal. */
 function leader(): {
   router: ProposalRouter<string>;
   sent: PeerMessage[];
@@ -19,7 +19,7 @@ function leader(): {
     tellings: number;
     backlog: number;
     isConnected: boolean;
-    /** Of a long command. */
+    /** How many bytes of a sliced command have been applied. */
     arrivedBytes: number;
   };
 } {
@@ -72,7 +72,7 @@ const forward = (proposal: number, boot = 7): Forward => ({
   data: encodeProposals([{ origin: 2, boot, id: 1, command: Uint8Array.of(1) }]),
 });
 
-test('a forward that arrives again after it was appended is not refused, though the leader is full by then', () => {
+test('a duplicate of an appended forward is not refused, even if the leader is overloaded by then', () => {
   const { router, sent, state } = leader();
   router.onForward(2, forward(1), true);
   router.onForward(2, forward(1), false);
@@ -80,7 +80,7 @@ test('a forward that arrives again after it was appended is not refused, though 
   assert.deepEqual(sent, []);
 });
 
-test('nor is it after the server lost its leadership: the entry may be committed all the same', () => {
+test('a duplicate of an appended forward is not refused after leadership is lost, because the entry may still commit', () => {
   const { router, sent, state } = leader();
   router.onForward(2, forward(1), true);
   state.role = 'follower';
@@ -88,7 +88,7 @@ test('nor is it after the server lost its leadership: the entry may be committed
   assert.deepEqual(sent, []);
 });
 
-test('a forward of the same number by a later start of its sender is another one', () => {
+test('a forward with the same number from a restarted sender is not a duplicate', () => {
   const { router, sent, state } = leader();
   router.onForward(2, forward(1), true);
   router.onForward(2, forward(1, 8), true);
@@ -97,7 +97,7 @@ test('a forward of the same number by a later start of its sender is another one
   assert.deepEqual(sent, [{ type: 'ForwardRefused', proposal: 2, reason: 'overloaded', detail: '' }]);
 });
 
-test('what the disk of the leader says reaches those who wanted a change, on other servers, too', () => {
+test("the leader's disk error reaches proposers on the leader and on followers", () => {
   const { router, sent, state } = leader();
   const said: string[] = [];
   const add = (): void =>
@@ -114,11 +114,11 @@ test('what the disk of the leader says reaches those who wanted a change, on oth
   add();
   router.send(false, state.nowMs);
   router.onRefused(LEADER, refused);
-  const message = 'the disk of the leader takes no changes: EROFS: read-only file system';
+  const message = "the leader's disk is not accepting writes: EROFS: read-only file system";
   assert.deepEqual(said, [message, message]);
 });
 
-test('a forward is forgotten when it counts as lost, however many proposals are under way', () => {
+test('a forward that is presumed lost is forgotten, even while its proposal is still in flight', () => {
   const { router, sent, state } = leader();
   state.role = 'follower';
   router.add(Uint8Array.of(1), 10_000, () => undefined);
@@ -128,14 +128,10 @@ test('a forward is forgotten when it counts as lost, however many proposals are 
   router.send(false, state.nowMs);
   assert.equal(sent.length, 2);
   router.onRefused(LEADER, { type: 'ForwardRefused', proposal: 1, reason: 'overloaded', detail: '' });
-  assert.equal(
-    router.sendInMs(state.nowMs),
-    Infinity,
-    'what was sent anew is not returned by a late refusal',
-  );
+  assert.equal(router.sendInMs(state.nowMs), Infinity, 'a late refusal does not requeue a resent proposal');
 });
 
-test('what cannot be sent to a leader without a connection yet goes out soon after, and surely was not executed', () => {
+test('a proposal that cannot be sent to the leader is retried soon, and times out as not applied', () => {
   const { router, sent, state } = leader();
   state.role = 'follower';
   state.isConnected = false;
@@ -157,7 +153,7 @@ test('what cannot be sent to a leader without a connection yet goes out soon aft
   assert.equal(sent.length, 1);
 });
 
-test('a follower is told of commits until it has heard that of its own entry', () => {
+test('a follower is sent the commit index until it covers the entry that the follower forwarded', () => {
   const { router, state } = leader();
   router.onForward(2, forward(1), true);
   assert.equal(state.proposed, 1);
@@ -174,10 +170,10 @@ test('a follower is told of commits until it has heard that of its own entry', (
   state.told = 2;
   router.tellCommit();
   router.tellCommit();
-  assert.equal(state.tellings, 5, 'and of those that somebody waits for there');
+  assert.equal(state.tellings, 5, 'the same holds for other entries that the follower awaits');
 });
 
-test('while proposals are under way, others gather for the next entry, for a millisecond at most', () => {
+test('while proposals are in flight, new ones are batched for at most a millisecond', () => {
   const { router, state } = leader();
   const add = (): void => router.add(Uint8Array.of(1), 1_000, () => undefined);
   assert.equal(router.sendInMs(0), Infinity);
@@ -188,14 +184,14 @@ test('while proposals are under way, others gather for the next entry, for a mil
   add();
   assert.equal(router.sendInMs(0), 1);
   router.applied(1, 1, 'done', 1);
-  assert.equal(router.sendInMs(0), 0, 'nothing is under way any more');
+  assert.equal(router.sendInMs(0), 0, 'nothing is in flight any more');
   router.send(true, state.nowMs);
   assert.equal(state.proposed, 2, 'both in one entry');
   add();
-  assert.equal(router.sendInMs(1), 0, 'the round under way has had its time');
+  assert.equal(router.sendInMs(1), 0, 'the batch in flight has used up its time');
 });
 
-test('a long command goes in slices, a few at a time, and short ones pass it', () => {
+test('a large command is sent in slices, a few at a time, and small commands overtake it', () => {
   const { router, sent, state } = leader();
   state.role = 'follower';
   const slices = (): string[] =>
@@ -217,12 +213,12 @@ test('a long command goes in slices, a few at a time, and short ones pass it', (
   router.send(true, state.nowMs);
   execute(0, 100);
   assert.deepEqual(slices(), ['whole', '400']);
-  // The second one was lost: those behind it came in vain.
+  // The second slice was lost, so the following ones are ignored.
   for (const offset of [200, 300]) execute(offset, 100);
   assert.deepEqual(slices(), []);
   execute(400, 100);
   assert.deepEqual(slices(), ['100', '200', '300', '400']);
-  // Another leader is sent what has not arrived.
+  // A new leader is sent only the slices that have not been applied.
   state.arrivedBytes = 500;
   router.onLeaderChange();
   router.send(true, state.nowMs);
@@ -236,7 +232,7 @@ test('a long command goes in slices, a few at a time, and short ones pass it', (
   assert.deepEqual(slices(), ['700', '800']);
 });
 
-test('the more waits for the disk of the state, the fewer rounds there are, long before there are none', () => {
+test("batches are spaced out as the store's backlog grows, long before writes stop", () => {
   const { router, state } = leader();
   const roundsIn = (ms: number): number => {
     let rounds = 0;

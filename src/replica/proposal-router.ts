@@ -11,38 +11,39 @@ import type { SlicedCommands } from './sliced-commands.ts';
 import { TakenForwards } from './taken-forwards.ts';
 import type { Traces } from './traces/traces.ts';
 
-/** How long a proposal waits that was refused, or could not be sent, before it is sent again. */
+/** The delay before a proposal that was refused or could not be sent is retried. */
 const RETRY_AFTER_MS = 50;
-/** Election timeouts without an answer after which a forward counts as lost. */
+/** The number of election timeouts without a response after which a forward is presumed lost. */
 const FORWARD_LOST_AFTER = 4;
 
-/** The part of a core that orders proposals. */
+/** The part of a replication core that orders proposals. */
 export type ProposalNode = Pick<CoreNode, 'id' | 'role' | 'leaderId' | 'sendCommit' | 'propose'>;
 
 export interface ProposalRouterOptions {
   readonly node: ProposalNode;
   readonly transport: Transport;
   readonly clock: Clock;
-  /** Names this start of the server, so that the answers to an earlier one's proposals fit nothing. */
+  /** A random id of this process start, so that entries proposed before a restart match no pending proposal. */
   readonly boot: number;
-  /** Proposals are gathered into entries of at most this many bytes; a larger one gets its own. */
+  /** The size limit of an entry that batches proposals. A larger proposal gets its own entry. */
   readonly entryBytes: number;
   readonly logTimeMs: () => number;
-  /** How much of what may wait for the store does: from 0 to 1, and above where nothing more is applied. */
+  /** The store's dirty bytes as a share of their limit. Above 1, no more entries are applied. */
   readonly backlog: () => number;
-  /** Asks for a turn. */
+  /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
   readonly traces?: Traces;
-  /** Longer commands go in slices. */
+  /** Commands larger than this are sent in slices. */
   readonly wholeBytesMax: number;
   readonly sliceBytes: number;
-  /** What has come of them; null: not in a cluster of release 1. */
+  /** Returns the progress of sliced commands, or null at cluster version 1, which has no slices. */
   readonly sliced: () => Pick<SlicedCommands, 'arrivedBytes'> | null;
 }
 
 /**
- * Where writes come faster than the store gets them to the disk, rounds begin at a distance that grows with what waits, from this share of
- * the limit on, up to so many milliseconds. So all writes are a little slower, instead of none being done for seconds at the limit.
+ * Backpressure for writes that arrive faster than the store flushes them. Above this backlog, the delay
+ * between batches grows up to `DISTANCE_MS_MAX`. All writes then slow down a little, instead of stopping for
+ * seconds at the limit.
  */
 const CALM_BACKLOG = 0.5;
 const DISTANCE_MS_MAX = 100;
@@ -50,33 +51,36 @@ const DISTANCE_MS_MAX = 100;
 const distanceMs = (backlog: number): number =>
   DISTANCE_MS_MAX * Math.min(1, Math.max(0, backlog - CALM_BACKLOG) / (1 - CALM_BACKLOG)) ** 2;
 
-/** A message to the leader, which may still refuse what it holds. */
+/** A message forwarded to the leader, which may still refuse it. */
 interface Forwarded {
   readonly ids: readonly number[];
   readonly sentMs: number;
-  /** Where the slice begins that it holds; null: it holds whole commands. */
+  /** The offset of the slice in the message, or null if it holds whole commands. */
   readonly offset: number | null;
 }
 
 /**
- * Brings this server's proposals to the leader, itself or another server, and takes other servers' when it leads.
- * The reply always comes from this server's own state machine, once the entry is applied here.
+ * Routes this server's proposals to the leader, local or remote, and accepts forwarded proposals while it is
+ * the leader. The reply always comes from this server's own state machine, once the entry is applied here.
  */
 export class ProposalRouter<Result> {
   readonly #options: ProposalRouterOptions;
   readonly #proposals: Proposals<Result>;
-  /** In the order in which they were sent. */
+  /** The forwards in flight, in send order. */
   readonly #forwards = new Map<number, Forwarded>();
   #nextForward = 1;
   #retryAtMs = 0;
   #sentMs = -Infinity;
   readonly #pace = new Pace();
-  /** Followers where somebody waits for an entry, up to which index: they are told of its commit at once. */
+  /** The index that each follower is waiting for. These followers are sent the commit index immediately. */
   readonly #eager = new Map<MemberId, number>();
   readonly #taken = new TakenForwards();
   readonly #slices: SliceSender;
   #slicedMs = -Infinity;
-  /** Why the disk takes no changes: then proposals are refused and nothing is lost. Empty when it does. */
+  /**
+   * Why the disk is not accepting writes, or empty if it is. While this is set, proposals are rejected before
+   * they are appended.
+   */
   refusal = '';
 
   constructor(options: ProposalRouterOptions) {
@@ -85,12 +89,12 @@ export class ProposalRouter<Result> {
     this.#slices = new SliceSender(options.sliceBytes, this.#proposals.isPending);
   }
 
-  /** This server's own proposals, as far as they are counted. */
+  /** The statistics of this server's own proposals. */
   get measures(): Pick<Proposals<Result>, 'count' | 'failed' | 'durations'> {
     return this.#proposals;
   }
 
-  /** Milliseconds until what waits is to be sent, 0: now; Infinity when nothing waits. */
+  /** Milliseconds until the queued proposals should be sent: 0 for now, or Infinity if the queue is empty. */
   sendInMs(nowMs: number): number {
     if (!this.#proposals.hasUnsent) return Infinity;
     return Math.max(
@@ -104,17 +108,20 @@ export class ProposalRouter<Result> {
     this.#proposals.add(...proposal);
   }
 
-  /** A proposal of this server was applied, with the entry at `index`. */
+  /** Completes a proposal of this server that was applied with the entry at `index`. */
   applied(boot: number, id: number, result: Result, index: number): void {
     if (boot === this.#options.boot) this.#proposals.complete(id, result, index);
   }
 
-  /** The whole state was taken over from another server. */
+  /** Called when a snapshot has replaced the state. */
   replacedState(): void {
     this.#proposals.replacedState();
   }
 
-  /** Sends what waits: into the own log, to the leader, or not yet when there is none or it may not propose. */
+  /**
+   * Appends or forwards the queued proposals. They stay queued if there is no leader, or this leader may not
+   * propose now.
+   */
   send(mayPropose: boolean, nowMs: number): void {
     if (!this.#hasTaker(mayPropose)) return;
     this.#pace.began(nowMs);
@@ -126,13 +133,13 @@ export class ProposalRouter<Result> {
     }
   }
 
-  /** Whether somebody takes proposals now, or says why not. */
+  /** Whether there is a leader that will accept or explicitly reject proposals now. */
   #hasTaker(mayPropose: boolean): boolean {
     const { node } = this.#options;
     return node.role === 'leader' ? mayPropose || this.refusal !== '' : node.leaderId !== NO_MEMBER;
   }
 
-  /** Has long commands go in slices, and returns the others. */
+  /** Hands large commands to the slice sender, and returns the rest. */
   #withoutSliced(outgoing: readonly Outgoing[]): readonly Outgoing[] {
     const { node, boot, wholeBytesMax, sliced } = this.#options;
     const isShort = ({ command }: Outgoing): boolean => command.length <= wholeBytesMax;
@@ -143,7 +150,7 @@ export class ProposalRouter<Result> {
     return outgoing.filter(isShort);
   }
 
-  /** Sends as much of long commands as may be under way. The slower the store gets on, the more seldom. */
+  /** Sends as many slices as may be in flight. The delay between sends grows with the store's backlog. */
   sendSlices(mayPropose: boolean): void {
     if (this.#slices.waiting.length === 0 || !this.#hasTaker(mayPropose)) return;
     const { node, clock, boot, backlog } = this.#options;
@@ -156,7 +163,7 @@ export class ProposalRouter<Result> {
     }
   }
 
-  /** A slice of this server was executed, and so much of its command has arrived by now. */
+  /** Called when one of this server's slices was applied. `arrivedBytes` is the progress of its command. */
   sliceExecuted(boot: number, slice: OwnSlice, arrivedBytes: number): void {
     if (boot !== this.#options.boot) return;
     this.#proposals.advanced(slice.id);
@@ -164,7 +171,7 @@ export class ProposalRouter<Result> {
     this.#options.schedule();
   }
 
-  /** Appends a command that nobody waits for. Returns its index, or null when it was refused. */
+  /** Appends a command without a waiting caller. Returns its index, or null if it was rejected. */
   appendOwn(command: Uint8Array, stampMs: number): number | null {
     const { node, boot } = this.#options;
     const index = node.propose(encodeProposals([{ origin: node.id, boot, id: 0, command }]), stampMs);
@@ -196,14 +203,14 @@ export class ProposalRouter<Result> {
     else this.#retry(forward.ids, forward.offset);
   }
 
-  /** Somebody waits at a follower for all entries up to `index`. */
+  /** Records that a follower is waiting for the entries up to `index` to commit. */
   awaits(from: MemberId, index: number): void {
     this.#eager.set(from, Math.max(index, this.#eager.get(from) ?? 0));
   }
 
   /**
-   * Tells followers where somebody waits how far the commit index is now. Often an entry is committed before the
-   * follower that waits for it is known to hold it, and then it cannot be told yet.
+   * Sends the commit index to waiting followers. An entry often commits before the waiting follower is known
+   * to have it, in which case the follower stays on the list.
    */
   tellCommit(): void {
     for (const [member, index] of this.#eager) {
@@ -234,7 +241,10 @@ export class ProposalRouter<Result> {
     this.#proposals.failAll(error);
   }
 
-  /** To the own log, or to the leader. Returns whether it was taken. `offset`: as in `Forwarded`. */
+  /**
+   * Appends an entry locally or forwards it to the leader, and returns whether that succeeded. For `offset`,
+   * see `Forwarded`.
+   */
   #handOver(data: Uint8Array, ids: readonly number[], offset: number | null): boolean {
     const leads = this.#options.node.role === 'leader';
     return leads ? this.#append(data, ids, offset) : this.#forward(data, ids, offset);
@@ -253,7 +263,7 @@ export class ProposalRouter<Result> {
   #forward(data: Uint8Array, ids: readonly number[], offset: number | null): boolean {
     const { node, transport, clock } = this.#options;
     const proposal = this.#nextForward++;
-    // There may be no connection yet to a server that has just been elected.
+    // There may be no connection yet to a newly elected leader.
     const isSent = transport.send(node.leaderId, { type: 'Forward', proposal, data });
     if (isSent) this.#forwards.set(proposal, { ids, sentMs: clock.monotonicMs(), offset });
     else this.#retry(ids, offset);
@@ -269,7 +279,7 @@ export class ProposalRouter<Result> {
   }
 
   #refuse(ids: readonly number[], why: string): void {
-    const message = `the disk of the leader takes no changes: ${why}`;
+    const message = `the leader's disk is not accepting writes: ${why}`;
     for (const id of ids)
       this.#proposals.refuse(id, new KvraftError('NO_SPACE', message, { retryable: true }));
   }
@@ -292,8 +302,8 @@ export class ProposalRouter<Result> {
 }
 
 /**
- * Which start of a server made the proposals of a forward. Null if it holds none: it is appended as it came, and
- * what is not proposals would fail where it is applied, on every server.
+ * The `boot` of the proposals in a forward, or null if it contains none. A forward is appended unchanged, so
+ * any other content would fail on every server when it is applied.
  */
 function bootOf(data: Uint8Array): number | null {
   try {

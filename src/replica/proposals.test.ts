@@ -24,13 +24,13 @@ function errorOf(outcome: ProposeOutcome<string> | undefined): KvraftError {
   return outcome.error;
 }
 
-test('proposals are sent in the order of their calls, once', () => {
+test('proposals are sent once, in call order', () => {
   const { proposals } = setUp(3);
   assert.deepEqual(ids(proposals), [1, 2, 3]);
   assert.deepEqual(ids(proposals), []);
 });
 
-test('a proposal ends once, with the result of its first execution', () => {
+test('a proposal completes once, with the result of its first application', () => {
   const { proposals, outcomes } = setUp(1);
   ids(proposals);
   proposals.complete(1, 'first', 1);
@@ -39,7 +39,7 @@ test('a proposal ends once, with the result of its first execution', () => {
   assert.equal(proposals.bytes, 0);
 });
 
-test('a proposal that is executed here may have been before, if it was made before the whole state was replaced', () => {
+test('a proposal made before a snapshot was installed is marked as a possible repeat', () => {
   const { proposals, outcomes } = setUp(1);
   proposals.replacedState();
   proposals.add(command, 1_000, (outcome) => outcomes.set(2, outcome));
@@ -48,7 +48,7 @@ test('a proposal that is executed here may have been before, if it was made befo
   assert.deepEqual(outcomes.get(2), { ok: true, result: '', mayBeRepeat: false });
 });
 
-test('another leader gets everything again, in order', () => {
+test('after a leader change, all pending proposals are resent in order', () => {
   const { proposals } = setUp(3);
   ids(proposals);
   proposals.complete(2, '', 1);
@@ -56,14 +56,14 @@ test('another leader gets everything again, in order', () => {
   assert.deepEqual(ids(proposals), [1, 3]);
 });
 
-test('a refused send of a proposal that was never sent before surely did not happen', () => {
+test('a proposal whose only send is refused fails as not applied', () => {
   const { proposals, outcomes } = setUp(1);
   ids(proposals);
   proposals.refuse(1, new KvraftError('NO_SPACE', 'full'));
   assert.equal(errorOf(outcomes.get(1)).outcome, 'not-applied');
 });
 
-test('a refused send after one that may have got through leaves the outcome unknown', () => {
+test('a refusal after an earlier send that may have arrived leaves the outcome unknown', () => {
   const { proposals, outcomes } = setUp(1);
   ids(proposals);
   proposals.returnAll();
@@ -72,7 +72,7 @@ test('a refused send after one that may have got through leaves the outcome unkn
   assert.equal(errorOf(outcomes.get(1)).outcome, 'unknown');
 });
 
-test('a send that was surely not taken leaves no doubt when the deadline passes', () => {
+test('a proposal times out as not applied if its send certainly failed, and as unknown otherwise', () => {
   const { proposals, outcomes } = setUp(2);
   ids(proposals);
   proposals.returnUnsent(1);
@@ -93,7 +93,7 @@ test('only sends that are old enough count as lost', () => {
   assert.deepEqual(ids(proposals, 300), [1]);
 });
 
-test('what a slow leader has not come to yet does not count as lost', () => {
+test('proposals that a slow leader has not reached yet are not presumed lost', () => {
   let nowMs = 0;
   const proposals = new Proposals<string>({ monotonicMs: () => nowMs }, () => undefined);
   for (const sentMs of [10, 20, 30]) {
@@ -106,16 +106,16 @@ test('what a slow leader has not come to yet does not count as lost', () => {
   assert.deepEqual(ids(proposals), []);
   proposals.complete(3, '', 1);
   proposals.returnSentBefore(150);
-  assert.deepEqual(ids(proposals), [2], 'it was overtaken');
+  assert.deepEqual(ids(proposals), [2], 'a later proposal overtook it');
 });
 
-test('a proposal that ended while it waited is not sent', () => {
+test('a proposal that completed while it was queued is not sent', () => {
   const { proposals } = setUp(2);
   proposals.complete(1, '', 1);
   assert.deepEqual(ids(proposals), [2]);
 });
 
-test('stopping fails everything, with what is known of each', () => {
+test('failAll reports sent proposals as unknown and unsent ones as not applied', () => {
   const { proposals, outcomes } = setUp(1);
   ids(proposals);
   proposals.add(command, 1_000, (outcome) => outcomes.set(2, outcome));
@@ -125,7 +125,7 @@ test('stopping fails everything, with what is known of each', () => {
   assert.equal(proposals.count, 0);
 });
 
-test('long commands go few at a time, and short ones pass them', () => {
+test('large commands are sent a few at a time, and small ones overtake them', () => {
   let turns = 0;
   const proposals = new Proposals<string>({ monotonicMs: () => 0 }, () => turns++);
   const add = (bytes: number): void => proposals.add(Buffer.alloc(bytes), 1_000, () => undefined);
@@ -136,7 +136,7 @@ test('long commands go few at a time, and short ones pass them', () => {
   add(10);
   assert.deepEqual(ids(proposals), [7]);
   proposals.complete(1, '', 1);
-  assert.equal(turns, 1, 'the next one can go');
+  assert.equal(turns, 1, 'the next large command can be sent');
   assert.deepEqual(ids(proposals), [2]);
   proposals.complete(2, '', 1);
   assert.deepEqual(ids(proposals), [4, 5]);

@@ -7,59 +7,60 @@ import type { Traces } from './traces/traces.ts';
 interface Pending<Result> {
   readonly id: number;
   readonly command: Uint8Array;
-  /** When it was added, on the monotonic clock, as all times here. */
+  /** When the proposal was added. All times here are on the monotonic clock. */
   readonly sinceMs: number;
-  /** Since when somebody waits for it. */
+  /** When the caller started waiting, which can be before `sinceMs`. */
   readonly beganMs: number;
   readonly deadlineMs: number;
   readonly done: (outcome: ProposeOutcome<Result>) => void;
-  /** When it was last handed to a leader; null while it waits to be. */
+  /** When the proposal was last sent to a leader, or null while it is queued. */
   sentMs: number | null;
-  /** How many sends may have reached a log: while there is one, a failure leaves the outcome unknown. */
+  /** The number of sends that may have reached a log. If there is any, a failure leaves the outcome unknown. */
   sends: number;
 }
 
 /**
- * Longer commands are sent few at a time, one at least, and shorter ones pass them: a megabyte keeps the disks and the network of all servers
- * busy for milliseconds, and whoever writes a few bytes would wait for all that others have sent.
+ * Commands above this size are sent a few at a time (at least one), and smaller ones overtake them. A
+ * megabyte occupies the disks and network of all servers for milliseconds, and a small write would otherwise
+ * wait behind all large ones.
  */
 const LONG_BYTES = 256 * 1024;
 const LONG_UNDER_WAY_BYTES_MAX = 4 * 1024 * 1024;
 
-/** A proposal that is to be handed to the leader now. */
+/** A proposal that is ready to be sent to the leader. */
 export interface Outgoing {
   readonly id: number;
   readonly command: Uint8Array;
 }
 
 /**
- * The proposals that this server made and whose outcome it does not know yet. They are sent, and sent again
- * whenever a send may have been lost, until their entry is applied here or their deadline has passed.
+ * This server's proposals whose outcome is not known yet. Each is resent whenever a send may have been lost,
+ * until its entry is applied here or its deadline passes.
  */
 export class Proposals<Result> {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #traces: Pick<Traces, 'wrote'> | null;
   readonly #pending = new Map<number, Pending<Result>>();
-  /** Ids that wait to be sent, in their order. */
+  /** The ids of the queued proposals, in order. */
   #unsent: number[] = [];
-  /** Of long commands that wait for others of their kind. */
+  /** The ids of large commands that are held back until other large commands complete. */
   #held: number[] = [];
-  /** Bytes of the long commands that were sent and have no answer yet. */
+  /** The total size of the large commands in flight. */
   #longBytes = 0;
   #nextId = 1;
-  /** The last one that may have been executed without an answer. */
+  /** The highest id that may already have been applied as part of a snapshot, without a reply. */
   #lastUnseenId = 0;
-  /** When the last one was executed, and when the latest of those was sent that were. */
+  /** When a proposal last completed, and the latest send time among the completed proposals. */
   #executedMs = -Infinity;
   #executedSentMs = -Infinity;
   #bytes = 0;
   #failed = 0;
-  /** How long those took that were executed. */
+  /** The latencies of the completed proposals. */
   readonly durations: Durations = new Durations();
 
   readonly #onRoom: () => void;
 
-  /** `onRoom` is called when more can be sent, as others have their answers. */
+  /** `onCapacity` is called when held commands can be sent because others have completed. */
   constructor(
     clock: Pick<Clock, 'monotonicMs'>,
     onRoom: () => void,
@@ -74,27 +75,27 @@ export class Proposals<Result> {
     return this.#pending.size;
   }
 
-  /** How many have failed, whatever is known of them. */
+  /** The number of failed proposals, including those with an unknown outcome. */
   get failed(): number {
     return this.#failed;
   }
 
-  /** Bytes of all commands that are pending. */
+  /** The total size of the pending commands. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Whether some can be sent. */
+  /** Whether any proposal is ready to be sent. */
   get hasUnsent(): boolean {
     return this.#unsent.length > 0;
   }
 
-  /** Whether some were sent and have no answer yet. */
+  /** Whether any proposal is in flight. */
   get hasSent(): boolean {
     return this.#pending.size > this.#unsent.length + this.#held.length;
   }
 
-  /** `earlierMs`: since when somebody waits for it, if that is longer. */
+  /** Queues a proposal. `earlierMs` is when the caller started waiting, if that was before now. */
   add(
     command: Uint8Array,
     deadlineMs: number,
@@ -110,8 +111,8 @@ export class Proposals<Result> {
   }
 
   /**
-   * The unsent ones in the order of their calls, but long ones last, as far as there is room for them; they count as sent from now
-   * on.
+   * Returns the queued proposals in call order and marks them as sent. Large ones come last, and only as many
+   * as may be in flight.
    */
   takeUnsent(nowMs: number): Outgoing[] {
     const outgoing: Outgoing[] = [];
@@ -133,16 +134,16 @@ export class Proposals<Result> {
     return long.length === 0 ? outgoing : [...outgoing, ...long];
   }
 
-  /** Whether somebody waits for its outcome. */
+  /** Whether the proposal with this id is still pending. */
   readonly isPending = (id: number): boolean => this.#pending.has(id);
 
-  /** A slice of the command has arrived: the others are on their way. */
+  /** Restarts the loss timer of a sliced command, because one of its slices was applied. */
   advanced(id: number): void {
     const pending = this.#pending.get(id);
     if (pending !== undefined && pending.sentMs !== null) pending.sentMs = this.#clock.monotonicMs();
   }
 
-  /** The entry of the proposal, which stands at `index`, was applied. */
+  /** Completes a proposal whose entry, at `index`, was applied. */
   complete(id: number, result: Result, index: number): void {
     const pending = this.#end(id);
     if (pending === undefined) return;
@@ -153,12 +154,14 @@ export class Proposals<Result> {
     this.#traces?.wrote(pending, index, this.#executedMs);
   }
 
-  /** The state is another one: it may hold entries of what is pending, which are not applied here. */
+  /** Called when a snapshot has replaced the state. The snapshot may already include pending proposals. */
   replacedState(): void {
     this.#lastUnseenId = this.#nextId - 1;
   }
 
-  /** The leader surely did not take the last send: the proposal fails, with what is known of earlier ones. */
+  /**
+   * Fails a proposal whose last send the leader rejected. The outcome is unknown if an earlier send may have arrived.
+   */
   refuse(id: number, error: KvraftError): void {
     const pending = this.#pending.get(id);
     if (pending === undefined) return;
@@ -166,7 +169,7 @@ export class Proposals<Result> {
     this.#fail(pending, error);
   }
 
-  /** The last send surely was not taken; the proposal is to be sent again. */
+  /** Requeues a proposal whose last send certainly was not appended. */
   returnUnsent(id: number): void {
     const pending = this.#pending.get(id);
     if (pending === undefined || pending.sentMs === null) return;
@@ -174,7 +177,7 @@ export class Proposals<Result> {
     this.#requeue(pending);
   }
 
-  /** There is another leader: everything is to be sent again, in order. */
+  /** Requeues all pending proposals in order, after a leader change. */
   returnAll(): void {
     for (const pending of this.#pending.values()) pending.sentMs = null;
     this.#unsent = [...this.#pending.keys()];
@@ -183,8 +186,8 @@ export class Proposals<Result> {
   }
 
   /**
-   * Sends made before `beforeMs` may have been lost: those proposals are to be sent again. But they are executed in the order
-   * in which they were sent, so while others are, it may only be that the next ones are not yet.
+   * Requeues proposals sent before `beforeMs`, which may have been lost. Proposals are applied in send order,
+   * so while earlier ones are still completing, later ones are only presumed slow.
    */
   returnSentBefore(beforeMs: number): void {
     const nextSentMs = this.#executedMs < beforeMs ? Infinity : this.#executedSentMs;
@@ -196,7 +199,8 @@ export class Proposals<Result> {
   expire(nowMs: number): void {
     for (const pending of this.#pending.values()) {
       if (pending.deadlineMs > nowMs) continue;
-      const message = 'no majority agreed to the operation within the request timeout';
+      const message =
+        'a majority of the servers did not acknowledge the operation within the request timeout';
       this.#fail(pending, new KvraftError('TIMEOUT', message, { retryable: true }));
     }
   }
@@ -211,7 +215,7 @@ export class Proposals<Result> {
     this.#unsent.push(pending.id);
   }
 
-  /** It is not under way any more. */
+  /** Releases the in-flight capacity of a proposal, and requeues the held commands. */
   #takeBack(pending: Pending<Result>): void {
     if (pending.sentMs === null) return;
     this.#longBytes -= longBytesOf(pending);
@@ -238,6 +242,6 @@ export class Proposals<Result> {
   }
 }
 
-/** 0 for a command that is not long. */
+/** The size of a large command, or 0 for a small one. */
 const longBytesOf = ({ command }: { readonly command: Uint8Array }): number =>
   command.length > LONG_BYTES ? command.length : 0;

@@ -26,7 +26,10 @@ export type RaftReplica<Result> = Replica<Result, RaftEngine>;
 export const isRaft = <Result>(replica: Replica<Result>): replica is RaftReplica<Result> =>
   replica.engine instanceof RaftEngine;
 
-/** Raft: the members elect who leads. Who they are stands in the log: they found the cluster, join it and leave it there. */
+/**
+ * The Raft engine. The members elect the leader, and the log records the cluster's bootstrap and all
+ * membership changes.
+ */
 export class RaftEngine implements ReplicaEngine {
   readonly node: RawNode;
   readonly #parts: RaftParts;
@@ -37,10 +40,10 @@ export class RaftEngine implements ReplicaEngine {
   readonly #recorder: AddressRecorder;
   readonly #lostEntries: LostEntries;
   readonly #spaceHandOver: SpaceHandOver;
-  /** Another life of this server has taken over from this one. */
+  /** Called when a later incarnation of this server has taken over. */
   onReplaced: () => void = () => undefined;
   #wasReplaced = false;
-  /** What the peers that were admitted said of themselves. */
+  /** The directory id that each admitted peer sent in its handshake. */
   readonly #identities = new Map<MemberId, string>();
 
   constructor(parts: RaftParts, loop: Loop) {
@@ -65,7 +68,7 @@ export class RaftEngine implements ReplicaEngine {
     return this.#parts.membership.clusterId;
   }
 
-  /** Whether a later life of this server votes. */
+  /** Whether a later incarnation of this server has taken over its vote. */
   get isReplaced(): boolean {
     return this.#moving.isReplaced;
   }
@@ -94,7 +97,7 @@ export class RaftEngine implements ReplicaEngine {
     if (node.role === 'leader' && wal.stalledMs > options.diskStallMsMax) {
       logger.warn(
         { stalledMs: wal.stalledMs },
-        'a write to the log takes too long: the disk has stalled, or this process stood still. Leadership given up',
+        'stepping down as leader: a log write is taking too long, because the disk has stalled or this process was paused',
       );
       node.stepDown();
     }
@@ -108,7 +111,7 @@ export class RaftEngine implements ReplicaEngine {
     this.onReplaced();
   }
 
-  /** A leader writes into the log what the cluster is to know of its members. */
+  /** On the leader, appends the pending bootstrap and binding records. */
   beginTurn(): void {
     const { node } = this;
     if (node.role !== 'leader' || this.#founding.unbound.size === 0) return;
@@ -135,7 +138,7 @@ export class RaftEngine implements ReplicaEngine {
       learners: conf.learners.map(serverOf),
       members: [...new Set([...membersOf(conf), ...this.#parts.membership.known])],
       waiting:
-        (this.isReplaced ? 'to be stopped: the server runs elsewhere, with all data' : '') ||
+        (this.isReplaced ? 'to be stopped: this server has moved and its replacement has all data' : '') ||
         this.#lostEntries.waiting ||
         (node.lastIndex === 0 && this.#founding.waiting) ||
         this.#joining.waiting,
@@ -149,23 +152,23 @@ export class RaftEngine implements ReplicaEngine {
   onLeaderChange(leader: number | null): void {
     this.#parts.logger.info(
       { term: this.node.term, leader },
-      leader === null ? 'no leader is known' : `server ${leader} leads`,
+      leader === null ? 'no leader is known' : `server ${leader} is the leader`,
     );
   }
 
-  /** As the leader: starts a change, or reports how far it has come. `deadlineMs` is on the monotonic clock. */
+  /** On the leader: starts a change, or reports its progress. `deadlineMs` is on the monotonic clock. */
   changeMembers(change: MemberChange, deadlineMs: number, done: (answer: ChangeAnswer) => void): void {
     const { requests, release, logTime, schedule } = this.#loop;
     const { node, places, membership } = this.#parts;
     requests.readBarrier(deadlineMs, ({ ok }) => {
-      if (!ok) return done({ state: 'not-yet', reason: 'no majority of the servers answers' });
+      if (!ok) return done({ state: 'not-yet', reason: 'a majority of the servers is not responding' });
       const state = { known: membership.known, release: release.current, logTimeMs: logTime.nowMs() };
       done(beginChange(change, { node, places, recorder: this.#recorder, ...state }));
       schedule();
     });
   }
 
-  // Other servers.
+  // Peer connections and messages.
 
   admit(peer: PeerIdentity, self: PeerIdentity): string | null {
     const { identity, membership } = this.#parts;
@@ -174,7 +177,7 @@ export class RaftEngine implements ReplicaEngine {
     const refusal = refusalOf(peer, self, { incarnation, conf }) ?? this.#loop.release.admit(peer);
     if (this.node.lastIndex === 0) this.#founding.hear(peer);
     if (refusal !== null) return refusal;
-    // Of a rebuilt server the log must say first which folder it is: see `Join`.
+    // Only members are pinned. A rebuilt server's data directory is first bound in the log: see `#join`.
     if (membersOf(conf).includes(peer.member)) this.#founding.meet(peer);
     this.#identities.set(peer.member, peer.incarnation);
     if (peer.place !== undefined && this.#parts.places.believes(serverOf(peer.member), peer.place)) {
@@ -200,7 +203,8 @@ export class RaftEngine implements ReplicaEngine {
           this.#loop.requests.readIndex(message.context, from);
         break;
       case 'AppendEntries':
-        // Also where it only asks what came of earlier ones: the answer would bring them again.
+        // While the store catches up, drop even empty probes, because a response would make the leader resend
+        // its entries.
         if (!mustWaitForStore(this.#parts)) node.step(message);
         break;
       case 'RequestVote':
@@ -211,7 +215,7 @@ export class RaftEngine implements ReplicaEngine {
     }
   }
 
-  /** A new or rebuilt server asks to become a member: first its data folder is tied to it, then it learns. */
+  /** Handles the join request of a new or rebuilt server: first binds its data directory, then adds it as a learner. */
   #join(from: MemberId): void {
     const { membership } = this.#parts;
     const incarnation = this.#identities.get(from);
@@ -224,7 +228,7 @@ export class RaftEngine implements ReplicaEngine {
     this.node.propose(encodeRecord(record), this.#loop.logTime.nowMs());
   }
 
-  // What is committed.
+  // Committed entries and snapshots.
 
   execute(entry: Entry, record: MembersRecord | null): void {
     const { membership, places } = this.#parts;
@@ -258,6 +262,6 @@ export class RaftEngine implements ReplicaEngine {
     this.#founding.check();
     if (clusterId === '' || identity.clusterId === clusterId) return;
     identity.joinCluster(clusterId);
-    logger.info({ clusterId }, 'member of the cluster');
+    logger.info({ clusterId }, 'joined the cluster');
   }
 }

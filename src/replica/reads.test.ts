@@ -11,7 +11,7 @@ function setUp(): { reads: Reads; answered: string[]; add: (name: string, deadli
   return { reads, answered, add };
 }
 
-test('reads of one turn share one question and are answered together once their index is applied', () => {
+test('reads of one turn share one read index request, and are answered together once that index is applied', () => {
   const { reads, answered, add } = setUp();
   add('a');
   add('b');
@@ -24,7 +24,7 @@ test('reads of one turn share one question and are answered together once their 
   assert.deepEqual(answered, ['a@42', 'b@42']);
 });
 
-test('while a question is under way, reads gather for the next one, for a millisecond at most', () => {
+test('while a read index request is in flight, new reads are batched for at most a millisecond', () => {
   const { reads, add } = setUp();
   assert.equal(reads.askInMs(0), Infinity);
   add('a');
@@ -37,7 +37,7 @@ test('while a question is under way, reads gather for the next one, for a millis
   assert.equal(reads.askInMs(0.25), 0);
 });
 
-test('a read that sees a later write is as of its time: a key never has longer to live than it was given', () => {
+test("a read that sees a later write uses that write's log time, so a TTL never appears longer than it was set", () => {
   const { reads, answered, add } = setUp();
   add('a');
   reads.confirm({ context: reads.ask(0), index: 7, stampMs: 42 }, 0);
@@ -45,7 +45,7 @@ test('a read that sees a later write is as of its time: a key never has longer t
   assert.deepEqual(answered, ['a@51']);
 });
 
-test('reads whose index does not come can be refused, and no others', () => {
+test('failUnapplied fails only old confirmed reads whose index is not applied', () => {
   let nowMs = 0;
   const reads = new Reads(1_000, { monotonicMs: () => nowMs });
   const answered: string[] = [];
@@ -64,7 +64,7 @@ test('reads whose index does not come can be refused, and no others', () => {
   assert.ok(reads.hasUnasked);
 });
 
-test('an answer to a question of an earlier life fits nothing', () => {
+test('a response with an unknown context, such as one from before a restart, is ignored', () => {
   const { reads, answered, add } = setUp();
   add('a');
   const context = reads.ask(0);
@@ -73,7 +73,7 @@ test('an answer to a question of an earlier life fits nothing', () => {
   assert.deepEqual(answered, []);
 });
 
-test('a repeated answer answers once', () => {
+test('a duplicate response does not answer a read twice', () => {
   const { reads, answered, add } = setUp();
   add('a');
   const context = reads.ask(0);
@@ -83,7 +83,7 @@ test('a repeated answer answers once', () => {
   assert.deepEqual(answered, ['a@0']);
 });
 
-test('a new leader is asked everything anew, confirmed reads included', () => {
+test('after a leader change, all reads are requested again, including confirmed ones', () => {
   const { reads, answered, add } = setUp();
   add('confirmed');
   reads.confirm({ context: reads.ask(0), index: 100, stampMs: 0 }, 0);
@@ -92,19 +92,19 @@ test('a new leader is asked everything anew, confirmed reads included', () => {
   reads.takeBackAll();
   reads.confirm({ context: asked, index: 1, stampMs: 0 }, 0);
   reads.applied(100, 0);
-  assert.deepEqual(answered, [], 'an answer of the old leader counts no more');
+  assert.deepEqual(answered, [], 'a response from the old leader is ignored');
   reads.confirm({ context: reads.ask(0), index: 5, stampMs: 9 }, 0);
   reads.applied(100, 0);
   assert.deepEqual(answered.toSorted(), ['asked@9', 'confirmed@9']);
 });
 
-test('a question without an answer is put again, and an answer to any of the two will do, once', () => {
+test('an unanswered read index request is repeated, and the first response to either one answers the reads', () => {
   const { reads, answered, add } = setUp();
   add('a');
   const context = reads.ask(10);
   assert.deepEqual(reads.askedBefore(10, 10), []);
   assert.deepEqual(reads.askedBefore(11, 511), [context]);
-  assert.deepEqual(reads.askedBefore(511, 512), [], 'not before it had its time again');
+  assert.deepEqual(reads.askedBefore(511, 512), [], 'not before the timeout has passed again');
   for (const stampMs of [3, 4]) {
     reads.confirm({ context, index: 1, stampMs }, 0);
     reads.applied(1, 0);
@@ -112,7 +112,7 @@ test('a question without an answer is put again, and an answer to any of the two
   assert.deepEqual(answered, ['a@3']);
 });
 
-test('a question that could not be sent is put again at the next opportunity', () => {
+test('a read index request that could not be sent is repeated at the next opportunity', () => {
   const { reads, add } = setUp();
   add('a');
   const context = reads.ask(10);
@@ -121,7 +121,7 @@ test('a question that could not be sent is put again at the next opportunity', (
   assert.deepEqual(reads.askedBefore(-480, 30), []);
 });
 
-test('reads that take long to answer are answered over many turns, and as of the time of each', () => {
+test('slow reads are spread over several turns, each with the log time of its turn', () => {
   let nowMs = 0;
   const reads = new Reads(1, { monotonicMs: () => nowMs });
   const stamps: number[] = [];

@@ -9,14 +9,14 @@ import type { ReadOutcome, ReadRefusal } from './replicator.ts';
 import type { AnsweredReads, Traces } from './traces/traces.ts';
 
 /**
- * To answer reads takes so many milliseconds of a turn at most, or as long as a few of them: hundreds of clients may have asked for a
- * megabyte each, and a leader that answered them all in one turn would miss its heartbeats.
+ * The time budget for answering reads in one turn, checked every few reads. Hundreds of clients may each have
+ * asked for a megabyte, and a leader that answered them all in one turn would miss its heartbeats.
  */
 const TURN_MS_MAX = 5;
 const READS_BETWEEN_LOOKS = 8;
 
 interface Waiting {
-  /** When it was added, on the monotonic clock, as all times here. */
+  /** When the read was added. All times here are on the monotonic clock. */
   readonly sinceMs: number;
   readonly deadlineMs: number;
   readonly done: (outcome: ReadOutcome) => void;
@@ -26,7 +26,7 @@ interface Waiting {
 /** Reads that share one read index. */
 interface Group {
   readonly context: number;
-  /** When the question was put last. */
+  /** When the read index was last requested. */
   askedMs: number;
   readonly reads: Waiting[];
 }
@@ -38,25 +38,26 @@ interface Confirmed extends AnsweredReads {
 }
 
 /**
- * Linearizable reads on their way: waiting to be asked for, asked for, confirmed but not applied yet. Reads of one
- * turn are asked for together. A read may be asked for any number of times: it has no effect.
+ * The linearizable reads in progress. Each is queued, then waits for a read index, then waits for that index
+ * to be applied. Reads of one turn share one read index request, which has no side effects and can safely be
+ * repeated.
  */
 export class Reads {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #traces: Pick<Traces, 'read'> | null;
   #unasked: Waiting[] = [];
   readonly #asked = new Map<number, Group>();
-  /** In the order of confirmation, in which indexes never fall under one leader. */
+  /** Confirmed groups in order of confirmation. Under one leader, their indexes never decrease. */
   readonly #confirmed = new RingQueue<Confirmed>();
   #nextContext: number;
   readonly #pace = new Pace();
-  /** Of all that have no answer yet. */
+  /** The number of unanswered reads. */
   count = 0;
   #failed = 0;
-  /** How long those took that were answered. */
+  /** The latencies of the answered reads. */
   readonly durations: Durations = new Durations();
 
-  /** `firstContext` is drawn at random at every start, so that an answer to an earlier life fits nothing. */
+  /** `firstContext` must be random for each start, so that responses to an earlier process match no request. */
   constructor(
     firstContext: number,
     clock: Pick<Clock, 'monotonicMs'>,
@@ -67,7 +68,7 @@ export class Reads {
     this.#nextContext = firstContext;
   }
 
-  /** How many have failed. */
+  /** The number of failed reads. */
   get failed(): number {
     return this.#failed;
   }
@@ -76,12 +77,15 @@ export class Reads {
     return this.#unasked.length > 0;
   }
 
-  /** Whether the leader was asked and has not answered yet. */
+  /** Whether a read index request is awaiting the leader's response. */
   get isInFlight(): boolean {
     return this.#asked.size > 0;
   }
 
-  /** Milliseconds until the reads that wait are to be asked for, 0: now; Infinity when none waits. */
+  /**
+   * Milliseconds until a read index should be requested for the queued reads: 0 for now, or Infinity if the
+   * queue is empty.
+   */
   askInMs(nowMs: number): number {
     return this.hasUnasked ? this.#pace.waitMs(this.isInFlight, nowMs) : Infinity;
   }
@@ -91,7 +95,7 @@ export class Reads {
     this.#unasked.push({ sinceMs: this.#clock.monotonicMs(), deadlineMs, done, refusal });
   }
 
-  /** Makes the reads that wait one group and returns the context to ask with. */
+  /** Groups the queued reads, and returns the context for their read index request. */
   ask(nowMs: number): number {
     assert(this.hasUnasked, 'a group of reads is not empty');
     this.#pace.began(nowMs);
@@ -101,7 +105,7 @@ export class Reads {
     return context;
   }
 
-  /** The question could not be put: the group waits again. */
+  /** Requeues a group whose read index could not be requested. */
   takeBack(context: number): void {
     const group = this.#asked.get(context);
     if (group === undefined) return;
@@ -109,7 +113,7 @@ export class Reads {
     this.#unasked.push(...group.reads);
   }
 
-  /** The question surely did not go out: it counts as late. */
+  /** Marks a request that certainly was not sent as overdue, so that it is repeated. */
   notAsked(context: number): void {
     const group = this.#asked.get(context);
     if (group !== undefined) group.askedMs = -Infinity;
@@ -125,8 +129,9 @@ export class Reads {
   }
 
   /**
-   * Calls back every read that is safe now that `appliedIndex` is applied, whose entry has the given stamp. A state
-   * that holds later entries than the read asked for is as of the last one's log time. Returns whether others are left for a later turn.
+   * Answers the reads that are safe now that `appliedIndex` is applied. If the state is ahead of a read's
+   * index, the read uses the log time of the last applied entry, `appliedStampMs`. Returns true if the time
+   * budget ran out and reads are left for a later turn.
    */
   applied(appliedIndex: number, appliedStampMs: number): boolean {
     let endMs: number | null = null;
@@ -154,8 +159,9 @@ export class Reads {
   }
 
   /**
-   * The contexts of questions that were put before `beforeMs`: their answers may be lost, so they are to be put again. A late answer to
-   * the first time is as good, and under load all of them may be late.
+   * Returns the contexts of requests made before `beforeMs`, which must be repeated because their responses
+   * may be lost. The context is reused: a late response to the first request is just as valid, and under load
+   * all responses may be late.
    */
   askedBefore(beforeMs: number, nowMs: number): number[] {
     const late = [...this.#asked.values()].filter(({ askedMs }) => askedMs < beforeMs);
@@ -164,8 +170,8 @@ export class Reads {
   }
 
   /**
-   * The leader changed: all are asked for anew. Confirmed ones, too, as their index may lie above what the new
-   * leader's log has, and would hold up the reads behind them.
+   * Requeues all reads after a leader change. That includes confirmed reads, because their index may be
+   * beyond the new leader's log and would block the reads behind them.
    */
   takeBackAll(): void {
     for (const context of this.#asked.keys()) this.takeBack(context);
@@ -175,7 +181,7 @@ export class Reads {
   }
 
   expire(nowMs: number): void {
-    const message = 'no majority confirmed the read within the request timeout';
+    const message = 'a majority of the servers did not confirm the read within the request timeout';
     const keep = this.#failing(
       ({ deadlineMs }) => deadlineMs <= nowMs,
       () => new KvraftError('TIMEOUT', message, { retryable: true }),
@@ -189,7 +195,7 @@ export class Reads {
     this.#replaceConfirmed(keep);
   }
 
-  /** Fails those added before `beforeMs` that only wait until their index is applied here. */
+  /** Fails the confirmed reads added before `beforeMs` that are still waiting for their index to be applied. */
   failUnapplied(beforeMs: number, error: KvraftError): void {
     this.#replaceConfirmed(
       this.#failing(
@@ -210,7 +216,7 @@ export class Reads {
     this.#replaceConfirmed(fail);
   }
 
-  /** Fails those reads that are over, and gives back the others. */
+  /** Returns a filter that fails the reads matching `isOver` and returns the rest. */
   #failing(
     isOver: (read: Waiting) => boolean,
     errorOf: () => KvraftError,
@@ -228,7 +234,7 @@ export class Reads {
   #replaceConfirmed(keep: (reads: readonly Waiting[]) => Waiting[]): void {
     for (let count = this.#confirmed.length; count > 0; count--) {
       const confirmed = this.#confirmed.shift();
-      assert(confirmed !== undefined, 'the queue has as many as it counted');
+      assert(confirmed !== undefined, 'the queue holds as many groups as its length says');
       const reads = keep(confirmed.reads);
       if (reads.length > 0) this.#confirmed.push({ ...confirmed, reads });
     }

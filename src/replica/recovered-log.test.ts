@@ -27,7 +27,7 @@ const cores: Readonly<Record<string, (initial: InitialLog) => Core>> = {
     new PrimaryBackup({ ...defaultTuning, incarnation: LIFE, servers: [1], unreachableTicks: 10, initial }),
 };
 
-/** A core that found one entry on its disk, which is executed already. */
+/** A core that has recovered one entry, which is already applied. */
 function opened(coreOf: (initial: InitialLog) => Core): { core: Core; entry: WeakRef<Entry> } {
   const entry: Entry = { index: 1, term: 1, type: 'normal', stampMs: 0, data: Buffer.from('a') };
   const hardState = { term: 1, votedFor: 1, commitIndex: 1 };
@@ -36,7 +36,7 @@ function opened(coreOf: (initial: InitialLog) => Core): { core: Core; entry: Wea
 }
 
 for (const [engine, coreOf] of Object.entries(cores)) {
-  test(`${engine}: what was in the log at the start leaves the memory when the log is cut`, async () => {
+  test(`${engine}: recovered entries are garbage-collected after log compaction`, async () => {
     const { core, entry } = opened(coreOf);
     await setImmediate();
     collectGarbage();

@@ -17,11 +17,11 @@ import type { ReplicaOptions } from './options.ts';
 import type { ReplicaStatus } from './replica-status.ts';
 import type { Requests } from './requests.ts';
 
-/** The core of any engine, and what such cores say to one another. */
+/** The replication core of either engine, and the messages that cores exchange. */
 export type Core = CoreNode<CoreMessage>;
 export type CoreMessage = Message | ServerMessage;
 
-/** What the loop and its engine work with. */
+/** The dependencies of the replica loop and its engine. */
 export interface EngineParts {
   readonly wal: Wal;
   readonly store: Store;
@@ -34,53 +34,59 @@ export interface EngineParts {
   readonly options: ReplicaOptions;
 }
 
-/** What the loop does for its engine. */
+/** The services that the replica loop provides to its engine. */
 export interface Loop {
   readonly requests: Pick<Requests<unknown>, 'readBarrier' | 'readIndex'>;
   readonly logTime: LogTime;
   readonly release: ClusterRelease;
-  /** Asks for a turn, as the core was told something. The loop does so itself after each call of the engine. */
+  /**
+   * Schedules a turn after the core was given input. The loop already does this after each of its own calls
+   * to the engine.
+   */
   readonly schedule: () => void;
 }
 
 /**
- * What one way to replicate adds to the loop that all have in common (`Replica`): who its members are, what they say to
- * one another besides, and how another one comes to lead.
+ * What an engine adds to the common loop in `Replica`: its membership, its own messages, and its way of
+ * changing the leader.
  */
 export interface ReplicaEngine {
   readonly node: Core;
-  /** Empty until the cluster is founded: then proposals are taken. */
+  /** Empty until the cluster is bootstrapped. Proposals are accepted only after that. */
   readonly clusterId: string;
-  /** Where this server is, as far as that is for others to know. */
+  /** The address that this server announces to its peers, if any. */
   readonly place?: OwnAddress | undefined;
-  /** All that are to hold what this server writes. */
+  /** All members that replicate this server's log. */
   readonly members: readonly MemberId[];
-  /** How often others expect a sign of life. */
+  /** The interval at which peers expect a heartbeat. */
   readonly signIntervalMs: number;
   start(): void;
   stop?(): void;
-  /** So many ticks have passed. */
+  /** Advances the core by this number of ticks. */
   pass(ticks: number): void;
-  /** Does what is due by now. */
+  /** Does the periodic work that is due. */
   look?(nowMs: number): void;
-  /** At the beginning of a turn, before proposals and reads go out. */
+  /** Called at the start of each turn, before proposals and reads are sent. */
   beginTurn(): void;
-  /** Tells those who would else give up on this server that it lives. Called in the middle of an entry: it changes nothing. */
+  /**
+   * Sends heartbeats so that peers do not presume this server dead. Called while an entry is being applied,
+   * so it must not change any state.
+   */
   sendHeartbeats(): void;
   status(): Pick<ReplicaStatus, 'role' | 'voters' | 'learners' | 'members' | 'waiting'>;
-  /** As `Replica.handOver`. */
+  /** See `Replica.handOver`. */
   handOver(): boolean;
-  /** Another server leads, or, with null, none that is known. */
+  /** Called when the leader changes. Null means that no leader is known. */
   onLeaderChange?(leaderServer: number | null): void;
 
-  /** As `TransportHandler.admit`; `self` is this server. */
+  /** See `TransportHandler.admit`. `self` is this server's identity. */
   admit(peer: PeerIdentity, self: PeerIdentity): string | null;
   onConnected(peer: MemberId): void;
-  /** A message that only servers of this engine send. */
+  /** Handles a message that is specific to this engine. */
   onMessage(from: MemberId, message: PeerMessage): void;
 
-  /** Executes an entry that holds no proposals; `record` is what it says instead. */
+  /** Applies an entry without proposals. `record` is the membership record that it contains, if any. */
   execute?(entry: Entry, record: MembersRecord | null): void;
-  /** The state of another server, up to `index`, has taken the place of this one's. */
+  /** Called after a snapshot up to `index` has replaced the state. */
   installed(index: number): void;
 }

@@ -1,6 +1,6 @@
 import type { MemberId } from '../raft/types.ts';
 
-/** What a replica tells of itself. Servers are named by their configured ids, -1 where there is none. */
+/** The status of a replica. Servers are identified by their configured ids; -1 means none. */
 export interface ReplicaStatus {
   readonly serverId: number;
   readonly member: MemberId;
@@ -15,16 +15,19 @@ export interface ReplicaStatus {
   readonly stateHash: string;
   readonly voters: readonly number[];
   readonly learners: readonly number[];
-  /** All lives of servers that the log knows, of members and of those that were to become one. */
+  /** All incarnations that the log knows, including removed members and servers that have asked to join. */
   readonly members: readonly MemberId[];
   readonly logBytes: number;
   readonly dirtyBytes: number;
-  /** Why the disk takes no changes; empty when it does. */
+  /** Why the disk is not accepting writes, or empty if it is. */
   readonly refusal: string;
-  /** What must happen before this server can serve, or before the next view; empty when nothing is in the way. */
+  /** What must happen before this server can serve, or before the next view can start. Empty if nothing is blocking. */
   readonly waiting: string;
-  /** At which the cluster stands, as this server has applied it. */
+  /** The cluster version, as applied by this server. */
   readonly release: number;
-  /** What the cluster waits for before it rises to the newest release that this server knows; empty when it has. */
+  /**
+   * What the cluster is waiting for before it upgrades to the newest release that this server supports. Empty
+   * once it has.
+   */
   readonly upgrade: string;
 }

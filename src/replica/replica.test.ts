@@ -5,7 +5,7 @@ import { MessageEncoder } from '../net/peer-codec.ts';
 import { lonelyServer } from './lonely-server.test-support.ts';
 import { inRelease1 } from './replica.ts';
 
-test('what waited for the disk is not said any more when its term is over', () => {
+test('a message that was waiting for a disk write is dropped if its term has ended', () => {
   const { start, run, sent } = lonelyServer();
   const { replica } = start(0, 1, 2);
   run();
@@ -18,14 +18,14 @@ test('what waited for the disk is not said any more when its term is over', () =
   run();
   assert.deepEqual(termsOfVotes(), [1]);
   ask(1, 2);
-  // Its write has begun, and no disk is that quick.
+  // Run just long enough for the write to start but not finish.
   run(0.05);
   ask(2, 3);
   run();
   assert.deepEqual(termsOfVotes(), [1, 3]);
 });
 
-test('a server that has lost what it acknowledged says so in its log, once', () => {
+test('a server that has lost acknowledged entries logs an error once', () => {
   const errors: string[] = [];
   const logger = { ...silentLogger, error: (_fields: object, message: string) => errors.push(message) };
   const { start, run } = lonelyServer(logger);
@@ -37,7 +37,7 @@ test('a server that has lost what it acknowledged says so in its log, once', () 
   assert.match(errors[0] ?? '', /to be rebuilt from the others: it has acknowledged entries up to 5/);
 });
 
-test('a cluster of release 1 is told nothing that its servers do not know', () => {
+test('heartbeats at cluster version 1 omit the fields that release 1 does not know', () => {
   const heartbeat = { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 5 } as const;
   const encode = (message: typeof heartbeat): string =>
     Buffer.concat(new MessageEncoder().encode(inRelease1(message))).toString('hex');

@@ -31,8 +31,9 @@ export interface ReplicaParts<Result> extends EngineParts {
 }
 
 /**
- * Drives the core of an engine: gives it ticks and messages, and does what its Readys want with the disk, the network and
- * the state machine. Everything that arrives in one turn of the event loop is worked off together at its end.
+ * Drives an engine's core: feeds it ticks and messages, and carries out each Ready on the disk, the network
+ * and the state machine. All input from one event-loop iteration is processed together at its end, in one
+ * turn.
  */
 export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   implements Replicator<Result>, StateHolder, TransportHandler
@@ -55,9 +56,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   #turnIsDue = false;
   readonly #ticks: Ticks;
   #stopped = false;
-  /** Called when the server that leads has changed. */
+  /** Called when the leader changes. */
   onLeaderChange: (leaderServer: number | null) => void = () => undefined;
-  /** Called in each turn in which entries were executed; null: nobody wants to know. */
+  /** Called in each turn that applied entries, if set. */
   onExecuted: (() => void) | null = null;
   #executedIndex = 0;
 
@@ -136,7 +137,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#node.role === 'leader';
   }
 
-  /** The core, for those who watch it: invariants in tests and in the simulator. */
+  /** The core, exposed for invariant checks in tests and in the simulator. */
   get node(): Engine['node'] {
     return this.engine.node;
   }
@@ -145,17 +146,17 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#requests.measures;
   }
 
-  /** Of the last leader that this server knows of. */
+  /** The current term, or view number, as known to this server. */
   get term(): number {
     return this.#node.term;
   }
 
-  /** The slowest requests of the last minutes, and some ordinary ones. */
+  /** The slowest requests of the last ten minutes, and some ordinary ones for comparison. */
   get slowRequests(): readonly SlowRequest[] {
     return this.#traces.requests;
   }
 
-  /** The cluster's time, as far as this server knows it. */
+  /** This server's estimate of the cluster's log time. */
   get logTimeMs(): number {
     return this.#logTime.nowMs();
   }
@@ -183,14 +184,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     };
   }
 
-  /** As the leader: has the cluster rise now to the newest release that all members know, if they are there. */
+  /** On the leader: upgrades the cluster now, if all members are connected and support this build's release. */
   finishUpgrade(): void {
     this.#release.finish(this.engine.members);
   }
 
   /**
-   * This server is about to stop, and lets another one lead. False when there is no use in waiting for that; whether it
-   * came about is seen by `onLeaderChange`.
+   * Starts a leadership transfer because this server is about to stop. Returns false if there is no transfer
+   * to wait for. `onLeaderChange` reports the result.
    */
   handOver(): boolean {
     const isAsked = this.engine.handOver();
@@ -198,7 +199,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return isAsked;
   }
 
-  /** There is no use in waiting for an answer here: all requests fail at once with this error, until it is null again. */
+  /** Fails all pending and new requests with this error, until it is called with null. */
   refuse(error: KvraftError | null): void {
     this.#requests.refuse(error);
   }
@@ -207,7 +208,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#requests.isRefusing;
   }
 
-  /** Fails what is pending and stops all activity; the log and the store are the caller's to close. */
+  /** Fails pending requests and stops all activity. The caller must close the log and the store. */
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -218,7 +219,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#holds.stop(stoppedError());
   }
 
-  // What the transport calls.
+  // Transport callbacks.
 
   identity(): PeerIdentity {
     const { clusterId, member, incarnation, release, needs } = this.#parts.identity;
@@ -250,7 +251,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onDisconnected(serverId: number, refused: boolean): void {
     this.#ticks.wake();
     const node = this.#node;
-    // One that has moved is gone at its old place alone.
+    // A refused connection does not prove that the server is down: it may have moved and be connected at its
+    // new address.
     const isGone = refused && !this.#parts.transport.connected(serverId);
     if (isGone && node.leaderId !== node.id && serverOf(node.leaderId) === serverId) node.forgetLeader();
     for (const { member } of node.progress()) {
@@ -278,7 +280,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
         this.#snapshots.onAck(from, message);
         break;
       case 'InstallSnapshot':
-        break; // Only this server's own receiver may say that a snapshot is complete.
+        break; // Only the local snapshot receiver may pass this message to the core.
       case 'LogTime':
         this.#logTime.observe(message.logTimeMs, message.term);
         break;
@@ -288,12 +290,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
           this.#requests.awaits(from, message.index);
     }
     if (message.type === 'Heartbeat') this.#ticks.restart();
-    // A turn costs an idle server as much as the message.
+    // Skip needless turns: on an idle server, a turn costs as much as handling the message.
     const changesNothing = this.#ticks.areAtRest && !this.#node.hasReady();
     if (!changesNothing) this.#schedule();
   }
 
-  // One turn.
+  // One turn of the loop.
 
   #schedule(): void {
     if (this.#turnIsDue || this.#stopped) return;
@@ -332,11 +334,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.onExecuted?.();
   }
 
-  /** Does what is due. Returns how many ticks may pass until the next look, if nothing happens meanwhile. */
+  /**
+   * Does the periodic work. Returns the number of ticks that may pass before the next call, if nothing
+   * happens in between.
+   */
   #look(): number {
     const { clock, options, space } = this.#parts;
     const nowMs = clock.monotonicMs();
-    // First, so that its heartbeats leave with what else is told here.
+    // Schedule the turn first, so that the leader's heartbeats are flushed together with the other messages sent here.
     if (this.isLeader) this.#schedule();
     this.engine.look?.(nowMs);
     space.tick();
@@ -353,7 +358,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   #process(ready: Ready<CoreMessage>): void {
-    // Of all that happens here: a clock that is read for each of it would cost as much as what it measures.
+    // Read the clock once for the whole Ready: reading it for each step would cost as much as the steps themselves.
     const nowMs = this.#parts.clock.monotonicMs();
     this.#traces.times.began(ready, nowMs);
     this.#send(this.#release.current < 2 ? ready.messages.map(inRelease1) : ready.messages);
@@ -383,7 +388,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       this.#node.persisted(seq);
       const nowMs = clock.monotonicMs();
       const syncMs = nowMs - sinceMs;
-      // Nothing is promised in a term that is over: what was taken then may have been replaced since.
+      // Acknowledge nothing from a term that has ended, because its entries may have been replaced since.
       if (this.#node.term === term) {
         this.#traces.times.wrote(entries.at(-1)?.index ?? 0, nowMs, syncMs);
         this.#send(
@@ -394,13 +399,19 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     });
   }
 
-  /** What the disk took tells a leader a slow disk from a slow network. From release 2 on. */
+  /**
+   * Adds the sync time to an acknowledgement, so that the leader can tell a slow disk from a slow network,
+   * and whether this server has watchers. Since release 2.
+   */
   #withNews(message: CoreMessage, syncMs: number): CoreMessage {
     if (!isAcknowledgement(message)) return message;
     return { ...message, syncMs, isWatched: this.#parts.machine.isWatched === true };
   }
 
-  /** A staged snapshot becomes the state, then the log starts anew behind it. In this order: see `openFolder`. */
+  /**
+   * Makes a staged snapshot the state, then resets the log to follow it. Recovery in `openDataDirectory`
+   * depends on this order.
+   */
   #install({ snapshot, hardState }: Ready<CoreMessage>): void {
     const { wal, machine } = this.#parts;
     assert(snapshot !== null && hardState !== null, 'a snapshot moves the commit index');
@@ -424,7 +435,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     else this.engine.execute?.(entry, record);
   }
 
-  /** Proposals are taken once the cluster is founded, by a leader. */
+  /** Only the leader of a bootstrapped cluster accepts proposals, and only while its store keeps up. */
   #mayPropose(): boolean {
     return this.isLeader && this.engine.clusterId !== '' && !isFull(this.#parts);
   }
@@ -448,11 +459,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 }
 
-/** What goes round among servers that have nothing else to say. */
+/** Whether this is one of the messages that idle servers exchange. */
 const isSignOfLife = ({ type }: PeerMessage): boolean =>
   type === 'Heartbeat' || type === 'HeartbeatResponse' || type === 'LogTime';
 
-/** Servers of release 1 answer every heartbeat, and end a connection on which they hear of another kind. */
+/**
+ * Removes `isSilent` from a heartbeat. Release 1 servers answer every heartbeat, and close the connection on
+ * an unknown message kind.
+ */
 export const inRelease1 = (message: CoreMessage): CoreMessage => {
   if (message.type !== 'Heartbeat' || message.isSilent === undefined) return message;
   const { isSilent: _isSilent, ...heartbeat } = message;

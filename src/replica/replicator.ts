@@ -1,48 +1,51 @@
 import type { KvraftError } from '../base/errors.ts';
 import type { HeldState } from '../store/store.ts';
 
-/** How a proposal ended: `result` is the state machine's reply, else the error says whether it may have happened. */
+/**
+ * The outcome of a proposal: the state machine's `result`, or an error that says whether the command may have
+ * been applied.
+ */
 export type ProposeOutcome<Result> =
   | {
       readonly ok: true;
       readonly result: Result;
       /**
-       * The command may have been executed before, with a result that nobody saw: this server has taken over the whole state of
-       * another one since it was asked. Otherwise `result` is that of the first time.
+       * True if this server installed a snapshot after the call, so the command may have been applied earlier
+       * with a result that was never seen. Otherwise `result` is from the first application.
        */
       readonly mayBeRepeat?: boolean;
     }
   | { readonly ok: false; readonly error: KvraftError };
 
-/** How a read barrier ended: the local state may be read in the callback, at log time `stampMs`. */
+/** The outcome of a read barrier. On success, the callback may read the local state at log time `stampMs`. */
 export type ReadOutcome =
   { readonly ok: true; readonly stampMs: number } | { readonly ok: false; readonly error: KvraftError };
 
-/** Null: the state may be read. */
+/** Returns the reason why the state must not be read, or null if it may be. */
 export type ReadRefusal = () => KvraftError | null;
 
-/** How it ended to ask for a state that is held. */
+/** The outcome of `holdState`. */
 export type HoldOutcome =
   { readonly ok: true; readonly state: HeldState } | { readonly ok: false; readonly error: KvraftError };
 
-/** Who gives out states as they were at one moment. */
+/** Provides point-in-time views of the state. */
 export interface StateHolder {
   /**
-   * Calls back once with a durable state that has every write that was acknowledged anywhere before this call; with `stale`, all
-   * that this server has.
+   * Calls `done` once with a durable state that includes every write acknowledged by any server before this
+   * call. With `stale`, it includes only what this server has applied.
    */
   holdState(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void;
 }
 
 /**
- * What a client protocol sees of replication, whatever engine does it. Callbacks are never called inside the
- * call that took them, and each is called exactly once.
+ * The interface between client protocols and either replication engine. Each callback is called exactly once,
+ * and never synchronously.
  */
 export interface Replicator<Result> {
   /**
-   * Has the state machine execute the command on all replicas, at least once: when a leader is lost in between,
-   * the command is sent again, so it must be one that the state machine recognises as a repeat (a session's).
-   * `deadlineMs` is on the monotonic clock, and so is `beganMs`: since when somebody waits for it, if that is longer.
+   * Applies a command on all replicas, at least once. It is resent if the leader fails, so the state machine
+   * must be able to detect repeats, as it does for session commands. `beganMs` is when the caller started
+   * waiting, if that was before now. Both times are on the monotonic clock.
    */
   propose(
     command: Uint8Array,
@@ -51,10 +54,10 @@ export interface Replicator<Result> {
     beganMs?: number,
   ): void;
   /**
-   * Calls back when the local state holds every write that was acknowledged anywhere before this call. `refusal` is asked right before
-   * that, why the state may not be read all the same.
+   * Calls `done` when the local state includes every write acknowledged by any server before this call.
+   * `refusal` is called just before that, and can still reject the read.
    */
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void, refusal?: ReadRefusal): void;
-  /** The configured id of the server that leads and was heard of within the election timeout; null when there is none. */
+  /** The configured id of the leader, or null if none has been heard from within the election timeout. */
   leaderServer(): number | null;
 }

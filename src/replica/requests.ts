@@ -20,17 +20,18 @@ import type { StateMachine } from '../base/state-machine.ts';
 import type { Traces } from './traces/traces.ts';
 
 /**
- * What is longer goes in slices, which others pass: it would keep the disks and the network of all servers busy for long. Short writes that
- * go together are no more than that, and are not to wait for slices of their own.
+ * Larger commands are sent in slices, which other commands can overtake, because they would occupy the disks
+ * and network of all servers for too long. Batches of small writes stay below this size, so they are never
+ * sliced.
  */
 const WHOLE_BYTES_MAX = 1.25 * 1024 * 1024;
 /**
- * The C library uses the memory of slices of this length again, and has longer pieces come from the system, which takes longer than to fill
- * them.
+ * The C allocator reuses freed blocks of this size. It gets larger ones from the operating system, which
+ * takes longer than filling them.
  */
 const SLICE_BYTES = 192 * 1024;
 
-/** Without space for its log a server falls behind, and reads there wait in vain: for so long, milliseconds. */
+/** How long a read waits on a server that is falling behind because its disk is full. */
 const BEHIND_MS_MAX = 1_000;
 
 interface RequestParts<Result> {
@@ -47,17 +48,17 @@ interface RequestParts<Result> {
 interface Surroundings {
   readonly logTime: LogTime;
   readonly traces: Traces;
-  /** Whether this server leads, and takes proposals. */
+  /** Whether this server is the leader and accepts proposals. */
   readonly mayPropose: () => boolean;
-  /** Asks for a turn. */
+  /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
-  /** At which the cluster stands. */
+  /** Returns the cluster version. */
   readonly release: () => number;
 }
 
 /**
- * What is wanted of a replica, from the call to the answer: proposals and reads, which go out in
- * rounds, and before them what falls due by the cluster's time.
+ * Handles a replica's proposals and reads from call to completion. Both are sent in batches, after an expiry
+ * entry if a deadline has passed.
  */
 export class Requests<Result> {
   readonly #parts: RequestParts<Result>;
@@ -68,7 +69,7 @@ export class Requests<Result> {
   readonly #rounds: Rounds;
   readonly #sliced: SlicedCommands;
   #stopped = false;
-  /** Why nothing is taken now, though the server runs; null: it is. */
+  /** The error with which a running server rejects all requests, or null if it accepts them. */
   #refusal: KvraftError | null = null;
 
   constructor(parts: RequestParts<Result>, around: Surroundings) {
@@ -102,7 +103,7 @@ export class Requests<Result> {
     return { proposals: this.#router.measures, reads: this.#reads };
   }
 
-  /** Milliseconds until there is something to do, if nothing more comes; 0: something is under way. */
+  /** Milliseconds until there is work if no new request arrives, or 0 if a request is in flight. */
   get restMs(): number {
     return this.#router.measures.count === 0 && this.#reads.count === 0 ? this.#deadlines.dueInMs : 0;
   }
@@ -126,7 +127,10 @@ export class Requests<Result> {
     this.#rounds.readWaits();
   }
 
-  /** At the beginning of a turn: sends what may go now. `refusal` says why the disk takes no changes; it is empty when it does. */
+  /**
+   * Sends the batches that are due, at the start of a turn. `refusal` is why the disk is not accepting
+   * writes, or empty.
+   */
   send(refusal: string): void {
     this.#router.refusal = refusal;
     this.#router.tellCommit();
@@ -139,7 +143,7 @@ export class Requests<Result> {
     if (due.reads) this.#askReads(due.nowMs);
   }
 
-  /** Executes the proposals of an entry, and answers those of this server. */
+  /** Applies the proposals of an entry, and completes those that this server made. */
   apply(proposals: readonly Proposal[], { index, stampMs }: Entry): void {
     const { machine, node } = this.#parts;
     const [first] = proposals;
@@ -148,13 +152,13 @@ export class Requests<Result> {
     for (const { origin, boot, id, command } of proposals) {
       const result = machine.apply(command, stampMs, beginsEntry);
       if (origin === node.id) this.#router.applied(boot, id, result, index);
-      // All of an entry are from one server.
+      // All proposals of an entry come from one server, so trace only the first.
       else if (beginsEntry) this.#around.traces.led(origin, command, index);
       beginsEntry = false;
     }
   }
 
-  /** Executes a slice of a long proposal: if it is the last one, all of that. */
+  /** Applies a slice of a large proposal. The last slice applies the whole command. */
   applySlice(slice: Slice, entry: Entry): void {
     const { origin, boot, id } = slice;
     const proposal = this.#sliced.take(slice);
@@ -163,17 +167,17 @@ export class Requests<Result> {
       this.#router.sliceExecuted(boot, slice, this.#sliced.arrivedBytes(origin, boot, id));
   }
 
-  /** Puts what has come of long proposals into the storage. */
+  /** Saves the partially received sliced commands to the store. */
   save(): void {
     this.#sliced.save();
   }
 
-  /** These are the members from now on. */
+  /** Drops the partially received commands of servers that are not among these members. */
   retain(members: readonly MemberId[]): void {
     this.#sliced.retain(members);
   }
 
-  /** The whole state was taken over from another server. */
+  /** Called when a snapshot has replaced the state. */
   replacedState(): void {
     this.#sliced.load();
     this.#router.replacedState();
@@ -183,19 +187,19 @@ export class Requests<Result> {
     this.#reads.confirm(state, nowMs);
   }
 
-  /** The question to the leader was dropped: it is put again in the next tick. */
+  /** Called when a read index request could not be sent. It is repeated in the next tick. */
   notAsked(context: number): void {
     this.#reads.notAsked(context);
   }
 
-  /** All that can be applied is: answers the reads that waited for it. */
+  /** Answers the reads whose index is now applied. Called after the entries of a turn are applied. */
   applied(): void {
     if (this.#reads.count === 0) return;
     const { index, stampMs } = this.#parts.store.position;
     if (this.#reads.applied(index, stampMs)) this.#parts.clock.nextTurn(this.#around.schedule);
   }
 
-  /** At the end of a turn. */
+  /** Schedules the next batch, at the end of a turn. */
   next(): void {
     this.#rounds.next();
   }
@@ -207,7 +211,7 @@ export class Requests<Result> {
     this.#reads.expire(nowMs);
     const { refusal } = this.#router;
     if (refusal !== '') {
-      const message = `this server is behind the others, as its disk takes no changes: ${refusal}; ask another one`;
+      const message = `this server is behind the others because its disk is not accepting writes: ${refusal}; try another server`;
       const error = new KvraftError('NO_SPACE', message, { retryable: true });
       this.#reads.failUnapplied(nowMs - BEHIND_MS_MAX, error);
     }
@@ -215,7 +219,7 @@ export class Requests<Result> {
       this.#askReads(nowMs, context);
   }
 
-  /** Another server leads, or another term has begun: what was under way goes out again. */
+  /** Requeues all requests in flight, after a change of the leader or the term. */
   onLeaderChange(): void {
     this.#deadlines.reset();
     this.#router.onLeaderChange();
@@ -231,12 +235,12 @@ export class Requests<Result> {
     this.#router.onRefused(from, refused);
   }
 
-  /** As of a `ProposalRouter`. */
+  /** See `ProposalRouter.awaits`. */
   awaits(from: MemberId, index: number): void {
     this.#router.awaits(from, index);
   }
 
-  /** Asks the core for the index that reads of `from` must include. False when there is nobody to ask. */
+  /** Asks the core for the index that the reads of `from` must include. Returns false if there is no leader to ask. */
   readIndex(context: number, from: MemberId): boolean {
     const { node } = this.#parts;
     const minIndex = this.#deadlines.take();
@@ -244,7 +248,7 @@ export class Requests<Result> {
     return node.readIndex(context, { from, minIndex, stampMs: this.#around.logTime.nowMs() });
   }
 
-  /** Fails everything that waits, and takes nothing more, until it is told so with null. */
+  /** Fails all pending requests and rejects new ones, until it is called with null. */
   refuse(error: KvraftError | null): void {
     this.#refusal = error;
     if (error === null) return;
@@ -256,7 +260,7 @@ export class Requests<Result> {
     return this.#refusal !== null;
   }
 
-  /** Fails everything that waits, and takes nothing more. */
+  /** Fails all pending requests and rejects new ones permanently. */
   stop(): void {
     this.#stopped = true;
     this.#rounds.stop();
@@ -267,7 +271,7 @@ export class Requests<Result> {
     return this.#stopped ? stoppedError() : this.#refusal;
   }
 
-  /** For those that wait, or again with a question that has no answer. */
+  /** Requests a read index for the queued reads, or repeats the unanswered request with the context `asked`. */
   #askReads(nowMs: number, asked?: number): void {
     const { node } = this.#parts;
     if (node.leaderId === NO_MEMBER) return;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Rounds } from './rounds.ts';
 
-/** Rounds whose waits the test sets, on a clock that it moves. */
+/** A scheduler with a frozen clock, whose wait times and timers the test controls. */
 function setUp() {
   const bench = {
     ...{ sendInMs: Infinity, askInMs: Infinity, isInFlight: false, turns: 0 },
@@ -33,7 +33,7 @@ function setUp() {
   return { bench, rounds };
 }
 
-test('what may go out is due, and nothing else', () => {
+test('proposals and reads are due only when their wait time is zero', () => {
   const { bench, rounds } = setUp();
   assert.deepEqual(rounds.due(), { proposals: false, reads: false, nowMs: 0 });
   bench.sendInMs = 0;
@@ -42,7 +42,7 @@ test('what may go out is due, and nothing else', () => {
   assert.deepEqual(rounds.due(), { proposals: true, reads: true, nowMs: 0 });
 });
 
-test('what had to wait goes in a turn of its own when the round ended within this turn', () => {
+test('a held batch gets a new turn if the previous batch completed during this turn', () => {
   const { bench, rounds } = setUp();
   bench.sendInMs = 0.5;
   rounds.due();
@@ -51,7 +51,7 @@ test('what had to wait goes in a turn of its own when the round ended within thi
   assert.equal(bench.turns, 1);
 });
 
-test('else when its time has come', () => {
+test('a batch that is still held at the end of a turn sets one timer', () => {
   const { bench, rounds } = setUp();
   bench.askInMs = 0.5;
   rounds.due();
@@ -63,7 +63,7 @@ test('else when its time has come', () => {
   assert.equal(bench.turns, 1);
 });
 
-test('what could not go although it might, for want of a leader, does not turn the loop over', () => {
+test('a batch that is due but has no leader does not cause a busy loop', () => {
   const { bench, rounds } = setUp();
   bench.sendInMs = 0;
   rounds.due();
@@ -79,7 +79,7 @@ test('long waits are left to the tick', () => {
   assert.equal(bench.timers.length, 0);
 });
 
-test('nor does it while something else waits for its time', () => {
+test('a batch without a leader causes no busy loop while another batch is held', () => {
   const { bench, rounds } = setUp();
   bench.askInMs = 0;
   bench.sendInMs = 5;
@@ -88,7 +88,7 @@ test('nor does it while something else waits for its time', () => {
   assert.deepEqual([bench.turns, bench.timers.map(([delayMs]) => delayMs)], [0, [5]]);
 });
 
-test('a wait that is too short for a clock to tell is a little longer', () => {
+test('a wait below the resolution of the clock is rounded up', () => {
   const { bench, rounds } = setUp();
   bench.sendInMs = 1e-14;
   rounds.due();
@@ -99,12 +99,12 @@ test('a wait that is too short for a clock to tell is a little longer', () => {
   );
 });
 
-test('reads that come while others wait for the end of a round take no turn of their own', () => {
+test('reads that arrive while others are held schedule no extra turns', () => {
   const { bench, rounds } = setUp();
   rounds.due();
   bench.isInFlight = true;
   rounds.readWaits();
-  assert.equal(bench.turns, 1, 'the first one that waits has the timer set');
+  assert.equal(bench.turns, 1, 'the first held read schedules a turn to set the timer');
   bench.askInMs = 0.5;
   rounds.due();
   rounds.next();
@@ -112,5 +112,5 @@ test('reads that come while others wait for the end of a round take no turn of t
   assert.equal(bench.turns, 1);
   bench.isInFlight = false;
   rounds.readWaits();
-  assert.equal(bench.turns, 2, 'the round has ended: it need not wait for the timer');
+  assert.equal(bench.turns, 2, 'the previous batch has completed, so the read need not wait for the timer');
 });

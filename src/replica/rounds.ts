@@ -7,20 +7,20 @@ export interface RoundsOptions {
   readonly router: Pick<ProposalRouter<unknown>, 'sendInMs'>;
   readonly reads: Pick<Reads, 'count' | 'askInMs' | 'isInFlight'>;
   readonly clock: Clock;
-  /** Longer waits are left to the tick, which comes every so many milliseconds. */
+  /** The tick interval. Longer waits set no timer, because the next tick handles them. */
   readonly tickMs: number;
-  /** Asks for a turn. */
+  /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
 }
 
-/** What may go out in a turn that begins at this time. */
+/** Which batches may be sent in the turn that starts at `nowMs`. */
 export interface Due {
   readonly proposals: boolean;
   readonly reads: boolean;
   readonly nowMs: number;
 }
 
-/** Begins rounds of proposals and of reads: in a turn where they may begin, and when what waited may go at last. */
+/** Decides when batches of proposals and reads are sent, and schedules a turn when a held batch becomes due. */
 export class Rounds {
   readonly #options: RoundsOptions;
   #timer: Timer | null = null;
@@ -32,37 +32,41 @@ export class Rounds {
   }
 
   /**
-   * One more read waits: that takes a turn, unless others wait already for the end of the round. At 50 connections most reads come while
-   * a round is under way, and a turn for each would cost as much as to answer it.
+   * Schedules a turn for a new read, unless other reads are already held for the batch in flight. At 50
+   * connections most reads arrive during a batch, and a turn for each would cost as much as answering it.
    */
   readWaits(): void {
     const { reads, schedule } = this.#options;
     if (!this.#heldReads || !reads.isInFlight) schedule();
   }
 
-  /** At the beginning of a turn. */
+  /** Returns the batches that are due. Call this at the start of a turn. */
   due(): Due {
     const { router, reads, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const sendInMs = router.sendInMs(nowMs);
     const askInMs = reads.count === 0 ? Infinity : reads.askInMs(nowMs);
-    // What may go and does not, for want of a leader, waits for an event and not for time.
+    // A batch that is due but has no leader does not count as held: it waits for an event, not for a timer.
     this.#heldProposals = isHeld(sendInMs);
     this.#heldReads = isHeld(askInMs);
     return { proposals: sendInMs <= 0, reads: askInMs <= 0, nowMs };
   }
 
-  /** At the end of a turn, in which the round may have ended that others waited for. */
+  /**
+   * Schedules the held batches. Call this at the end of a turn, which may have completed the batch that they
+   * were waiting for.
+   */
   next(): void {
     if (this.#timer !== null || !(this.#heldProposals || this.#heldReads)) return;
     const { router, reads, clock, tickMs, schedule } = this.#options;
     const nowMs = clock.monotonicMs();
-    // Of each kind only if it was held: what could not go in this turn cannot go in the next one either.
+    // Consider only held batches: one that was due but could not be sent in this turn cannot be sent in the
+    // next either.
     const sendInMs = this.#heldProposals ? router.sendInMs(nowMs) : Infinity;
     const askInMs = this.#heldReads ? reads.askInMs(nowMs) : Infinity;
     const waitMs = Math.min(sendInMs, askInMs);
     if (waitMs > tickMs) return;
-    // Whoever was answered just now may have more to ask, which then goes with it.
+    // Wait one event-loop iteration, so that clients that were just answered can add their next requests to the batch.
     if (waitMs <= 0) return clock.nextTurn(schedule);
     this.#timer = clock.setTimer(Math.max(waitMs, WAIT_MS_MIN), () => {
       this.#timer = null;

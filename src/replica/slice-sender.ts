@@ -1,38 +1,38 @@
 import type { Outgoing } from './proposals.ts';
 import type { Slice } from './envelope.ts';
 
-/** So many slices may be on their way through the log: short commands wait for these at most. */
+/** The maximum number of slices in flight, which bounds how long a small command waits behind them. */
 const UNDER_WAY_MAX = 4;
 
 interface Sending extends Outgoing {
   sentBytes: number;
-  /** Of these, so many were executed here. */
+  /** How many of the sent bytes have been applied on this server. */
   arrivedBytes: number;
 }
 
-/** A slice without what all of this server's have in common. */
+/** A slice without the fields that are the same for all of this server's slices. */
 export type OwnSlice = Omit<Slice, 'origin' | 'boot'>;
 
-/** Long commands of this server on their way into the log, one after the other, slice by slice. */
+/** Sends this server's large commands to the log, one command at a time, in slices. */
 export class SliceSender {
   readonly #sliceBytes: number;
   readonly #isPending: (id: number) => boolean;
-  /** The first one is on its way. */
+  /** The queued commands. The first one is being sent. */
   waiting: readonly Sending[] = [];
 
-  /** `isPending`: whether somebody still waits for the command of this id. */
+  /** `isPending` tells whether a caller is still waiting for the command with this id. */
   constructor(sliceBytes: number, isPending: (id: number) => boolean) {
     this.#sliceBytes = sliceBytes;
     this.#isPending = isPending;
   }
 
-  /** The command is to be sent, perhaps again: so much of it has arrived already. */
+  /** Queues or requeues a command, of which `arrivedBytes` have already been applied. */
   add({ id, command }: Outgoing, arrivedBytes: number): void {
     const others = this.waiting.filter((each) => each.id !== id);
     this.waiting = [...others, { id, command, sentBytes: arrivedBytes, arrivedBytes }];
   }
 
-  /** The next slice that may go now; null: none. It counts as sent from now on. */
+  /** Returns the next slice and marks it as sent, or returns null if none may be sent now. */
   next(): OwnSlice | null {
     while (this.waiting[0] !== undefined && !this.#isPending(this.waiting[0].id))
       this.waiting = this.waiting.slice(1);
@@ -45,23 +45,23 @@ export class SliceSender {
     return { id, commandBytes: command.length, offset, bytes };
   }
 
-  /** The slice at this offset surely was not taken: it is to be sent again, and those behind it. */
+  /** Rewinds to a slice that certainly was not appended, so that it and the following slices are resent. */
   takeBack(id: number, offset: number): void {
     const [first] = this.waiting;
     if (first?.id === id) first.sentBytes = Math.min(first.sentBytes, offset);
   }
 
-  /** A slice was executed here, and so much of its command has arrived by now. */
+  /** Called when a slice was applied on this server. `arrivedBytes` is the progress of its command. */
   executed({ id, offset, bytes }: OwnSlice, arrivedBytes: number): void {
     const [first] = this.waiting;
     if (first?.id !== id) return;
     first.arrivedBytes = Math.max(first.arrivedBytes, arrivedBytes);
-    // The last one came, and one before it did not.
+    // The last slice sent has arrived but an earlier one has not, so resend from the gap.
     if (offset + bytes.length === first.sentBytes && arrivedBytes < first.sentBytes)
       first.sentBytes = arrivedBytes;
   }
 
-  /** Another server leads: what is to be sent is added anew. */
+  /** Empties the queue after a leader change. The pending commands are added again. */
   clear(): void {
     this.waiting = [];
   }

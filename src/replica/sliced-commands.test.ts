@@ -19,7 +19,7 @@ const textOf = (proposal: Proposal | null): string | null =>
 
 const count = (storage: MemoryStorage): number => [...storage.range({ start: '', end: '\xff' })].length;
 
-test('a command is whole with its last slice, whatever comes twice or too early', () => {
+test('a command completes with its last slice, and duplicate or out-of-order slices are ignored', () => {
   const commands = new SlicedCommands(new MemoryStorage());
   const takes = [slice(0, 10), slice(15, 7), slice(0, 10), slice(10, 5), slice(10, 5)];
   for (const each of takes) assert.equal(commands.take(each), null);
@@ -29,7 +29,7 @@ test('a command is whole with its last slice, whatever comes twice or too early'
   assert.equal(commands.arrivedBytes(1, 7, 3), 0);
 });
 
-test('commands of several members come beside each other, and the next one of a member takes the place of the last', () => {
+test("commands of different members can interleave, and a member's new command replaces its unfinished one", () => {
   const commands = new SlicedCommands(new MemoryStorage());
   for (const origin of [1, 2]) commands.take(slice(0, 10, { origin }));
   commands.take(slice(0, 10, { id: 4 }));
@@ -38,7 +38,7 @@ test('commands of several members come beside each other, and the next one of a 
   assert.equal(textOf(commands.take(slice(10, 12, { id: 4 }))), command.toString());
 });
 
-test('what has come outlives a restart, in pieces as it was saved, and leaves nothing behind', () => {
+test('saved slices survive a restart, and are deleted when the command completes', () => {
   const storage = new MemoryStorage();
   const first = new SlicedCommands(storage);
   for (const offset of [0, 5, 10]) {
@@ -54,7 +54,7 @@ test('what has come outlives a restart, in pieces as it was saved, and leaves no
   assert.equal(count(storage), 0);
 });
 
-test('what nobody will complete is forgotten', () => {
+test('unfinished commands of restarted or removed members are dropped', () => {
   const storage = new MemoryStorage();
   const commands = new SlicedCommands(storage);
   for (const origin of [1, 2]) commands.take(slice(0, 10, { origin }));
@@ -68,9 +68,9 @@ test('what nobody will complete is forgotten', () => {
   assert.equal(count(storage), 0);
 });
 
-test('slices that fit no command are refused', () => {
+test('out-of-range slices are rejected', () => {
   const entry = encodeSlice({ ...slice(0, 10), commandBytes: 9 });
   const huge = encodeSlice({ ...slice(0, 10), commandBytes: 2 ** 31 });
   for (const bytes of [entry, huge, entry.subarray(0, 20)])
-    assert.throws(() => decodeEntry(bytes), /fits no command/);
+    assert.throws(() => decodeEntry(bytes), /out-of-range slice/);
 });

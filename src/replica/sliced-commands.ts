@@ -3,27 +3,27 @@ import type { MemberId } from '../raft/types.ts';
 import { decodeEntry, encodeSlice, type Proposal, type Slice } from './envelope.ts';
 
 const PREFIX = `${namespaces.replica}slice/`;
-/** Behind the last key with that prefix. */
+/** The exclusive end of the `PREFIX` range. */
 const END = `${namespaces.replica}slice0`;
 
-/** A command of which not all has come. */
+/** A partially received command. */
 interface Begun {
   readonly boot: number;
   readonly id: number;
-  /** As long as the whole command; what came stands in front. */
+  /** A buffer for the whole command, filled from the start. */
   readonly bytes: Uint8Array;
   arrivedBytes: number;
-  /** Of these, the storage has so many, under these keys. */
+  /** How many of the received bytes are saved in the store, under the keys in `savedUnder`. */
   savedBytes: number;
   readonly savedUnder: StateKey[];
 }
 
 /**
- * The long commands that come through the log slice by slice: the last slice executes the command. Each member sends one after the
- * other, and its next one takes the place of what it gave up.
+ * Reassembles large commands from their slices in the log. The last slice applies the command. Each member
+ * sends one command at a time, and a new command replaces one that it abandoned.
  *
- * What has come is part of the replicated state: all servers execute a command with the same entry, or none does. It is kept in
- * memory, and put into the storage by `save`.
+ * Partial commands are part of the replicated state, so either all servers apply a command with the same
+ * entry or none does. They are kept in memory, and `save` writes them to the store.
  */
 export class SlicedCommands {
   readonly #storage: StateStorage;
@@ -34,7 +34,7 @@ export class SlicedCommands {
     this.load();
   }
 
-  /** Takes a slice from the log. Returns the command, if that completes it. */
+  /** Adds a slice from the log. Returns the command if this slice completes it. */
   take({ origin, boot, id, commandBytes, offset, bytes }: Slice): Proposal | null {
     let begun = this.begun.get(origin);
     if (begun?.boot !== boot || begun.id !== id || begun.bytes.length !== commandBytes) {
@@ -44,7 +44,7 @@ export class SlicedCommands {
       begun = { boot, id, bytes: room, arrivedBytes: 0, savedBytes: 0, savedUnder: [] };
       this.begun.set(origin, begun);
     }
-    // It came twice, or the one in front of it was not taken.
+    // Ignore a duplicate, or a slice whose predecessor is missing.
     if (offset !== begun.arrivedBytes) return null;
     begun.bytes.set(bytes, offset);
     begun.arrivedBytes += bytes.length;
@@ -53,29 +53,29 @@ export class SlicedCommands {
     return { origin, boot, id, command: begun.bytes };
   }
 
-  /** How much of a command has come. */
+  /** The number of bytes of a command that have been received. */
   arrivedBytes(origin: MemberId, boot: number, id: number): number {
     const begun = this.begun.get(origin);
     return begun?.boot === boot && begun.id === id ? begun.arrivedBytes : 0;
   }
 
-  /** The member has started anew with this `boot`, or has not: what an earlier start has begun is never completed. */
+  /** Drops a member's partial command if it is from another `boot`: after a restart it will never be completed. */
   hear(origin: MemberId, boot: number): void {
     if (this.begun.get(origin)?.boot !== boot) this.#end(origin);
   }
 
-  /** Others are members no more, and send nothing more. */
+  /** Drops the partial commands of servers that are not among these members. */
   retain(members: readonly MemberId[]): void {
     for (const origin of this.begun.keys()) if (!members.includes(origin)) this.#end(origin);
   }
 
-  /** Puts what has come since the last time into the storage. */
+  /** Writes the bytes received since the last save to the store. */
   save(): void {
     for (const [origin, begun] of this.begun) {
       const { boot, id, arrivedBytes, savedBytes: offset } = begun;
       if (offset === arrivedBytes) continue;
       const bytes = begun.bytes.subarray(offset, arrivedBytes);
-      // In the order of their keys, slices of one member stand as they came.
+      // Pad the offset, so that a member's slices sort in the order of their arrival.
       const key = `${PREFIX}${origin}/${String(offset).padStart(10, '0')}`;
       const slice = { origin, boot, id, commandBytes: begun.bytes.length, offset, bytes };
       this.#storage.put(key, encodeSlice(slice));
@@ -84,7 +84,7 @@ export class SlicedCommands {
     }
   }
 
-  /** Reads that from the storage, after opening it and after a snapshot was installed. */
+  /** Reads the partial commands from the store. Called at startup and after a snapshot is installed. */
   load(): void {
     this.begun.clear();
     for (const [key, value] of this.#storage.range({ start: PREFIX, end: END })) {

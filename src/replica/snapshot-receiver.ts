@@ -7,7 +7,7 @@ import type { Store, StoreInstall } from '../store/store.ts';
 import type { ClusterRelease } from './cluster-release.ts';
 import { decodeConf, needsOf } from './members/membership.ts';
 
-/** Pieces that are kept although it is not their turn: above what a sender has under way. */
+/** The number of out-of-order chunks that are buffered. This exceeds the sender's window. */
 const EARLY_CHUNKS_MAX = 16;
 
 interface Transfer {
@@ -15,11 +15,13 @@ interface Transfer {
   readonly id: number;
   readonly meta: SnapshotMeta;
   readonly install: StoreInstall;
-  /** The next piece to take. */
+  /** The sequence number of the next chunk to write. */
   next: number;
-  /** A piece is being written or the whole is being synced: what comes meanwhile waits in `early`. */
+  /**
+   * True while a chunk is being written or the snapshot is being synced. Chunks that arrive meanwhile wait in `early`.
+   */
   busy: boolean;
-  /** Pieces that came before their turn, by their `seq`. */
+  /** The buffered chunks, by `seq`. */
   readonly early: Map<number, SnapshotChunk>;
   staged: boolean;
 }
@@ -29,11 +31,11 @@ export interface SnapshotReceiverOptions {
   readonly logger: Logger;
   readonly release: Pick<ClusterRelease, 'need'>;
   readonly ack: (to: MemberId, ack: SnapshotAck) => void;
-  /** The whole snapshot is staged and synced; the core decides whether it is installed. */
+  /** Called when the whole snapshot is staged and synced. The core then decides whether to install it. */
   readonly onStaged: (from: MemberId, meta: SnapshotMeta) => void;
 }
 
-/** Stages the snapshot that a leader streams here; one at a time, the newest wins. */
+/** Stages the snapshot that a leader streams to this server. A newer transfer replaces the one in progress. */
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #transfer: Transfer | null = null;
@@ -42,16 +44,16 @@ export class SnapshotReceiver {
     this.#options = options;
   }
 
-  /** A piece from the leader of the current term. */
+  /** Handles a chunk from the leader of the current term. */
   onChunk(from: MemberId, chunk: SnapshotChunk): void {
     if (this.#transfer?.from !== from || this.#transfer.id !== chunk.transfer) {
-      // A late piece of a transfer that its sender has given up.
+      // Ignore a late chunk of a transfer that the sender has abandoned.
       if (this.#transfer?.from === from && chunk.transfer < this.#transfer.id) return;
       if (chunk.seq !== 0) return this.#fail(from, chunk.transfer);
       if (!this.#begin(from, chunk)) return;
     }
     const transfer = this.#transfer;
-    assert(transfer !== null, 'a transfer is under way');
+    assert(transfer !== null, 'a transfer is in progress');
     if (transfer.staged || chunk.seq < transfer.next) return this.#ack(transfer);
     if (chunk.seq < transfer.next + EARLY_CHUNKS_MAX) transfer.early.set(chunk.seq, chunk);
     this.#takeNext(transfer);
@@ -73,18 +75,18 @@ export class SnapshotReceiver {
     }
   }
 
-  /** The core took the snapshot at `index`: hands out what is staged for it. */
+  /** Hands over the staged snapshot at `index`, which the core has accepted. */
   take(index: number): StoreInstall {
     const transfer = this.#transfer;
     assert(
       transfer !== null && transfer.staged && transfer.meta.index === index,
-      'the taken snapshot is staged',
+      'the accepted snapshot is staged',
     );
     this.#transfer = null;
     return transfer.install;
   }
 
-  /** Drops whatever is staged or under way. */
+  /** Discards the snapshot that is staged or in transfer. */
   abort(): void {
     if (this.#transfer !== null) this.#abort(this.#transfer, null);
   }
@@ -141,7 +143,8 @@ export class SnapshotReceiver {
   #abort(transfer: Transfer, reason: string | null): void {
     this.#transfer = null;
     transfer.install.abort();
-    if (reason !== null) this.#options.logger.warn({ from: transfer.from, reason }, 'gave a snapshot up');
+    if (reason !== null)
+      this.#options.logger.warn({ from: transfer.from, reason }, 'aborted an incoming snapshot');
     this.#fail(transfer.from, transfer.id);
   }
 

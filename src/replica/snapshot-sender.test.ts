@@ -6,8 +6,8 @@ import { SnapshotSender } from './snapshot-sender.ts';
 const PIECES = 50;
 
 /**
- * Sends a snapshot over a line that is busy with each piece for `pieceMs` and loses those that `isLost` says, to a follower that
- * acknowledges what it has. Returns how it ended, and how many pieces went out.
+ * Sends a snapshot over a link that takes `chunkMs` per chunk and drops the chunks that `isLost` selects. The
+ * follower acknowledges what it receives. Returns the outcome and the number of chunks sent.
  */
 function send(pieceMs: number, isLost: (sent: number) => boolean = () => false) {
   const line: SnapshotChunk[] = [];
@@ -50,20 +50,20 @@ function send(pieceMs: number, isLost: (sent: number) => boolean = () => false) 
   return { end, sent };
 }
 
-test('a line that takes seconds for each piece gets the snapshot through, and hardly a piece twice', () => {
+test('a snapshot completes over a link that takes seconds per chunk, with few retransmissions', () => {
   for (const pieceMs of [100, 900, 1_500, 4_000]) {
     const { end, sent } = send(pieceMs);
     assert.equal(end, null, `${pieceMs} ms`);
-    assert.ok(sent < 1.5 * PIECES, `${sent} pieces of ${pieceMs} ms`);
+    assert.ok(sent < 1.5 * PIECES, `${sent} chunks of ${pieceMs} ms`);
   }
 });
 
-test('pieces that got lost are sent again', () => {
+test('lost chunks are retransmitted', () => {
   const { end } = send(100, (sent) => sent % 7 === 3);
   assert.equal(end, null);
 });
 
-test('a follower that is not heard any more is given up', () => {
+test('a transfer fails when the follower stops responding', () => {
   const { end } = send(100, (sent) => sent > 20);
-  assert.equal(end, 'the follower does not answer');
+  assert.equal(end, 'the follower is not responding');
 });

@@ -3,7 +3,9 @@ import type { MemberId } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk } from '../net/transport.ts';
 import type { StoreSnapshot } from '../store/store.ts';
 
-/** Pieces that may be unacknowledged: bounds what lies in buffers, so that other messages are not held up. */
+/**
+ * The maximum number of unacknowledged chunks. This bounds the buffered data, so that other messages are not delayed.
+ */
 const WINDOW_CHUNKS = 4;
 const RESEND_AFTER_MS = 1_000;
 const GIVE_UP_AFTER_MS = 30_000;
@@ -13,25 +15,25 @@ export interface SnapshotSenderOptions {
   readonly transfer: number;
   readonly term: number;
   readonly snapshot: StoreSnapshot;
-  /** The configuration at the snapshot's index, encoded. */
+  /** The encoded membership configuration at the snapshot's index. */
   readonly conf: Uint8Array;
   readonly nowMs: number;
   readonly send: (chunk: SnapshotChunk) => void;
-  /** Called once; `error` is null when the follower has staged everything. */
+  /** Called once when the transfer ends. `error` is null if the follower has staged the whole snapshot. */
   readonly onEnd: (error: string | null, sentBytes: number) => void;
 }
 
 /**
- * Streams one snapshot to one follower, a few pieces ahead of its acknowledgements. Pieces that got lost are sent
- * again; a follower that stays silent is given up.
+ * Streams one snapshot to one follower with a sliding window. Lost chunks are retransmitted, and the transfer
+ * fails if the follower stays silent.
  */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
-  /** Sent but not acknowledged, in order. */
+  /** The chunks sent but not yet acknowledged, in order. */
   #unacked: SnapshotChunk[] = [];
   #nextSeq = 0;
   #exhausted = false;
-  /** When the follower was heard last. */
+  /** When the last acknowledgement arrived. */
   #heardMs: number;
   #sentMs: number;
   #resendAfterMs = RESEND_AFTER_MS;
@@ -49,15 +51,16 @@ export class SnapshotSender {
     return this.#options.to;
   }
 
-  /** Index of the snapshot: the log behind it must stay. */
+  /** The index of the snapshot. The log after it must not be compacted. */
   get index(): number {
     return this.#options.snapshot.position.index;
   }
 
   onAck(ack: SnapshotAck, nowMs: number): void {
     if (ack.transfer !== this.#options.transfer || this.#ended) return;
-    if (ack.failed) return this.stop('the follower gave the snapshot up');
-    // A slow line is busy with one piece for seconds. More copies of it would only keep the next ones waiting.
+    if (ack.failed) return this.stop('the follower aborted the snapshot');
+    // Adapt the timeout: a slow link takes seconds per chunk, and retransmissions would only delay the
+    // following chunks.
     const silentMs = nowMs - this.#heardMs;
     this.#resendAfterMs = Math.min(Math.max(RESEND_AFTER_MS, 2 * silentMs), GIVE_UP_AFTER_MS / 2);
     this.#heardMs = nowMs;
@@ -69,7 +72,7 @@ export class SnapshotSender {
 
   tick(nowMs: number): void {
     if (this.#ended) return;
-    if (nowMs - this.#heardMs > GIVE_UP_AFTER_MS) return this.stop('the follower does not answer');
+    if (nowMs - this.#heardMs > GIVE_UP_AFTER_MS) return this.stop('the follower is not responding');
     if (nowMs - this.#sentMs < this.#resendAfterMs) return;
     this.#sentMs = nowMs;
     for (const chunk of this.#unacked) this.#send(chunk);

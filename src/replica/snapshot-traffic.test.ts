@@ -15,11 +15,11 @@ const TICK_MS = 100;
 class Leader {
   readonly clock = new ManualClock();
   readonly traffic: SnapshotTraffic;
-  /** Pieces that wait for an answer. */
+  /** The chunks that await an acknowledgement. */
   chunks: SnapshotChunk[] = [];
-  /** Snapshots that were begun. */
+  /** The number of transfers started. */
   starts = 0;
-  /** What one takes. */
+  /** The size of a snapshot. */
   bytes = 0;
   state: ProgressState = 'snapshot';
 
@@ -33,7 +33,7 @@ class Leader {
       pendingSnapshotIndex: 0,
       confStateAt: () => ({ voters: [1, FOLLOWER], votersOutgoing: [], learners: [], learnersNext: [] }),
       snapshotStarted: () => this.starts++,
-      // It is heard again at once, and its log is as far behind as before.
+      // The follower responds again immediately, and still needs a snapshot.
       snapshotFailed: (member) => this.traffic.sendTo(member),
       step: () => undefined,
       progress: () => [{ member: FOLLOWER, state: this.state, matchIndex: 0, recentActive: true }],
@@ -58,7 +58,10 @@ class Leader {
     });
   }
 
-  /** Lets time pass in which the follower answers each piece in this way. Returns how many snapshots were begun. */
+  /**
+   * Advances the clock while the follower responds to each chunk with `answer`. Returns the number of
+   * transfers started.
+   */
   startsWithin(ms: number, answer: 'taken' | 'failed' | 'busy'): number {
     const before = this.starts;
     for (const endMs = this.clock.monotonicMs() + ms; this.clock.monotonicMs() < endMs;) {
@@ -77,7 +80,7 @@ class Leader {
 
 const hourMs = 3_600_000;
 
-test('a follower that takes no snapshot is tried again soon, and seldom where much is sent in vain', () => {
+test('failed transfers are retried soon for small snapshots, and rarely for large ones', () => {
   const leader = new Leader();
   leader.traffic.sendTo(FOLLOWER);
   leader.startsWithin(hourMs, 'failed');
@@ -88,20 +91,20 @@ test('a follower that takes no snapshot is tried again soon, and seldom where mu
   assert.ok(starts > 10 && starts < 20, `${starts} in an hour`);
 });
 
-test('a follower that was started again is not left waiting, nor is one that a snapshot has reached', () => {
+test('the retry delay is reset when the follower reconnects or a snapshot succeeds', () => {
   const leader = new Leader();
   leader.traffic.sendTo(FOLLOWER);
   leader.startsWithin(hourMs, 'failed');
   leader.traffic.onConnected(FOLLOWER);
-  assert.equal(leader.startsWithin(2_000, 'failed'), 1, 'one that was started again is not left waiting');
+  assert.equal(leader.startsWithin(2_000, 'failed'), 1, 'a reconnection resets the delay');
   leader.state = 'replicate';
   leader.startsWithin(hourMs, 'taken');
   leader.state = 'snapshot';
   leader.traffic.sendTo(FOLLOWER);
-  assert.equal(leader.startsWithin(2_000, 'failed'), 1, 'the first one after that is made up for soon');
+  assert.equal(leader.startsWithin(2_000, 'failed'), 1, 'a success resets the delay');
 });
 
-test('a snapshot that follows another at once, which arrived or did not, has all the time that it needs', () => {
+test('a transfer that immediately follows a finished or unfinished one is not cut short', () => {
   for (const answer of ['taken', 'busy'] as const) {
     const leader = new Leader();
     leader.traffic.sendTo(FOLLOWER);
@@ -122,7 +125,7 @@ test('a new transfer does not abort a snapshot that the core has accepted', () =
   };
   const install = {
     finish: (done: (error: null) => void) => done(null),
-    abort: () => assert.fail('it was accepted'),
+    abort: () => assert.fail('an accepted snapshot was aborted'),
   };
   const traffic = new SnapshotTraffic({
     node: Object.assign(node, { step: () => (node.pendingSnapshotIndex = 9) }) as unknown as SnapshotNode,

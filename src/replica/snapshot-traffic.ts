@@ -11,19 +11,26 @@ import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 
 const SETTLE_MS_MAX = 10_000;
-/** A follower that could not take a snapshot, perhaps for want of disk space, is not sent the next one at once. */
+/**
+ * The initial delay before another snapshot is sent to a follower that failed to take one, perhaps for lack
+ * of disk space.
+ */
 const RETRY_AFTER_MS = 1_000;
 /**
- * The pause doubles each time, up to so long: somebody may have removed what was in the way. Only who was sent much in vain is left alone
- * for longer, a millisecond for so many bytes, so that this takes a small part of disks and network.
+ * The retry delay doubles up to this limit, which is low because an operator may have fixed the cause. After
+ * a large failed transfer the limit is higher, one millisecond per `BYTES_PER_PAUSE_MS` sent, so that retries
+ * use only a small share of the disks and network.
  */
 const PAUSE_MS_MAX = 15_000;
 const BYTES_PER_PAUSE_MS = 20_000;
 const LONG_PAUSE_MS_MAX = 5 * 60_000;
-/** Why a snapshot ends that the log does not reach back to any more. Nothing is in the way of the next one. */
-const REPLACED = 'another snapshot takes its place';
+/**
+ * The reason given when a transfer is replaced because the log no longer reaches back to its snapshot. It
+ * causes no retry delay.
+ */
+const REPLACED = 'replacing the snapshot in transfer with a newer one';
 
-/** The part of a core that snapshots concern. */
+/** The part of a replication core that snapshot transfers use. */
 export type SnapshotNode = Pick<
   CoreNode,
   | 'id'
@@ -46,21 +53,27 @@ export interface SnapshotTrafficOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly release: Pick<ClusterRelease, 'needs' | 'need'>;
-  /** Random, so that pieces of an earlier life's transfers fit nothing. */
+  /** A random first transfer id, so that chunks from before a restart match no transfer. */
   readonly firstTransfer: number;
-  /** The core was told something. */
+  /** Called after the core was given input, to schedule a turn. */
   readonly onChange: () => void;
 }
 
-/** The snapshots that come and go, and what the core is told of them. */
+/** Manages incoming and outgoing snapshot transfers, and reports their results to the core. */
 export class SnapshotTraffic {
   readonly #options: SnapshotTrafficOptions;
   readonly #senders = new Map<MemberId, SnapshotSender>();
-  /** Staged at the follower, which has not said yet that it goes on from there: until then the log must reach back. */
+  /**
+   * Snapshots that a follower has staged but not yet resumed replication from. Until it does, the log after
+   * them must be kept.
+   */
   readonly #settling = new Map<MemberId, { readonly index: number; readonly untilMs: number }>();
-  /** Those whose last snapshot did not arrive, and when the core is told so and may want another one. */
+  /**
+   * For each follower whose last transfer failed, when to report that to the core, which may then request
+   * another snapshot.
+   */
   readonly #failed = new Map<MemberId, number>();
-  /** How long those were left alone last whom no snapshot has reached since. */
+  /** The last retry delay of each follower that has not received a snapshot since. */
   readonly #pausesMs = new Map<MemberId, number>();
   readonly #receiver: SnapshotReceiver;
   #nextTransfer: number;
@@ -83,7 +96,7 @@ export class SnapshotTraffic {
     });
   }
 
-  /** The log must keep what follows this index for the followers that are being sent a snapshot; infinity if none. */
+  /** The log after this index must be kept for followers that are receiving a snapshot. Infinity if there are none. */
   get heldIndex(): number {
     let held = Infinity;
     for (const { index } of this.#senders.values()) held = Math.min(held, index);
@@ -125,7 +138,7 @@ export class SnapshotTraffic {
         }
         if (error === REPLACED) return logger.info({ member, index }, error);
         const pauseMs = this.#pause(member, sentBytes);
-        logger.warn({ member, index, error, pauseMs }, 'a snapshot did not arrive');
+        logger.warn({ member, index, error, pauseMs }, 'a snapshot transfer failed');
       },
     });
     if (!ended) this.#senders.set(member, sender);
@@ -143,7 +156,7 @@ export class SnapshotTraffic {
     this.#senders.get(from)?.onAck(ack, this.#options.clock.monotonicMs());
   }
 
-  /** The core took the snapshot that is staged. */
+  /** Hands over the staged snapshot, which the core has accepted. */
   take(index: number): StoreInstall {
     return this.#receiver.take(index);
   }
@@ -161,13 +174,13 @@ export class SnapshotTraffic {
       const waits = peers.some((peer) => peer.member === member && peer.state === 'snapshot');
       if (waits && nowMs <= untilMs) continue;
       this.#settling.delete(member);
-      // It must have lost what it had staged. An idle leader would find that out from nothing else.
+      // The follower must have lost the staged snapshot. An idle leader has no other way to notice that.
       if (waits) this.#pause(member);
       else this.#pausesMs.delete(member);
     }
   }
 
-  /** Whoever comes anew may have been started again, and what was in the way be gone. */
+  /** Resets the retry delay, because a member that reconnects may have been restarted with the cause fixed. */
   onConnected(member: MemberId): void {
     this.#pausesMs.delete(member);
     if (this.#failed.has(member)) this.#pause(member);
@@ -182,11 +195,11 @@ export class SnapshotTraffic {
   }
 
   stop(): void {
-    for (const sender of this.#senders.values()) sender.stop('the server stops');
+    for (const sender of this.#senders.values()) sender.stop('the server is stopping');
     this.#receiver.abort();
   }
 
-  /** Leaves a member alone for a while, to which so many bytes were sent in vain. Tells for how long. */
+  /** Delays the next snapshot for a member after a failed transfer of `bytes`. Returns the delay. */
   #pause(member: MemberId, bytes = 0): number {
     const lastMs = this.#pausesMs.get(member);
     const mostMs = Math.min(Math.max(PAUSE_MS_MAX, bytes / BYTES_PER_PAUSE_MS), LONG_PAUSE_MS_MAX);

@@ -3,23 +3,26 @@ import type { Store } from '../store/store.ts';
 import type { HoldOutcome, Replicator } from './replicator.ts';
 
 interface Waiting {
-  /** Up to which the state must be durable. */
+  /** The index up to which the state must be durable. */
   readonly index: number;
-  /** On the monotonic clock. */
+  /** The deadline on the monotonic clock. */
   readonly deadlineMs: number;
   readonly done: (outcome: HoldOutcome) => void;
 }
 
-/** Those who wait until what was acknowledged is in the durable state of this server, to read that as it is then. */
+/**
+ * Serves `holdState`: waits until the acknowledged writes are in this server's durable state, then returns a
+ * point-in-time view of it.
+ */
 export class StateHolds {
   readonly #store: Store;
   readonly #readBarrier: Replicator<unknown>['readBarrier'];
-  /** Without any, a turn has nothing to do here. */
+  /** The pending requests. While this is empty, the loop need not call `turn`. */
   waiting: readonly Waiting[] = [];
 
   readonly #schedule: () => void;
 
-  /** `schedule` asks for a turn. */
+  /** `schedule` schedules a turn of the replica loop. */
   constructor(store: Store, readBarrier: Replicator<unknown>['readBarrier'], schedule: () => void) {
     this.#store = store;
     this.#schedule = schedule;
@@ -34,13 +37,13 @@ export class StateHolds {
     });
   }
 
-  /** There may have been a checkpoint. */
+  /** Completes the requests that the last checkpoint covers, and starts a checkpoint for the rest. */
   turn(): void {
     const { index } = this.#store.durablePosition;
     const due = this.waiting.filter((each) => each.index <= index);
     this.waiting = this.waiting.filter((each) => each.index > index);
     for (const { done } of due) done(this.#hold());
-    // One may be under way that began before: then it is asked for again when that has ended.
+    // If an older checkpoint is still in progress, the turn after it ends requests another one.
     if (this.waiting.length > 0) this.#store.checkpoint();
   }
 
@@ -49,7 +52,7 @@ export class StateHolds {
     if (late.length === 0) return;
     this.waiting = this.waiting.filter(({ deadlineMs }) => deadlineMs > nowMs);
     const why = this.#store.checkpointError?.message ?? 'its disk is slow';
-    const error = new KvraftError('TIMEOUT', `this server has not written its state in time: ${why}`, {
+    const error = new KvraftError('TIMEOUT', `this server did not finish a checkpoint in time: ${why}`, {
       retryable: true,
     });
     for (const { done } of late) done({ ok: false, error });
@@ -61,7 +64,7 @@ export class StateHolds {
     for (const { done } of waiting) done({ ok: false, error });
   }
 
-  /** For all that is applied now. */
+  /** Waits until everything that is applied now is durable. */
   #wait(deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
     this.waiting = [...this.waiting, { index: this.#store.position.index, deadlineMs, done }];
     this.#schedule();

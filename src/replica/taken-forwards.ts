@@ -1,17 +1,18 @@
 import type { MemberId } from '../raft/types.ts';
 
-/** Forwards that are remembered per sender: more than a sender has under way. */
+/** The number of forwards remembered per sender, which is more than a sender has in flight. */
 const REMEMBERED = 1_024;
 
 interface Sender {
   readonly boot: number;
-  /** In the order in which they were taken. */
+  /** The numbers of the appended forwards, oldest first. */
   readonly numbers: Set<number>;
 }
 
 /**
- * The forwards of other servers that were appended here, whatever became of them then. A message may arrive twice;
- * a refusal of the second would tell its sender that the first was never appended.
+ * The forwards from other servers that this server has appended, whether or not they committed. A message can
+ * arrive twice, and refusing the duplicate would wrongly tell the sender that the original was never
+ * appended.
  */
 export class TakenForwards {
   readonly #senders = new Map<MemberId, Sender>();

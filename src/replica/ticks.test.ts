@@ -19,7 +19,7 @@ function setUp() {
   return { ticks, state, run: (ms: number) => scheduler.runFor(ms) };
 }
 
-test('at rest as many ticks pass as ever, with fewer looks at what is due', () => {
+test('an idle server counts the same number of ticks with fewer wake-ups', () => {
   const { state, run } = setUp();
   run(100);
   assert.deepEqual([state.passed, state.looks], [10, 10]);
@@ -28,7 +28,7 @@ test('at rest as many ticks pass as ever, with fewer looks at what is due', () =
   assert.deepEqual([state.passed, state.looks], [61, 21]);
 });
 
-test('when something happens, those that have passed count at once, and the next one comes in time', () => {
+test('wake counts the elapsed ticks immediately, and the next tick is on time', () => {
   const { ticks, state, run } = setUp();
   state.coming = 10;
   run(10);
@@ -45,7 +45,7 @@ test('when something happens, those that have passed count at once, and the next
   assert.equal(state.passed, 15);
 });
 
-test('who is given time again and again never wakes up for it', () => {
+test('an idle server that restarts its timer at each heartbeat never wakes up for the timer', () => {
   const { ticks, state, run } = setUp();
   state.coming = 10;
   run(10);
@@ -58,7 +58,7 @@ test('who is given time again and again never wakes up for it', () => {
   }
 });
 
-test('nothing passes any more after the end', () => {
+test('no ticks pass after stop', () => {
   const { ticks, state, run } = setUp();
   state.coming = 10;
   run(15);
@@ -69,7 +69,7 @@ test('nothing passes any more after the end', () => {
   assert.deepEqual([state.passed, state.looks], [1, 1]);
 });
 
-test('who is given time all the time looks no more often than once a tick', () => {
+test('frequent restarts run the periodic work at most once per tick', () => {
   const { ticks, state, run } = setUp();
   state.coming = 10;
   run(10);
@@ -78,5 +78,5 @@ test('who is given time all the time looks no more often than once a tick', () =
     ticks.catchUp();
     ticks.restart();
   }
-  assert.ok(state.looks <= 11, `${state.looks} looks in ten ticks`);
+  assert.ok(state.looks <= 11, `${state.looks} polls in ten ticks`);
 });

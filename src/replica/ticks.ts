@@ -1,26 +1,27 @@
 import type { Clock, Timer } from '../base/clock.ts';
 
-/** What time brings. */
+/** The callbacks that ticks drive. */
 export interface TickWork {
-  /** So many ticks have passed. */
+  /** Called with the number of ticks that have passed. */
   pass(count: number): void;
-  /** Does what is due now. Returns how many ticks may pass at once from here on; 1: each wants its own look. */
+  /** Does the periodic work. Returns how many of the following ticks may be coalesced; 1 means none. */
   look(): number;
 }
 
 /**
- * The ticks of a server. While something happens they pass one by one. At rest several pass at once: to wake up costs an idle machine far
- * more than what there is to do. A pause of the process counts as no more ticks than were to pass.
+ * The tick timer of a server. A busy server gets ticks one by one. An idle server gets several at once,
+ * because waking up costs far more than the work itself. A pause of the process counts as no more ticks than
+ * were scheduled.
  */
 export class Ticks {
   readonly #clock: Clock;
   readonly #tickMs: number;
   readonly #work: TickWork;
   #timer: Timer | null = null;
-  /** So many end with the timer; the first of them began at `#sinceMs`. */
+  /** The number of ticks that end when the timer fires. The first of them started at `#sinceMs`. */
   #coming = 1;
   #sinceMs = 0;
-  /** So many were to pass at once when somebody looked last. */
+  /** The number of ticks that the last `poll` allowed to be coalesced. */
   #granted = 1;
 
   constructor(clock: Clock, tickMs: number, work: TickWork) {
@@ -29,7 +30,7 @@ export class Ticks {
     this.#work = work;
   }
 
-  /** Whether nothing has happened for a while. */
+  /** Whether ticks are being coalesced because the server is idle. */
   get areAtRest(): boolean {
     return this.#coming > 1;
   }
@@ -45,7 +46,7 @@ export class Ticks {
     this.#coming = 1;
   }
 
-  /** Something has happened: from now on they pass one by one. */
+  /** Ends coalescing because of activity: from now on, ticks pass one by one. */
   wake(): void {
     if (this.#coming === 1) return;
     this.catchUp();
@@ -54,7 +55,9 @@ export class Ticks {
     this.#wait(this.#sinceMs + this.#tickMs - this.#clock.monotonicMs());
   }
 
-  /** Whoever is told something now is to know how late it is. */
+  /**
+   * Delivers the coalesced ticks that have already elapsed, so that the core handles the next input at the right time.
+   */
   catchUp(): void {
     if (this.#coming === 1) return;
     const passed = Math.floor((this.#clock.monotonicMs() - this.#sinceMs) / this.#tickMs);
@@ -66,8 +69,9 @@ export class Ticks {
   }
 
   /**
-   * Something has happened that gives time again: at rest, what is due is done now, instead of with the next tick. Once a tick at most:
-   * heartbeats that confirm reads come thousands of times a second.
+   * Called when a heartbeat has extended the timeouts. An idle server does its periodic work now and restarts
+   * the timer, which saves a wake-up. This happens at most once per tick, because heartbeats that confirm
+   * reads arrive thousands of times a second.
    */
   restart(): void {
     if (this.#coming > 1 && this.#coming < this.#granted) this.#look();
@@ -87,7 +91,7 @@ export class Ticks {
     if (this.#timer === null) return;
     this.#coming = 1;
     const coming = this.#work.look();
-    // The server may have stopped meanwhile.
+    // The periodic work may have stopped the server.
     if (this.#timer === null) return;
     this.#coming = coming;
     this.#granted = coming;

@@ -9,16 +9,16 @@ const parts = (logBytes: number, dirtyBytes: number, durableIndex: number): Para
     options: { logBytesMax: 100, dirtyBytesMax: 100 },
   }) as unknown as Parameters<typeof isFull>[0];
 
-test('a server takes no more while its log or its state that is not on disk is far too long', () => {
+test('a server is full while its log or its unflushed state is far over the limit', () => {
   assert.ok(!isFull(parts(400, 100, 10)));
   assert.ok(isFull(parts(401, 0, 10)));
   assert.ok(isFull(parts(0, 101, 10)));
 });
 
-test('a long tail that is not committed does not keep out the entry that commits it', () => {
+test('a long uncommitted tail does not block the entry that commits it', () => {
   assert.ok(mustWaitForStore(parts(401, 0, 9)));
   assert.ok(
     !mustWaitForStore(parts(401, 0, 10)),
-    'the store has all that is committed: waiting changes nothing',
+    'the store has all committed entries, so waiting would not help',
   );
 });

@@ -10,13 +10,13 @@ interface UnappliedParts {
   readonly options: ReplicaOptions;
 }
 
-/** Committed entries that wait for the state machine, and for room in the store. */
+/** Committed entries that are waiting to be applied, until the store has capacity for them. */
 export class Unapplied {
   readonly #parts: UnappliedParts;
   readonly #execute: (entry: Entry) => void;
   #entries: Entry[] = [];
 
-  /** `execute` has the state machine do what an entry says. */
+  /** `execute` applies one entry to the state machine. */
   constructor(parts: UnappliedParts, execute: (entry: Entry) => void) {
     this.#parts = parts;
     this.#execute = execute;
@@ -26,12 +26,12 @@ export class Unapplied {
     for (const entry of entries) this.#entries.push(entry);
   }
 
-  /** A whole state takes their place. */
+  /** Discards the entries, because a snapshot replaces them. */
   clear(): void {
     this.#entries = [];
   }
 
-  /** Applies what the store has room for. */
+  /** Applies entries until the store reaches its limit of dirty bytes. */
   apply(): void {
     const { node, store, options } = this.#parts;
     let count = 0;
@@ -55,14 +55,15 @@ interface StoreParts {
   readonly options: ReplicaOptions;
 }
 
-/** Too much is waiting for the store: nothing more is proposed until it has caught up. */
+/** Whether the store is so far behind that no proposals are accepted until it catches up. */
 export function isFull({ node, store, options }: StoreParts): boolean {
   return store.dirtyBytes > options.dirtyBytesMax || node.logBytes > 4 * options.logBytesMax;
 }
 
 /**
- * Whether to leave entries of the leader to the time when the store has caught up. Only while there is something
- * for it to catch up with: else a long tail that is not committed would keep out the entry that commits it.
+ * Whether to ignore the leader's entries until the store has caught up. This applies only while committed
+ * entries are not yet durable in the store; otherwise a long uncommitted tail would block the entry that
+ * commits it.
  */
 export function mustWaitForStore(parts: StoreParts): boolean {
   return isFull(parts) && parts.store.durablePosition.index < parts.node.commitIndex;

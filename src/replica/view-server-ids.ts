@@ -1,2 +1,2 @@
-/** View servers and servers share the transport: the ids of view servers begin here there, those of servers are below. */
+/** The first transport id of monitors. Monitors and servers share one id space, in which servers have the lower ids. */
 export const VIEW_SERVER_IDS_FROM = 64_000;

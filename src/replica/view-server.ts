@@ -13,7 +13,7 @@ import { refusalOf } from './members/membership.ts';
 import type { PrimaryBackupTimings } from './open-primary-backup.ts';
 import type { RaftReplica } from './raft-engine.ts';
 
-/** How long a command may take to be committed before it is made anew from the state as it is then. */
+/** How long a command may take to commit before it is recomputed from the current state. */
 const COMMAND_TIMEOUT_MS = 2_000;
 
 export interface ViewServerParts {
@@ -27,18 +27,18 @@ export interface ViewServerParts {
 }
 
 /**
- * One server of the view service: a Raft replica of its state, and, as long as it leads, the one that hears the
- * servers' pings, answers them, and proposes what should be acknowledged or come next. Only what is committed is told.
+ * A monitor: one Raft replica of the view service. While it is the leader, it answers the servers' pings and
+ * proposes acknowledgements and new views. Servers are told only committed state.
  */
 export class ViewServer {
   readonly #parts: ViewServerParts;
   readonly #service: ViewService;
   #timer: Timer | null = null;
-  /** A command is on its way into the log. */
+  /** True while a proposed command is in flight. */
   #proposed = false;
   #leads = false;
   #told = 0;
-  /** The last question that was sent; pings are answered with it, too, as long as it is open. */
+  /** The number of the last question sent to a server. Responses to pings repeat the question while it is open. */
   #asked = 0;
 
   constructor(parts: ViewServerParts) {
@@ -56,7 +56,7 @@ export class ViewServer {
     this.#setTimer();
   }
 
-  /** The state and, where this view server leads, why no view can follow. */
+  /** The view state and, on the leading monitor, why the next view cannot start. */
   status(): { readonly state: ViewState; readonly waiting: string } {
     const { machine } = this.#parts;
     return { state: machine.state, waiting: this.#leads ? this.#service.waiting(machine.state) : '' };
@@ -67,7 +67,10 @@ export class ViewServer {
     this.#parts.replica.stop();
   }
 
-  /** Whether it may speak for the service: it leads and has applied what leaders before it committed. */
+  /**
+   * Whether this monitor may act for the service: it is the leader, and has applied everything that earlier
+   * leaders committed.
+   */
   #mayServe(): boolean {
     const { node } = this.#parts.replica;
     const leads = node.role === 'leader' && node.termAt(node.appliedIndex) === node.term;
@@ -100,7 +103,7 @@ export class ViewServer {
     });
   }
 
-  /** Proposes the next view when there should be one, and asks at once what has to be known before. */
+  /** Proposes the next view if one is needed. If a server must answer a question first, sends that immediately. */
   #follow(): void {
     const { machine, transport } = this.#parts;
     const command = this.#service.next(machine.state);
@@ -121,7 +124,7 @@ export class ViewServer {
     });
   }
 
-  /** Servers need not wait for their next ping to hear of a new view. */
+  /** Announces a new view to all servers, so that they need not wait for their next ping. */
   #tell(): void {
     const { machine, transport, logger } = this.#parts;
     const { view } = machine.state;
@@ -132,15 +135,12 @@ export class ViewServer {
   }
 }
 
-/**
- * The transport of a view server: the Raft replica talks with the other view servers over it, and pings of servers come the
- * same way.
- */
+/** The transport of a monitor. It separates the Raft traffic among the monitors from the pings of the servers. */
 export class ViewServerTransport implements Transport {
   readonly #transport: Transport;
   readonly #isViewServer: (serverId: number) => boolean;
   onPing: (from: MemberId, message: PeerMessage) => void = () => undefined;
-  /** The connection to a server broke, and its machine says that no process listens there. */
+  /** Called when the connection to a server has broken and its machine refuses new ones, so the process is gone. */
   onGone: (server: MemberId) => void = () => undefined;
 
   constructor(transport: Transport, isViewServer: (serverId: number) => boolean) {

@@ -87,7 +87,7 @@ describe('a damaged data directory', () => {
     const file = join(folder, 'identity.json');
     const identity = JSON.parse(readFileSync(file, 'utf8')) as object;
     writeFileSync(file, JSON.stringify({ ...identity, serverId: 7, checksum: undefined }));
-    assertRefused(await startServer(), 2, /is the data folder of server 7, not of server 0/);
+    assertRefused(await startServer(), 2, /is the data directory of server 7, not of server 0/);
   });
 
   test('is rejected if its identity file is corrupt or missing', async () => {
@@ -128,7 +128,7 @@ describe('a damaged data directory', () => {
   test('is rejected if its state is missing and the log has been compacted', async () => {
     restore();
     rmSync(join(folder, 'state'), { recursive: true });
-    assertRefused(await startServer(), 3, /state stands at index 0, the log begins at \d+/);
+    assertRefused(await startServer(), 3, /state is at index 0, but the log starts at \d+/);
     restore();
     rmSync(join(folder, 'state', 'CURRENT'));
     assertRefused(await startServer(), 3, /CURRENT is missing/);
@@ -218,10 +218,10 @@ test('a server that restarts with an empty data directory is rejected and does n
   await until('the leader logs the rejection', async () =>
     cluster.logs
       .get(leader)
-      ?.includes(`server ${empty} comes with a data folder that is not the one its cluster knows`),
+      ?.includes(`server ${empty} has a different data directory than the one its cluster knows`),
   );
   await until('the rejected server logs the reason', async () =>
-    /the peer rejected this server: .*give it back its old data folder, or rebuild it/.test(
+    /the peer rejected this server: .*restore its old data directory, or rebuild it/.test(
       cluster.logs.get(empty) ?? '',
     ),
   );

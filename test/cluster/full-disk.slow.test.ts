@@ -78,7 +78,7 @@ async function assertAllThere(cluster: ProcessCluster, server: number, count: nu
 
 /** Whether server 0 said what is in its way. */
 const saysFull = (cluster: ProcessCluster): boolean =>
-  /changes are refused, reads go on: .*(the disk is full|ENOSPC)/.test(cluster.logs.get(0) ?? '');
+  /rejecting writes, but still serving reads: .*(the disk is full|ENOSPC)/.test(cluster.logs.get(0) ?? '');
 
 const takesWrites = (cluster: ProcessCluster, server: number): Promise<true> =>
   until('writes are taken', async () => {
@@ -118,12 +118,12 @@ test(
     await assert.rejects(client.put('key', 'value', { timeout: 1_000 }), {
       code: 'NO_SPACE',
       outcome: 'not-applied',
-      message: /^the disk of the leader takes no changes: .*the disk is full/,
+      message: /^the leader's disk is not accepting writes: .*the disk is full/,
     });
     await assertAllThere(cluster, 0, written);
     disk.free();
     await takesWrites(cluster, 0);
-    await until('it says so', async () => cluster.logs.get(0)?.includes('changes are taken again'));
+    await until('it says so', async () => cluster.logs.get(0)?.includes('accepting writes again'));
     await assertAllThere(cluster, 0, written);
     assert.equal((await cluster.status(0))?.keys, written + 1, 'what was refused did not happen');
 
@@ -213,7 +213,7 @@ test(
     client.close();
     cluster.start(2);
     await until('it says so', async () =>
-      /the disk is full.*gave a snapshot up/.test(cluster.logs.get(2) ?? ''),
+      /the disk is full.*aborted an incoming snapshot/.test(cluster.logs.get(2) ?? ''),
     );
     disk.remount(`size=${2 * DISK_MIB}m`);
     await until('it has the snapshot', async () => cluster.logs.get(2)?.includes('installed a snapshot'));

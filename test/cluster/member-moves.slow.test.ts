@@ -75,7 +75,9 @@ test('a cluster moves to other machines under load, and no request fails or wait
       return places.some((place) => place.id === id && place.at?.host === host && place.votes);
     });
     const { ClientPort } = cluster.address(id);
-    await until('the old one is told so', async () => cluster.logs.get(id)?.includes('runs elsewhere'));
+    await until('the old one is told so', async () =>
+      cluster.logs.get(id)?.includes('this server has moved'),
+    );
     await cluster.kill('SIGTERM', id);
     config = ['--servers', `${host}:${ClientPort}`];
   }
@@ -127,7 +129,7 @@ test('a server that only copies serves reads and never votes; one that was down 
     const move = await done('member', 'move', String(id), `127.0.0.${id + 2}`, ...at);
     runAsTold(context, cluster, move, `moved-${id}`);
     await until(`the old server ${id} is told to stop`, async () =>
-      cluster.logs.get(id)?.includes('runs elsewhere'),
+      cluster.logs.get(id)?.includes('this server has moved'),
     );
     await cluster.kill('SIGTERM', id);
   }
@@ -157,7 +159,7 @@ test('a machine may get another name, and a place that is changed in config.json
   assert.equal((await cluster.status(0))?.pid, started?.pid, 'nothing was restarted');
   assert.match(
     await done('status', ...config),
-    /config\.json has server 0 at 127\.0\.0\.1 .* is at localhost/,
+    /config\.json has server 0 at 127\.0\.0\.1 .* uses its recorded address localhost/,
   );
 
   const [port = 0] = await freePorts(1);

@@ -54,7 +54,7 @@ test('a server joins once the configuration names it, and is removed dead, leadi
   const remove = (id: number): Promise<CommandResult> => kvraft('remove', String(id), '--config', three);
   const [unknown, ...twice] = await Promise.all([remove(9), remove(3), remove(3)]);
   assert.equal(unknown.code, 2);
-  assert.match(unknown.stderr, /^kvraft: the cluster has no server 9, only 0, 1, 2/);
+  assert.match(unknown.stderr, /^kvraft: the cluster has no server 9; its servers are 0, 1, 2/);
   for (const { code, stdout, stderr } of twice) {
     assert.equal(code, 0, stderr);
     assert.match(stdout, /^server 3 is not a member of the cluster; voters: 0, 1, 2\./);
@@ -108,7 +108,7 @@ test(
     cluster.start(1, 2);
     await until('both wait for it', async () => {
       const rows = await Promise.all([cluster.status(1), cluster.status(2)]);
-      return rows.every((row) => row?.waiting.includes('name this server in their configuration'));
+      return rows.every((row) => row?.waiting.includes('list this server in their configuration'));
     });
     await stop(old);
     cluster.start(0);

@@ -18,7 +18,7 @@ test('a monitor that lost its log stops, is rebuilt from the others, and counts 
   rmSync(join(servers.folder, 'data', `monitor-${lost}`, 'log'), { recursive: true });
   const refusal = await cluster.startMonitor(lost).ended();
   assert.equal(refusal.code, 3);
-  assert.match(refusal.stderr, /log is gone: .* rebuild/);
+  assert.match(refusal.stderr, /log is missing or empty: .* rebuild/);
 
   cluster.startMonitor(lost, '--rebuild');
   await until('it votes in the place of its former life', async () =>

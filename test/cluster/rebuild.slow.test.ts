@@ -17,7 +17,7 @@ test('a server that lost its data is refused, and comes back by --rebuild while 
   rmSync(join(cluster.folder, 'data', `server-${lost}`), { recursive: true });
   cluster.start(lost);
   await until('the others have said why they refuse it', async () =>
-    cluster.logs.get(lost)?.includes('data folder that is not the one its cluster knows'),
+    cluster.logs.get(lost)?.includes('different data directory than the one its cluster knows'),
   );
   await cluster.kill('SIGTERM', lost);
 

@@ -20,7 +20,7 @@ test('a server serves clients on every port that it is told to, and status shows
       () => null,
     ),
   );
-  const warning = `redirect clients to port ${ClientPort}, not to redirect:${redirecting}`;
+  const warning = `redirect clients to port ${ClientPort}, because redirect:${redirecting} is not in the configuration`;
   assert.ok(cluster.logs.get(0)?.includes(warning), 'what the others do not know is said');
   for (const port of [ClientPort, configured, given, redirecting]) {
     const client = await TextClient.connect(port);

@@ -71,9 +71,9 @@ test(
     };
     limit('10');
     await writeMany(client, 'b');
-    await allSay(cluster, /changes are refused, reads go on: .*EMFILE/);
+    await allSay(cluster, /rejecting writes, but still serving reads: .*EMFILE/);
     limit('1000');
-    await allSay(cluster, /changes are taken again/);
+    await allSay(cluster, /accepting writes again/);
     await writeMany(client, 'c');
     await stateStored(cluster);
     assert.equal((await cluster.converged()).keys, 3 * MANY_KEYS);

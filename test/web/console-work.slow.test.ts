@@ -129,7 +129,7 @@ test('what is left to do for a new server stays on the page', options, async () 
   await dialog.getByLabel('ClientPort').fill(String(ClientPort));
   await dialog.getByLabel('LogPort').fill(String(log));
   await press(page, 'What will happen?');
-  await dialog.getByText(`Server 0 has port ${ClientPort} of 127.0.0.1.`).waitFor();
+  await dialog.getByText(`Server 0 already uses port ${ClientPort} on 127.0.0.1.`).waitFor();
   await dialog.getByLabel('ClientPort').fill(String(client));
   await press(page, 'What will happen?');
   await press(page, 'Back');

@@ -18,7 +18,7 @@ const configured = (changed: readonly number[] = []): ConfiguredAddresses => ({
   changed: new Set(changed),
 });
 
-test('the configuration holds until the state says where servers are, also after a restart', () => {
+test('configured addresses apply until the state has addresses, which then survive a restart', () => {
   const storage = new MemoryStorage();
   const places = new AddressBook(storage, configured());
   assert.equal(places.own?.isReplicated, false);
@@ -30,13 +30,13 @@ test('the configuration holds until the state says where servers are, also after
   assert.equal(changes, 2);
   for (const each of [places, new AddressBook(storage, configured())]) {
     assert.equal(each.own?.isReplicated, true);
-    assert.deepEqual(hosts([...each.servers.values()]), ['a', 'b'], 'clients go to those that are there');
-    assert.deepEqual(hosts(each.addresses.get(1)), ['b', 'c'], 'servers look at both places');
+    assert.deepEqual(hosts([...each.servers.values()]), ['a', 'b'], 'clients get only current addresses');
+    assert.deepEqual(hosts(each.addresses.get(1)), ['b', 'c'], 'servers try both addresses');
     assert.deepEqual(hosts(each.addresses.get(2)), ['d']);
   }
 });
 
-test('a place that was changed in the configuration is tried until the state says more', () => {
+test('an address edited in the configuration is tried until the state updates that server', () => {
   const storage = new MemoryStorage();
   const places = new AddressBook(storage, configured([1]));
   places.apply({ record: 'servers', entries: { 0: { at: at('a') } } });
@@ -55,25 +55,29 @@ const confOf = (...voters: readonly MemberId[]): ConfState => {
 };
 const nobody = (): boolean => false;
 
-test('a server that was down hears where the others are', () => {
+test('a server that was down learns the addresses of its peers from their handshakes', () => {
   const places = new AddressBook(new MemoryStorage(), configured());
   places.hear(1, here('x', false));
-  assert.deepEqual(hosts(places.addresses.get(1)), ['b'], 'each machine may know it by another address');
+  assert.deepEqual(
+    hosts(places.addresses.get(1)),
+    ['b'],
+    'an unreplicated address may be valid only on its own machine',
+  );
   places.hear(1, here('x'));
   assert.deepEqual(hosts(places.addresses.get(1)), ['x', 'b']);
-  // What it is sent first may be of a time before the last moves, one of them back to where it is.
+  // The first entries that it receives may predate the latest moves, including a move back to the current address.
   for (const host of ['w', 'x', 'y']) places.apply({ record: 'servers', entries: { 1: { at: at(host) } } });
   places.load();
   assert.deepEqual(hosts(places.addresses.get(1)), ['y', 'x']);
   places.apply({ record: 'servers', entries: { 1: { at: at('x') } } });
   assert.deepEqual(hosts(places.addresses.get(1)), ['x']);
   places.hear(1, here('z'));
-  assert.deepEqual(hosts(places.addresses.get(1)), ['x', 'z'], 'its machine has another name');
+  assert.deepEqual(hosts(places.addresses.get(1)), ['x', 'z'], 'the machine was renamed');
   places.apply({ record: 'servers', entries: { 1: { at: at('z') } } });
-  assert.deepEqual(hosts(places.addresses.get(1)), ['z'], 'where it was is forgotten');
+  assert.deepEqual(hosts(places.addresses.get(1)), ['z'], 'the old address is dropped');
 });
 
-test('both lives of a server that moves are found, in whichever order they are heard of, until the earlier one has left', () => {
+test('both incarnations of a moving server stay reachable, in any handshake order, until the old one leaves', () => {
   const next = memberId(1, 1);
   const further = memberId(1, 2);
   for (const order of [
@@ -85,19 +89,19 @@ test('both lives of a server that moves are found, in whichever order they are h
     places.onChange = () => changes++;
     for (const life of order) places.hear(life, here(life === next ? 'c' : 'b'));
     assert.deepEqual(new Set(hosts(places.addresses.get(1))), new Set(['b', 'c']));
-    assert.equal(changes, 1, 'the configuration says where it was');
+    assert.equal(changes, 1, 'the old address is already known from the configuration');
     places.apply({ record: 'servers', entries: { 1: { at: at('c') } } });
     places.retain(confOf(0, 1), nobody);
-    assert.deepEqual(hosts(places.addresses.get(1)), ['c', 'b'], 'it has clients to answer');
+    assert.deepEqual(hosts(places.addresses.get(1)), ['c', 'b'], 'the old incarnation still has clients');
     places.retain(confOf(0, next), (life) => life === 1);
     assert.deepEqual(hosts(places.addresses.get(1)), ['c']);
     places.hear(further, here('d'));
     places.retain(confOf(0, next), nobody);
-    assert.deepEqual(hosts(places.addresses.get(1)), ['c', 'd'], 'the log may say more of it later');
+    assert.deepEqual(hosts(places.addresses.get(1)), ['c', 'd'], 'a later entry may make it a member');
   }
 });
 
-test('of a server that has left nothing is known; one that is expected stays so', () => {
+test('the entry of a removed server is deleted, and that of an expected server is kept', () => {
   const storage = new MemoryStorage();
   const places = new AddressBook(storage);
   const entries = { 0: { at: at('a') }, 1: { at: at('b') }, 2: { at: null, to: at('c') } };

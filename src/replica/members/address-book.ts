@@ -10,36 +10,39 @@ import type { ServerEntry, ServersRecord } from '../envelope.ts';
 import { isLatest, membersOf } from './membership.ts';
 
 const PREFIX = `${namespaces.replica}member/`;
-/** The next character after the slash. */
+/** The exclusive end of the `PREFIX` range: `0` is the character after the slash. */
 const END = `${namespaces.replica}member0`;
 
-/** What the configuration of this server says. */
+/** The addresses in this server's configuration. */
 export interface ConfiguredAddresses {
   readonly own: ServerEndpoints;
-  /** Of all servers that it names. */
+  /** The endpoints of all configured servers, by id. */
   readonly servers: ReadonlyMap<number, ServerEndpoints>;
-  /** Those that somebody has changed there since this server last read it: the state may not know it yet. */
+  /**
+   * The servers whose address was edited since this server last read the configuration. The state may not
+   * have the edits yet.
+   */
   readonly changed: ReadonlySet<number>;
 }
 
 /**
- * Where servers are. At first each server goes by its configuration. The first command that adds or moves a server has all places
- * written into the replicated state, and from then on they hold for everybody. Before that, a configuration may name other addresses on
- * each machine, as behind address translation.
+ * The addresses of all servers. At first each server uses its own configuration. The first command that adds
+ * or moves a server writes all addresses to the replicated state, and from then on those apply everywhere.
+ * Until then, the configurations may use different addresses on each machine, for example behind NAT.
  */
 export class AddressBook {
   readonly #storage: StateStorage;
   readonly #configured: ReadonlyMap<number, ServerEndpoints>;
   readonly #changed: Set<number>;
-  /** Undefined where servers have no places, as those of `kvraft/raft`. */
+  /** This server's endpoints. Undefined for servers without managed addresses, such as those of `kvraft/raft`. */
   #own: ServerEndpoints | undefined;
   #entries = new Map<number, ServerEntry>();
   /**
-   * Where each life of a server last said that it is. The state may be behind; and of a server that moves two lives run, of which either may
-   * lead, or have clients to answer.
+   * The address that each incarnation last announced in a handshake. The state may be outdated, and during a
+   * move two incarnations run, either of which may be the leader or still have clients.
    */
   readonly #heard = new Map<MemberId, OwnAddress>();
-  /** The servers, or where they are, have changed. */
+  /** Called when the set of servers or any of their addresses has changed. */
   onChange: () => void = () => undefined;
 
   constructor(storage: StateStorage, configured?: ConfiguredAddresses) {
@@ -50,17 +53,17 @@ export class AddressBook {
     this.#read();
   }
 
-  /** Whether the state says where servers are. */
+  /** Whether the replicated state holds the addresses. */
   get isReplicated(): boolean {
     return this.#entries.size > 0;
   }
 
-  /** What this server says of itself. */
+  /** The address that this server announces in handshakes. */
   get own(): OwnAddress | undefined {
     return this.#own && { ...this.#own, isReplicated: this.isReplicated };
   }
 
-  /** It is reached at another place than it was started for. */
+  /** Sets the announced address when this server turns out to be reachable at another one than it started with. */
   set own(place: ServerEndpoints | undefined) {
     this.#own = place;
     this.onChange();
@@ -74,7 +77,7 @@ export class AddressBook {
     return this.#entries.get(server);
   }
 
-  /** Where clients find each server. */
+  /** The endpoints that clients use for each server. */
   get servers(): Map<number, ServerEndpoints> {
     if (!this.isReplicated) return new Map(this.#configured);
     const known = [...this.#entries].flatMap(([server, { at }]) =>
@@ -83,19 +86,19 @@ export class AddressBook {
     return new Map(known.toSorted(([a], [b]) => a - b));
   }
 
-  /** The servers that were changed in the configuration, and of which the state has said nothing since. */
+  /** The servers whose address was edited in the configuration and has not been updated in the state since. */
   get unsettled(): ReadonlySet<number> {
     return this.#changed;
   }
 
-  /** Everywhere where other servers look for each server. */
+  /** All addresses at which peers try to reach each server. */
   get addresses(): Map<number, ServerEndpoints[]> {
     const heard = [...this.#heard.keys()].map(serverOf);
     const ids = new Set([...this.#configured.keys(), ...this.#entries.keys(), ...heard]);
     return new Map([...ids].map((server) => [server, this.addressesOf(server)]));
   }
 
-  /** The same for one of them. */
+  /** All addresses at which peers try to reach one server. */
   addressesOf(server: number): ServerEndpoints[] {
     const entry = this.#entries.get(server);
     const places: ServerEndpoints[] = [];
@@ -110,7 +113,7 @@ export class AddressBook {
     return places;
   }
 
-  /** Reads the state anew, after a snapshot was installed. */
+  /** Reloads the addresses from the state after a snapshot is installed. */
   load(): void {
     this.#read();
     this.onChange();
@@ -130,8 +133,8 @@ export class AddressBook {
   }
 
   /**
-   * Only these are members now: of a server that was one, nothing more is known. `hasLeft` tells whether a life was one: any other may come
-   * later in the log.
+   * Drops the addresses of servers that are no longer members of `conf`. `hasLeft` tells whether an
+   * incarnation was removed; any other non-member may still be added later in the log.
    */
   retain(conf: ConfState, hasLeft: (life: MemberId) => boolean): void {
     const members = membersOf(conf);
@@ -145,14 +148,20 @@ export class AddressBook {
     if (gone.length + over.length > 0) this.onChange();
   }
 
-  /** Whether others can go by what a server says of itself: one may call itself localhost that is on another machine. */
+  /**
+   * Whether peers can use the address that a server announces. A server on another machine may announce
+   * itself as localhost.
+   */
   believes(server: number, { host }: ServerEndpoints): boolean {
     const { at, to } = this.#entries.get(server) ?? { at: this.#configured.get(server) };
     const known = [at, to].filter((place) => place != null);
     return !isLoopback(host) || known.length === 0 || known.some((place) => isLoopback(place.host));
   }
 
-  /** A server that was admitted says where it is. One that was down while the others moved is told so by them. */
+  /**
+   * Records the address that an admitted peer announced. This is how a server that was down learns that
+   * others have moved.
+   */
   hear(member: MemberId, place: OwnAddress): void {
     const before = this.addressesOf(serverOf(member));
     this.#heard.set(member, place);

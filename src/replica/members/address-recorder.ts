@@ -14,16 +14,17 @@ export interface AddressRecorderOptions {
 }
 
 /**
- * How the replicated state learns where servers are: each says so when it introduces itself, and the leader writes it down. Of a
- * server that moves, there may be two lives at two places: the one that votes counts.
+ * Writes server addresses to the replicated state: each server announces its address in the handshake, and
+ * the leader appends it to the log. A moving server can have two incarnations at two addresses; the voting
+ * one counts.
  */
 export class AddressRecorder {
   readonly #options: AddressRecorderOptions;
-  /** What members said of themselves. */
+  /** The address that each member announced. */
   readonly #told = new Map<MemberId, ServerEndpoints>();
-  /** What this leader wrote last, and in which term. */
+  /** The index and term of the last record that this leader appended. */
   #written = { index: 0, term: 0 };
-  /** Whether others can go by what this server has said of its own place. */
+  /** Whether this server has announced its address as replicated, so that peers use it. */
   #isBelieved: boolean;
 
   constructor(options: AddressRecorderOptions) {
@@ -31,7 +32,7 @@ export class AddressRecorder {
     this.#isBelieved = options.places.isReplicated;
   }
 
-  /** Whether what was written last may not be executed yet. */
+  /** Whether the last appended record may not be applied yet. */
   get isInFlight(): boolean {
     const { node } = this.#options;
     return this.#written.term === node.term && this.#written.index > node.appliedIndex;
@@ -53,8 +54,9 @@ export class AddressRecorder {
   }
 
   /**
-   * Only where the state has all places do others go by what a server says of its own. One that joins, or was away, did not know that it has
-   * them when it introduced itself. But a voter that is where the state had it from the first is found there anyway.
+   * Reconnects to all peers to announce this server's address again. Peers use an announced address only if
+   * it is marked as replicated, and a server that has just joined or was down did not know that at its first
+   * handshake. A voter that is still at its recorded address is reachable anyway.
    */
   #introduceAnew(): void {
     const { node, places, transport } = this.#options;
@@ -67,14 +69,14 @@ export class AddressRecorder {
     for (const other of places.addresses.keys()) if (other !== server) transport.dismiss(other);
   }
 
-  /** As the leader. */
+  /** Appends a record with these entries. Only the leader calls this. */
   write(entries: ServersRecord['entries']): void {
     const { node, logTimeMs } = this.#options;
     const index = node.propose(encodeRecord({ record: 'servers', entries }), logTimeMs());
     if (typeof index === 'number') this.#written = { index, term: node.term };
   }
 
-  /** What the state does not say of the members yet. */
+  /** The entries of members whose announced address differs from the state. */
   #news(conf: ConfState): Record<string, ServerEntry> {
     const { places } = this.#options;
     const news: Record<string, ServerEntry> = {};
@@ -92,7 +94,10 @@ export class AddressRecorder {
   }
 }
 
-/** The one that votes; of a server that only copies, the earliest: the next one takes its place when it has caught up. */
+/**
+ * The incarnation whose address is recorded: the voting one or, for a read replica, the oldest, until its
+ * successor has caught up.
+ */
 function lifeThatCounts(conf: ConfState, server: number, { copy }: ServerEntry): MemberId | undefined {
   const isOne = (member: MemberId): boolean => serverOf(member) === server;
   return copy === true ? conf.learners.find(isOne) : conf.voters.findLast(isOne);

@@ -9,7 +9,7 @@ import { AddressBook } from './address-book.ts';
 
 const at = (host: string, logPort = 9_000): ServerEndpoints => ({ host, logPort, clients: ['kvraft:8000'] });
 
-/** The leader of some servers, which go by their configuration so far. What it writes is executed at once. */
+/** A mock leader of servers that still use their configured addresses. Its records are applied immediately. */
 function leaderOf(voters: readonly number[], release = 2, hosts: readonly string[] = []) {
   const servers = new Map(voters.map((server) => [server, at(hosts[server] ?? `kv-${server}`)]));
   const places = new AddressBook(new MemoryStorage(), { own: at('kv-0'), servers, changed: new Set() });
@@ -37,7 +37,7 @@ function leaderOf(voters: readonly number[], release = 2, hosts: readonly string
 
 const reasonOf = (answer: ChangeAnswer): string => ('reason' in answer ? answer.reason : answer.state);
 
-test('the first change has the state say where all are, and is done when it is asked for again', () => {
+test('the first change records all addresses in the state, and reports done when it is repeated', () => {
   const { change, places } = leaderOf([0, 1, 2]);
   const wish: MemberChange = { kind: 'add', server: 3, place: at('kv-3'), copy: false };
   assert.deepEqual([change(wish), change(wish)], [{ state: 'begun' }, { state: 'done' }]);
@@ -48,7 +48,7 @@ test('the first change has the state say where all are, and is done when it is a
   assert.equal(places.entryOf(3), undefined);
 });
 
-test('a move can be taken back before it happens', () => {
+test('a pending move is cancelled by a move to the current address', () => {
   const { change, places } = leaderOf([0, 1, 2]);
   change({ kind: 'move', server: 1, place: at('new') });
   assert.deepEqual(places.entryOf(1), { at: at('kv-1'), to: at('new') });
@@ -56,54 +56,63 @@ test('a move can be taken back before it happens', () => {
   assert.deepEqual(places.entryOf(1), { at: at('kv-1') });
 });
 
-test('what cannot be is refused, with the reason', () => {
+test('impossible changes are refused with a reason', () => {
   const { change, recorder } = leaderOf([0, 1, 2]);
   const add = { kind: 'add', server: 3, copy: false } as const;
-  assert.match(reasonOf(change({ ...add, server: 1, place: at('x') })), /server 1 is a member.*member move/);
-  assert.match(reasonOf(change({ ...add, place: at('kv-1', 7_000) })), /server 1 has port 8000 of kv-1/);
+  assert.match(
+    reasonOf(change({ ...add, server: 1, place: at('x') })),
+    /server 1 is already a member.*member move/,
+  );
+  assert.match(
+    reasonOf(change({ ...add, place: at('kv-1', 7_000) })),
+    /server 1 already uses port 8000 on kv-1/,
+  );
   assert.match(reasonOf(change({ kind: 'move', server: 7, place: at('x') })), /no server 7.*member add/);
-  assert.match(reasonOf(change({ kind: 'forget', server: 1 })), /remove it/);
+  assert.match(reasonOf(change({ kind: 'forget', server: 1 })), /remove it instead/);
   recorder.isInFlight = true;
   assert.equal(change({ ...add, place: at('x') }).state, 'not-yet');
   const alone = leaderOf([0]);
-  assert.match(reasonOf(alone.change({ kind: 'move', server: 0, place: at('x') })), /no other server votes/);
+  assert.match(
+    reasonOf(alone.change({ kind: 'move', server: 0, place: at('x') })),
+    /server 0 is the only voter/,
+  );
   const old = leaderOf([0, 1, 2], 1);
-  assert.match(reasonOf(old.change({ ...add, place: at('x') })), /stands at release 1/);
+  assert.match(reasonOf(old.change({ ...add, place: at('x') })), /cluster version is 1/);
 });
 
-test('nobody else comes to a port where an earlier life of a server still runs', () => {
+test('no server can be added at a port that an old incarnation of another server still uses', () => {
   const { change, places } = leaderOf([0, 1, 2]);
   places.hear(1, { ...at('kv-1'), isReplicated: true });
   places.apply({ record: 'servers', entries: { 1: { at: at('new') } } });
   const add: MemberChange = { kind: 'add', server: 3, place: at('kv-1'), copy: false };
-  assert.match(reasonOf(change(add)), /server 1 has port 9000 of kv-1/);
+  assert.match(reasonOf(change(add)), /server 1 already uses port 9000 on kv-1/);
   const next = memberId(1, 1);
   places.retain({ voters: [0, next, 2], votersOutgoing: [], learners: [], learnersNext: [] }, () => false);
   assert.equal(change(add).state, 'begun');
 });
 
-test('no server is written down by a name that only its own machine knows', () => {
+test('a loopback address is not recorded for a cluster that spans several machines', () => {
   const { change, places } = leaderOf([0, 1, 2], 2, ['localhost']);
   assert.match(
     reasonOf(change({ kind: 'move', server: 1, place: at('x') })),
-    /server 0 localhost.*cannot find it/,
+    /server 0 at localhost.*cannot reach/,
   );
   assert.equal(places.isReplicated, false);
   const local = leaderOf([0, 1, 2], 2, ['localhost', '127.0.0.1', '127.0.0.2']);
   assert.match(
     reasonOf(local.change({ kind: 'add', server: 3, place: at('x', 7), copy: false })),
-    /cannot find it/,
+    /other machines cannot reach/,
   );
   assert.equal(reasonOf(local.change({ kind: 'move', server: 1, place: at('x') })), 'begun');
   assert.equal(places.believes(1, at('localhost')), false);
   assert.equal(local.places.believes(2, at('localhost')), true);
 });
 
-test('the leadership goes to a server that votes and answers', () => {
+test('leadership is transferred only to a voter that is responding', () => {
   const { change, transfers } = leaderOf([0, 1, 2]);
   const to = (server: number): string => reasonOf(change({ kind: 'transfer', server }));
   assert.deepEqual([to(0), to(1)], ['done', 'begun']);
-  assert.match(to(2), /does not answer/);
-  assert.match(to(9), /has no vote/);
+  assert.match(to(2), /is not responding/);
+  assert.match(to(9), /is not a voter/);
   assert.deepEqual(transfers, [1]);
 });

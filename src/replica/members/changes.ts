@@ -19,7 +19,7 @@ export type ChangeAnswer =
   | { readonly state: 'done' }
   /** The removal is committed. `voters` are the ids of the remaining voters. */
   | { readonly state: 'removed'; readonly voters: readonly number[] }
-  /** In flight, and may be lost with the leader. */
+  /** The change is in flight, and may be lost if the leader fails. */
   | { readonly state: 'begun' }
   /** Nothing was done: the server cannot reach a leader. */
   | { readonly state: 'no-leader' }
@@ -28,7 +28,7 @@ export type ChangeAnswer =
   /** Nothing was done, and a later attempt will fail too. */
   | { readonly state: 'refused'; readonly reason: string };
 
-/** A server is to be at a place. */
+/** A change that gives a server new endpoints: an addition or a move. */
 type Placing = Extract<MemberChange, { readonly place: ServerEndpoints }>;
 
 export interface ChangeOptions {
@@ -49,7 +49,7 @@ export interface ChangeOptions {
   readonly logTimeMs: number;
   readonly places: AddressBook;
   readonly recorder: Pick<AddressRecorder, 'isInFlight' | 'write'>;
-  /** Of the cluster. */
+  /** The cluster version. */
   readonly release: number;
 }
 
@@ -57,17 +57,17 @@ const DONE: ChangeAnswer = { state: 'done' };
 const BEGUN: ChangeAnswer = { state: 'begun' };
 const refused = (reason: string): ChangeAnswer => ({ state: 'refused', reason });
 const notYet = (reason: string): ChangeAnswer => ({ state: 'not-yet', reason });
-const IN_PROGRESS = notYet('another change of the members or of the leader is under way');
+const IN_PROGRESS = notYet('another membership or leadership change is in progress');
 
-/** For a leader that was just confirmed, and has applied what was committed until then. */
+/** Makes one attempt at a change. The caller must be a leader that has just passed a read barrier. */
 export function beginChange(change: MemberChange, options: ChangeOptions): ChangeAnswer {
   if (change.kind === 'transfer') return transfer(change.server, options);
   if (change.kind === 'remove') return remove(change.server, options);
   const { node, places, recorder, release } = options;
   if (release < 2) {
     return refused(
-      'the cluster stands at release 1, in which every server goes by its own configuration: ' +
-        'see kvraft upgrade, or change the configuration',
+      'the cluster version is 1, in which each server uses the addresses in its own configuration: ' +
+        'upgrade the cluster (see kvraft upgrade), or edit the configuration',
     );
   }
   if (recorder.isInFlight) return IN_PROGRESS;
@@ -83,14 +83,14 @@ export function beginChange(change: MemberChange, options: ChangeOptions): Chang
   return BEGUN;
 }
 
-/** The first change has the state say where all members are. */
+/** The entries of all current members, which the first change copies from the configuration into the state. */
 function adopted(conf: ConfState, places: AddressBook): Record<string, ServerEntry> {
   const members = new Set(membersOf(conf).map(serverOf));
   const known = [...places.servers].filter(([server]) => members.has(server));
   return Object.fromEntries(known.map(([server, at]) => [server, { at }]));
 }
 
-/** What the state is to say of the server. */
+/** The server's new entry in the state, or the response if there is nothing to write. */
 function entryFor(
   change: Placing,
   conf: ConfState,
@@ -105,7 +105,7 @@ function entryFor(
     const copies = entry?.copy === true;
     if ((isExpected || isThere) && copies === change.copy) return DONE;
     if (isMember)
-      return refused(`server ${server} is a member: to have it elsewhere, use kvraft member move`);
+      return refused(`server ${server} is already a member: to change its address, use kvraft member move`);
     return { at: null, to: place, ...(change.copy && { copy: true }) };
   }
   if (isExpected || isThere) return DONE;
@@ -113,20 +113,20 @@ function entryFor(
     return refused(`the cluster has no server ${server}: to add it, use kvraft member add`);
   }
   const at = entry?.at ?? places.servers.get(server) ?? null;
-  // One whose removal is in the log does not count.
+  // A voter whose removal is already in the log does not count.
   const others = node.confState().voters.filter((voter) => serverOf(voter) !== server);
   if (at !== null && others.length === 0 && entry?.copy !== true) {
     return refused(
-      `no other server votes than ${server}, and it cannot go before another one has its data: ` +
-        'add a server at the new place, and remove this one',
+      `server ${server} is the only voter, and cannot move until another server has its data: ` +
+        'add a server at the new address, then remove this one',
     );
   }
-  // Back to where it is: nothing more is expected.
+  // A move to the current address cancels the pending move.
   const isBack = at !== null && isSameEndpoints(at, place);
   return { at, ...(!isBack && { to: place }), ...(entry?.copy === true && { copy: true }) };
 }
 
-/** Why nobody else can be at this place, or null. */
+/** Returns an error message if another server already uses one of these ports on the same host, or else null. */
 export function takenBy(
   server: number,
   place: ServerEndpoints,
@@ -138,13 +138,16 @@ export function takenBy(
       if (each == null) continue;
       const port = portsOf(each).find((taken) => ports.includes(taken));
       if (other !== server && each.host === place.host && port !== undefined)
-        return `server ${other} has port ${port} of ${each.host}`;
+        return `server ${other} already uses port ${port} on ${each.host}`;
     }
   }
   return null;
 }
 
-/** Why servers on other machines could not find one of them, or null. */
+/**
+ * Returns an error message if a server has a loopback address that servers on other machines cannot reach, or
+ * else null.
+ */
 function foreignLoopback(change: Placing, places: AddressBook): string | null {
   const others = [...places.servers].filter(([server]) => server !== change.server);
   const hosts = others.map(([, { host }]) => host);
@@ -153,8 +156,8 @@ function foreignLoopback(change: Placing, places: AddressBook): string | null {
   if (local === undefined || hosts.every(isLoopback)) return null;
   const [server, { host }] = local;
   return (
-    `the configuration of the leader calls server ${server} ${host}, and other machines cannot find it by that: ` +
-    'give it a name that holds everywhere, there or with kvraft member move'
+    `the leader's configuration has server ${server} at ${host}, which other machines cannot reach: ` +
+    'give it a reachable host name in that configuration or with kvraft member move'
   );
 }
 
@@ -167,18 +170,18 @@ function remove(server: number, { node, known, places, recorder, logTimeMs }: Ch
   const members = membersOf(conf);
   if (members.every(isOther)) {
     if (!known.every(isOther)) return { state: 'removed', voters: serversOf(conf.voters) };
-    return refused(`the cluster has no server ${server}, only ${serversOf(members).join(', ')}`);
+    return refused(`the cluster has no server ${server}; its servers are ${serversOf(members).join(', ')}`);
   }
   const active = node.confState();
   if (membersOf(active).every(isOther)) return BEGUN;
   if (node.role !== 'leader' || active !== conf || recorder.isInFlight) return IN_PROGRESS;
   const staying = conf.voters.filter(isOther);
   const [last, ...others] = serversOf(staying);
-  if (last === undefined) return refused(`no other server votes than ${server}: add one before`);
+  if (last === undefined) return refused(`server ${server} is the only voter: add another one first`);
   if (others.length === 0 && places.entryOf(last)?.to !== undefined) {
     return notYet(
-      `server ${last} is to move, and cannot do so as the only one that votes: wait until it has moved, ` +
-        'or take that back with kvraft member move',
+      `server ${last} has a pending move, which it cannot complete as the only voter: wait until it has moved, ` +
+        'or cancel the move with kvraft member move',
     );
   }
   // Otherwise the remaining voters could commit neither this change nor one that reverts it.
@@ -186,7 +189,7 @@ function remove(server: number, { node, known, places, recorder, logTimeMs }: Ch
   const missing = staying.filter((voter) => !ready.some(({ member }) => member === voter));
   if (missing.length * 2 >= staying.length) {
     const ids = serversOf(missing).join(', ');
-    return notYet(`of the servers that stay, a majority must run and have caught up; these do not: ${ids}`);
+    return notYet(`a majority of the remaining voters must be running and caught up; these are not: ${ids}`);
   }
   const steps = members
     .filter((member) => !isOther(member))
@@ -198,10 +201,10 @@ function remove(server: number, { node, known, places, recorder, logTimeMs }: Ch
 const serversOf = (members: readonly MemberId[]): number[] =>
   [...new Set(members.map(serverOf))].sort((a, b) => a - b);
 
-/** Is granted, too, where nobody expects the server. */
+/** Cancels a pending addition. Also succeeds if the server is not expected. */
 function forget(server: number, conf: ConfState, { places, recorder }: ChangeOptions): ChangeAnswer {
   if (membersOf(conf).some((member) => serverOf(member) === server))
-    return refused(`server ${server} has come, and is a member: remove it`);
+    return refused(`server ${server} has already joined the cluster: remove it instead`);
   if (places.entryOf(server) === undefined) return DONE;
   recorder.write({ [server]: null });
   return BEGUN;
@@ -210,8 +213,8 @@ function forget(server: number, conf: ConfState, { places, recorder }: ChangeOpt
 function transfer(server: number, { node }: ChangeOptions): ChangeAnswer {
   if (serverOf(node.id) === server) return DONE;
   const heir = node.confState().voters.findLast((voter) => serverOf(voter) === server);
-  if (heir === undefined) return refused(`server ${server} has no vote, and cannot lead`);
+  if (heir === undefined) return refused(`server ${server} is not a voter and cannot become the leader`);
   const isThere = node.progress().some(({ member, recentActive }) => member === heir && recentActive);
-  if (!isThere) return notYet(`server ${server} does not answer the leader`);
-  return node.transferLeadership(heir) ? BEGUN : notYet('the leader changes');
+  if (!isThere) return notYet(`server ${server} is not responding to the leader`);
+  return node.transferLeadership(heir) ? BEGUN : notYet('a leadership change is in progress');
 }

@@ -12,7 +12,7 @@ import { Membership } from './membership.ts';
 
 const WAIT_MS = 1_000;
 
-/** Server 1 of three, with an empty folder. `start` starts it again on the same folder. */
+/** Server 1 of three, with an empty data directory. Each `start` reopens the same directory. */
 function newServer(foundingWaitMs = WAIT_MS) {
   const prng = createPrng(1);
   const vfs = new SimDisk({ prng, schedule: () => undefined }).mount();
@@ -42,7 +42,7 @@ const peer = (member: number, clusterId = ''): PeerIdentity => ({
   needs: RELEASE_1,
 });
 
-test('new servers begin when all have met', () => {
+test('new servers start an election once all of them are connected', () => {
   const founding = newServer().start();
   assert.equal(founding.mayElect(0), false);
   founding.onConnected(2);
@@ -51,7 +51,7 @@ test('new servers begin when all have met', () => {
   assert.equal(founding.mayElect(0), true);
 });
 
-test('a majority begins after a while, or never', () => {
+test('a majority bootstraps the cluster after the wait, unless the wait is infinite', () => {
   const some = newServer();
   const founding = some.start();
   some.pass(WAIT_MS);
@@ -62,7 +62,7 @@ test('a majority begins after a while, or never', () => {
   assert.equal(waiting.mayElect(0), false);
 });
 
-test('who has heard of a cluster founds none, on that folder, and says what to do', () => {
+test('a server that has seen a cluster never bootstraps one, even after a restart, and logs what to do', () => {
   const { start, warnings, pass } = newServer();
   start().hear(peer(2, 'c1'));
   const founding = start();
@@ -73,16 +73,16 @@ test('who has heard of a cluster founds none, on that folder, and says what to d
   assert.equal(founding.mayElect(0), false);
   assert.equal(founding.mayElect(0), false);
   assert.equal(warnings.length, 1);
-  assert.match(warnings[0] ?? '', /--rebuild.*remove its data folder/);
+  assert.match(warnings[0] ?? '', /--rebuild.*remove its data directory/);
 });
 
-test('an election whose candidate has a log is nothing new', () => {
+test('a server always takes part in an election whose candidate has a log', () => {
   const founding = newServer(Infinity).start();
   founding.hear(peer(2, 'c1'));
   assert.equal(founding.mayElect(1), true);
 });
 
-test('what servers say that the configuration does not name, or that claim to be this one, is not believed', () => {
+test("cluster ids from unconfigured servers, or from a peer with this server's id, are ignored", () => {
   const { start, pass } = newServer();
   const founding = start();
   founding.hear(peer(4, 'c1'));

@@ -18,29 +18,37 @@ export interface FoundingOptions {
   readonly options: Pick<ReplicaOptions, 'foundingWaitMs'>;
 }
 
-/** Entries of a cluster that takes this server for a member come sooner. */
+/**
+ * How long a server that has seen a cluster waits before it warns. A cluster that has it as a member sends
+ * entries sooner.
+ */
 const REMIND_AFTER_MS = 5_000;
 
 /**
- * How servers with empty folders become a cluster: the first leader writes the cluster's id, then ties each member
- * to the data folder that it was first seen with. Until a member is tied in the log, every server that met it has
- * pinned its folder durably, so that a folder that was emptied in between is recognised.
+ * Bootstraps a cluster from servers with empty data directories. The first leader writes the cluster id, then
+ * binds each member to the data directory that it was first seen with. Until that binding is in the log,
+ * every server that has met the member keeps a durable pin of its directory, so that a directory wiped in
+ * between is detected.
  *
- * Servers that lost their folders look like new ones. So that they do not found a second cluster beside the one that
- * stands, a founding election waits until all servers of the configuration have met with empty folders, or, where the
- * configuration lets a majority do, for a while; whoever hears of a cluster meanwhile takes no part in it for good.
+ * Servers that have lost their data look like new ones. To keep them from bootstrapping a second cluster next
+ * to the existing one, the first election waits until all configured servers have connected with empty
+ * directories or, if the configuration allows a majority, until a timeout. A server that sees an existing
+ * cluster in the meantime never takes part in a bootstrap.
  */
 export class Founding {
   readonly #membership: Membership;
   readonly #identity: Identity;
   readonly #logger: Logger;
-  /** Members that were met and that the log does not tie yet. Without any there are no `records`. */
+  /**
+   * The directory ids of connected members that the log has not bound yet. While this is empty, there are no
+   * `records` to append.
+   */
   readonly unbound = new Map<MemberId, string>();
-  /** Written by this server in this term: not again. */
+  /** The members whose binding this server has already appended in this term. */
   #written = new Set<MemberId>();
   #foundWritten = false;
   #term = 0;
-  /** Servers of the configuration that this one has no connection with yet. */
+  /** The configured servers that have not connected yet. */
   readonly #missing: Set<MemberId>;
   readonly #clock: Clock;
   readonly #startMs: number;
@@ -60,17 +68,23 @@ export class Founding {
     this.#waitMs = options.foundingWaitMs;
   }
 
-  /** Whether this server takes part in the election of a candidate: one without a log would found a cluster. */
+  /**
+   * Whether this server may take part in electing a candidate with this last index. A candidate with an empty
+   * log would bootstrap a cluster.
+   */
   mayElect(lastLogIndex: number): boolean {
     return lastLogIndex > 0 || this.#mayBegin();
   }
 
-  /** What a server that holds nothing waits for; empty when it may begin. */
+  /** What a server without data is waiting for, or empty if it may bootstrap. */
   get waiting(): string {
     if (this.#identity.clusterId !== '') return '';
     const { heardOf } = this.#identity;
-    if (heardOf !== '') return `the entries of cluster ${heardOf}, or to be rebuilt with ${REBUILD_OPTION}`;
-    return this.#missing.size === 0 ? '' : `a new cluster: not met yet: ${this.#missingServers}`;
+    if (heardOf !== '')
+      return `for the log entries of cluster ${heardOf}, or to be rebuilt with ${REBUILD_OPTION}`;
+    return this.#missing.size === 0
+      ? ''
+      : `for ${this.#missingServers} to connect, to bootstrap a new cluster`;
   }
 
   get #missingServers(): string {
@@ -89,7 +103,7 @@ export class Founding {
       this.#saysWhom = false;
       const until = Number.isFinite(this.#waitMs)
         ? `for at most ${this.#waitMs / 1_000} s`
-        : 'until all have met';
+        : 'until all are connected';
       this.#logger.info({}, `no cluster yet: waiting for ${this.#missingServers}, ${until}`);
     }
     return false;
@@ -99,18 +113,21 @@ export class Founding {
     return this.#clock.monotonicMs() - this.#startMs >= ms;
   }
 
-  /** Tells an operator what to do when nothing came of the cluster that was heard of. */
+  /** Warns the operator, once, if the cluster that this server has seen sends it no entries. */
   #remind(): void {
     if (!this.#reminds || !this.#passed(REMIND_AFTER_MS)) return;
     this.#reminds = false;
     this.#logger.warn(
       { clusterId: this.#identity.heardOf },
-      'this server holds nothing and founds no cluster, as it has heard of one: if it belongs to that one, start its other ' +
-        `servers, or rebuild this one with ${REBUILD_OPTION}; else remove its data folder and mend the addresses`,
+      'this server has no data and will not bootstrap a cluster, because it has seen an existing one: if it belongs to that cluster, start the other ' +
+        `servers or rebuild this one with ${REBUILD_OPTION}; otherwise remove its data directory and correct the addresses`,
     );
   }
 
-  /** A server of the configuration says who it is. Its cluster is remembered by one that holds nothing of any. */
+  /**
+   * Handles the handshake of a configured peer. A server that belongs to no cluster durably records the
+   * peer's cluster id.
+   */
   hear({ member, clusterId }: PeerIdentity): void {
     const identity = this.#identity;
     if (clusterId === '' || this.#membership.clusterId !== '' || identity.clusterId !== '') return;
@@ -118,22 +135,25 @@ export class Founding {
     if (server === serverOf(identity.member) || !identity.foundingServers.includes(server)) return;
     if (identity.heardOf !== '') return;
     identity.hearOf(clusterId);
-    this.#logger.info({ peer: server, clusterId }, 'a cluster stands: this server founds none');
+    this.#logger.info(
+      { peer: server, clusterId },
+      'found an existing cluster; this server will not bootstrap a new one',
+    );
   }
 
-  /** A connection stands, which both ends agreed to. */
+  /** Called when both sides have accepted a connection. */
   onConnected(peer: MemberId): void {
     this.#missing.delete(peer);
   }
 
-  /** A peer was admitted. */
+  /** Pins the data directory of an admitted peer that the log has not bound yet. */
   meet(peer: PeerIdentity): void {
     if (this.#membership.incarnationOf(peer.member) !== undefined) return;
     if (this.#identity.pinOf(peer.member) === undefined) this.#identity.pin(peer.member, peer.incarnation);
     this.unbound.set(peer.member, peer.incarnation);
   }
 
-  /** What the leader of `term` should append now; each record once a term. */
+  /** The records that the leader of `term` should append now. Each is returned once per term. */
   records(term: number, prng: Prng): (FoundRecord | BindRecord)[] {
     if (term !== this.#term) {
       this.#term = term;
@@ -144,11 +164,11 @@ export class Founding {
       if (this.#foundWritten) return [];
       this.#foundWritten = true;
       const clusterId = randomHex(prng, 4);
-      if (this.#missing.size === 0) this.#logger.info({ clusterId }, 'founding the cluster');
+      if (this.#missing.size === 0) this.#logger.info({ clusterId }, 'bootstrapping the cluster');
       else {
         this.#logger.warn(
           { clusterId },
-          `founding a new cluster without ${this.#missingServers}: if an older one has data there, ` +
+          `bootstrapping a new cluster without ${this.#missingServers}: if an existing cluster has data there, ` +
             'stop this server and see docs/lost-folders.md',
         );
       }
@@ -166,21 +186,21 @@ export class Founding {
     return records;
   }
 
-  /** What the log says must fit this server's own folder and configuration; throws when it does not. */
+  /** Throws if the replicated membership contradicts this server's data directory or configuration. */
   check(): void {
     const { member, incarnation, foundingServers, clusterId } = this.#identity;
     const known = this.#membership.incarnationOf(member);
     if (known !== undefined && known !== incarnation) {
       throw new KvraftError(
         'WRONG_INCARNATION',
-        'the cluster knows this server with another data folder: give it back, or rebuild this one from the others',
+        'the cluster knows this server with a different data directory: restore that directory, or rebuild this server from the others',
       );
     }
     if (this.#membership.clusterId === '') return;
     if (clusterId !== '' && clusterId !== this.#membership.clusterId) {
       throw new KvraftError(
         'WRONG_CLUSTER',
-        `this data folder belongs to cluster ${clusterId}, not this one`,
+        `this data directory belongs to a different cluster, ${clusterId}`,
       );
     }
     const founders = this.#membership.foundingServers;
@@ -188,9 +208,9 @@ export class Founding {
     if (isFounder && founders.join() !== foundingServers.join()) {
       throw new KvraftError(
         'INVALID_CONFIG',
-        `the cluster was founded with servers ${founders.join(', ')}, this configuration names ` +
-          `${foundingServers.join(', ')}: give every server the same list, or, where it was changed since then, rebuild this ` +
-          'one from the others',
+        `the cluster was bootstrapped with servers ${founders.join(', ')}, but this configuration lists ` +
+          `${foundingServers.join(', ')}: give every server the same list or, if the members have changed since then, rebuild this ` +
+          'server from the others',
       );
     }
   }

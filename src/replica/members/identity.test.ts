@@ -26,7 +26,7 @@ function written(): { readonly file: string; readonly folder: string; readonly t
   return { file, folder, text: fs.readFileSync(file, 'utf8') };
 }
 
-test('what was written is there when the folder is opened again', () => {
+test('the cluster id and the pins survive reopening the data directory', () => {
   const { folder } = written();
   const identity = open(folder);
   assert.equal(identity.clusterId, '0123456789abcdef');
@@ -34,7 +34,7 @@ test('what was written is there when the folder is opened again', () => {
   assert.equal(identity.pinOf(memberId(0, 1)), '0000000000000001');
 });
 
-test('a changed digit is damage, and not another cluster or server', () => {
+test('a changed digit is reported as damage instead of being read as another identity', () => {
   const { file, folder, text } = written();
   for (const [from, to] of [
     ['"0123456789abcdef"', '"0123456789abcdee"'],
@@ -47,7 +47,7 @@ test('a changed digit is damage, and not another cluster or server', () => {
   }
 });
 
-test('a file of an early version, without a checksum, is read', () => {
+test('an identity file from an early version, without a checksum, is accepted', () => {
   const { file, folder, text } = written();
   const { checksum, ...rest } = JSON.parse(text) as { checksum: number };
   assert.equal(typeof checksum, 'number');

@@ -12,59 +12,65 @@ import {
 import { memberId, type MemberId } from '../../raft/types.ts';
 import type { Vfs } from '../../wal/vfs.ts';
 
-/** What replicates: a Raft group of all servers, or a primary and a backup that a view service appoints. */
+/** The replication engine: a Raft group of all servers, or a primary and a backup that a view service appoints. */
 export type EngineName = 'raft' | 'primary-backup';
 
 const FILE = 'identity.json';
-/** Of a folder that kvraft 0.1.0 can go on with. */
+/** The format of a data directory that kvraft 0.1.0 can open. */
 const FORMAT_1 = 1;
-/** Of one that it must not touch: it refuses any format but its own, and changes nothing. */
+/**
+ * The format of a data directory that kvraft 0.1.0 must not open. That version rejects any other format than
+ * 1 without changing anything.
+ */
 const FORMAT = 2;
 
 interface IdentityFile {
   format: number;
-  /** With `FORMAT`: the release that a program must know to go on with this folder. */
+  /** The release that a build must support to open this data directory. Present only with `FORMAT`. */
   needs?: ReleaseNeed;
   serverId: number;
-  /** How often this server was rebuilt with an empty folder. */
+  /** How many times this server has been rebuilt with an empty data directory. */
   generation: number;
-  /** 16 hexadecimal digits, drawn when the folder was made. */
+  /** The id of this data directory: 16 random hexadecimal digits, chosen when it was created. */
   incarnation: string;
-  /** Empty until the founding of the cluster was applied here. */
+  /** Empty until this server has applied the cluster's bootstrap record. */
   clusterId: string;
-  /** The server ids of the configuration by which this folder takes part in the founding of a cluster. */
+  /** The configured server ids with which this server takes part in bootstrapping a cluster. */
   foundingServers: number[];
-  /** Whether a log was made in this folder: from then on, a folder without one has lost it. */
+  /** Whether a log was ever created in this directory. If so, a missing log means data loss. */
   logCreated: boolean;
-  /** Who writes that log. */
+  /** The engine that writes the log. */
   engine?: EngineName;
-  /** The incarnation that each member was first seen with, where the log may not say yet. */
+  /** The directory id that each member was first seen with, for members that the log may not have bound yet. */
   pins: Record<string, string>;
-  /** A cluster that this server heard of while it belonged to none: it founds no other one. */
+  /** The id of a cluster that this server saw while it belonged to none. It then never bootstraps another cluster. */
   heardOf?: string;
 }
 
-/** As it lies on the disk. */
+/** The identity as stored on disk. */
 interface SealedFile extends IdentityFile {
-  /** CRC-32 of all the rest, as JSON without spaces. Files of early versions have none. */
+  /** The CRC-32 of the other fields, as JSON without spaces. Absent in files from early versions. */
   checksum?: number;
 }
 
 export interface IdentitySetup {
   readonly serverId: number;
-  /** The server ids of the configuration. */
+  /** The server ids in the configuration. */
   readonly foundingServers: readonly number[];
   readonly prng: Prng;
-  /** The newest release that this program knows; absent: that of today. Simulations mix them. */
+  /** The newest release that this build supports. Defaults to `RELEASE`; simulations set it to mix versions. */
   readonly release?: number;
 }
 
-/** Who a data folder is. Kept in a small file of its own that is replaced atomically. */
+/**
+ * The identity of a data directory: its server, generation and cluster. Stored in a small file that is
+ * replaced atomically.
+ */
 export class Identity {
   readonly #vfs: Vfs;
   readonly #folder: string;
   #file: IdentityFile;
-  /** The newest release that this program knows. */
+  /** The newest release that this build supports. */
   readonly release: number;
 
   private constructor(vfs: Vfs, folder: string, file: IdentityFile, release = RELEASE) {
@@ -74,15 +80,21 @@ export class Identity {
     this.release = release;
   }
 
-  /** Reads the folder's identity, or makes one where the folder is new. Refuses the folder of another server. */
+  /**
+   * Reads the identity of a data directory, or creates one if the directory is new. Rejects the directory of
+   * another server.
+   */
   static open(vfs: Vfs, folder: string, setup: IdentitySetup): Identity {
     vfs.makeDirectory(folder);
     const path = `${folder}/${FILE}`;
     if (!vfs.exists(path)) {
       const log = `${folder}/log`;
-      // It is the first file that is made in a folder.
+      // The identity is the first file created in a data directory, so a log without one means damage.
       if (vfs.exists(log) && vfs.list(log).length > 0) {
-        throw new KvraftError('STORE_DAMAGED', `${path} is missing beside ${log}: restore it from a backup`);
+        throw new KvraftError(
+          'STORE_DAMAGED',
+          `${path} is missing, but ${log} exists: restore it from a backup`,
+        );
       }
       return Identity.create(vfs, folder, setup, { generation: 0, clusterId: '' });
     }
@@ -90,8 +102,8 @@ export class Identity {
     if (file.serverId !== setup.serverId) {
       throw new KvraftError(
         'INVALID_CONFIG',
-        `${folder} is the data folder of server ${file.serverId}, not of server ${setup.serverId}: ` +
-          'give each server a folder of its own',
+        `${folder} is the data directory of server ${file.serverId}, not of server ${setup.serverId}: ` +
+          'give each server its own directory',
       );
     }
     const identity = new Identity(vfs, folder, file, setup.release);
@@ -99,7 +111,7 @@ export class Identity {
     if (needs.release > identity.release) {
       throw new KvraftError(
         'UNSUPPORTED_VERSION',
-        `${folder} belongs to a cluster of release ${needs.release}, and this kvraft knows release ${identity.release}: ` +
+        `${folder} belongs to a cluster of release ${needs.release}, but this kvraft supports only release ${identity.release}: ` +
           `run version ${needs.version} or newer; nothing was changed`,
       );
     }
@@ -118,7 +130,7 @@ export class Identity {
     return vfs.exists(`${folder}/${FILE}`);
   }
 
-  /** Makes the identity of an empty folder: of a first life, or of one that a rebuilt server begins. */
+  /** Creates the identity of an empty data directory, for a new or a rebuilt server. */
   static create(
     vfs: Vfs,
     folder: string,
@@ -156,7 +168,7 @@ export class Identity {
     return this.#file.foundingServers;
   }
 
-  /** The configuration names these now. A cluster that was heard of was founded by those that it named before. */
+  /** Updates the bootstrap servers from the configuration, unless this server has already joined or seen a cluster. */
   reconfigure(servers: readonly number[]): void {
     const foundingServers = inOrder(servers);
     const isNews = foundingServers.join() !== this.foundingServers.join();
@@ -169,7 +181,7 @@ export class Identity {
     return this.#file.logCreated;
   }
 
-  /** The cluster that was heard of before this folder belonged to one; empty where none was. */
+  /** The id of a cluster that this server saw before it belonged to one, or empty. */
   get heardOf(): string {
     return this.#file.heardOf ?? '';
   }
@@ -188,12 +200,15 @@ export class Identity {
     this.#save();
   }
 
-  /** The release that a program must know to go on with this folder. */
+  /** The release that a build must support to open this data directory. */
   get needs(): ReleaseNeed {
     return this.#file.needs ?? RELEASE_1;
   }
 
-  /** To be called before anything of that release is written here. Back again where a conflict took it all from the log. */
+  /**
+   * Sets the required release. Call this before writing any data of that release. It is lowered again if a
+   * conflict truncates all such entries.
+   */
   need(needs: ReleaseNeed): void {
     if (needs.release === this.needs.release) return;
     const { format: _format, needs: _needs, ...rest } = this.#file;
@@ -208,14 +223,14 @@ export class Identity {
     this.#save();
   }
 
-  /** Refuses a log of another engine: its terms would be taken for views, or the other way round. */
+  /** Rejects a log written by the other engine, whose terms would be misread as views or vice versa. */
   checkEngine(engine: EngineName): void {
     const own = this.#file.engine ?? engine;
     if (own === engine) return;
     throw new KvraftError(
       'INVALID_CONFIG',
-      `${this.#folder} holds data of the engine ${own}, and ${engine} cannot go on with it: set "engine": "${own}" again; ` +
-        'to change the engine, take the data with kvraft backup, and restore it into a cluster with new folders',
+      `${this.#folder} holds data of the ${own} engine, which the ${engine} engine cannot open: set "engine": "${own}" again; ` +
+        'to change the engine, run kvraft backup and restore the backup into a cluster with new data directories',
     );
   }
 
@@ -243,7 +258,7 @@ export class Identity {
 
 const inOrder = (servers: readonly number[]): number[] => servers.toSorted((a, b) => a - b);
 
-/** `words` × 8 hexadecimal digits. */
+/** Returns `words` × 8 random hexadecimal digits. */
 export function randomHex(prng: Prng, words: number): string {
   let hex = '';
   for (let i = 0; i < words; i++) hex += prng.uint32().toString(16).padStart(8, '0');
@@ -269,14 +284,11 @@ function parse(path: string, bytes: Uint8Array): IdentityFile {
   if (typeof format === 'number' && format !== FORMAT && format !== FORMAT_1) {
     throw new KvraftError(
       'STORE_DAMAGED',
-      `${path} has format ${format}, this version of kvraft reads ${FORMAT_1} and ${FORMAT}: use the version that wrote it`,
+      `${path} has format ${format}, but this version of kvraft reads formats ${FORMAT_1} and ${FORMAT}: use the version that wrote it`,
     );
   }
   if (!isIdentity(file)) {
-    throw new KvraftError(
-      'STORE_DAMAGED',
-      `${path} does not say who this server is: restore it from a backup`,
-    );
+    throw new KvraftError('STORE_DAMAGED', `${path} is not a valid identity file: restore it from a backup`);
   }
   const { checksum, ...identity } = file;
   if (checksum !== undefined && checksum !== checksumOf(identity)) {

@@ -13,9 +13,9 @@ const conf = (voters: number[], votersOutgoing: number[] = []): ConfState => ({
   learnersNext: [],
 });
 
-test('a rebuilt server is said to vote when its earlier life has no vote any more, and once', () => {
+test('the join of a rebuilt server is logged once, after its old incarnation has lost its vote', () => {
   const said: string[] = [];
-  // What is committed at each index. The log is always one ahead of it.
+  // The configuration at each index. The log is always one entry ahead of the applied index.
   const history = [conf([0, 1, 2]), conf([0, 2, REBUILT], [0, 1, 2]), conf([0, 2, REBUILT])];
   const node = {
     id: 0,
@@ -51,14 +51,15 @@ test('a rebuilt server is said to vote when its earlier life has no vote any mor
   node.appliedIndex = 3;
   assert.equal(saidAfterTick(), 1);
 
-  // Another leader finishes what this one began, before its first tick: as a follower it saw the joint configuration.
+  // This server sees the joint configuration as a follower, then becomes the leader, and the change completes
+  // before its next tick.
   Object.assign(node, { role: 'follower', lastIndex: 1, appliedIndex: 0 });
   assert.equal(saidAfterTick(), 1);
   Object.assign(node, { role: 'leader', lastIndex: 3, appliedIndex: 2 });
   assert.equal(saidAfterTick(), 2);
 });
 
-test('a rebuilt server says what it waits for, and does not wait once it votes, though nobody leads', () => {
+test('a rebuilt server reports what it is waiting for until it is a voter, even without a leader', () => {
   const node = {
     id: REBUILT,
     role: 'follower',
@@ -78,13 +79,21 @@ test('a rebuilt server says what it waits for, and does not wait once it votes, 
   const waiting = (appliedIndex: number, changes: Partial<JoiningOptions['node']> = {}): string =>
     new Joining({ ...options, node: { ...node, appliedIndex, ...changes }, logTimeMs: () => 0, ...noMoves })
       .waiting;
-  assert.match(waiting(1), /^to be made a member/, 'the change may be lost with the leader that began it');
+  assert.match(
+    waiting(1),
+    /^to be made a member/,
+    'the change can still be lost with the leader that started it',
+  );
   assert.equal(waiting(2), '');
   const isBlank = { hearsLeader: true, confState: () => conf([]), confStateAt: () => conf([]) };
-  assert.match(waiting(0, isBlank), /^for the state/, 'the leader has made it a member');
+  assert.match(
+    waiting(0, isBlank),
+    /^for the leader to send it the cluster's state/,
+    'the leader has made it a member',
+  );
 });
 
-test('a server that was rebuilt twice takes the place of both its earlier lives', () => {
+test('a server that was rebuilt twice replaces both of its earlier incarnations', () => {
   const [first, second] = [REBUILT, 2 * 65_536 + 1];
   const steps: unknown[] = [];
   const learner = {

@@ -6,10 +6,10 @@ import type { Transport } from '../../net/transport.ts';
 import { isLaterIncarnation, isLatest, membersOf } from './membership.ts';
 
 const ASK_EVERY_MS = 500;
-/** Entries that a member may be behind when its vote is to count: the rest takes it a moment. */
+/** The maximum lag, in entries, of a member that counts as caught up. It fetches that many in a moment. */
 const BEHIND_MAX = 1_000;
 
-/** Whether a member answers its leader, and is so little behind that its vote holds nobody up. */
+/** Whether a member responds to the leader and is close enough to the end of the log that its vote delays no commit. */
 export const keepsUp = ({ state, matchIndex, recentActive }: PeerProgress, lastIndex: number): boolean =>
   state === 'replicate' && recentActive && lastIndex - matchIndex <= BEHIND_MAX;
 
@@ -30,51 +30,53 @@ export interface JoiningOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
   readonly logTimeMs: () => number;
-  /** Whether a server only copies, and never votes. */
+  /** Whether a server is a read replica, which never votes. */
   readonly copies: (server: number) => boolean;
-  /** As the leader: whether a life of a server still runs. */
+  /** On the leader: whether this incarnation of a server is still running. */
   readonly isThere: (member: MemberId) => boolean;
 }
 
 /**
- * How a new or rebuilt server becomes a member: it asks to, the leader makes it a learner, and when it has caught up,
- * one joint change makes it a voter, in the place of its earlier life if it had one. It votes in nothing before that.
+ * Adds a new or rebuilt server to the cluster. The server sends a join request, and the leader adds it as a
+ * learner. Once it has caught up, one joint configuration change makes it a voter in place of its earlier
+ * incarnation, if any. It never votes before that.
  */
 export class Joining {
   readonly #options: JoiningOptions;
-  /** Members that this server has a connection with. */
+  /** The members that have connected to this server. */
   readonly #met = new Set<MemberId>();
   #askedMs = -Infinity;
-  /** Those of the last configuration that was not joint. */
+  /** The voters of the last configuration that was not joint. */
   #voters: readonly MemberId[] | null = null;
 
   constructor(options: JoiningOptions) {
     this.#options = options;
   }
 
-  /** Why a new or rebuilt server does not serve yet; empty when it does. */
+  /** Why a new or rebuilt server is not serving yet, or empty if it is. */
   get waiting(): string {
     const { node } = this.#options;
-    // One that votes has been made a member, whoever leads now.
+    // A voter has finished joining, whether or not there is a leader now.
     const votes = node.confStateAt(node.appliedIndex).voters.includes(node.id);
     if (votes || !this.#asks()) return '';
-    // Leaders speak to members alone: it is one, and does not know it before it has the state.
-    if (node.hearsLeader) return 'for the state of the cluster, which the leader sends it';
-    return 'to be made a member: the others must have a leader, and name this server in their configuration';
+    // Leaders contact only members, so this server is one. It just cannot know that until it has the state.
+    if (node.hearsLeader) return "for the leader to send it the cluster's state";
+    return 'to be made a member: the other servers must have a leader, and list this server in their configuration';
   }
 
   onConnected(peer: MemberId): void {
     this.#met.add(peer);
   }
 
-  /** As the leader: a new or rebuilt server asks. Its data folder is tied to it in the log already. */
+  /** On the leader: handles the join request of a server whose data directory is already bound in the log. */
   onJoin(from: MemberId): void {
     const { node, logger } = this.#options;
     const conf = node.confState();
-    // What is not applied yet may be its removal: it asks again.
+    // An unapplied configuration change may be this server's removal, so wait for it. The server repeats its request.
     if (membersOf(conf).includes(from) || node.confStateAt(node.appliedIndex) !== conf) return;
     const result = this.#change([{ type: 'add-learner', member: from }]);
-    if (typeof result === 'number') logger.info({ peer: serverOf(from) }, 'a server joins: it learns first');
+    if (typeof result === 'number')
+      logger.info({ peer: serverOf(from) }, 'adding a joining server as a learner');
   }
 
   tick(): void {
@@ -90,13 +92,14 @@ export class Joining {
 
   #asks(): boolean {
     const { node } = this.#options;
-    // The change that made it a member may have been lost with the leader that began it: then no other one knows.
+    // Keep asking while there is no leader: the change that added this server may have been lost with the
+    // leader that started it.
     return generationOf(node.id) > 0 && !(node.hearsLeader && membersOf(node.confState()).includes(node.id));
   }
 
   /**
-   * As the leader: says that a server has joined. Not before the joint configuration is left for good: until
-   * then its earlier life counts, too, and the cluster may not survive the loss of another server.
+   * On the leader: logs that a server has joined, once the exit from the joint configuration is committed.
+   * Until then its old incarnation also counts, and the cluster may not survive the loss of another server.
    */
   #tellOfVoters(): void {
     const { node, logger } = this.#options;
@@ -108,13 +111,14 @@ export class Joining {
     if (!leads || isJoint) return;
     for (const member of voters) {
       if (generationOf(member) === 0 || before.includes(member)) continue;
-      logger.info({ peer: serverOf(member) }, 'a server has joined: it votes');
+      logger.info({ peer: serverOf(member) }, 'a server has joined as a voter');
     }
   }
 
   /**
-   * Puts a learner that has caught up in the place of its server's earlier lives, of which one may be a learner still. One that runs
-   * and moves learns for a while, and leaves later: see `Moving`.
+   * Promotes a learner that has caught up, replacing its server's earlier incarnations, one of which may
+   * still be a learner. An earlier incarnation that is still running (a move) becomes a learner, and `Moving`
+   * removes it later.
    */
   #promote(): void {
     const { node, copies, isThere } = this.#options;

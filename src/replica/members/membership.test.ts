@@ -16,11 +16,11 @@ const peer = { clusterId: 'c1', member: 1, incarnation: 'i1', release: 2, needs:
 const refusal = (change: Partial<typeof peer>, incarnation?: string): string | null =>
   refusalOf({ ...peer, ...change }, self, { incarnation, conf });
 
-test('a member with the data folder that it was first seen with is talked with', () => {
+test('a member with the data directory that it was first seen with is admitted', () => {
   assert.equal(refusal({}, 'i1'), null);
 });
 
-test('a member that nobody met yet is talked with, also while it knows no cluster', () => {
+test('a member that has never connected is admitted, even without a cluster id', () => {
   assert.equal(refusal({}), null);
   assert.equal(refusal({ clusterId: '' }), null);
 });
@@ -29,19 +29,19 @@ test('a server of another cluster is refused', () => {
   assert.match(refusal({ clusterId: 'c2' }) ?? '', /cluster c2.*check/);
 });
 
-test('a known member with an emptied data folder is refused', () => {
-  assert.match(refusal({ clusterId: '', incarnation: 'new' }, 'i1') ?? '', /data folder/);
+test('a known member with a wiped data directory is refused', () => {
+  assert.match(refusal({ clusterId: '', incarnation: 'new' }, 'i1') ?? '', /different data directory/);
 });
 
-test('an earlier life of a server that was rebuilt since is refused', () => {
-  assert.match(refusal({ member: memberId(2, 0) }) ?? '', /data folder/);
+test('an old incarnation of a rebuilt server is refused', () => {
+  assert.match(refusal({ member: memberId(2, 0) }) ?? '', /different data directory/);
 });
 
-test('a second server under the own id is refused', () => {
+test("a peer with this server's own id is refused", () => {
   assert.match(refusal({ member: 0, incarnation: 'other' }) ?? '', /unique/);
 });
 
-test('a configuration survives its encoding, and garbage is not one', () => {
+test('a membership configuration survives a round trip, and malformed ones are rejected', () => {
   assert.deepEqual(decodeConf(encodeConf(conf)), conf);
   for (const bytes of [
     '',
@@ -53,7 +53,7 @@ test('a configuration survives its encoding, and garbage is not one', () => {
   }
 });
 
-test('who has left is known for good, also a member that was never met', () => {
+test('removed members are remembered permanently, even those that never connected', () => {
   const storage = new MemoryStorage();
   const membership = new Membership(storage);
   membership.saveConf(conf);

@@ -13,13 +13,13 @@ interface MembershipState {
   clusterId: string;
   servers: number[];
   incarnations: Record<string, string>;
-  /** Absent where nobody has left yet. */
+  /** The members that were removed. Absent until the first removal. */
   left?: number[];
 }
 
 /**
- * What the log says of the cluster itself: its id, its configuration, and which data folder (incarnation) each
- * member is. Part of the replicated state, so a snapshot carries it.
+ * The cluster's id, its Raft configuration, and the data directory (incarnation) of each member. This is part
+ * of the replicated state, so snapshots include it.
  */
 export class Membership {
   readonly #storage: StateStorage;
@@ -30,12 +30,12 @@ export class Membership {
     this.load();
   }
 
-  /** Empty until the founding record is applied. */
+  /** Empty until the bootstrap record is applied. */
   get clusterId(): string {
     return this.#state.clusterId;
   }
 
-  /** Server ids of the founding configuration; empty until it is applied. */
+  /** The server ids in the bootstrap configuration. Empty until the bootstrap record is applied. */
   get foundingServers(): readonly number[] {
     return this.#state.servers;
   }
@@ -44,12 +44,12 @@ export class Membership {
     return this.#state.incarnations[String(member)];
   }
 
-  /** Who was a member or was to become one: all that a data folder was tied to, and all that have left. */
+  /** All past, present and prospective members: those bound to a data directory, and those that were removed. */
   get known(): MemberId[] {
     return [...Object.keys(this.#state.incarnations).map(Number), ...(this.#state.left ?? [])];
   }
 
-  /** Whether it was a member once and was removed. It does not come back: its server may, as a new member. */
+  /** Whether this member was removed. It can never return, but its server can rejoin as a new member. */
   hasLeft(member: MemberId): boolean {
     return this.#state.left?.includes(member) === true;
   }
@@ -62,7 +62,10 @@ export class Membership {
         : (JSON.parse(Buffer.from(bytes).toString('utf8')) as MembershipState);
   }
 
-  /** Whether the record changed anything: the first one of its kind and member counts. */
+  /**
+   * Applies a record and returns whether it changed anything. Only the first bootstrap record and each
+   * member's first binding count.
+   */
   apply(record: FoundRecord | BindRecord): boolean {
     if (record.record === 'found') {
       if (this.#state.clusterId !== '') return false;
@@ -96,18 +99,18 @@ export class Membership {
   }
 }
 
-/** `needs`: with a snapshot, the release of its state. */
+/** Encodes a configuration as JSON. For a snapshot, `needs` is the release that its state requires. */
 export function encodeConf(conf: ConfState, needs?: ReleaseNeed): Uint8Array {
   return Buffer.from(JSON.stringify(needs === undefined ? conf : { ...conf, needs }), 'utf8');
 }
 
-/** The release of the state that came with this configuration; null where it names none. */
+/** The release that the snapshot with this encoded configuration requires, or null if it names none. */
 export function needsOf(conf: Uint8Array): ReleaseNeed | null {
   const { needs } = JSON.parse(Buffer.from(conf).toString('utf8')) as { needs?: ReleaseNeed };
   return needs ?? null;
 }
 
-/** Throws a `PROTOCOL` error on anything but a configuration. */
+/** Decodes a configuration. Throws `PROTOCOL` if it is malformed. */
 export function decodeConf(bytes: Uint8Array): ConfState {
   try {
     const value = JSON.parse(Buffer.from(bytes).toString('utf8')) as Record<keyof ConfState, unknown>;
@@ -124,11 +127,11 @@ export function decodeConf(bytes: Uint8Array): ConfState {
       learnersNext: members(value.learnersNext),
     };
   } catch (cause) {
-    throw new KvraftError('PROTOCOL', 'a configuration that cannot be read', { cause });
+    throw new KvraftError('PROTOCOL', 'the membership configuration cannot be read', { cause });
   }
 }
 
-/** The configuration of a cluster that is being founded: all servers of its configuration, in their first life. */
+/** The Raft configuration of a new cluster: all configured servers as voters of generation 0. */
 export function foundingConf(servers: readonly number[]): ConfState {
   const voters = servers.map((server) => memberId(server, 0)).sort((a, b) => a - b);
   return { voters, votersOutgoing: [], learners: [], learnersNext: [] };
@@ -141,13 +144,13 @@ export const membersOf = (conf: ConfState): MemberId[] => [
 export const isLaterIncarnation = (later: MemberId, member: MemberId): boolean =>
   serverOf(later) === serverOf(member) && generationOf(later) > generationOf(member);
 
-/** Whether none of the members is a later life of the same server. */
+/** Whether no member of `conf` is a later incarnation of the same server. */
 export const isLatest = (member: MemberId, conf: ConfState): boolean =>
   !membersOf(conf).some((other) => isLaterIncarnation(other, member));
 
 /**
- * Why not to talk with a peer that introduced itself, or null. `pinned` is the incarnation that this server saw
- * the member with first, where the log does not say yet.
+ * Returns the reason to reject a peer's handshake, or null. `known.incarnation` is the peer's directory id as
+ * bound in the log or, failing that, as pinned by this server.
  */
 export function refusalOf(
   peer: PeerIdentity,
@@ -157,19 +160,19 @@ export function refusalOf(
   const server = serverOf(peer.member);
   if (peer.clusterId !== '' && self.clusterId !== '' && peer.clusterId !== self.clusterId) {
     return (
-      `server ${server} belongs to cluster ${peer.clusterId}, this one (${serverOf(self.member)}) to ${self.clusterId}: ` +
-      'check the addresses and the data folder of both, and whether one of the clusters was founded by mistake'
+      `server ${server} belongs to cluster ${peer.clusterId}, but server ${serverOf(self.member)} belongs to ${self.clusterId}: ` +
+      'check the addresses and data directories of both, and whether one of the clusters was bootstrapped by mistake'
     );
   }
   if (server === serverOf(self.member)) {
-    return `a second server runs under id ${server}: ids must be unique, and one data folder belongs to one server`;
+    return `a second server is running with id ${server}: ids must be unique, and each server needs its own data directory`;
   }
-  // One that moves is a member until its next life has taken over.
+  // The old incarnation of a moving server stays a member until the new one has taken over.
   const isReplaced = !membersOf(known.conf).includes(peer.member) && !isLatest(peer.member, known.conf);
   if (isReplaced || (known.incarnation !== undefined && known.incarnation !== peer.incarnation)) {
     return (
-      `server ${server} comes with a data folder that is not the one its cluster knows: ` +
-      'give it back its old data folder, or rebuild it from the others'
+      `server ${server} has a different data directory than the one its cluster knows: ` +
+      'restore its old data directory, or rebuild it from the others'
     );
   }
   return null;

@@ -14,7 +14,9 @@ import { AddressRecorder } from './address-recorder.ts';
 const at = (host: string): ServerEndpoints => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });
 const NEXT = memberId(1, 1);
 
-/** Server 0 leads servers 0, 1 and 2, and a next life of server 1 has caught up. Changes count at once. */
+/**
+ * Server 0 leads servers 0, 1 and 2, and a new incarnation of server 1 has caught up. Changes take effect immediately.
+ */
 function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   let conf: ConfState = {
     voters: [0, 1, 2],
@@ -86,26 +88,26 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   return { tick, silent, places, recorder, transfers };
 }
 
-test('the next life takes the vote, and the one before goes a moment later', () => {
+test('the new incarnation takes over the vote, and the old one is removed shortly after', () => {
   const { tick, places, recorder } = leader({ at: at('b'), to: at('c') });
   recorder.hear(1, at('b'));
   recorder.hear(NEXT, at('c'));
   const taken = tick();
   assert.deepEqual([taken.voters, taken.learners], [[0, 2, NEXT], [1]]);
   assert.deepEqual(places.entryOf(1), { at: at('c') });
-  assert.deepEqual(tick(1_000).learners, [1], 'it answers what it was asked');
+  assert.deepEqual(tick(1_000).learners, [1], 'the old incarnation finishes its requests');
   tick(500);
   assert.deepEqual(tick(1_500).learners, []);
 });
 
-test('a life that does not run is removed at once', () => {
+test('an old incarnation that is not running is removed immediately', () => {
   const { tick, silent } = leader({ at: at('b'), to: at('c') });
   silent.add(1);
   const { voters, learners } = tick();
   assert.deepEqual([voters, learners], [[0, 2, NEXT], []]);
 });
 
-test('a copy never votes, and its next life takes its place as a copy', () => {
+test('the new incarnation of a read replica replaces it without becoming a voter', () => {
   const copying = leader({ at: at('b'), to: at('c'), copy: true }, { voters: [0, 2], learners: [1, NEXT] });
   copying.recorder.hear(1, at('b'));
   copying.recorder.hear(NEXT, at('c'));
@@ -115,7 +117,7 @@ test('a copy never votes, and its next life takes its place as a copy', () => {
   assert.deepEqual(copying.places.entryOf(1), { at: at('c'), copy: true });
 });
 
-test('a server that is expected elsewhere does not lead', () => {
+test('a leader with a pending move transfers leadership', () => {
   const { tick, places, transfers } = leader({ at: at('b') });
   tick();
   assert.deepEqual(transfers, []);
@@ -124,10 +126,10 @@ test('a server that is expected elsewhere does not lead', () => {
   tick();
   assert.equal(transfers.length, 1);
   tick(1_000);
-  assert.equal(transfers.length, 2, 'the first may have come to nothing');
+  assert.equal(transfers.length, 2, 'the transfer is retried in case the first one failed');
 });
 
-test('one that stays is to lead; where all go, each leads for a while, and longer if another one learns from it', () => {
+test('leadership goes to a voter that is not moving; if all are, each leads for a while, and longer while a learner catches up', () => {
   const moving = (host: string): ServerEntry => ({ at: at(host), to: at(`${host}2`) });
   const { tick, places, transfers, silent } = leader(moving('b'));
   places.apply({ record: 'servers', entries: { 0: moving('a'), 2: { at: at('c') } } });
@@ -141,7 +143,7 @@ test('one that stays is to lead; where all go, each leads for a while, and longe
   assert.equal(transfers.length, 2);
 });
 
-test('a server introduces itself anew when it learns that others go by what it says of its place', () => {
+test('a server reconnects to announce its address once it learns that addresses are replicated', () => {
   const dismissedBy = (id: MemberId, host: string): number[] => {
     const dismissed: number[] = [];
     const servers = new Map([0, 1, 2].map((server) => [server, at(`kv-${server}`)]));
@@ -161,7 +163,7 @@ test('a server introduces itself anew when it learns that others go by what it s
     recorder.tick();
     return dismissed;
   };
-  assert.deepEqual(dismissedBy(NEXT, 'new'), [0, 2], 'one that joins');
-  assert.deepEqual(dismissedBy(1, 'new'), [0, 2], 'one that was away, and has moved with its data');
-  assert.deepEqual(dismissedBy(1, 'kv-1'), [], 'all find it where it was from the first');
+  assert.deepEqual(dismissedBy(NEXT, 'new'), [0, 2], 'a joining server');
+  assert.deepEqual(dismissedBy(1, 'new'), [0, 2], 'a server that was down and has moved with its data');
+  assert.deepEqual(dismissedBy(1, 'kv-1'), [], 'a server that is still at its recorded address');
 });

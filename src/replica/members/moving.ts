@@ -6,10 +6,10 @@ import { handOver } from '../disk-space.ts';
 import { isLaterIncarnation, isLatest } from './membership.ts';
 import type { AddressBook } from './address-book.ts';
 
-/** How long a life of a server that has lost its vote to the next one goes on learning: its clients leave it meanwhile. */
+/** How long an old incarnation stays a learner after losing its vote, so that its clients can move to other servers. */
 const FAREWELL_MS = 2_000;
 const HAND_OVER_EVERY_MS = 1_000;
-/** Where all voters are expected elsewhere, each of them leads for so long, as long as no other one learns from it. */
+/** If all voters have pending moves, each leads for this long, or longer while a learner is catching up from it. */
 const TURN_MS = 10_000;
 
 export interface MovingOptions {
@@ -30,30 +30,31 @@ export interface MovingOptions {
 }
 
 /**
- * A server that moves is there twice for a while: at the old place, and as a new life at the next one, which learns. When that has
- * caught up, it takes over the vote. The old one goes on learning for a moment, so that it can answer what its clients asked.
+ * Completes server moves. A moving server runs twice for a while: at the old address, and as a new
+ * incarnation, a learner, at the new address. When the new one has caught up, it takes over the vote. The old
+ * one stays a learner briefly, so that it can finish its clients' requests.
  */
 export class Moving {
   readonly #options: MovingOptions;
-  /** When earlier lives of servers were last heard of, as the leader knows it. */
+  /** When this leader last saw each member active. */
   readonly #heardMs = new Map<MemberId, number>();
-  /** Since when this leader has seen them without a vote. */
+  /** When this leader first saw each replaced incarnation without a vote. */
   readonly #sinceMs = new Map<MemberId, number>();
   #handedOverMs = -Infinity;
-  /** Since when this server leads; null: it does not. */
+  /** When this server became the leader, or null if it is not the leader. */
   #leadsSinceMs: number | null = null;
 
   constructor(options: MovingOptions) {
     this.#options = options;
   }
 
-  /** Whether a later life has taken over from this one. */
+  /** Whether a later incarnation has taken over from this one. */
   get isReplaced(): boolean {
     const { node } = this.#options;
     return isReplaced(node.id, node.confStateAt(node.appliedIndex));
   }
 
-  /** As the leader: whether that life of a server still runs. */
+  /** On the leader: whether this incarnation of a server is still running. */
   isThere(member: MemberId): boolean {
     return this.#options.clock.monotonicMs() - (this.#heardMs.get(member) ?? -Infinity) < FAREWELL_MS;
   }
@@ -73,8 +74,9 @@ export class Moving {
   }
 
   /**
-   * Its next life cannot learn from itself: they have one number, by which servers find one another. One that stays is to lead, if there is
-   * one: among those that all go, leadership would change too often for anybody to be sent the whole state.
+   * Transfers leadership if this server has a pending move. Its new incarnation cannot replicate from it,
+   * because the transport addresses both by the same server id. Prefers a voter that is not moving: among
+   * moving voters, leadership would change too often for a snapshot transfer to finish.
    */
   #leave(nowMs: number): void {
     const { node, places } = this.#options;
@@ -111,6 +113,6 @@ export class Moving {
   }
 }
 
-/** Whether a later life of the same server votes. */
+/** Whether a later incarnation of the same server is a voter instead of this member. */
 const isReplaced = (member: MemberId, { voters }: ConfState): boolean =>
   !voters.includes(member) && voters.some((voter) => isLaterIncarnation(voter, member));

@@ -14,7 +14,7 @@ const conf = (voters: readonly MemberId[], learners: readonly MemberId[] = []): 
   learnersNext: [],
 });
 
-/** A leader of servers of which some do not answer or are far behind. */
+/** A mock leader whose followers can be unresponsive (`away`) or far behind (`behind`). */
 function leaderOf(
   applied: ConfState,
   { active = applied, away = [], behind = [], role = 'leader', ...more }: Partial<LeaderOptions> = {},
@@ -52,13 +52,13 @@ interface LeaderOptions {
   readonly away: readonly MemberId[];
   readonly behind: readonly MemberId[];
   readonly role: 'leader' | 'follower';
-  /** A server that is expected elsewhere. */
+  /** The id of a server with a pending move. */
   readonly moving: number;
-  /** What was written of the places of servers last is not executed yet. */
+  /** Whether the last address record is still unapplied. */
   readonly isInFlight: boolean;
 }
 
-test('all lives of a server go in one change, also those of the leader', () => {
+test('one change removes all incarnations of a server, and the leader can remove itself', () => {
   const again = memberId(2, 1);
   const leader = leaderOf(conf([0, 1, 2], [again]));
   assert.deepEqual(leader.remove(2), { state: 'begun' });
@@ -69,7 +69,7 @@ test('all lives of a server go in one change, also those of the leader', () => {
   assert.deepEqual(leaderOf(conf([0, 1, 2])).remove(0), { state: 'begun' });
 });
 
-test('it is done when the change is committed, and stays so when it is asked for again', () => {
+test('a removal is reported once it is committed, also when it is repeated', () => {
   const before = conf([0, 1, 2]);
   const after = conf([0, 1]);
   const changing = leaderOf(before, { active: after });
@@ -79,16 +79,19 @@ test('it is done when the change is committed, and stays so when it is asked for
   assert.deepEqual([...changing.steps(), ...changed.steps()], []);
 });
 
-test('a server that never was there is a mistake, and so is the last one that votes', () => {
+test('removing an unknown server or the last voter is refused', () => {
   const leader = leaderOf(conf([0], [memberId(1, 1)]));
-  assert.deepEqual(leader.remove(7), { state: 'refused', reason: 'the cluster has no server 7, only 0, 1' });
+  assert.deepEqual(leader.remove(7), {
+    state: 'refused',
+    reason: 'the cluster has no server 7; its servers are 0, 1',
+  });
   const last = leader.remove(0);
   assert.equal(last.state, 'refused');
-  assert.match(last.state === 'refused' ? last.reason : '', /no other server votes than 0/);
+  assert.match(last.state === 'refused' ? last.reason : '', /server 0 is the only voter/);
   assert.deepEqual(leader.steps(), []);
 });
 
-test('the servers that stay must be able to go on', () => {
+test('a removal waits until the remaining voters have a quorum', () => {
   const three = conf([0, 1, 2]);
   const reasonOf = (options: Partial<LeaderOptions>, server: number): string => {
     const leader = leaderOf(three, options);
@@ -96,22 +99,25 @@ test('the servers that stay must be able to go on', () => {
     assert.deepEqual(leader.steps(), []);
     return removal.state === 'not-yet' ? removal.reason : removal.state;
   };
-  assert.match(reasonOf({ away: [2] }, 1), /a majority must run .*: 2$/);
-  assert.match(reasonOf({ behind: [2] }, 1), /have caught up; .*: 2$/);
+  assert.match(reasonOf({ away: [2] }, 1), /a majority of the remaining voters must be running .*: 2$/);
+  assert.match(reasonOf({ behind: [2] }, 1), /and caught up; .*: 2$/);
   assert.deepEqual(leaderOf(three, { away: [2] }).remove(2), { state: 'begun' });
   assert.deepEqual(leaderOf(conf([0, 1, 2, 3]), { away: [3] }).remove(2), { state: 'begun' });
 });
 
-test('a server that moves is not left alone: another one must lead meanwhile', () => {
+test('a removal waits if it would leave a moving server as the only voter', () => {
   const two = leaderOf(conf([0, 1]), { moving: 1 });
   const removal = two.remove(0);
-  assert.match(removal.state === 'not-yet' ? removal.reason : '', /server 1 is to move.*the only one/);
+  assert.match(
+    removal.state === 'not-yet' ? removal.reason : '',
+    /server 1 has a pending move.*the only voter/,
+  );
   assert.deepEqual(two.steps(), []);
   assert.deepEqual(two.remove(1), { state: 'begun' });
   assert.deepEqual(leaderOf(conf([0, 1, 2]), { moving: 1 }).remove(0), { state: 'begun' });
 });
 
-test('nothing is done beside another change, nor by a server that leads no more', () => {
+test('a removal does not start during another change or on a former leader', () => {
   const three = conf([0, 1, 2]);
   for (const options of [
     { active: conf([0, 1, 2, 3]) },

@@ -2,7 +2,7 @@ import type { SlowRequest, Step, StepName } from './slow-request.ts';
 
 const SECOND_MS = 1_000;
 
-/** A duration as people speak of it. */
+/** Formats a duration in seconds or milliseconds, rounded for display. */
 export const durationText = (ms: number): string =>
   ms >= SECOND_MS ? `${Number((ms / SECOND_MS).toFixed(1))} s` : `${Number(ms.toPrecision(2))} ms`;
 
@@ -11,46 +11,45 @@ const lengthOf = ({ fromMs, toMs }: Step): number => (toMs ?? fromMs) - fromMs;
 const longest = (steps: readonly Step[]): Step | undefined =>
   steps.toSorted((a, b) => lengthOf(b) - lengthOf(a))[0];
 
-/** What members contribute to a decision: several do at once. */
+/** The steps by which individual members contribute to a quorum. They run in parallel. */
 const contributions: ReadonlySet<StepName> = new Set(['log', 'send', 'sync', 'answer']);
 
-/** In words, what a request waited for most of its time. */
+/** Describes what a request spent most of its time waiting for. */
 export function causeOf({ server: asked, steps }: Pick<SlowRequest, 'server' | 'steps'>): string {
   const stage = longest(steps.filter(({ name }) => !contributions.has(name)));
   if (stage === undefined) return '';
   const took = durationText(lengthOf(stage));
   switch (stage.name) {
     case 'election':
-      return `no server led for ${took}`;
+      return `there was no leader for ${took}`;
     case 'queue':
-      return `it waited ${took} for requests before it`;
+      return `it waited ${took} behind earlier requests`;
     case 'execution':
-      return `server ${asked} took ${took} to execute the log up to it`;
+      return `server ${asked} took ${took} to apply the log up to this request`;
     case 'reply':
-      return `the answer waited ${took} in server ${asked}, which was busy`;
+      return `the response waited ${took} because server ${asked} was busy`;
     case 'leader': {
       const decision = steps.find(({ name }) => name === 'quorum');
       const wasSlow = decision !== undefined && lengthOf(decision) >= lengthOf(stage) / 2;
-      return wasSlow ? majorityText(steps, decision) : `it took ${took} to the leader and back`;
+      return wasSlow ? majorityText(steps, decision) : `the round trip to the leader took ${took}`;
     }
     default:
       return majorityText(steps, stage);
   }
 }
 
-/** What took the member long that completed the majority. */
+/** Describes what delayed the member that completed the quorum. */
 function majorityText(steps: readonly Step[], decision: Step): string {
   const decidedMs = decision.toMs ?? Infinity;
   const ends = steps.filter(
     ({ name, toMs }) => (name === 'log' || name === 'answer') && (toMs ?? Infinity) <= decidedMs,
   );
   const last = ends.toSorted((a, b) => (b.toMs ?? 0) - (a.toMs ?? 0))[0];
-  if (last?.server === undefined)
-    return `it took ${durationText(lengthOf(decision))} until a majority agreed`;
+  if (last?.server === undefined) return `reaching a quorum took ${durationText(lengthOf(decision))}`;
   const own = steps.filter(({ name, server }) => contributions.has(name) && server === last.server);
   const disk = own.find(({ name }) => name === 'log' || name === 'sync');
   const diskMs = disk === undefined ? 0 : lengthOf(disk);
   const wayMs = own.reduce((sum, step) => sum + lengthOf(step), -diskMs);
   if (diskMs >= wayMs) return `the disk of server ${last.server} took ${durationText(diskMs)}`;
-  return `the way to server ${last.server} and back took ${durationText(wayMs)}`;
+  return `the round trip to server ${last.server} took ${durationText(wayMs)}`;
 }

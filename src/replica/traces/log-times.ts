@@ -4,29 +4,32 @@ import type { Ready } from '../../raft/ready.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { Trail } from './trail.ts';
 
-/** What a leader saw of one follower. */
+/** The leader's timing records for one follower. */
 interface Followed {
-  /** The log as it was sent, and as it was acknowledged. */
+  /** When each log index was sent, and when it was acknowledged. */
   readonly sent: Trail;
   readonly acknowledged: Trail;
-  /** Rounds of reads that it answered. */
+  /** When the follower answered each read round. */
   readonly answered: Trail;
 }
 
-/** What one member contributed to a majority. */
+/** The timing of one member's contribution to a quorum. */
 export interface Contribution {
   readonly member: MemberId;
   readonly sentMs: number;
-  /** When the leader knew of it; null: it does not yet. */
+  /** When the leader received the acknowledgement, or null if it has not yet. */
   readonly heardMs: number | null;
-  /** What the disk took; null: it had nothing to write, or does not say. */
+  /** The duration of the member's disk sync, or null if it wrote nothing or did not report it. */
   readonly syncMs: number | null;
 }
 
-/** A follower of release 1 does not say what its disk took. */
+/** Marks a missing sync time. Followers of release 1 do not report it. */
 const UNSAID = -1;
 
-/** When the log came how far on this server, and on those that follow it: noted by the round, and not for each request. */
+/**
+ * Records when the log reached each index on this server and on its followers. Times are recorded per batch,
+ * not per request.
+ */
 export class LogTimes {
   readonly #id: MemberId;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
@@ -36,7 +39,7 @@ export class LogTimes {
   readonly #rounds = new Trail();
   readonly #followed = new Map<MemberId, Followed>();
   #term = 0;
-  /** Since when the leader is known that leads; Infinity: none is. */
+  /** When the current leader became known, or Infinity if there is none. */
   #ledSinceMs = Infinity;
 
   constructor(id: MemberId, clock: Pick<Clock, 'monotonicMs'>) {
@@ -48,7 +51,7 @@ export class LogTimes {
     return this.#ledSinceMs;
   }
 
-  /** Another leader may take back what the log was, and other indexes name other entries. */
+  /** Clears all records after a leader change, because the new leader may reuse indexes for other entries. */
   restart(term: number, hasLeader: boolean): void {
     this.#term = term;
     this.#ledSinceMs = hasLeader ? this.#clock.monotonicMs() : Infinity;
@@ -56,7 +59,7 @@ export class LogTimes {
     this.#followed.clear();
   }
 
-  /** The loop works this off now. */
+  /** Records the entries and messages of a Ready that the loop is about to process. */
   began({ entries, messages, committedEntries }: Ready<PeerMessage>, nowMs: number): void {
     const last = entries.at(-1);
     const committed = committedEntries.at(-1);
@@ -65,7 +68,7 @@ export class LogTimes {
     for (const message of messages) this.#sent(message, nowMs);
   }
 
-  /** The own log is durable that far; to write it took so long. */
+  /** Records that the local log is durable up to `lastIndex`, after a write that took `tookMs`. */
   wrote(lastIndex: number, nowMs: number, tookMs: number): void {
     this.#written.add(lastIndex, nowMs, tookMs);
   }
@@ -98,7 +101,7 @@ export class LogTimes {
     return this.#committed.reached(index)?.atMs ?? null;
   }
 
-  /** The own log first, then all followers that were sent the entry. */
+  /** The contributions to an entry's quorum: the local log first, then each follower that was sent the entry. */
   copies(index: number): Contribution[] {
     const own = { sent: this.#appended, acknowledged: this.#written };
     return [[this.#id, own] as const, ...this.#followed].flatMap(([member, { sent, acknowledged }]) => {
@@ -110,7 +113,7 @@ export class LogTimes {
     });
   }
 
-  /** When followers confirmed to this leader that it leads, after it was asked for reads at `askedMs`. */
+  /** The followers' confirmations of leadership for the first read round at or after `askedMs`. */
   confirmations(askedMs: number): Contribution[] {
     const round = this.#rounds.valueSince(askedMs);
     const sentMs = round === null ? undefined : this.#rounds.reached(round)?.atMs;

@@ -1,48 +1,48 @@
-/** A part of the time that a request took. */
+/** The steps in which a request spends its time. */
 export type StepName =
-  /** No leader was known. */
+  /** Waiting for a leader to be elected. */
   | 'election'
-  /** It waited for earlier ones, or for others to go with. */
+  /** Waiting behind earlier requests, or for a batch to fill. */
   | 'queue'
-  /** The leader wrote it to its own log and synced that. */
+  /** Writing and syncing the leader's own log. */
   | 'log'
-  /** On the way to a follower, its disk there, and the way back. */
+  /** `send`, `sync` and `answer`: the network path to a follower, its disk sync, and the path back. */
   | 'send'
   | 'sync'
   | 'answer'
-  /** Until a majority had it; of a read, until a majority had confirmed who leads. */
+  /** Waiting until a quorum has the entry or, for a read, has confirmed the leader. */
   | 'quorum'
-  /** The same as a server sees it that does not lead. */
+  /** The `quorum` step as seen by a follower, including the round trip to the leader. */
   | 'leader'
-  /** Until this server had executed the log so far. */
+  /** Waiting until this server has applied the log up to the request. */
   | 'execution'
   | 'reply';
 
 export interface Step {
   readonly name: StepName;
-  /** Where: absent where it is the server that answered. */
+  /** The server on which the step ran. Absent for the server that answered the client. */
   readonly server?: number;
-  /** Since the request began. */
+  /** Milliseconds since the start of the request. */
   readonly fromMs: number;
-  /** Null: it had not ended when somebody looked last. */
+  /** Null if the step had not ended when the trace was last updated. */
   readonly toMs: number | null;
 }
 
-/** Where the time of a request went. */
+/** The timing breakdown of a request. */
 export interface SlowRequest {
-  /** When it began, in milliseconds since 1970 by the clock of the server that tells it. */
+  /** When the request started, as Unix time in milliseconds on the reporting server's clock. */
   readonly at: number;
-  /** Which server the client had asked. */
+  /** The server that received the request from the client. */
   readonly server: number;
   readonly kind: 'write' | 'read';
-  /** What it was, as the log says it: the first operation where several went together. */
+  /** The operation's name as recorded in the log. For a batch, this is the first operation. */
   readonly operation?: string;
-  /** Bytes, one per character. */
+  /** The key, with one byte per character. */
   readonly key?: string;
-  /** How many operations went together. */
+  /** The number of operations in the batch. */
   readonly operations?: number;
   readonly totalMs: number;
   readonly steps: readonly Step[];
-  /** Of a write, the entry of the log that holds it: by that the leader's part of the story is found. */
+  /** The log index of a write, which links a follower's trace to the leader's. */
   readonly index?: number;
 }

@@ -8,7 +8,7 @@ interface Request {
   readonly index: number;
 }
 
-test('the slowest of each ten seconds are kept, and one ordinary request beside them', () => {
+test('the slowest requests and one ordinary request are kept for every ten seconds', () => {
   const prng = createPrng(5);
   const slowest = new Slowest<Request>();
   const all: Request[] = [];
@@ -24,7 +24,7 @@ test('the slowest of each ten seconds are kept, and one ordinary request beside 
   assert.deepEqual(slowest.all(20_000), expected);
 });
 
-test('requests that waited for the same stand for one', () => {
+test('of the requests with the same index, only the slowest is kept', () => {
   const slowest = new Slowest<Request>();
   slowest.add({ index: 1, totalMs: 1 }, 0);
   for (const totalMs of [5, 9, 7]) slowest.add({ index: 2, totalMs }, 1);
@@ -34,7 +34,7 @@ test('requests that waited for the same stand for one', () => {
   ]);
 });
 
-test('what is older than ten minutes is forgotten', () => {
+test('requests older than ten minutes are dropped', () => {
   const slowest = new Slowest<Request>();
   for (let minute = 0; minute < 30; minute++)
     slowest.add({ index: minute, totalMs: minute }, minute * 60_000);

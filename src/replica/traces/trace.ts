@@ -3,10 +3,12 @@ import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Contribution } from './log-times.ts';
 import type { SlowRequest, Step, StepName } from './slow-request.ts';
 
-/** A follower that has not answered is waited for no longer, milliseconds. */
+/** How long a trace stays open for a follower that has not responded. */
 const OPEN_MS_MAX = 10_000;
 
-/** One thing after the other: until when it lasted, on the monotonic clock as all times here, and where. */
+/**
+ * One of the sequential stages of a request, with its end time and server. All times here are on the monotonic clock.
+ */
 export interface Stage {
   readonly name: StepName;
   readonly endMs: number;
@@ -14,24 +16,24 @@ export interface Stage {
 }
 
 export interface TraceSetup extends Pick<SlowRequest, 'at' | 'server' | 'kind'> {
-  /** The entry of a write, the question of a read. */
+  /** The log index of a write, or the read index context of a read. */
   readonly index: number;
   readonly beganMs: number;
   readonly stages: readonly Stage[];
-  /** Null of a read. */
+  /** The command of a write, or null for a read. */
   readonly command: Uint8Array | null;
-  /** Who led. */
+  /** The leader at the time of the request. */
   readonly leader: MemberId;
-  /** Looks up what each member has contributed, if this server led. */
+  /** Looks up each member's contribution. Null unless this server was the leader. */
   readonly contributions: (() => readonly Contribution[]) | null;
 }
 
-/** One request that is kept, with the times of all that it waited for. */
+/** A retained request, with the times of all steps that it waited for. */
 export class Trace {
   readonly #setup: TraceSetup;
   readonly #stages: Stage[];
   #contributions: readonly Contribution[];
-  /** Until it was described: it may be long. */
+  /** Released once it is described, because a command can be large. */
   #command: Uint8Array | null;
   #description: CommandDescription | null = null;
 
@@ -50,12 +52,12 @@ export class Trace {
     return (this.#stages.at(-1)?.endMs ?? 0) - this.#setup.beganMs;
   }
 
-  /** The answer has left. */
+  /** Records that the response has been sent. */
   replied(endMs: number): void {
     this.#stages.push({ name: 'reply', endMs });
   }
 
-  /** Takes what is known by now. Whether that is all. */
+  /** Adds the information that has arrived since the last call. Returns true if the trace is final. */
   settle(nowMs: number, describe: (command: Uint8Array) => CommandDescription | null): boolean {
     if (this.#command !== null) this.#description = describe(this.#command);
     this.#command = null;
@@ -79,7 +81,7 @@ export class Trace {
       endMs = toMs;
     }
     const request = { at, server, kind, ...this.#description, totalMs: rounded(endMs - beganMs), steps };
-    // Questions for reads have a number, too, which means nothing elsewhere.
+    // The context of a read means nothing on other servers, so omit it.
     return kind === 'write' ? { ...request, index } : request;
   }
 
@@ -87,7 +89,7 @@ export class Trace {
     const server = serverOf(member);
     if (member === this.#setup.leader) return [this.#step('log', server, sentMs, heardMs)];
     if (heardMs === null || syncMs === null) return [this.#step('answer', server, sentMs, heardMs)];
-    // Clocks of two machines cannot be compared: the ways there and back count as equally long.
+    // The clocks of two machines are not comparable, so assume that the network delay is symmetric.
     const wayMs = Math.max(0, heardMs - sentMs - syncMs) / 2;
     return [
       this.#step('send', server, sentMs, sentMs + wayMs),
@@ -107,5 +109,5 @@ export class Trace {
   }
 }
 
-/** To whole microseconds. */
+/** Rounds milliseconds to whole microseconds. */
 const rounded = (ms: number): number => Math.round(ms * 1_000) / 1_000;

@@ -8,7 +8,7 @@ import type { StepName } from './slow-request.ts';
 const SEED = 31;
 const PATIENCE_MS = 20_000;
 
-/** Three servers of which one follower is down, so that each write waits for the other one. */
+/** Three servers with one follower down, so that every write waits for the other follower. */
 function pair(): { stage: Stage; leader: SimServer; follower: SimServer } {
   const stage = new Stage(SEED, { servers: 3 });
   stage.startAll();
@@ -22,7 +22,9 @@ function pair(): { stage: Stage; leader: SimServer; follower: SimServer } {
   return { stage, leader, follower };
 }
 
-/** Has a server write or read, and gives what all that run know of it then. */
+/**
+ * Writes `key` at a server, or reads if it is null, and returns the request's trace merged from all running servers.
+ */
 function ask(stage: Stage, server: SimServer, key: string | null): ExplainedRequest {
   let isAnswered = false;
   server.run(() => {
@@ -38,7 +40,7 @@ function ask(stage: Stage, server: SimServer, key: string | null): ExplainedRequ
     open === null ? [] : [{ server: id, answer: { requests: open.replica.slowRequests } }],
   );
   const found = joinRequests(told).find((one) => one.key === (key ?? undefined) && one.server === server.id);
-  assert.ok(found !== undefined, 'it is kept');
+  assert.ok(found !== undefined, 'the trace is retained');
   return found;
 }
 
@@ -47,7 +49,7 @@ const lengthOf = ({ steps }: ExplainedRequest, name: StepName, server?: number):
   return step?.toMs == null ? -1 : step.toMs - step.fromMs;
 };
 
-test('a slow disk of one follower shows as its sync, and not as the network', () => {
+test("a follower's slow disk is attributed to its sync step, not to the network", () => {
   const { stage, leader, follower } = pair();
   Object.assign(follower.disk.faults, { syncMsMin: 200, syncMsMax: 200 });
   const request = ask(stage, leader, 'a');
@@ -59,7 +61,7 @@ test('a slow disk of one follower shows as its sync, and not as the network', ()
   assert.match(request.cause, new RegExp(`^the disk of server ${follower.id} took 2\\d0 ms$`));
 });
 
-test('so does a write that this follower takes, for the leader tells what it saw', () => {
+test("a write sent to a follower with a slow disk is explained with the leader's trace", () => {
   const { stage, follower } = pair();
   Object.assign(follower.disk.faults, { syncMsMin: 200, syncMsMax: 200 });
   const request = ask(stage, follower, 'a');
@@ -68,24 +70,24 @@ test('so does a write that this follower takes, for the leader tells what it saw
   assert.match(request.cause, new RegExp(`^the disk of server ${follower.id} `));
 });
 
-test('a slow network shows as the way, of writes and of reads', () => {
+test('a slow network is attributed to the round trip, for both writes and reads', () => {
   const { stage, leader, follower } = pair();
   stage.network.faults = { ...RELIABLE_NETWORK, delayMsMin: 20, delayMsMax: 20 };
   const write = ask(stage, leader, 'a');
   assert.ok(lengthOf(write, 'send', follower.id) >= 19, JSON.stringify(write));
-  assert.match(write.cause, new RegExp(`^the way to server ${follower.id} and back took 4\\d ms$`));
+  assert.match(write.cause, new RegExp(`^the round trip to server ${follower.id} took 4\\d ms$`));
   const read = ask(stage, leader, null);
   assert.ok(lengthOf(read, 'answer', follower.id) >= 39, JSON.stringify(read));
-  assert.match(read.cause, new RegExp(`^the way to server ${follower.id} `));
+  assert.match(read.cause, new RegExp(`^the round trip to server ${follower.id} `));
 });
 
-test('the disk of the leader shows as its log', () => {
+test('a slow disk on the leader is reported as the cause', () => {
   const { stage, leader } = pair();
   Object.assign(leader.disk.faults, { syncMsMin: 100, syncMsMax: 100 });
   assert.match(ask(stage, leader, 'a').cause, new RegExp(`^the disk of server ${leader.id} took 1\\d0 ms$`));
 });
 
-test('a time without a leader shows as such', () => {
+test('a period without a leader is reported as the cause', () => {
   const { stage, leader, follower } = pair();
   const [lost] = stage.others(leader, follower);
   leader.crash();
@@ -94,5 +96,5 @@ test('a time without a leader shows as such', () => {
   stage.cluster.held.delete(lost?.id ?? 0);
   lost?.start();
   const request = ask(stage, follower, 'a');
-  assert.match(request.cause, /^no server led for /, JSON.stringify(request));
+  assert.match(request.cause, /^there was no leader for /, JSON.stringify(request));
 });

@@ -5,22 +5,22 @@ import { LogTimes } from './log-times.ts';
 import type { SlowRequest } from './slow-request.ts';
 import { Trace, type Stage, type TraceSetup } from './trace.ts';
 
-/** For each of these spans of time some are kept. */
+/** The length of a time span. A few requests are kept for each span. */
 const SPAN_MS = 10_000;
 const SPANS_MAX = 60;
 const SLOWEST = 4;
 
 interface Kept {
   readonly totalMs: number;
-  /** Requests with the same number waited for the same. */
+  /** Requests with the same index waited for the same entry or read round. */
   readonly index: number;
 }
 
 interface Span<T> {
   readonly endMs: number;
-  /** The first one that ended in it, whatever it took. */
+  /** The first request that ended in the span, regardless of its duration. */
   readonly ordinary: T;
-  /** In rising order. */
+  /** Sorted by ascending duration. */
   readonly slowest: T[];
 }
 
@@ -28,10 +28,10 @@ interface Span<T> {
 export class Slowest<T extends Kept> {
   readonly #spans: Span<T>[] = [];
   #endMs = -Infinity;
-  /** What one must take longer than to be kept. */
+  /** The duration that a request must exceed to be kept. */
   #floorMs = 0;
 
-  /** Whether one that took so long and has just ended is worth a closer look. */
+  /** Whether a request that has just ended after `totalMs` is a candidate for being kept. */
   wants(totalMs: number, nowMs: number): boolean {
     return totalMs > this.#floorMs || nowMs >= this.#endMs;
   }
@@ -60,7 +60,7 @@ export class Slowest<T extends Kept> {
     return this.#spans.some(({ ordinary, slowest }) => ordinary === request || slowest.includes(request));
   }
 
-  /** What ended in the last ten minutes. */
+  /** The kept requests of the last ten minutes. */
   all(nowMs: number): T[] {
     const sinceMs = nowMs - SPANS_MAX * SPAN_MS;
     return this.#spans
@@ -75,35 +75,35 @@ interface TracesParts {
   readonly machine: Pick<StateMachine, 'describe'>;
 }
 
-/** A proposal of this server that was executed. Times are on the monotonic clock, as all here. */
+/** An applied proposal of this server. All times here are on the monotonic clock. */
 interface ExecutedProposal {
   readonly command: Uint8Array;
-  /** Since when somebody waits for it. */
+  /** When the caller started waiting. */
   readonly beganMs: number;
-  /** When it was last handed to a leader. */
+  /** When the proposal was last sent to a leader. */
   readonly sentMs: number | null;
 }
 
-/** Reads of this server that share a question to the leader. */
+/** Reads of this server that share one read index request. */
 export interface AnsweredReads {
-  /** Names the question. */
+  /** The id of the read index request. */
   readonly context: number;
   readonly askedMs: number;
   readonly confirmedMs: number;
 }
 
 /**
- * Where the time of requests went. Each of them is looked at when it ends, which takes a comparison. Only of those that are kept
- * somebody asks what happened meanwhile, and `times` remembers that for a moment.
+ * Traces slow requests. Each request costs one comparison when it ends. Only for those that are kept are the
+ * steps reconstructed from `times`, which remembers recent events.
  */
 export class Traces {
   readonly times: LogTimes;
   readonly #parts: TracesParts;
   readonly #writes = new Slowest<Trace>();
   readonly #reads = new Slowest<Trace>();
-  /** Writes that followers passed on to this leader. */
+  /** Writes that followers forwarded to this leader. */
   readonly #led = new Slowest<Trace>();
-  /** Of these more may come to be known. */
+  /** The traces that may still receive information. */
   #open: Trace[] = [];
 
   constructor(parts: TracesParts) {
@@ -111,7 +111,7 @@ export class Traces {
     this.times = new LogTimes(parts.node.id, parts.clock);
   }
 
-  /** To be called behind the callback that answers. */
+  /** Traces an applied write. Call this after the callback that answers it. */
   wrote({ command, beganMs, sentMs }: ExecutedProposal, index: number, executedMs: number): void {
     if (!this.#writes.wants(executedMs - beganMs, executedMs)) return;
     const { times } = this;
@@ -129,7 +129,7 @@ export class Traces {
     this.#awaitReply(trace);
   }
 
-  /** An entry was executed that a follower had passed on, if this server leads. */
+  /** Traces an applied entry that a follower forwarded. Does nothing unless this server is the leader. */
   led(origin: MemberId, command: Uint8Array, index: number): void {
     const beganMs = this.#leads ? this.times.appendedMs(index) : null;
     if (beganMs === null) return;
@@ -146,7 +146,7 @@ export class Traces {
     this.#led.add(trace, executedMs);
   }
 
-  /** As `wrote`. */
+  /** Traces an answered read. Call this after the callback that answers it. */
   read(beganMs: number, { context, askedMs, confirmedMs }: AnsweredReads, answeredMs: number): void {
     if (!this.#reads.wants(answeredMs - beganMs, answeredMs)) return;
     const trace = this.#trace({
@@ -170,7 +170,7 @@ export class Traces {
     );
   }
 
-  /** The slowest first. */
+  /** The kept requests, slowest first. */
   get requests(): readonly SlowRequest[] {
     const nowMs = this.#parts.clock.monotonicMs();
     this.tick(nowMs);
@@ -185,11 +185,11 @@ export class Traces {
     return id === leaderId;
   }
 
-  /** What a majority took, as this server sees it. */
+  /** The name and server of the quorum stage, as seen by this server. */
   get #decision(): Pick<Stage, 'name' | 'server'> {
     const { leaderId } = this.#parts.node;
     if (this.#leads) return { name: 'quorum' };
-    // It may be gone since it answered.
+    // The leader may have been lost since it responded.
     return leaderId === NO_MEMBER ? { name: 'leader' } : { name: 'leader', server: serverOf(leaderId) };
   }
 
@@ -210,7 +210,7 @@ export class Traces {
     return trace;
   }
 
-  /** What was answered in this turn leaves at its end. */
+  /** Records the reply time at the end of this turn, when its responses are sent. */
   #awaitReply(trace: Trace): void {
     const { clock } = this.#parts;
     clock.defer(() => trace.replied(clock.monotonicMs()));

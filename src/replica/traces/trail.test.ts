@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Trail } from './trail.ts';
 
-test('a trail says when something had come how far', () => {
+test('a trail reports when its counter reached a value', () => {
   const trail = new Trail();
   trail.add(10, 1);
   trail.add(20, 2, 5);
@@ -18,7 +18,7 @@ test('a trail says when something had come how far', () => {
   );
 });
 
-test('it forgets the oldest, and does not take the next one for it', () => {
+test('a full trail returns null for overwritten events instead of the oldest remaining one', () => {
   const trail = new Trail();
   for (let i = 1; i <= 5_000; i++) trail.add(i, i);
   assert.equal(trail.reached(1), null);

@@ -1,15 +1,16 @@
-/** More than the busiest server notes between two ticks, after which what was slow is written down. */
+/** More events than the busiest server records between two ticks. At each tick, the traces copy what they need. */
 const EVENTS = 1_024;
 
-/** What was noted when something had come so far. */
+/** When the counter reached a value, and how long that step took. */
 export interface Event {
   readonly atMs: number;
   readonly tookMs: number;
 }
 
 /**
- * When something that rises, such as the end of a log, had come how far. Noting it takes a few steps and no memory, so it is done
- * for every message; what it was good for is asked afterwards, of the few requests that were slow.
+ * A ring buffer that records when an increasing counter, such as the last log index, reached each value.
+ * Recording is cheap and allocates nothing, so it is done for every message. Lookups happen later, only for
+ * the few slow requests.
  */
 export class Trail {
   readonly #values: Float64Array;
@@ -18,14 +19,14 @@ export class Trail {
   #count = 0;
   #last = -Infinity;
 
-  /** Remembers so many events. */
+  /** `events` is the capacity of the ring buffer. */
   constructor(events = EVENTS) {
     this.#values = new Float64Array(events);
     this.#atMs = new Float64Array(events);
     this.#tookMs = new Float64Array(events);
   }
 
-  /** Says nothing new if it had come that far before. */
+  /** Records an event, unless the counter has already reached `value`. */
   add(value: number, atMs: number, tookMs = 0): void {
     if (value <= this.#last) return;
     const at = this.#count++ % this.#values.length;
@@ -35,12 +36,12 @@ export class Trail {
     this.#last = value;
   }
 
-  /** When it had come to this value; null: not yet, or nobody remembers. */
+  /** When the counter reached `value`, or null if it has not yet or the event was overwritten. */
   reached(value: number): Event | null {
     return value > this.#last ? null : this.#first((at) => (this.#values[at] ?? 0) >= value);
   }
 
-  /** How far it had come when it rose at this time or next; null: it has not since, or nobody remembers. */
+  /** The value of the first event at or after `ms`, or null if there is none or it may have been overwritten. */
   valueSince(ms: number): number | null {
     const event = this.#first((at) => (this.#atMs[at] ?? 0) >= ms);
     return event === null ? null : event.value;
@@ -51,7 +52,10 @@ export class Trail {
     this.#last = -Infinity;
   }
 
-  /** The first event for which it holds, as it does for all behind that. What may have stood before the oldest one is not known. */
+  /**
+   * Binary search for the first event that satisfies the monotonic predicate `holds`. Returns null if that
+   * event may have been overwritten.
+   */
   #first(holds: (at: number) => boolean): (Event & { readonly value: number }) | null {
     const oldest = Math.max(0, this.#count - this.#values.length);
     let from = oldest;

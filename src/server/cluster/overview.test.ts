@@ -14,7 +14,7 @@ const status = (id: number, more: Partial<ServerStatus> = {}): ServerStatus =>
 const emptied = (id: number): ServerStatus =>
   status(id, {
     ...{ term: 0, leaderId: null, commitIndex: 0, lastApplied: 0, clusterId: '' },
-    waiting: 'the entries of cluster c',
+    waiting: 'for the log entries of cluster c',
   });
 
 /** The overview as seen by server 2. A null status stands for a server that is down. */
@@ -44,5 +44,7 @@ test('a running server that has lost its data counts as failed', async () => {
 test('servers of a cluster that is not yet bootstrapped are not reported as having lost data', async () => {
   const { bears, servers } = await overviewOf(emptied(2), [emptied(0), emptied(1)]);
   assert.equal(bears, 'the cluster has 3 voters and tolerates 1 failure');
-  assert.ok(servers.every(({ isEmptied, waiting }) => !isEmptied && waiting === 'the entries of cluster c'));
+  assert.ok(
+    servers.every(({ isEmptied, waiting }) => !isEmptied && waiting === 'for the log entries of cluster c'),
+  );
 });

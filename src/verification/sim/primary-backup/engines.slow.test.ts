@@ -28,7 +28,7 @@ for (const [engine, other] of [
     const stage = stages[other]();
     const disk = stage.servers[0]?.disk;
     disk?.load(image);
-    assert.throws(() => stage.startAll(), new RegExp(`holds data of the engine ${engine}`));
+    assert.throws(() => stage.startAll(), new RegExp(`holds data of the ${engine} engine`));
     assert.deepEqual(disk?.image(), image);
   });
 }

@@ -69,7 +69,7 @@ function gapBehindSnapshot(stage: Stage): void {
   server.disk.load(old);
   server.isDamaged = true;
   server.start();
-  stage.expect(server.refusal?.includes('what lies between is lost') === true, 'a gap is a hard error');
+  stage.expect(server.refusal?.includes('the entries in between are lost') === true, 'a gap is a hard error');
   stage.rebuild(server);
   work.progress(5);
 }
