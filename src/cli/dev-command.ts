@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { ClusterConfig } from '../server/config.ts';
 import type { RunningServer } from '../server/server.ts';
-import { ALONE, companyFault, startAlone } from '../server/start-alone.ts';
+import { ALONE, multiServerError, startAlone } from '../server/start-alone.ts';
 import { startServer } from '../server/start-server.ts';
 import { serverExitCodes, withExitCodes } from './help.ts';
 import { logLevelOption } from './options.ts';
@@ -22,7 +22,7 @@ export function registerDev(program: Command): void {
         const { config, server } = await startAlone({ environment: process.env }, (config) =>
           startServer({ config, serverId: ALONE, rebuild: false, ...incarnation }),
         );
-        const fault = companyFault(config, server.status());
+        const fault = multiServerError(config, server.status());
         if (fault !== null) incarnation.onFatal(fault);
         void greet(config, server);
         return server;

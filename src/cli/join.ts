@@ -9,11 +9,11 @@ import { addressText, type Address, type ClusterKeys } from '../net/tcp-sockets.
 import { serverAddress } from '../server/addresses.ts';
 import type { ServerInput } from '../server/config-input.ts';
 import type { Environment } from '../server/config-variables.ts';
-import { dataFolder, parseConfig, type ClusterConfig } from '../server/config.ts';
+import { serverDirectory, parseConfig, type ClusterConfig } from '../server/config.ts';
 import { openClusterKeys } from '../server/cluster-keys.ts';
 import { entryAt, type JoinAnswer } from '../server/members/join.ts';
-import { lastPlace } from '../server/members/known-addresses.ts';
-import type { ToldConfig } from '../server/members/shared-settings.ts';
+import { lastEndpoints } from '../server/members/known-addresses.ts';
+import type { JoinConfig } from '../server/members/shared-settings.ts';
 import type { NewIncarnation } from '../server/server.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { askDescription } from './ask-description.ts';
@@ -39,14 +39,14 @@ export interface JoinedCluster {
 /** A placeholder configuration that contains only the settings from this machine's environment. */
 const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
   parseConfig(
-    JSON.stringify({ servers: [{ id: serverId, clientPort: 1, logPort: 2 }] } satisfies ToldConfig),
+    JSON.stringify({ servers: [{ id: serverId, clientPort: 1, logPort: 2 }] } satisfies JoinConfig),
     'the environment',
     { environment },
   );
 
 /** If this server has joined a cluster before, returns the address of another member. Otherwise returns null. */
 export function joinedBefore(serverId: number, environment: Environment): string | null {
-  const file = join(dataFolder(ownConfig(serverId, environment), serverId), FILE);
+  const file = join(serverDirectory(ownConfig(serverId, environment), serverId), FILE);
   if (!existsSync(file)) return null;
   const { servers } = parseConfig(readFileSync(file, 'utf8'), file, { environment });
   const other = servers.find(({ id }) => id !== serverId);
@@ -64,15 +64,15 @@ export async function joinCluster(
   environment: Environment,
 ): Promise<JoinedCluster> {
   const address = parseAddress(target);
-  const parse = (received: ToldConfig): ClusterConfig =>
+  const parse = (received: JoinConfig): ClusterConfig =>
     parseConfig(JSON.stringify(received), `the configuration received from ${target}`, { environment });
   const own = ownConfig(serverId, environment);
-  const directory = dataFolder(own, serverId);
+  const directory = serverDirectory(own, serverId);
   const file = join(directory, FILE);
-  const withOwnAddress = ({ servers, ...shared }: ToldConfig): ClusterConfig => {
+  const withOwnAddress = ({ servers, ...shared }: JoinConfig): ClusterConfig => {
     // A server that is being moved may restart at its old address. The address that the cluster reports is
     // for the new machine.
-    const place = lastPlace(nodeVfs, directory);
+    const place = lastEndpoints(nodeVfs, directory);
     const others = servers.filter((server) => (server as ServerInput).id !== serverId);
     return parse({ ...shared, servers: place === null ? servers : [...others, entryAt(serverId, place)] });
   };
@@ -85,7 +85,7 @@ export async function joinCluster(
     if (!(error instanceof KvraftError)) throw error;
     const isAnonymous = error.code === 'UNAUTHENTICATED';
     if ((error.retryable || isAnonymous) && existsSync(file)) {
-      const received = JSON.parse(readFileSync(file, 'utf8')) as ToldConfig;
+      const received = JSON.parse(readFileSync(file, 'utf8')) as JoinConfig;
       return { config: withOwnAddress(received), joins: null, failure: error.message };
     }
     throw isAnonymous ? withLogPortHint(target, error) : error;

@@ -4,7 +4,7 @@ import type { ServerEndpoints } from '../net/server-address.ts';
 import type { MemberChange } from '../replica/members/changes.ts';
 import { askServers } from '../server/admin/client.ts';
 import { PORT_MAX } from '../server/config-listeners.ts';
-import { newPlace, nextPlace, type NamedPorts } from '../server/members/next-address.ts';
+import { newEndpoints, movedEndpoints, type NamedPorts } from '../server/members/next-address.ts';
 import { planChange } from '../server/members/plan.ts';
 import type { KnownAddress } from '../server/status.ts';
 import type { ServerOptions } from './client/servers.ts';
@@ -35,7 +35,12 @@ export function registerMember(program: Command): void {
     .option('--read-replica, --copy', 'add a read replica, which serves nearby reads and never votes')
     .action((server: number, host: string, options: ServerOptions & NamedPorts & { readonly copy?: true }) =>
       change('add', options, (places) => {
-        return { kind: 'add', server, place: newPlace(host, options, places), copy: options.copy === true };
+        return {
+          kind: 'add',
+          server,
+          place: newEndpoints(host, options, places),
+          copy: options.copy === true,
+        };
       }),
     );
   addPortOptions(addClusterOptions(member.command('move')))
@@ -44,7 +49,7 @@ export function registerMember(program: Command): void {
     .argument('<host>', 'new host name or address')
     .action((server: number, host: string, options: ServerOptions & NamedPorts) =>
       change('move', options, (places) => {
-        return { kind: 'move', server, place: nextPlace(server, host, options, places) };
+        return { kind: 'move', server, place: movedEndpoints(server, host, options, places) };
       }),
     );
   addRemove(member.command('remove'));
@@ -123,7 +128,7 @@ async function change(
   const places = memberAddresses(rows);
   const addresses = found.locate(rows);
   const plan = planChange(changeOf(places), {
-    places,
+    addresses: places,
     voters: up[0].voters,
     running: up.map(({ id }) => id),
     hasSecret: addresses.some(({ secret }) => secret != null),

@@ -7,7 +7,7 @@ import { checkOptions } from '../client/input.ts';
 import { names } from '../client/option-names.ts';
 import { parseConfig, readConfig, type ClusterConfig } from '../server/config.ts';
 import type { ConfigInput } from '../server/config-input.ts';
-import { ALONE, companyFault, startAlone } from '../server/start-alone.ts';
+import { ALONE, multiServerError, startAlone } from '../server/start-alone.ts';
 import { WorkerServer, type EmbeddedServer } from './embedded-server.ts';
 
 export interface CreateServerOptions {
@@ -70,7 +70,7 @@ async function createAlone(options: ServerAloneOptions): Promise<EmbeddedServer>
   const { config, server } = await startAlone({ ...(dataDir !== undefined && { dataDir }) }, (config) =>
     start(config, { id: ALONE, ...options }),
   );
-  const fault = companyFault(config, await server.status());
+  const fault = multiServerError(config, await server.status());
   if (fault === null) return server;
   await server.close();
   throw fault;

@@ -50,7 +50,7 @@ class LedgerMachine extends SimMachine<OpenReplica<ReplicatedMachine<number>>> {
       ...surroundings,
       serverId,
       servers: serverIds,
-      folder: 'data',
+      directory: 'data',
       makeMachine: (storage) => new ReplicatedMachine(storage, this.ledger),
       options: world.replica,
       segmentBytes: world.segmentBytes,

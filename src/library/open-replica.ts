@@ -3,7 +3,7 @@ import { ExceptionLog } from '../base/guard.ts';
 import { silentLogger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { TcpTransport } from '../net/tcp-transport.ts';
-import type { OpenPart } from '../replica/open-folder.ts';
+import type { OpenPart } from '../replica/open-data-directory.ts';
 import { openClusterKeys } from '../server/cluster-keys.ts';
 import { listen } from '../server/lifecycle.ts';
 import { randomPrng } from '../server/random-prng.ts';

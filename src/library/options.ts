@@ -4,7 +4,7 @@ import { limits } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../replica/options.ts';
 import type { Address } from '../net/tcp-sockets.ts';
-import { parseHost, placeOf } from '../server/config-bind.ts';
+import { parseHost, resolveHost } from '../server/config-bind.ts';
 import { ConfigFields } from '../server/config-fields.ts';
 import { PORT_MAX } from '../server/config-listeners.ts';
 import { parseSecret, type SecretConfig } from '../server/config-secret.ts';
@@ -111,7 +111,7 @@ export function parseOptions(options: object): ReplicaConfig {
     return server;
   });
   const servers = entries.map((entry) => {
-    const { hostname: host, bind } = placeOf(entry, entries);
+    const { hostname: host, bind } = resolveHost(entry, entries);
     return { id: entry.id, host, port: entry.port, bind };
   });
   const dataDir = top.text('dataDir', '');

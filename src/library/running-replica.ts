@@ -5,7 +5,7 @@ import type { Logger } from '../base/logger.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { valueBytes } from '../client/input.ts';
 import type { TcpTransport } from '../net/tcp-transport.ts';
-import type { OpenPart } from '../replica/open-folder.ts';
+import type { OpenPart } from '../replica/open-data-directory.ts';
 import { openReplica, type OpenReplica } from '../replica/open-replica.ts';
 import { closeMember, handOver, type MemberParts } from '../server/lifecycle.ts';
 import { randomPrng } from '../server/random-prng.ts';
@@ -161,7 +161,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     return openReplica({
       serverId: config.id,
       servers: config.servers.map(({ id }) => id),
-      folder: config.dataDir,
+      directory: config.dataDir,
       vfs: nodeVfs,
       // No cache is needed, because the stored state is not read again until the next start.
       openStore: (path) =>

@@ -1,9 +1,9 @@
 import type { Clock } from '../base/clock.ts';
 
 /** Reading the clock at every step would add about 1% to the cost of a write. */
-const STEPS_BETWEEN_LOOKS = 16;
+const STEPS_PER_CLOCK_READ = 16;
 
-interface SignsParts {
+interface HeartbeatParts {
   readonly clock: Clock;
   readonly intervalMs: number;
   /** No more heartbeats are sent once a single apply has taken this long. */
@@ -17,17 +17,17 @@ interface SignsParts {
  * because Node.js completes TLS writes in a later event-loop iteration.
  */
 export class ApplyHeartbeats {
-  readonly #parts: SignsParts;
-  readonly #give: () => void;
+  readonly #parts: HeartbeatParts;
+  readonly #send: () => void;
   /** The number of steps in the current apply, or null outside of one. */
   #steps: number | null = null;
   #beganMs = 0;
-  #givenMs = 0;
+  #sentMs = 0;
 
   /** `send` must send a heartbeat immediately. */
-  constructor(parts: SignsParts, give: () => void) {
+  constructor(parts: HeartbeatParts, send: () => void) {
     this.#parts = parts;
-    this.#give = give;
+    this.#send = send;
   }
 
   /** Runs `execute`, during which `step` may send heartbeats. */
@@ -39,12 +39,12 @@ export class ApplyHeartbeats {
 
   /** Reports progress of the current apply, and sends a heartbeat if one is due. Does nothing outside of `during`. */
   step(): void {
-    if (this.#steps === null || this.#steps++ % STEPS_BETWEEN_LOOKS !== 0) return;
+    if (this.#steps === null || this.#steps++ % STEPS_PER_CLOCK_READ !== 0) return;
     const { clock, intervalMs, durationMsMax } = this.#parts;
     const nowMs = clock.monotonicMs();
-    if (this.#steps === 1) this.#beganMs = this.#givenMs = nowMs;
-    if (nowMs - this.#givenMs < intervalMs || nowMs - this.#beganMs > durationMsMax) return;
-    this.#givenMs = nowMs;
-    this.#give();
+    if (this.#steps === 1) this.#beganMs = this.#sentMs = nowMs;
+    if (nowMs - this.#sentMs < intervalMs || nowMs - this.#beganMs > durationMsMax) return;
+    this.#sentMs = nowMs;
+    this.#send();
   }
 }

@@ -73,7 +73,7 @@ class TestServer {
   }
 }
 
-const risen = { kind: 'record', record: RELEASE_2 };
+const upgraded = { kind: 'record', record: RELEASE_2 };
 
 test('a cluster upgrades once all members have supported a release for the whole rollback window', () => {
   const server = new TestServer();
@@ -89,7 +89,7 @@ test('a cluster upgrades once all members have supported a release for the whole
   server.clock.advance(FINISH_MS - 1);
   assert.equal(server.tick(), undefined);
   server.clock.advance(1);
-  assert.deepEqual(server.tick(), risen);
+  assert.deepEqual(server.tick(), upgraded);
   assert.equal(server.tick(), undefined, 'the record is appended once');
 });
 
@@ -102,7 +102,7 @@ test('a finish request skips the rollback window, and a failed one is not rememb
   server.connections.add(2);
   assert.equal(server.tick(), undefined);
   server.release.finish(MEMBERS);
-  assert.deepEqual(server.written, [risen]);
+  assert.deepEqual(server.written, [upgraded]);
 });
 
 test('the rollback window also runs on followers, so a new leader does not restart it', () => {
@@ -112,16 +112,16 @@ test('the rollback window also runs on followers, so a new leader does not resta
   assert.equal(server.tick(false), undefined);
   server.clock.advance(FINISH_MS);
   assert.equal(server.tick(false), undefined);
-  assert.deepEqual(server.tick(), risen);
-  server.release.rest();
-  assert.deepEqual(server.tick(), risen, 'the record of an earlier term may have been lost');
+  assert.deepEqual(server.tick(), upgraded);
+  server.release.resetLeaderState();
+  assert.deepEqual(server.tick(), upgraded, 'the record of an earlier term may have been lost');
 });
 
 test('a new cluster starts at the newest release that all connected members support', () => {
   const server = new TestServer();
   server.meet(1, 2);
   server.release.found(MEMBERS);
-  assert.deepEqual(server.written, [risen]);
+  assert.deepEqual(server.written, [upgraded]);
   const mixed = new TestServer();
   mixed.meet(1, 1);
   mixed.release.found(MEMBERS);
@@ -182,14 +182,14 @@ test('a data directory no longer requires a release whose record was truncated f
 });
 
 const NEWEST: ReleaseRecord = { record: 'release', ...needFor(RELEASE) };
-const risenToNewest = { kind: 'record', record: NEWEST };
+const upgradedToNewest = { kind: 'record', record: NEWEST };
 
 test('a cluster of release 1 upgrades directly to the newest release', () => {
   const server = new TestServer(RELEASE);
   server.meet(1, RELEASE);
   server.meet(2, RELEASE);
   server.release.finish(MEMBERS);
-  assert.deepEqual(server.written, [risenToNewest]);
+  assert.deepEqual(server.written, [upgradedToNewest]);
   server.release.apply(NEWEST, 5);
   assert.deepEqual(server.upgrades, [RELEASE]);
   assert.deepEqual(releaseNeeded(server.store, []), needFor(RELEASE));
@@ -206,7 +206,7 @@ test('the rollback window starts again when the members support a later release'
   server.clock.advance(FINISH_MS - 1);
   assert.equal(server.tick(), undefined);
   server.clock.advance(1);
-  assert.deepEqual(server.tick(), risenToNewest);
+  assert.deepEqual(server.tick(), upgradedToNewest);
 });
 
 test('a finish request that fails does not upgrade to an intermediate release, but the timer does', () => {
@@ -217,7 +217,7 @@ test('a finish request that fails does not upgrade to an intermediate release, b
   assert.equal(server.tick(), undefined);
   assert.ok(server.release.waiting(MEMBERS).includes(`server 2 to run kvraft ${versionFor(RELEASE)}`));
   server.clock.advance(FINISH_MS);
-  assert.deepEqual(server.tick(), risen);
+  assert.deepEqual(server.tick(), upgraded);
 });
 
 test('a new store skips the rollback window only for its first release', () => {
@@ -225,12 +225,12 @@ test('a new store skips the rollback window only for its first release', () => {
   server.release.begin();
   server.meet(1, RELEASE);
   server.meet(2, 2);
-  assert.deepEqual(server.tick(), risen);
+  assert.deepEqual(server.tick(), upgraded);
   server.release.apply(RELEASE_2, 5);
   server.meet(2, RELEASE);
   assert.equal(server.tick(), undefined);
   server.clock.advance(FINISH_MS);
-  assert.deepEqual(server.tick(), risenToNewest);
+  assert.deepEqual(server.tick(), upgradedToNewest);
 });
 
 test('a log needs the newest release that it names, in any order', () => {

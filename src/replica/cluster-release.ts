@@ -133,7 +133,7 @@ export class ClusterRelease {
    */
   finish(members: readonly MemberId[]): void {
     if (this.#missing(members).length === 0 && this.#knownByAll(members) === this.#known)
-      this.#rise(this.#known);
+      this.#upgradeTo(this.#known);
   }
 
   /** Marks the store as new. It has no data to roll back to, so it upgrades as soon as all members are connected. */
@@ -142,7 +142,7 @@ export class ClusterRelease {
   }
 
   /** Resets the leader's state. Called on a leadership change when this server is not the leader. */
-  rest(): void {
+  resetLeaderState(): void {
     this.#isNew = false;
     this.#written = 1;
   }
@@ -155,7 +155,7 @@ export class ClusterRelease {
     if (release !== this.#ready.release) this.#ready = { release, sinceMs: clock.monotonicMs() };
     const isTime = this.#isNew || clock.monotonicMs() - this.#ready.sinceMs >= options.finishUpgradeMs;
     if (!leads || !isTime || this.#missing(members).length > 0) return;
-    this.#rise(release);
+    this.#upgradeTo(release);
     // The store has its first release now. A later upgrade gets a rollback window.
     if (release <= Math.max(this.current, this.#written)) this.#isNew = false;
   }
@@ -165,7 +165,7 @@ export class ClusterRelease {
    * at the newest release that all connected members support.
    */
   found(members: readonly MemberId[]): void {
-    this.#rise(this.#knownByAll(members));
+    this.#upgradeTo(this.#knownByAll(members));
   }
 
   #tooOld({ release, version }: ReleaseNeed): string {
@@ -173,7 +173,7 @@ export class ClusterRelease {
     return `the cluster version is ${release}, but ${known}: run version ${version} or newer`;
   }
 
-  #rise(release: number): void {
+  #upgradeTo(release: number): void {
     if (release <= Math.max(this.current, this.#written)) return;
     const record = encodeRecord({ record: 'release', ...needFor(release) });
     if (this.#parts.append(record)) this.#written = release;

@@ -61,10 +61,10 @@ export class SpaceHandOver {
     const prng = this.#prng;
     if (hasSpace || node.role !== 'leader' || nowMs < this.#atMs) return;
     // Pick a random up-to-date voter, because the leader does not know which ones have space.
-    const heirs = activeVoters(node).filter(({ matchIndex }) => matchIndex >= node.commitIndex);
-    const heir = heirs[heirs.length > 0 ? prng.below(heirs.length) : 0];
+    const successors = activeVoters(node).filter(({ matchIndex }) => matchIndex >= node.commitIndex);
+    const successor = successors[successors.length > 0 ? prng.below(successors.length) : 0];
     // Right after a quorum check no follower counts as active, so try again in the next tick.
-    if (heir === undefined || !node.transferLeadership(heir.member)) return;
+    if (successor === undefined || !node.transferLeadership(successor.member)) return;
     this.#atMs = nowMs + HAND_OVER_EVERY_MS;
   }
 }
@@ -75,8 +75,8 @@ export class SpaceHandOver {
  */
 export function handOver(node: Leading, mayLead: (member: MemberId) => boolean = () => true): boolean {
   if (node.role !== 'leader') return false;
-  const heirs = activeVoters(node).filter(({ member }) => mayLead(member));
-  const best = heirs.toSorted((a, b) => b.matchIndex - a.matchIndex)[0];
+  const successors = activeVoters(node).filter(({ member }) => mayLead(member));
+  const best = successors.toSorted((a, b) => b.matchIndex - a.matchIndex)[0];
   return best !== undefined && node.transferLeadership(best.member);
 }
 

@@ -29,14 +29,14 @@ const KEPT_SHARE = 0.125;
  * save little over a snapshot. Its threshold is a share of the state's size, capped at a share of
  * `logBytesMax`. The minimum keeps a few minutes of log for servers that restart.
  */
-const STATE_SHARE_AT_REST = 1 / 8;
-const CUT_SHARE_AT_REST = 0.25;
-const CUT_BYTES_AT_REST_MIN = 4 * 1024 * 1024;
+const IDLE_STATE_SHARE = 1 / 8;
+const IDLE_CUT_SHARE = 0.25;
+const IDLE_CUT_BYTES_MIN = 4 * 1024 * 1024;
 /**
  * A lightly loaded server counts as idle if the entries after its last checkpoint take at most this share of
  * `logBytesMax`.
  */
-const REST_SHARE_MAX = 1 / 256;
+const IDLE_SHARE_MAX = 1 / 256;
 
 /** Checkpoints the store when it has too many dirty bytes, and compacts the log when it is too large. */
 export class LogCompaction {
@@ -55,7 +55,7 @@ export class LogCompaction {
 
   constructor(parts: CompactionParts) {
     this.#parts = parts;
-    this.bytesMin = Math.min(CUT_BYTES_AT_REST_MIN, CUT_SHARE_AT_REST * parts.options.logBytesMax);
+    this.bytesMin = Math.min(IDLE_CUT_BYTES_MIN, IDLE_CUT_SHARE * parts.options.logBytesMax);
     this.#cutShare = drawCutShare(parts.prng);
   }
 
@@ -64,7 +64,7 @@ export class LogCompaction {
     const { node, store, wal, prng, options } = this.#parts;
     // The store's own checkpoint threshold may be above the limit at which the replica stops applying entries.
     if (store.dirtyBytes > options.dirtyBytesMax) store.checkpoint();
-    const cutAboveBytes = this.#isIdle() ? this.#cutAboveAtRest : this.#cutShare * options.logBytesMax;
+    const cutAboveBytes = this.#isIdle() ? this.#idleCutAboveBytes : this.#cutShare * options.logBytesMax;
     if (node.logBytes <= cutAboveBytes) return;
     let neededIndex = Infinity;
     for (const peer of node.progress()) {
@@ -101,16 +101,16 @@ export class LogCompaction {
     // Check only once per checkpoint, because the check scans log entries.
     if (index === this.#seenIndex) return false;
     this.#seenIndex = index;
-    return node.indexFromEnd(REST_SHARE_MAX * options.logBytesMax) <= index + 1;
+    return node.indexFromEnd(IDLE_SHARE_MAX * options.logBytesMax) <= index + 1;
   }
 
-  get #cutAboveAtRest(): number {
+  get #idleCutAboveBytes(): number {
     const { store, options } = this.#parts;
     const { index } = store.durablePosition;
     if (index !== this.#state.index) this.#state = { index, bytes: store.bytesOnDisk };
     return Math.min(
-      Math.max(STATE_SHARE_AT_REST * this.#state.bytes, CUT_BYTES_AT_REST_MIN),
-      CUT_SHARE_AT_REST * options.logBytesMax,
+      Math.max(IDLE_STATE_SHARE * this.#state.bytes, IDLE_CUT_BYTES_MIN),
+      IDLE_CUT_SHARE * options.logBytesMax,
     );
   }
 }

@@ -59,7 +59,7 @@ export class LogTime {
   }
 }
 
-interface TimeTellerOptions {
+interface TimeBroadcasterOptions {
   readonly node: Pick<CoreNode, 'id' | 'role' | 'term' | 'progress'>;
   readonly transport: Transport;
   readonly clock: Clock;
@@ -69,11 +69,11 @@ interface TimeTellerOptions {
 }
 
 /** On the leader, periodically sends the log time to the other members. */
-export class TimeTeller {
-  readonly #options: TimeTellerOptions;
-  #toldMs = -Infinity;
+export class TimeBroadcaster {
+  readonly #options: TimeBroadcasterOptions;
+  #broadcastMs = -Infinity;
 
-  constructor(options: TimeTellerOptions) {
+  constructor(options: TimeBroadcasterOptions) {
     this.#options = options;
   }
 
@@ -84,28 +84,28 @@ export class TimeTeller {
   leads(): void {
     const { node, logTime } = this.#options;
     logTime.lead(node.term);
-    this.#tellAll();
+    this.#broadcast();
   }
 
   tick(nowMs: number): void {
     const { node, intervalMs } = this.#options;
-    if (node.role === 'leader' && nowMs - this.#toldMs >= intervalMs) this.#tellAll();
+    if (node.role === 'leader' && nowMs - this.#broadcastMs >= intervalMs) this.#broadcast();
   }
 
   /** Sends the log time to a member that has just connected, since it may have been down. */
   onConnected(peer: MemberId): void {
-    if (this.#options.node.progress().some(({ member }) => member === peer)) this.#tell(peer);
+    if (this.#options.node.progress().some(({ member }) => member === peer)) this.#sendTo(peer);
   }
 
-  #tell(member: MemberId): void {
+  #sendTo(member: MemberId): void {
     const { node, transport, logTime } = this.#options;
     if (node.role !== 'leader' || member === node.id) return;
     transport.send(member, { type: 'LogTime', term: node.term, logTimeMs: logTime.nowMs() });
   }
 
-  #tellAll(): void {
-    this.#toldMs = this.#options.clock.monotonicMs();
-    for (const { member } of this.#options.node.progress()) this.#tell(member);
+  #broadcast(): void {
+    this.#broadcastMs = this.#options.clock.monotonicMs();
+    for (const { member } of this.#options.node.progress()) this.#sendTo(member);
   }
 }
 
@@ -160,8 +160,8 @@ export class Deadlines {
     const due = machine.nextDeadlineMs();
     const nowMs = this.#logTime.nowMs();
     if (due === null || due > nowMs) return 0;
-    const underWay = this.#appended.index > store.position.index && this.#appended.stampMs >= due;
-    if (!underWay) {
+    const isInFlight = this.#appended.index > store.position.index && this.#appended.stampMs >= due;
+    if (!isInFlight) {
       const index = this.#router.appendOwn(machine.deadlineCommand(nowMs), nowMs);
       if (index === null) return 0;
       this.#appended = { index, stampMs: nowMs };

@@ -26,9 +26,9 @@ export function lonelyServer(logger = silentLogger) {
     const open = openReplica({
       serverId: 0,
       servers,
-      folder: 'data',
+      directory: 'data',
       vfs,
-      openStore: (folder) => openSimStore(folder, { vfs, clock, prng }),
+      openStore: (directory) => openSimStore(directory, { vfs, clock, prng }),
       makeMachine: (storage) => new KvStateMachine(storage),
       transport: {
         start() {},

@@ -13,7 +13,7 @@ interface LostEntriesParts {
  */
 export class LostEntries {
   readonly #parts: LostEntriesParts;
-  #isSaid = false;
+  #isLogged = false;
 
   constructor(parts: LostEntriesParts) {
     this.#parts = parts;
@@ -31,8 +31,8 @@ export class LostEntries {
 
   tick(): void {
     const { waiting } = this;
-    if (this.#isSaid || waiting === '') return;
-    this.#isSaid = true;
+    if (this.#isLogged || waiting === '') return;
+    this.#isLogged = true;
     this.#parts.logger.error({}, `this server is waiting ${waiting}`);
   }
 }

@@ -1,7 +1,12 @@
 import { PrimaryBackup } from '../primary-backup/primary-backup.ts';
 import { defaultTuning } from '../raft/config.ts';
 import { memberId, type MemberId } from '../raft/types.ts';
-import { openFolder, type OpenFolder, type ReplicaSetup, type ResultOf } from './open-folder.ts';
+import {
+  openDataDirectory,
+  type OpenDataDirectory,
+  type ReplicaSetup,
+  type ResultOf,
+} from './open-data-directory.ts';
 import { PrimaryBackupEngine } from './primary-backup-engine.ts';
 import { Replica } from './replica.ts';
 import type { StateMachine } from '../base/state-machine.ts';
@@ -19,7 +24,7 @@ export interface OpenPrimaryBackupOptions<Machine extends StateMachine> extends 
   readonly timings: PrimaryBackupTimings;
 }
 
-export interface OpenPrimaryBackup<Machine extends StateMachine> extends OpenFolder<Machine> {
+export interface OpenPrimaryBackup<Machine extends StateMachine> extends OpenDataDirectory<Machine> {
   readonly replica: Replica<ResultOf<Machine>, PrimaryBackupEngine>;
 }
 
@@ -28,8 +33,8 @@ export function openPrimaryBackup<Machine extends StateMachine>(
   setup: OpenPrimaryBackupOptions<Machine>,
 ): OpenPrimaryBackup<Machine> {
   const { options, timings } = setup;
-  const { initial, ...folder } = openFolder(setup, 'primary-backup');
-  const { identity, wal } = folder;
+  const { initial, ...opened } = openDataDirectory(setup, 'primary-backup');
+  const { identity, wal } = opened;
   const { pingIntervalMs, deadPings } = timings;
   const ticks = (ms: number): number => Math.max(1, Math.ceil(ms / options.tickMs));
   const servers = setup.servers.map((server) => memberId(server, 0));
@@ -42,6 +47,6 @@ export function openPrimaryBackup<Machine extends StateMachine>(
     unreachableTicks: ticks(pingIntervalMs * deadPings),
     uncommittedBytesMax: options.uncommittedBytesMax,
   });
-  const parts = { ...setup, ...folder, node, servers, pingIntervalMs };
-  return { ...folder, replica: new Replica(parts, (loop) => new PrimaryBackupEngine(parts, loop)) };
+  const parts = { ...setup, ...opened, node, servers, pingIntervalMs };
+  return { ...opened, replica: new Replica(parts, (loop) => new PrimaryBackupEngine(parts, loop)) };
 }

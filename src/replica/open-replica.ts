@@ -4,7 +4,12 @@ import { generationOf, type ConfState } from '../raft/types.ts';
 import type { Identity } from './members/identity.ts';
 import { foundingConf, Membership } from './members/membership.ts';
 import { AddressBook } from './members/address-book.ts';
-import { openFolder, type OpenFolder, type ReplicaSetup, type ResultOf } from './open-folder.ts';
+import {
+  openDataDirectory,
+  type OpenDataDirectory,
+  type ReplicaSetup,
+  type ResultOf,
+} from './open-data-directory.ts';
 import { RaftEngine, type RaftReplica } from './raft-engine.ts';
 import { Replica } from './replica.ts';
 import type { StateMachine } from '../base/state-machine.ts';
@@ -17,18 +22,18 @@ const BEATS_IN_TIMEOUT = 2;
 
 export type OpenReplicaOptions<Machine extends StateMachine> = ReplicaSetup<Machine>;
 
-export interface OpenReplica<Machine extends StateMachine> extends OpenFolder<Machine> {
+export interface OpenReplica<Machine extends StateMachine> extends OpenDataDirectory<Machine> {
   readonly replica: RaftReplica<ResultOf<Machine>>;
-  readonly places: AddressBook;
+  readonly addressBook: AddressBook;
 }
 
 /** Recovers a Raft server from its data directory. Throws like `openDataDirectory`. */
 export function openReplica<Machine extends StateMachine>(
   setup: ReplicaSetup<Machine>,
 ): OpenReplica<Machine> {
-  const { prng, options, servers, places: configured } = setup;
-  const { initial, ...folder } = openFolder(setup, 'raft');
-  const { identity, store } = folder;
+  const { prng, options, servers, addresses: configured } = setup;
+  const { initial, ...opened } = openDataDirectory(setup, 'raft');
+  const { identity, store } = opened;
   // In term 0 the server has neither voted nor received an entry, so it can safely adopt a changed configuration.
   if (initial.hardState.term === 0) identity.reconfigure(servers);
   const membership = new Membership(store);
@@ -43,9 +48,9 @@ export function openReplica<Machine extends StateMachine>(
     heartbeatTicks: Math.ceil(options.heartbeatIntervalMs / options.tickMs),
     uncommittedBytesMax: options.uncommittedBytesMax,
   });
-  const places = new AddressBook(store, configured);
-  const parts = { ...setup, ...folder, node, membership, places };
-  return { ...folder, places, replica: new Replica(parts, (loop) => new RaftEngine(parts, loop)) };
+  const addressBook = new AddressBook(store, configured);
+  const parts = { ...setup, ...opened, node, membership, addressBook };
+  return { ...opened, addressBook, replica: new Replica(parts, (loop) => new RaftEngine(parts, loop)) };
 }
 
 /** The Raft configuration of a server without data. A rebuilt server is not a member until the others add it. */

@@ -27,7 +27,7 @@ export class Pinger {
   /** The member id with which each monitor last connected. It changes when a monitor is rebuilt. */
   readonly #viewServers: Map<number, MemberId>;
   #isStopping = false;
-  #told = '';
+  #lastReported = '';
   /** The number of the last question from the view service, which pings echo. */
   #answer = 0;
   /** Why the next view cannot start, as last reported by the view service. Empty if nothing is blocking. */
@@ -72,9 +72,9 @@ export class Pinger {
   }
 
   /** Pings immediately if a field that the view service acts on has changed. */
-  tellChanges(): void {
+  pingIfChanged(): void {
     const { acknowledged, inSync, unreachable } = this.#parts.node.ping();
-    if (this.#told !== `${acknowledged} ${inSync} ${unreachable} ${this.#leaves}`) this.ping();
+    if (this.#lastReported !== `${acknowledged} ${inSync} ${unreachable} ${this.#leaves}`) this.ping();
   }
 
   /**
@@ -93,7 +93,7 @@ export class Pinger {
     // A server with a stalled disk stops pinging, so that it counts as dead and is replaced.
     if (wal.stalledMs > options.diskStallMsMax) return;
     const ping: Ping = { type: 'Ping', ...node.ping(), leaving: this.#leaves, answer: this.#answer };
-    this.#told = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
+    this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
     for (const viewServer of this.#viewServers.values()) transport.send(viewServer, ping);
   }
 }

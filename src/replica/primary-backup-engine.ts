@@ -58,11 +58,11 @@ export class PrimaryBackupEngine implements ReplicaEngine {
   }
 
   beginTurn(): void {
-    this.#pinger.tellChanges();
+    this.#pinger.pingIfChanged();
     if (this.node.role === 'leader' && this.#isBlank) this.#loop.release.begin();
   }
 
-  get signIntervalMs(): number {
+  get heartbeatIntervalMs(): number {
     return this.#parts.pingIntervalMs;
   }
 
@@ -83,7 +83,9 @@ export class PrimaryBackupEngine implements ReplicaEngine {
   status(): ReturnType<ReplicaEngine['status']> {
     const { servers } = this.#parts;
     const { primary, backup } = this.node.view;
-    const named = [primary, backup].flatMap((life) => (life === null ? [] : [serverOf(life.server)]));
+    const named = [primary, backup].flatMap((incarnation) =>
+      incarnation === null ? [] : [serverOf(incarnation.server)],
+    );
     return {
       role: this.node.viewRole,
       voters: named,

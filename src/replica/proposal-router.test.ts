@@ -15,8 +15,8 @@ function leader(): {
     role: string;
     proposed: number;
     nowMs: number;
-    told: number;
-    tellings: number;
+    notifiedIndex: number;
+    notifications: number;
     backlog: number;
     isConnected: boolean;
     /** How many bytes of a sliced command have been applied. */
@@ -28,8 +28,8 @@ function leader(): {
     role: 'leader',
     proposed: 0,
     nowMs: 0,
-    told: 0,
-    tellings: 0,
+    notifiedIndex: 0,
+    notifications: 0,
     backlog: 0,
     isConnected: true,
     arrivedBytes: 0,
@@ -42,8 +42,8 @@ function leader(): {
     },
     propose: () => ++state.proposed,
     sendCommit: () => {
-      state.tellings++;
-      return state.told;
+      state.notifications++;
+      return state.notifiedIndex;
     },
   } as unknown as RawNode;
   const transport = {
@@ -99,9 +99,11 @@ test('a forward with the same number from a restarted sender is not a duplicate'
 
 test("the leader's disk error reaches proposers on the leader and on followers", () => {
   const { router, sent, state } = leader();
-  const said: string[] = [];
+  const logged: string[] = [];
   const add = (): void =>
-    router.add(Uint8Array.of(1), 1_000, (outcome) => said.push(outcome.ok ? 'done' : outcome.error.message));
+    router.add(Uint8Array.of(1), 1_000, (outcome) =>
+      logged.push(outcome.ok ? 'done' : outcome.error.message),
+    );
   router.refusal = 'EROFS: read-only file system';
   add();
   router.send(true, state.nowMs);
@@ -115,7 +117,7 @@ test("the leader's disk error reaches proposers on the leader and on followers",
   router.send(false, state.nowMs);
   router.onRefused(LEADER, refused);
   const message = "the leader's disk is not accepting writes: EROFS: read-only file system";
-  assert.deepEqual(said, [message, message]);
+  assert.deepEqual(logged, [message, message]);
 });
 
 test('a forward that is presumed lost is forgotten, even while its proposal is still in flight', () => {
@@ -157,20 +159,20 @@ test('a follower is sent the commit index until it covers the entry that the fol
   const { router, state } = leader();
   router.onForward(2, forward(1), true);
   assert.equal(state.proposed, 1);
-  for (const told of [0, 0, 1]) {
-    state.told = told;
-    router.tellCommit();
+  for (const notifiedIndex of [0, 0, 1]) {
+    state.notifiedIndex = notifiedIndex;
+    router.notifyCommit();
   }
-  assert.equal(state.tellings, 3);
-  router.tellCommit();
-  assert.equal(state.tellings, 3);
+  assert.equal(state.notifications, 3);
+  router.notifyCommit();
+  assert.equal(state.notifications, 3);
   router.awaits(2, 2);
   router.awaits(2, 1);
-  router.tellCommit();
-  state.told = 2;
-  router.tellCommit();
-  router.tellCommit();
-  assert.equal(state.tellings, 5, 'the same holds for other entries that the follower awaits');
+  router.notifyCommit();
+  state.notifiedIndex = 2;
+  router.notifyCommit();
+  router.notifyCommit();
+  assert.equal(state.notifications, 5, 'the same holds for other entries that the follower awaits');
 });
 
 test('while proposals are in flight, new ones are batched for at most a millisecond', () => {
@@ -234,20 +236,20 @@ test('a large command is sent in slices, a few at a time, and small commands ove
 
 test("batches are spaced out as the store's backlog grows, long before writes stop", () => {
   const { router, state } = leader();
-  const roundsIn = (ms: number): number => {
-    let rounds = 0;
+  const batchesIn = (ms: number): number => {
+    let batches = 0;
     state.nowMs += ms;
     for (const end = state.nowMs + ms; state.nowMs < end; state.nowMs++) {
       router.add(Uint8Array.of(1), Infinity, () => undefined);
       if (router.sendInMs(state.nowMs) > 0) continue;
       router.send(true, state.nowMs);
-      rounds++;
+      batches++;
     }
-    return rounds;
+    return batches;
   };
-  const rounds = [0, 0.5, 0.6, 0.8, 1].map((backlog) => {
+  const batches = [0, 0.5, 0.6, 0.8, 1].map((backlog) => {
     state.backlog = backlog;
-    return roundsIn(1_000);
+    return batchesIn(1_000);
   });
-  assert.deepEqual(rounds, [1_000, 1_000, 250, 28, 10]);
+  assert.deepEqual(batches, [1_000, 1_000, 250, 28, 10]);
 });

@@ -42,14 +42,14 @@ export interface ProposalRouterOptions {
 
 /**
  * Backpressure for writes that arrive faster than the store flushes them. Above this backlog, the delay
- * between batches grows up to `DISTANCE_MS_MAX`. All writes then slow down a little, instead of stopping for
+ * between batches grows up to `DELAY_MS_MAX`. All writes then slow down a little, instead of stopping for
  * seconds at the limit.
  */
-const CALM_BACKLOG = 0.5;
-const DISTANCE_MS_MAX = 100;
+const BACKPRESSURE_FROM = 0.5;
+const DELAY_MS_MAX = 100;
 
-const distanceMs = (backlog: number): number =>
-  DISTANCE_MS_MAX * Math.min(1, Math.max(0, backlog - CALM_BACKLOG) / (1 - CALM_BACKLOG)) ** 2;
+const backpressureMs = (backlog: number): number =>
+  DELAY_MS_MAX * Math.min(1, Math.max(0, backlog - BACKPRESSURE_FROM) / (1 - BACKPRESSURE_FROM)) ** 2;
 
 /** A message forwarded to the leader, which may still refuse it. */
 interface Forwarded {
@@ -100,7 +100,7 @@ export class ProposalRouter<Result> {
     return Math.max(
       this.#retryAtMs - nowMs,
       this.#pace.waitMs(this.#proposals.hasSent, nowMs),
-      this.#sentMs + distanceMs(this.#options.backlog()) - nowMs,
+      this.#sentMs + backpressureMs(this.#options.backlog()) - nowMs,
     );
   }
 
@@ -123,7 +123,7 @@ export class ProposalRouter<Result> {
    * propose now.
    */
   send(mayPropose: boolean, nowMs: number): void {
-    if (!this.#hasTaker(mayPropose)) return;
+    if (!this.#canSend(mayPropose)) return;
     this.#pace.began(nowMs);
     this.#sentMs = nowMs;
     const outgoing = this.#proposals.takeUnsent(nowMs);
@@ -134,7 +134,7 @@ export class ProposalRouter<Result> {
   }
 
   /** Whether there is a leader that will accept or explicitly reject proposals now. */
-  #hasTaker(mayPropose: boolean): boolean {
+  #canSend(mayPropose: boolean): boolean {
     const { node } = this.#options;
     return node.role === 'leader' ? mayPropose || this.refusal !== '' : node.leaderId !== NO_MEMBER;
   }
@@ -142,20 +142,20 @@ export class ProposalRouter<Result> {
   /** Hands large commands to the slice sender, and returns the rest. */
   #withoutSliced(outgoing: readonly Outgoing[]): readonly Outgoing[] {
     const { node, boot, wholeBytesMax, sliced } = this.#options;
-    const isShort = ({ command }: Outgoing): boolean => command.length <= wholeBytesMax;
-    const arrived = outgoing.every(isShort) ? null : sliced();
+    const isSmall = ({ command }: Outgoing): boolean => command.length <= wholeBytesMax;
+    const arrived = outgoing.every(isSmall) ? null : sliced();
     if (arrived === null) return outgoing;
     for (const each of outgoing)
-      if (!isShort(each)) this.#slices.add(each, arrived.arrivedBytes(node.id, boot, each.id));
-    return outgoing.filter(isShort);
+      if (!isSmall(each)) this.#slices.add(each, arrived.arrivedBytes(node.id, boot, each.id));
+    return outgoing.filter(isSmall);
   }
 
   /** Sends as many slices as may be in flight. The delay between sends grows with the store's backlog. */
   sendSlices(mayPropose: boolean): void {
-    if (this.#slices.waiting.length === 0 || !this.#hasTaker(mayPropose)) return;
+    if (this.#slices.waiting.length === 0 || !this.#canSend(mayPropose)) return;
     const { node, clock, boot, backlog } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (nowMs < Math.max(this.#retryAtMs, this.#slicedMs + distanceMs(backlog()))) return;
+    if (nowMs < Math.max(this.#retryAtMs, this.#slicedMs + backpressureMs(backlog()))) return;
     for (let slice = this.#slices.next(); slice !== null; slice = this.#slices.next()) {
       this.#slicedMs = nowMs;
       const data = encodeSlice({ origin: node.id, boot, ...slice });
@@ -212,7 +212,7 @@ export class ProposalRouter<Result> {
    * Sends the commit index to waiting followers. An entry often commits before the waiting follower is known
    * to have it, in which case the follower stays on the list.
    */
-  tellCommit(): void {
+  notifyCommit(): void {
     for (const [member, index] of this.#eager) {
       if (this.#options.node.sendCommit(member) >= index) this.#eager.delete(member);
     }

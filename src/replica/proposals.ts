@@ -24,8 +24,8 @@ interface Pending<Result> {
  * megabyte occupies the disks and network of all servers for milliseconds, and a small write would otherwise
  * wait behind all large ones.
  */
-const LONG_BYTES = 256 * 1024;
-const LONG_UNDER_WAY_BYTES_MAX = 4 * 1024 * 1024;
+const LARGE_BYTES = 256 * 1024;
+const LARGE_IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 
 /** A proposal that is ready to be sent to the leader. */
 export interface Outgoing {
@@ -46,7 +46,7 @@ export class Proposals<Result> {
   /** The ids of large commands that are held back until other large commands complete. */
   #held: number[] = [];
   /** The total size of the large commands in flight. */
-  #longBytes = 0;
+  #largeBytes = 0;
   #nextId = 1;
   /** The highest id that may already have been applied as part of a snapshot, without a reply. */
   #lastUnseenId = 0;
@@ -58,16 +58,16 @@ export class Proposals<Result> {
   /** The latencies of the completed proposals. */
   readonly durations: Durations = new Durations();
 
-  readonly #onRoom: () => void;
+  readonly #onCapacity: () => void;
 
   /** `onCapacity` is called when held commands can be sent because others have completed. */
   constructor(
     clock: Pick<Clock, 'monotonicMs'>,
-    onRoom: () => void,
+    onCapacity: () => void,
     traces: Pick<Traces, 'wrote'> | null = null,
   ) {
     this.#clock = clock;
-    this.#onRoom = onRoom;
+    this.#onCapacity = onCapacity;
     this.#traces = traces;
   }
 
@@ -116,22 +116,26 @@ export class Proposals<Result> {
    */
   takeUnsent(nowMs: number): Outgoing[] {
     const outgoing: Outgoing[] = [];
-    const long: Outgoing[] = [];
+    const large: Outgoing[] = [];
     for (const id of this.#unsent) {
       const pending = this.#pending.get(id);
       if (pending === undefined) continue;
-      const longBytes = longBytesOf(pending);
-      if (longBytes > 0 && this.#longBytes > 0 && this.#longBytes + longBytes > LONG_UNDER_WAY_BYTES_MAX) {
+      const largeBytes = largeBytesOf(pending);
+      if (
+        largeBytes > 0 &&
+        this.#largeBytes > 0 &&
+        this.#largeBytes + largeBytes > LARGE_IN_FLIGHT_BYTES_MAX
+      ) {
         this.#held.push(id);
         continue;
       }
-      this.#longBytes += longBytes;
+      this.#largeBytes += largeBytes;
       pending.sentMs = nowMs;
       pending.sends++;
-      (longBytes > 0 ? long : outgoing).push(pending);
+      (largeBytes > 0 ? large : outgoing).push(pending);
     }
     this.#unsent = [];
-    return long.length === 0 ? outgoing : [...outgoing, ...long];
+    return large.length === 0 ? outgoing : [...outgoing, ...large];
   }
 
   /** Whether the proposal with this id is still pending. */
@@ -182,7 +186,7 @@ export class Proposals<Result> {
     for (const pending of this.#pending.values()) pending.sentMs = null;
     this.#unsent = [...this.#pending.keys()];
     this.#held = [];
-    this.#longBytes = 0;
+    this.#largeBytes = 0;
   }
 
   /**
@@ -218,10 +222,10 @@ export class Proposals<Result> {
   /** Releases the in-flight capacity of a proposal, and requeues the held commands. */
   #takeBack(pending: Pending<Result>): void {
     if (pending.sentMs === null) return;
-    this.#longBytes -= longBytesOf(pending);
+    this.#largeBytes -= largeBytesOf(pending);
     if (this.#held.length === 0) return;
     this.#unsent.unshift(...this.#held.splice(0));
-    this.#onRoom();
+    this.#onCapacity();
   }
 
   #fail(pending: Pending<Result>, error: KvraftError): void {
@@ -243,5 +247,5 @@ export class Proposals<Result> {
 }
 
 /** The size of a large command, or 0 for a small one. */
-const longBytesOf = ({ command }: { readonly command: Uint8Array }): number =>
-  command.length > LONG_BYTES ? command.length : 0;
+const largeBytesOf = ({ command }: { readonly command: Uint8Array }): number =>
+  command.length > LARGE_BYTES ? command.length : 0;

@@ -18,7 +18,7 @@ import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 export interface RaftParts extends EngineParts {
   readonly node: RawNode;
   readonly membership: Membership;
-  readonly places: AddressBook;
+  readonly addressBook: AddressBook;
 }
 
 export type RaftReplica<Result> = Replica<Result, RaftEngine>;
@@ -57,7 +57,7 @@ export class RaftEngine implements ReplicaEngine {
     this.#joining = new Joining({
       ...parts,
       logTimeMs,
-      copies: (server) => parts.places.entryOf(server)?.copy === true,
+      copies: (server) => parts.addressBook.entryOf(server)?.copy === true,
       isThere: (member) => this.#moving.isThere(member),
     });
     this.#lostEntries = new LostEntries(parts);
@@ -73,8 +73,8 @@ export class RaftEngine implements ReplicaEngine {
     return this.#moving.isReplaced;
   }
 
-  get place(): AddressBook['own'] {
-    return this.#parts.places.own;
+  get ownAddress(): AddressBook['own'] {
+    return this.#parts.addressBook.own;
   }
 
   get members(): readonly MemberId[] {
@@ -91,7 +91,7 @@ export class RaftEngine implements ReplicaEngine {
     for (let tick = 0; tick < ticks; tick++) node.tick(this.#founding.mayElect(node.lastIndex));
   }
 
-  look(nowMs: number): void {
+  poll(nowMs: number): void {
     const { node } = this;
     const { wal, space, options, logger } = this.#parts;
     if (node.role === 'leader' && wal.stalledMs > options.diskStallMsMax) {
@@ -121,7 +121,7 @@ export class RaftEngine implements ReplicaEngine {
     }
   }
 
-  get signIntervalMs(): number {
+  get heartbeatIntervalMs(): number {
     return this.#parts.options.heartbeatIntervalMs;
   }
 
@@ -159,11 +159,11 @@ export class RaftEngine implements ReplicaEngine {
   /** On the leader: starts a change, or reports its progress. `deadlineMs` is on the monotonic clock. */
   changeMembers(change: MemberChange, deadlineMs: number, done: (answer: ChangeAnswer) => void): void {
     const { requests, release, logTime, schedule } = this.#loop;
-    const { node, places, membership } = this.#parts;
+    const { node, addressBook, membership } = this.#parts;
     requests.readBarrier(deadlineMs, ({ ok }) => {
       if (!ok) return done({ state: 'not-yet', reason: 'a majority of the servers is not responding' });
       const state = { known: membership.known, release: release.current, logTimeMs: logTime.nowMs() };
-      done(beginChange(change, { node, places, recorder: this.#recorder, ...state }));
+      done(beginChange(change, { node, addressBook, recorder: this.#recorder, ...state }));
       schedule();
     });
   }
@@ -180,8 +180,11 @@ export class RaftEngine implements ReplicaEngine {
     // Only members are pinned. A rebuilt server's data directory is first bound in the log: see `#join`.
     if (membersOf(conf).includes(peer.member)) this.#founding.meet(peer);
     this.#identities.set(peer.member, peer.incarnation);
-    if (peer.place !== undefined && this.#parts.places.believes(serverOf(peer.member), peer.place)) {
-      this.#parts.places.hear(peer.member, peer.place);
+    if (
+      peer.place !== undefined &&
+      this.#parts.addressBook.isUsableAddress(serverOf(peer.member), peer.place)
+    ) {
+      this.#parts.addressBook.hear(peer.member, peer.place);
       this.#recorder.hear(peer.member, peer.place);
     }
     return null;
@@ -231,13 +234,13 @@ export class RaftEngine implements ReplicaEngine {
   // Committed entries and snapshots.
 
   execute(entry: Entry, record: MembersRecord | null): void {
-    const { membership, places } = this.#parts;
+    const { membership, addressBook } = this.#parts;
     if (entry.type === 'conf-change') {
       const conf = this.node.confStateAt(entry.index);
       membership.saveConf(conf);
-      this.#retainPlaces(conf);
+      this.#retainAddresses(conf);
     }
-    if (record?.record === 'servers') return places.apply(record);
+    if (record?.record === 'servers') return addressBook.apply(record);
     if (record === null || !membership.apply(record)) return;
     if (record.record === 'found') membership.saveConf(foundingConf(record.servers));
     this.#joinCluster();
@@ -245,15 +248,15 @@ export class RaftEngine implements ReplicaEngine {
 
   installed(index: number): void {
     this.#parts.membership.load();
-    this.#parts.places.load();
-    this.#retainPlaces(this.node.confStateAt(index));
+    this.#parts.addressBook.load();
+    this.#retainAddresses(this.node.confStateAt(index));
     this.#joinCluster();
     this.#parts.logger.info({ index }, 'installed a snapshot');
   }
 
-  #retainPlaces(conf: ConfState): void {
-    const { membership, places } = this.#parts;
-    places.retain(conf, (life) => membership.hasLeft(life));
+  #retainAddresses(conf: ConfState): void {
+    const { membership, addressBook } = this.#parts;
+    addressBook.retain(conf, (incarnation) => membership.hasLeft(incarnation));
   }
 
   #joinCluster(): void {

@@ -13,7 +13,7 @@ import type { Core } from './replica-engine.ts';
 v8.setFlagsFromString('--expose-gc');
 const collectGarbage = vm.runInNewContext('gc') as () => void;
 
-const LIFE = { server: 1, folder: '0123456789abcdef', boot: 1 };
+const INCARNATION = { server: 1, folder: '0123456789abcdef', boot: 1 };
 
 const cores: Readonly<Record<string, (initial: InitialLog) => Core>> = {
   raft: (initial) =>
@@ -24,7 +24,13 @@ const cores: Readonly<Record<string, (initial: InitialLog) => Core>> = {
       initial: { ...initial, confState: NO_CONF },
     }),
   'primary-backup': (initial) =>
-    new PrimaryBackup({ ...defaultTuning, incarnation: LIFE, servers: [1], unreachableTicks: 10, initial }),
+    new PrimaryBackup({
+      ...defaultTuning,
+      incarnation: INCARNATION,
+      servers: [1],
+      unreachableTicks: 10,
+      initial,
+    }),
 };
 
 /** A core that has recovered one entry, which is already applied. */

@@ -55,17 +55,17 @@ export interface ReplicaEngine {
   /** Empty until the cluster is bootstrapped. Proposals are accepted only after that. */
   readonly clusterId: string;
   /** The address that this server announces to its peers, if any. */
-  readonly place?: OwnAddress | undefined;
+  readonly ownAddress?: OwnAddress | undefined;
   /** All members that replicate this server's log. */
   readonly members: readonly MemberId[];
   /** The interval at which peers expect a heartbeat. */
-  readonly signIntervalMs: number;
+  readonly heartbeatIntervalMs: number;
   start(): void;
   stop?(): void;
   /** Advances the core by this number of ticks. */
   pass(ticks: number): void;
   /** Does the periodic work that is due. */
-  look?(nowMs: number): void;
+  poll?(nowMs: number): void;
   /** Called at the start of each turn, before proposals and reads are sent. */
   beginTurn(): void;
   /**

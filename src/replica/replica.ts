@@ -8,7 +8,7 @@ import { needFor } from '../base/releases.ts';
 import { ClusterRelease } from './cluster-release.ts';
 import { decodeEntry, releaseNeededBy } from './envelope.ts';
 import { LogCompaction } from './log-compaction.ts';
-import { LogTime, TimeTeller } from './log-time.ts';
+import { LogTime, TimeBroadcaster } from './log-time.ts';
 import { LogWriter } from './log-writer.ts';
 import type { Measures } from './measures.ts';
 import { membersOf } from './members/membership.ts';
@@ -45,11 +45,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #requests: Requests<Result>;
   readonly #snapshots: SnapshotTraffic;
   readonly #unapplied: Unapplied;
-  readonly #signs: ApplyHeartbeats;
+  readonly #heartbeats: ApplyHeartbeats;
   readonly #holds: StateHolds;
   readonly #writer: LogWriter;
   readonly #compaction: LogCompaction;
-  readonly #timeTeller: TimeTeller;
+  readonly #timeBroadcaster: TimeBroadcaster;
   readonly #release: ClusterRelease;
   readonly #traces: Traces;
   #leadership = { term: 0, leaderId: NO_MEMBER };
@@ -71,14 +71,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#parts = parts;
     this.#ticks = new Ticks(clock, options.tickMs, {
       pass: (ticks) => this.engine.pass(ticks),
-      look: () => this.#look(),
+      poll: () => this.#poll(),
     });
     this.#node = node;
     this.#writer = new LogWriter(parts);
     this.#compaction = new LogCompaction(parts);
     const logTime = new LogTime(clock, node.lastStampMs);
     this.#logTime = logTime;
-    this.#timeTeller = new TimeTeller({ ...parts, logTime, intervalMs: options.electionTimeoutMs });
+    this.#timeBroadcaster = new TimeBroadcaster({ ...parts, logTime, intervalMs: options.electionTimeoutMs });
     const traces = new Traces(parts);
     this.#traces = traces;
     const mayPropose = (): boolean => this.#mayPropose();
@@ -97,12 +97,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
     this.engine = engineOf({ requests: this.#requests, logTime, release, schedule });
-    const timings = { intervalMs: this.engine.signIntervalMs, durationMsMax: options.diskStallMsMax };
-    this.#signs = new ApplyHeartbeats({ clock, ...timings }, () => {
+    const timings = { intervalMs: this.engine.heartbeatIntervalMs, durationMsMax: options.diskStallMsMax };
+    this.#heartbeats = new ApplyHeartbeats({ clock, ...timings }, () => {
       this.engine.sendHeartbeats();
       parts.transport.flush?.();
     });
-    store.onGet = () => this.#signs.step();
+    store.onGet = () => this.#heartbeats.step();
     const onCheckpoint = store.onCheckpoint;
     store.onCheckpoint = () => {
       onCheckpoint();
@@ -224,7 +224,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   identity(): PeerIdentity {
     const { clusterId, member, incarnation, release, needs } = this.#parts.identity;
     const { draft } = needFor(release);
-    const { place } = this.engine;
+    const { ownAddress } = this.engine;
     return {
       clusterId: this.engine.clusterId || clusterId,
       member,
@@ -232,7 +232,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       release,
       ...(draft !== undefined && { draft }),
       needs,
-      ...(place !== undefined && { place }),
+      ...(ownAddress !== undefined && { place: ownAddress }),
     };
   }
 
@@ -242,7 +242,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   onConnected(peer: MemberId): void {
     this.#ticks.wake();
-    this.#timeTeller.onConnected(peer);
+    this.#timeBroadcaster.onConnected(peer);
     this.#snapshots.onConnected(peer);
     this.engine.onConnected(peer);
     this.#schedule();
@@ -263,7 +263,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   onMessage(from: MemberId, message: PeerMessage): void {
     if (this.#stopped) return;
-    if (isSignOfLife(message)) this.#ticks.catchUp();
+    if (isIdleTraffic(message)) this.#ticks.catchUp();
     else this.#ticks.wake();
     this.#traces.times.heard(from, message);
     switch (message.type) {
@@ -291,7 +291,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     }
     if (message.type === 'Heartbeat') this.#ticks.restart();
     // Skip needless turns: on an idle server, a turn costs as much as handling the message.
-    const changesNothing = this.#ticks.areAtRest && !this.#node.hasReady();
+    const changesNothing = this.#ticks.isIdle && !this.#node.hasReady();
     if (!changesNothing) this.#schedule();
   }
 
@@ -312,13 +312,13 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests.send(this.#parts.space.refusal);
     while (node.hasReady()) {
       this.#process(node.ready());
-      this.#signs.during(this.#apply);
+      this.#heartbeats.during(this.#apply);
       this.#watchLeadership();
     }
-    this.#signs.during(this.#apply);
+    this.#heartbeats.during(this.#apply);
     this.#logTime.observe(node.lastStampMs, node.lastTerm);
     this.#requests.applied();
-    this.#tellExecuted();
+    this.#notifyApplied();
     if (this.#holds.waiting.length > 0) this.#holds.turn();
     if (node.logBytes > this.#compaction.bytesMin || store.dirtyBytes > options.dirtyBytesMax)
       this.#compaction.run(this.#snapshots.heldIndex);
@@ -327,7 +327,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   readonly #apply = (): void => this.#unapplied.apply();
 
-  #tellExecuted(): void {
+  #notifyApplied(): void {
     const { index } = this.#parts.store.position;
     if (index === this.#executedIndex) return;
     this.#executedIndex = index;
@@ -338,20 +338,20 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    * Does the periodic work. Returns the number of ticks that may pass before the next call, if nothing
    * happens in between.
    */
-  #look(): number {
+  #poll(): number {
     const { clock, options, space } = this.#parts;
     const nowMs = clock.monotonicMs();
     // Schedule the turn first, so that the leader's heartbeats are flushed together with the other messages sent here.
     if (this.isLeader) this.#schedule();
-    this.engine.look?.(nowMs);
+    this.engine.poll?.(nowMs);
     space.tick();
-    this.#timeTeller.tick(nowMs);
+    this.#timeBroadcaster.tick(nowMs);
     this.#requests.tick(nowMs);
     this.#holds.tick(nowMs);
     this.#snapshots.tick(nowMs);
     this.#release.tick(this.engine.members, this.isLeader);
     this.#traces.tick(nowMs);
-    const restTicks = Math.min(this.#node.restTicks, Math.floor(this.#requests.restMs / options.tickMs));
+    const restTicks = Math.min(this.#node.restTicks, Math.floor(this.#requests.idleMs / options.tickMs));
     if (restTicks > 1) return restTicks;
     this.#schedule();
     return 1;
@@ -392,7 +392,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       if (this.#node.term === term) {
         this.#traces.times.wrote(entries.at(-1)?.index ?? 0, nowMs, syncMs);
         this.#send(
-          this.#release.current < 2 ? messages : messages.map((message) => this.#withNews(message, syncMs)),
+          this.#release.current < 2
+            ? messages
+            : messages.map((message) => this.#withSyncInfo(message, syncMs)),
         );
       }
       this.#schedule();
@@ -403,7 +405,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    * Adds the sync time to an acknowledgement, so that the leader can tell a slow disk from a slow network,
    * and whether this server has watchers. Since release 2.
    */
-  #withNews(message: CoreMessage, syncMs: number): CoreMessage {
+  #withSyncInfo(message: CoreMessage, syncMs: number): CoreMessage {
     if (!isAcknowledgement(message)) return message;
     return { ...message, syncMs, isWatched: this.#parts.machine.isWatched === true };
   }
@@ -446,8 +448,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const before = this.#leadership.leaderId;
     this.#leadership = { term, leaderId };
     this.#traces.times.restart(term, leaderId !== NO_MEMBER);
-    if (this.isLeader) this.#timeTeller.leads();
-    else this.#release.rest();
+    if (this.isLeader) this.#timeBroadcaster.leads();
+    else this.#release.resetLeaderState();
     this.#requests.onLeaderChange();
     this.#snapshots.onLeaderChange();
     if (leaderId !== before) {
@@ -460,7 +462,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 }
 
 /** Whether this is one of the messages that idle servers exchange. */
-const isSignOfLife = ({ type }: PeerMessage): boolean =>
+const isIdleTraffic = ({ type }: PeerMessage): boolean =>
   type === 'Heartbeat' || type === 'HeartbeatResponse' || type === 'LogTime';
 
 /**

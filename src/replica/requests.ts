@@ -14,7 +14,7 @@ import type { ReplicaOptions } from './options.ts';
 import { ProposalRouter, type ProposalNode } from './proposal-router.ts';
 import { Reads } from './reads.ts';
 import type { ProposeOutcome, ReadOutcome, ReadRefusal } from './replicator.ts';
-import { Rounds } from './rounds.ts';
+import { BatchScheduler } from './batch-scheduler.ts';
 import { SlicedCommands } from './sliced-commands.ts';
 import type { StateMachine } from '../base/state-machine.ts';
 import type { Traces } from './traces/traces.ts';
@@ -45,7 +45,7 @@ interface RequestParts<Result> {
   readonly options: ReplicaOptions;
 }
 
-interface Surroundings {
+interface RequestHooks {
   readonly logTime: LogTime;
   readonly traces: Traces;
   /** Whether this server is the leader and accepts proposals. */
@@ -62,21 +62,21 @@ interface Surroundings {
  */
 export class Requests<Result> {
   readonly #parts: RequestParts<Result>;
-  readonly #around: Surroundings;
+  readonly #hooks: RequestHooks;
   readonly #router: ProposalRouter<Result>;
   readonly #deadlines: Deadlines;
   readonly #reads: Reads;
-  readonly #rounds: Rounds;
+  readonly #batches: BatchScheduler;
   readonly #sliced: SlicedCommands;
   #stopped = false;
   /** The error with which a running server rejects all requests, or null if it accepts them. */
   #refusal: KvraftError | null = null;
 
-  constructor(parts: RequestParts<Result>, around: Surroundings) {
+  constructor(parts: RequestParts<Result>, hooks: RequestHooks) {
     const { node, transport, clock, prng, options, wal, store } = parts;
-    const { logTime, schedule, traces, release } = around;
+    const { logTime, schedule, traces, release } = hooks;
     this.#parts = parts;
-    this.#around = around;
+    this.#hooks = hooks;
     this.#sliced = new SlicedCommands(store);
     const entryBytes = Math.min(limits.appendBytesMax, wal.segmentBytes / 2);
     this.#router = new ProposalRouter({
@@ -96,7 +96,7 @@ export class Requests<Result> {
     this.#deadlines = new Deadlines(parts, this.#router, logTime);
     this.#reads = new Reads(prng.below(2 ** 21) * 2 ** 32, clock, traces);
     const { tickMs } = options;
-    this.#rounds = new Rounds({ router: this.#router, reads: this.#reads, clock, tickMs, schedule });
+    this.#batches = new BatchScheduler({ router: this.#router, reads: this.#reads, clock, tickMs, schedule });
   }
 
   get measures(): Measures {
@@ -104,7 +104,7 @@ export class Requests<Result> {
   }
 
   /** Milliseconds until there is work if no new request arrives, or 0 if a request is in flight. */
-  get restMs(): number {
+  get idleMs(): number {
     return this.#router.measures.count === 0 && this.#reads.count === 0 ? this.#deadlines.dueInMs : 0;
   }
 
@@ -117,14 +117,14 @@ export class Requests<Result> {
     const refusal = this.#refuses;
     if (refusal !== null) return this.#parts.clock.defer(() => done({ ok: false, error: refusal }));
     this.#router.add(command, deadlineMs, done, beganMs);
-    this.#around.schedule();
+    this.#hooks.schedule();
   }
 
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void, refusal?: ReadRefusal): void {
     const refused = this.#refuses;
     if (refused !== null) return this.#parts.clock.defer(() => done({ ok: false, error: refused }));
     this.#reads.add(deadlineMs, done, refusal);
-    this.#rounds.readWaits();
+    this.#batches.readWaits();
   }
 
   /**
@@ -133,13 +133,13 @@ export class Requests<Result> {
    */
   send(refusal: string): void {
     this.#router.refusal = refusal;
-    this.#router.tellCommit();
-    const due = this.#rounds.due();
+    this.#router.notifyCommit();
+    const due = this.#batches.due();
     if (due.proposals) {
       this.#deadlines.take();
-      this.#router.send(this.#around.mayPropose(), due.nowMs);
+      this.#router.send(this.#hooks.mayPropose(), due.nowMs);
     }
-    this.#router.sendSlices(this.#around.mayPropose());
+    this.#router.sendSlices(this.#hooks.mayPropose());
     if (due.reads) this.#askReads(due.nowMs);
   }
 
@@ -153,7 +153,7 @@ export class Requests<Result> {
       const result = machine.apply(command, stampMs, beginsEntry);
       if (origin === node.id) this.#router.applied(boot, id, result, index);
       // All proposals of an entry come from one server, so trace only the first.
-      else if (beginsEntry) this.#around.traces.led(origin, command, index);
+      else if (beginsEntry) this.#hooks.traces.led(origin, command, index);
       beginsEntry = false;
     }
   }
@@ -196,12 +196,12 @@ export class Requests<Result> {
   applied(): void {
     if (this.#reads.count === 0) return;
     const { index, stampMs } = this.#parts.store.position;
-    if (this.#reads.applied(index, stampMs)) this.#parts.clock.nextTurn(this.#around.schedule);
+    if (this.#reads.applied(index, stampMs)) this.#parts.clock.nextTurn(this.#hooks.schedule);
   }
 
   /** Schedules the next batch, at the end of a turn. */
   next(): void {
-    this.#rounds.next();
+    this.#batches.next();
   }
 
   tick(nowMs: number): void {
@@ -228,7 +228,7 @@ export class Requests<Result> {
 
   onForward(from: MemberId, forward: Forward): void {
     this.#deadlines.take();
-    this.#router.onForward(from, forward, this.#around.mayPropose());
+    this.#router.onForward(from, forward, this.#hooks.mayPropose());
   }
 
   onRefused(from: MemberId, refused: ForwardRefused): void {
@@ -245,7 +245,7 @@ export class Requests<Result> {
     const { node } = this.#parts;
     const minIndex = this.#deadlines.take();
     if (from !== node.id) this.#router.awaits(from, Math.max(minIndex, node.commitIndex));
-    return node.readIndex(context, { from, minIndex, stampMs: this.#around.logTime.nowMs() });
+    return node.readIndex(context, { from, minIndex, stampMs: this.#hooks.logTime.nowMs() });
   }
 
   /** Fails all pending requests and rejects new ones, until it is called with null. */
@@ -263,7 +263,7 @@ export class Requests<Result> {
   /** Fails all pending requests and rejects new ones permanently. */
   stop(): void {
     this.#stopped = true;
-    this.#rounds.stop();
+    this.#batches.stop();
     this.refuse(stoppedError());
   }
 

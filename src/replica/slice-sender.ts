@@ -2,7 +2,7 @@ import type { Outgoing } from './proposals.ts';
 import type { Slice } from './envelope.ts';
 
 /** The maximum number of slices in flight, which bounds how long a small command waits behind them. */
-const UNDER_WAY_MAX = 4;
+const IN_FLIGHT_MAX = 4;
 
 interface Sending extends Outgoing {
   sentBytes: number;
@@ -39,7 +39,7 @@ export class SliceSender {
     const [first] = this.waiting;
     if (first === undefined || first.sentBytes === first.command.length) return null;
     const { id, command, sentBytes: offset, arrivedBytes } = first;
-    if (offset - arrivedBytes >= UNDER_WAY_MAX * this.#sliceBytes) return null;
+    if (offset - arrivedBytes >= IN_FLIGHT_MAX * this.#sliceBytes) return null;
     const bytes = command.subarray(offset, offset + this.#sliceBytes);
     first.sentBytes += bytes.length;
     return { id, commandBytes: command.length, offset, bytes };

@@ -40,8 +40,8 @@ export class SlicedCommands {
     if (begun?.boot !== boot || begun.id !== id || begun.bytes.length !== commandBytes) {
       if (offset !== 0) return null;
       this.#end(origin);
-      const room = Buffer.allocUnsafeSlow(commandBytes);
-      begun = { boot, id, bytes: room, arrivedBytes: 0, savedBytes: 0, savedUnder: [] };
+      const buffer = Buffer.allocUnsafeSlow(commandBytes);
+      begun = { boot, id, bytes: buffer, arrivedBytes: 0, savedBytes: 0, savedUnder: [] };
       this.begun.set(origin, begun);
     }
     // Ignore a duplicate, or a slice whose predecessor is missing.

@@ -3,18 +3,18 @@ import { test } from 'node:test';
 import type { SnapshotChunk } from '../net/transport.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 
-const PIECES = 50;
+const CHUNKS = 50;
 
 /**
  * Sends a snapshot over a link that takes `chunkMs` per chunk and drops the chunks that `isLost` selects. The
  * follower acknowledges what it receives. Returns the outcome and the number of chunks sent.
  */
-function send(pieceMs: number, isLost: (sent: number) => boolean = () => false) {
+function send(chunkMs: number, isLost: (sent: number) => boolean = () => false) {
   const line: SnapshotChunk[] = [];
   const arrived = new Set<number>();
   let [sent, next, busyMs] = [0, 0, 0];
   let end: string | null | undefined;
-  let left = PIECES;
+  let left = CHUNKS;
   const sender = new SnapshotSender({
     to: 2,
     transfer: 1,
@@ -34,7 +34,7 @@ function send(pieceMs: number, isLost: (sent: number) => boolean = () => false) 
   for (let nowMs = 0; end === undefined; nowMs += 100) {
     const chunk = line[0];
     busyMs = chunk === undefined ? 0 : busyMs + 100;
-    if (chunk !== undefined && busyMs >= pieceMs) {
+    if (chunk !== undefined && busyMs >= chunkMs) {
       line.shift();
       busyMs = 0;
       arrived.add(chunk.seq);
@@ -51,10 +51,10 @@ function send(pieceMs: number, isLost: (sent: number) => boolean = () => false) 
 }
 
 test('a snapshot completes over a link that takes seconds per chunk, with few retransmissions', () => {
-  for (const pieceMs of [100, 900, 1_500, 4_000]) {
-    const { end, sent } = send(pieceMs);
-    assert.equal(end, null, `${pieceMs} ms`);
-    assert.ok(sent < 1.5 * PIECES, `${sent} chunks of ${pieceMs} ms`);
+  for (const chunkMs of [100, 900, 1_500, 4_000]) {
+    const { end, sent } = send(chunkMs);
+    assert.equal(end, null, `${chunkMs} ms`);
+    assert.ok(sent < 1.5 * CHUNKS, `${sent} chunks of ${chunkMs} ms`);
   }
 });
 

@@ -43,8 +43,8 @@ class Leader {
       node,
       store: {
         openSnapshot: () => {
-          const pieces = this.bytes === 0 ? [] : [{ length: this.bytes } as Uint8Array];
-          return { position, next: () => pieces.pop() ?? null, close: () => undefined };
+          const chunks = this.bytes === 0 ? [] : [{ length: this.bytes } as Uint8Array];
+          return { position, next: () => chunks.pop() ?? null, close: () => undefined };
         },
       } as unknown as Store,
       transport: {

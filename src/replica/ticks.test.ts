@@ -7,11 +7,11 @@ const TICK_MS = 10;
 
 function setUp() {
   const { scheduler, startIncarnation } = virtualTime();
-  const state = { passed: 0, looks: 0, coming: 1 };
+  const state = { passed: 0, polls: 0, coming: 1 };
   const ticks = new Ticks(startIncarnation(), TICK_MS, {
     pass: (count) => (state.passed += count),
-    look: () => {
-      state.looks++;
+    poll: () => {
+      state.polls++;
       return state.coming;
     },
   });
@@ -22,10 +22,10 @@ function setUp() {
 test('an idle server counts the same number of ticks with fewer wake-ups', () => {
   const { state, run } = setUp();
   run(100);
-  assert.deepEqual([state.passed, state.looks], [10, 10]);
+  assert.deepEqual([state.passed, state.polls], [10, 10]);
   state.coming = 5;
   run(510);
-  assert.deepEqual([state.passed, state.looks], [61, 21]);
+  assert.deepEqual([state.passed, state.polls], [61, 21]);
 });
 
 test('wake counts the elapsed ticks immediately, and the next tick is on time', () => {
@@ -54,7 +54,7 @@ test('an idle server that restarts its timer at each heartbeat never wakes up fo
     ticks.catchUp();
     assert.equal(state.passed, 1 + 5 * i);
     ticks.restart();
-    assert.equal(state.looks, 1 + i);
+    assert.equal(state.polls, 1 + i);
   }
 });
 
@@ -66,7 +66,7 @@ test('no ticks pass after stop', () => {
   ticks.wake();
   ticks.restart();
   run(1_000);
-  assert.deepEqual([state.passed, state.looks], [1, 1]);
+  assert.deepEqual([state.passed, state.polls], [1, 1]);
 });
 
 test('frequent restarts run the periodic work at most once per tick', () => {
@@ -78,5 +78,5 @@ test('frequent restarts run the periodic work at most once per tick', () => {
     ticks.catchUp();
     ticks.restart();
   }
-  assert.ok(state.looks <= 11, `${state.looks} polls in ten ticks`);
+  assert.ok(state.polls <= 11, `${state.polls} polls in ten ticks`);
 });

@@ -5,7 +5,7 @@ export interface TickWork {
   /** Called with the number of ticks that have passed. */
   pass(count: number): void;
   /** Does the periodic work. Returns how many of the following ticks may be coalesced; 1 means none. */
-  look(): number;
+  poll(): number;
 }
 
 /**
@@ -31,7 +31,7 @@ export class Ticks {
   }
 
   /** Whether ticks are being coalesced because the server is idle. */
-  get areAtRest(): boolean {
+  get isIdle(): boolean {
     return this.#coming > 1;
   }
 
@@ -74,7 +74,7 @@ export class Ticks {
    * reads arrive thousands of times a second.
    */
   restart(): void {
-    if (this.#coming > 1 && this.#coming < this.#granted) this.#look();
+    if (this.#coming > 1 && this.#coming < this.#granted) this.#poll();
   }
 
   #wait(delayMs: number): void {
@@ -83,14 +83,14 @@ export class Ticks {
       const passed = this.#coming;
       this.#coming = 1;
       this.#work.pass(passed);
-      this.#look();
+      this.#poll();
     });
   }
 
-  #look(): void {
+  #poll(): void {
     if (this.#timer === null) return;
     this.#coming = 1;
-    const coming = this.#work.look();
+    const coming = this.#work.poll();
     // The periodic work may have stopped the server.
     if (this.#timer === null) return;
     this.#coming = coming;

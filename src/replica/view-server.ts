@@ -37,7 +37,7 @@ export class ViewServer {
   /** True while a proposed command is in flight. */
   #proposed = false;
   #leads = false;
-  #told = 0;
+  #announcedView = 0;
   /** The number of the last question sent to a server. Responses to pings repeat the question while it is open. */
   #asked = 0;
 
@@ -120,16 +120,16 @@ export class ViewServer {
     const { replica, clock } = this.#parts;
     replica.propose(encodeViewCommand(command), clock.monotonicMs() + COMMAND_TIMEOUT_MS, () => {
       this.#proposed = false;
-      this.#tell();
+      this.#announceView();
     });
   }
 
   /** Announces a new view to all servers, so that they need not wait for their next ping. */
-  #tell(): void {
+  #announceView(): void {
     const { machine, transport, logger } = this.#parts;
     const { view } = machine.state;
-    if (!this.#mayServe() || view.number === this.#told) return;
-    this.#told = view.number;
+    if (!this.#mayServe() || view.number === this.#announcedView) return;
+    this.#announcedView = view.number;
     logger.info({}, describeView(view));
     for (const server of this.#service.servers()) transport.send(server, this.#notice());
   }

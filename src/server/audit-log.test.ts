@@ -29,13 +29,13 @@ interface Opened {
 }
 
 function open(t: TestContext, logger: Logger = silentLogger): Opened {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-  const file = join(folder, 'audit.log');
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  const file = join(directory, 'audit.log');
   const clock = new ManualClock();
   const log = new AuditLog({ file, reads: ['secrets/'], writes: ['secrets/', 'x'] }, clock, logger);
   t.after(async () => {
     await log.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
   const lines = (): Record<string, unknown>[] =>
     existsSync(file)
@@ -106,8 +106,8 @@ test(
     rmSync(file, { recursive: true });
     clock.advance(1_000);
     await until(() => lines().some((line) => 'lost' in line));
-    const said = lines().map(({ lost, target }) => lost ?? (target as string).length);
-    assert.deepEqual(said, [entry.target.length, ...Array<number>(4).fill(1_000_000), 2]);
+    const logged = lines().map(({ lost, target }) => lost ?? (target as string).length);
+    assert.deepEqual(logged, [entry.target.length, ...Array<number>(4).fill(1_000_000), 2]);
   },
 );
 

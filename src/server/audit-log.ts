@@ -12,7 +12,7 @@ const WAITING_CHARS_MAX = 4 * 1024 * 1024;
 const RETRY_MS = 1_000;
 const NEWLINE = 0x0a;
 /** The limit of entries per second for denied unauthenticated requests, so that they cannot fill the disk. */
-const STRANGERS_MAX = 100;
+const UNAUTHENTICATED_MAX = 100;
 
 /**
  * Appends JSON lines to a file. Batches are written in the background, one at a time, and the server never
@@ -28,7 +28,7 @@ export class AuditLog implements Audit {
   /** The number of dropped entries not yet reported in the file. */
   #lostNow = 0;
   #lost = 0;
-  #strangers = { second: 0, entries: 0 };
+  #unauthenticated = { second: 0, entries: 0 };
   #file: FileHandle | null = null;
   #writing: Promise<void> | null = null;
   #isClosing = false;
@@ -56,8 +56,8 @@ export class AuditLog implements Audit {
   record(entry: AuditEntry): void {
     const { atMs, target, ...rest } = entry;
     // Invalid UTF-8 in the target becomes the replacement character.
-    const said = { time: isoTime(atMs), ...rest, target: Buffer.from(target, 'latin1').toString() };
-    const line = `${JSON.stringify(said)}\n`;
+    const logged = { time: isoTime(atMs), ...rest, target: Buffer.from(target, 'latin1').toString() };
+    const line = `${JSON.stringify(logged)}\n`;
     if (this.#waitingChars + line.length > WAITING_CHARS_MAX || this.#isFlood(entry)) {
       this.#lost++;
       this.#lostNow++;
@@ -77,8 +77,8 @@ export class AuditLog implements Audit {
   #isFlood({ user, allowed }: AuditEntry): boolean {
     if (user !== '' || allowed) return false;
     const second = Math.floor(this.#clock.monotonicMs() / 1_000);
-    if (second !== this.#strangers.second) this.#strangers = { second, entries: 0 };
-    return ++this.#strangers.entries > STRANGERS_MAX;
+    if (second !== this.#unauthenticated.second) this.#unauthenticated = { second, entries: 0 };
+    return ++this.#unauthenticated.entries > UNAUTHENTICATED_MAX;
   }
 
   #push(line: string): void {

@@ -13,7 +13,7 @@ import { parseConfig } from './config.ts';
 const OLD = 'an old secret that has thirty-two characters'.replaceAll(' ', '-');
 const NEW = 'a new secret that has thirty-two characters'.replaceAll(' ', '-');
 
-function folder(t: TestContext): string {
+function directory(t: TestContext): string {
   const path = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(path, { recursive: true }));
   return path;
@@ -46,7 +46,7 @@ test('the cluster secret can come from a file, the configuration or the environm
 });
 
 test('an invalid secret is rejected without appearing in the error', (t) => {
-  const file = join(folder(t), 'secret');
+  const file = join(directory(t), 'secret');
   const refused = (text: string, message: RegExp): void => {
     writeFileSync(file, text);
     for (const fields of [
@@ -68,7 +68,7 @@ test('an invalid secret is rejected without appearing in the error', (t) => {
 });
 
 test('the secret file is reloaded at run time, and invalid contents are ignored', (t) => {
-  const file = join(folder(t), 'secret');
+  const file = join(directory(t), 'secret');
   const { logger, lines } = memoryLogger();
   const clock = new ManualClock();
   const namesOf = (...texts: string[]): string[] => texts.map((text) => secretKey(text).name);
@@ -93,7 +93,7 @@ test('the secret file is reloaded at run time, and invalid contents are ignored'
 });
 
 test('a world-readable secret file causes a warning', (t) => {
-  const file = join(folder(t), 'secret');
+  const file = join(directory(t), 'secret');
   const { logger, lines } = memoryLogger();
   writeFileSync(file, OLD);
   for (const mode of [0o600, 0o640, 0o644]) {

@@ -21,9 +21,9 @@ export function openSecret(
   clock: Clock = nodeClock,
 ): ClusterSecret | null {
   if (config === null) return null;
-  const { file, text, place, isRequired } = config;
+  const { file, text, source, isRequired } = config;
   if (file !== null) return new SecretFile(file, config, clock, logger);
-  const keys = parse(text, place);
+  const keys = parse(text, source);
   return { current: () => keys, isRequired };
 }
 
@@ -31,7 +31,7 @@ export function openSecret(
 class SecretFile implements ClusterSecret {
   readonly isRequired: boolean;
   readonly #file: string;
-  readonly #place: string;
+  readonly #source: string;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #reasons: ReasonLog;
@@ -39,18 +39,18 @@ class SecretFile implements ClusterSecret {
   #keys: readonly SecretKey[];
   #readMs: number;
 
-  constructor(file: string, { place, isRequired }: SecretConfig, clock: Clock, logger: Logger) {
+  constructor(file: string, { source, isRequired }: SecretConfig, clock: Clock, logger: Logger) {
     this.isRequired = isRequired;
     this.#file = file;
-    this.#place = place;
+    this.#source = source;
     this.#clock = clock;
     this.#logger = logger;
     this.#reasons = new ReasonLog(clock);
-    this.#text = read(file, place);
-    this.#keys = parse(this.#text, place);
+    this.#text = read(file, source);
+    this.#keys = parse(this.#text, source);
     this.#readMs = clock.monotonicMs();
     if ((statSync(file).mode & READABLE_BY_ALL) !== 0)
-      logger.warn({}, `${place} is readable by all users of this machine: run chmod 600 ${file}`);
+      logger.warn({}, `${source} is readable by all users of this machine: run chmod 600 ${file}`);
   }
 
   current(): readonly SecretKey[] {
@@ -64,9 +64,9 @@ class SecretFile implements ClusterSecret {
 
   #renew(): void {
     try {
-      const text = read(this.#file, this.#place);
+      const text = read(this.#file, this.#source);
       if (text !== this.#text) {
-        this.#keys = parse(text, this.#place);
+        this.#keys = parse(text, this.#source);
         this.#text = text;
         this.#logger.info({}, 'reloaded the cluster secret file; new connections use the new secret');
       }
@@ -79,25 +79,25 @@ class SecretFile implements ClusterSecret {
   }
 }
 
-function read(file: string, place: string): string {
+function read(file: string, source: string): string {
   try {
     return readFileSync(file, 'utf8');
   } catch (cause) {
-    throw invalid(place, messageOf(cause), cause);
+    throw invalid(source, messageOf(cause), cause);
   }
 }
 
 /** Parses one or more whitespace-separated secrets, any of which is accepted. Errors never include a secret. */
-function parse(text: string, place: string): readonly SecretKey[] {
+function parse(text: string, source: string): readonly SecretKey[] {
   const secrets = text.split(/\s+/).filter((each) => each !== '');
   const make = 'generate one with: openssl rand -base64 32';
-  if (secrets.length === 0) throw invalid(place, `contains no secret: ${make}`);
+  if (secrets.length === 0) throw invalid(source, `contains no secret: ${make}`);
   if (secrets.length > SECRETS_MAX)
-    throw invalid(place, `contains ${secrets.length} secrets; the maximum is ${SECRETS_MAX}`);
+    throw invalid(source, `contains ${secrets.length} secrets; the maximum is ${SECRETS_MAX}`);
   if (secrets.some(({ length }) => length < SECRET_CHARS_MIN))
-    throw invalid(place, `a secret must have at least ${SECRET_CHARS_MIN} characters: ${make}`);
+    throw invalid(source, `a secret must have at least ${SECRET_CHARS_MIN} characters: ${make}`);
   return secrets.map(secretKey);
 }
 
-const invalid = (place: string, fault: string, cause?: unknown): KvraftError =>
-  new KvraftError('INVALID_CONFIG', `${place}: ${fault}`, { cause });
+const invalid = (source: string, fault: string, cause?: unknown): KvraftError =>
+  new KvraftError('INVALID_CONFIG', `${source}: ${fault}`, { cause });

@@ -15,7 +15,7 @@ export interface AuditConfig {
 const PREFIXES_MAX = 100;
 
 /** Returns null if no audit log is configured. Relative paths are resolved against `directory`. */
-export function parseAudit(top: TopFields, folder: string): AuditConfig | null {
+export function parseAudit(top: TopFields, directory: string): AuditConfig | null {
   const fields = top.object('auditLog', ['file']);
   if (fields === null) return null;
   const file = fields.path('file', '');
@@ -24,7 +24,7 @@ export function parseAudit(top: TopFields, folder: string): AuditConfig | null {
   const prefixes = (name: string): string[] =>
     fields.texts(name, PREFIXES_MAX).map((prefix) => Buffer.from(prefix).toString('latin1'));
   const audit = {
-    file: resolve(folder, file),
+    file: resolve(directory, file),
     fileAsNamed: file,
     reads: prefixes('reads'),
     writes: prefixes('writes'),

@@ -10,7 +10,7 @@ function binds(entries: readonly Entry[], rest: Partial<ConfigInput> = {}): stri
   const servers = entries.map((entry, id) => ({ id, clientPort: 8_000 + id, logPort: 9_000 + id, ...entry }));
   const config = parseConfig(JSON.stringify({ servers, ...rest }), 'config.json');
   return config.servers
-    .map(({ bind, isOpenUnasked }) => `${bind ?? '*'}${isOpenUnasked ? '!' : ''}`)
+    .map(({ bind, isOpenByDefault }) => `${bind ?? '*'}${isOpenByDefault ? '!' : ''}`)
     .join(' ');
 }
 

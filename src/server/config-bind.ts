@@ -8,7 +8,7 @@ export interface HostEntry {
 }
 
 /** The resolved host settings of a server or monitor. */
-export interface Place {
+export interface HostConfig {
   /** The name or address that peers and clients connect to. */
   readonly hostname: string;
   /** The local address or name to listen on, or null for all interfaces. */
@@ -28,7 +28,7 @@ export function parseHost(fields: ConfigFields, bind: string, name = 'Hostname')
  * loopback host, no other machine needs to connect, so each listens only on its own host. An omitted hostname
  * does not count as loopback, because the server may run in a container.
  */
-export function placeOf({ hostname, bind }: HostEntry, all: readonly HostEntry[]): Place {
+export function resolveHost({ hostname, bind }: HostEntry, all: readonly HostEntry[]): HostConfig {
   const isLocal = all.every((entry) => isLoopback(entry.hostname));
   const host = bind === '' && isLocal ? hostname.replace(/^.*localhost$/i, 'localhost') : bind;
   return {

@@ -19,16 +19,16 @@ const NO_HOST = /[\s:/,;@[\]]/;
  */
 export class ConfigFields<Field extends string = string> {
   readonly #file: string;
-  readonly #place: string;
+  readonly #location: string;
   readonly #variables: Variables;
   /** The fields that an environment variable has overridden. */
   readonly #replaced = new Set<string>();
   readonly #values = new Map<string, { readonly name: string; readonly value: unknown }>();
   readonly #known: string[] = [];
 
-  constructor(file: string, place: string, value: unknown, variables = new Variables({})) {
+  constructor(file: string, location: string, value: unknown, variables = new Variables({})) {
     this.#file = file;
-    this.#place = place;
+    this.#location = location;
     this.#variables = variables;
     if (typeof value !== 'object' || value === null || Array.isArray(value)) {
       throw this.fault('', `expected an object { … }, got ${describe(value)}`);
@@ -44,9 +44,12 @@ export class ConfigFields<Field extends string = string> {
    */
   fault(name: string, message: string): KvraftError {
     if (this.#replaced.has(name))
-      return new KvraftError('INVALID_CONFIG', `${variableName(this.#place, name)}: ${message}`);
-    const place = [this.#place, name].filter((part) => part !== '').join('.');
-    return new KvraftError('INVALID_CONFIG', `${this.#file}: ${place === '' ? '' : `${place}: `}${message}`);
+      return new KvraftError('INVALID_CONFIG', `${variableName(this.#location, name)}: ${message}`);
+    const location = [this.#location, name].filter((part) => part !== '').join('.');
+    return new KvraftError(
+      'INVALID_CONFIG',
+      `${this.#file}: ${location === '' ? '' : `${location}: `}${message}`,
+    );
   }
 
   text(name: Field, fallback: string): string {
@@ -86,10 +89,10 @@ export class ConfigFields<Field extends string = string> {
   /** Reads a nested object. Returns null if it is absent and no environment variable sets one of its `names`. */
   object(name: Field, names: readonly string[] = []): ConfigFields | null {
     const value = this.#takeWritten(name);
-    const place = this.#place === '' ? name : `${this.#place}.${name}`;
-    if (value === undefined && !names.some((each) => this.#variables.find(place, each) !== undefined))
+    const location = this.#location === '' ? name : `${this.#location}.${name}`;
+    if (value === undefined && !names.some((each) => this.#variables.find(location, each) !== undefined))
       return null;
-    return new ConfigFields(this.#file, place, value === undefined ? {} : value, this.#variables);
+    return new ConfigFields(this.#file, location, value === undefined ? {} : value, this.#variables);
   }
 
   /** Reads a string that must be one of `names`. */
@@ -147,8 +150,8 @@ export class ConfigFields<Field extends string = string> {
     if (value.length < min) throw this.fault(name, 'must list at least one server');
     if (value.length > max)
       throw this.fault(name, `has ${value.length} entries; the maximum for a cluster is ${max}`);
-    const place = this.#place === '' ? name : `${this.#place}.${name}`;
-    return value.map((item: unknown, at) => new ConfigFields(this.#file, `${place}[${at}]`, item));
+    const location = this.#location === '' ? name : `${this.#location}.${name}`;
+    return value.map((item: unknown, at) => new ConfigFields(this.#file, `${location}[${at}]`, item));
   }
 
   done(): void {
@@ -178,7 +181,7 @@ export class ConfigFields<Field extends string = string> {
   /** Returns the field's environment variable, parsed by `read`, or else the value in the file. */
   #take(name: string, read: (text: string) => unknown = String): unknown {
     const written = this.#takeWritten(name);
-    const text = this.#variables.find(this.#place, name);
+    const text = this.#variables.find(this.#location, name);
     if (text === undefined) return written;
     this.#replaced.add(name);
     return read(text);

@@ -51,18 +51,18 @@ export function parseListeners(
   fields: ConfigFields,
   clientPort: number,
   dialect: TextDialectName,
-): { readonly place: string; readonly listener: ListenerConfig }[] {
-  const listeners: { place: string; listener: ListenerConfig }[] = [
-    { place: 'ClientPort', listener: { protocol: 'text', dialect, port: clientPort } },
+): { readonly location: string; readonly listener: ListenerConfig }[] {
+  const listeners: { location: string; listener: ListenerConfig }[] = [
+    { location: 'ClientPort', listener: { protocol: 'text', dialect, port: clientPort } },
   ];
-  for (const [place, protocol] of Object.entries(portFields)) {
-    const port = fields.integer(place, 1, PORT_MAX, 0);
-    if (port !== 0) listeners.push({ place, listener: { protocol, port } });
+  for (const [location, protocol] of Object.entries(portFields)) {
+    const port = fields.integer(location, 1, PORT_MAX, 0);
+    if (port !== 0) listeners.push({ location, listener: { protocol, port } });
   }
   for (const [at, text] of fields.texts('listen', LISTENERS_MAX).entries()) {
     const listener = parseListen(text);
     if (typeof listener === 'string') throw fields.fault(`listen[${at}]`, listener);
-    listeners.push({ place: `listen[${at}]`, listener });
+    listeners.push({ location: `listen[${at}]`, listener });
   }
   return listeners;
 }

@@ -2,12 +2,12 @@ import { limits } from '../base/limits.ts';
 import type { EngineName } from '../replica/members/identity.ts';
 import { VIEW_SERVER_IDS_FROM } from '../replica/view-server-ids.ts';
 import type { PrimaryBackupTimings } from '../replica/open-primary-backup.ts';
-import { parseHost, type HostEntry, type Place } from './config-bind.ts';
+import { parseHost, type HostEntry, type HostConfig } from './config-bind.ts';
 import type { ConfigFields, TopFields } from './config-fields.ts';
 import { PORT_MAX } from './config-listeners.ts';
 
 /** One monitor of the view service. */
-export interface MonitorConfig extends Place {
+export interface MonitorConfig extends HostConfig {
   readonly id: number;
   /** Servers, the other monitors and `kvraft status` connect here. */
   readonly port: number;

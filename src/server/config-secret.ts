@@ -8,22 +8,22 @@ export interface SecretConfig {
   readonly file: string | null;
   readonly text: string;
   /** The source of the secret, as named in messages. */
-  readonly place: string;
+  readonly source: string;
   /** Whether servers reject peers that do not know the secret. */
   readonly isRequired: boolean;
 }
 
 /** Returns null if no secret is configured. Relative paths are resolved against `directory`. */
-export function parseSecret(top: TopFields, folder: string): SecretConfig | null {
+export function parseSecret(top: TopFields, directory: string): SecretConfig | null {
   const text = top.text('clusterSecret', '');
   const path = top.path('clusterSecretFile', '');
   const isRequired = top.flag('clusterSecretRequired', true);
   if (text !== '' && path !== '')
     throw top.fault('clusterSecretFile', 'conflicts with clusterSecret: set only one of them');
-  if (text !== '') return { file: null, text, place: 'clusterSecret', isRequired };
+  if (text !== '') return { file: null, text, source: 'clusterSecret', isRequired };
   if (path === '') return null;
-  const file = resolve(folder, path);
-  return { file, text: '', place: `clusterSecretFile: ${file}`, isRequired };
+  const file = resolve(directory, path);
+  return { file, text: '', source: `clusterSecretFile: ${file}`, isRequired };
 }
 
 /**

@@ -9,20 +9,20 @@ export interface TlsConfig extends Required<TlsFiles> {
 }
 
 /** Returns null if TLS is not configured. Relative paths are resolved against `directory`. */
-export function parseTls(top: TopFields, folder: string): TlsConfig | null {
+export function parseTls(top: TopFields, directory: string): TlsConfig | null {
   const fields = top.object('tls', ['cert', 'key', 'ca']);
   if (fields === null) return null;
-  const tls = { ...parseTlsFiles(fields, folder), clientCertAuth: fields.flag('clientCertAuth', false) };
+  const tls = { ...parseTlsFiles(fields, directory), clientCertAuth: fields.flag('clientCertAuth', false) };
   fields.done();
   return tls;
 }
 
 /** Reads the certificate, key and CA paths. All three are required, because servers use mutual TLS with one another. */
-export function parseTlsFiles(fields: ConfigFields, folder: string): Required<TlsFiles> {
+export function parseTlsFiles(fields: ConfigFields, directory: string): Required<TlsFiles> {
   const file = (name: string): string => {
     const path = fields.path(name, '');
     if (path === '') throw fields.fault(name, 'required setting is missing: give the path of a PEM file');
-    return resolve(folder, path);
+    return resolve(directory, path);
   };
   return { cert: file('cert'), key: file('key'), ca: file('ca') };
 }

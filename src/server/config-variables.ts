@@ -15,8 +15,8 @@ export class Variables {
   }
 
   /** The value of the variable for a field. `location` is the path of the object that contains the field. */
-  find(place: string, field: string): string | undefined {
-    const name = variableName(place, field);
+  find(location: string, field: string): string | undefined {
+    const name = variableName(location, field);
     const text = this.#environment[name];
     if (text === undefined || text === '') return undefined;
     this.found.add(name);
@@ -25,8 +25,8 @@ export class Variables {
 }
 
 /** The name of the variable for a field, in upper snake case. */
-export const variableName = (place: string, field: string): string =>
-  ['kvraft', place, field]
+export const variableName = (location: string, field: string): string =>
+  ['kvraft', location, field]
     .filter((part) => part !== '')
     .join('_')
     .replaceAll(/(?<=[a-z])(?=[A-Z])/g, '_')

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { test } from 'node:test';
 import { KvraftError } from '../base/errors.ts';
 import type { ConfigInput } from './config-input.ts';
-import { dataFolder, parseConfig, readConfig, type ClusterConfig } from './config.ts';
+import { serverDirectory, parseConfig, readConfig, type ClusterConfig } from './config.ts';
 
 const server = (id: number, client: number, log: number, rest = ''): string =>
   `{"Id": ${id}, "Hostname": "localhost", "ClientPort": ${client}, "LogPort": ${log}${rest}}`;
@@ -33,12 +33,12 @@ test('comments, trailing commas and the placeholder path "..." are accepted', ()
     '/etc/kvraft/config.json',
   );
   assert.equal(config.path, '/etc/kvraft/data');
-  assert.equal(dataFolder(config, 1), '/etc/kvraft/data/server-1');
+  assert.equal(serverDirectory(config, 1), '/etc/kvraft/data/server-1');
   assert.deepEqual(config.servers[1], {
     id: 1,
     hostname: 'localhost',
     bind: 'localhost',
-    isOpenUnasked: false,
+    isOpenByDefault: false,
     clientPort: 8001,
     logPort: 9001,
     listeners: [{ protocol: 'text', dialect: 'kvraft', port: 8001 }],

@@ -6,7 +6,7 @@ import { limits } from '../base/limits.ts';
 import type { HistoryLimits } from '../kv/history/history.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../replica/options.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
-import { parseHost, placeOf, type HostEntry, type Place } from './config-bind.ts';
+import { parseHost, resolveHost, type HostEntry, type HostConfig } from './config-bind.ts';
 import { ConfigFields, type TopFields } from './config-fields.ts';
 import { Variables, type Environment } from './config-variables.ts';
 import { parseEngine, type EngineConfig } from './config-monitors.ts';
@@ -18,10 +18,10 @@ import { parseSecret, type SecretConfig } from './config-secret.ts';
 import { parseTls, type TlsConfig } from './config-tls.ts';
 
 /** One server of the cluster. */
-export interface ServerConfig extends Place {
+export interface ServerConfig extends HostConfig {
   readonly id: number;
   /** True if the server listens on all interfaces only because neither `hostname` nor `bind` is set. */
-  readonly isOpenUnasked: boolean;
+  readonly isOpenByDefault: boolean;
   /** The port of the first listener, which serves the text protocol. */
   readonly clientPort: number;
   /** All ports for clients, the ClientPort first. */
@@ -73,7 +73,7 @@ const FOUNDINGS = ['majority', 'all'] as const;
 const FINISHES = ['automatic', 'manual'] as const;
 
 /** Inputs to the configuration other than the file. */
-export interface ConfigSurroundings {
+export interface ConfigContext {
   /** The dialect to use if the file sets none. */
   readonly dialect?: TextDialectName | undefined;
   /** Environment variables that override the file. Default: none. */
@@ -81,17 +81,17 @@ export interface ConfigSurroundings {
 }
 
 /** The data directory of a server. */
-export const dataFolder = (config: ClusterConfig, serverId: number): string =>
+export const serverDirectory = (config: ClusterConfig, serverId: number): string =>
   resolve(config.path, `server-${serverId}`);
 
 /** The data directory of a monitor. */
-export const monitorFolder = (config: ClusterConfig, monitorId: number): string =>
+export const monitorDirectory = (config: ClusterConfig, monitorId: number): string =>
   resolve(config.path, `monitor-${monitorId}`);
 
 /**
  * Reads a configuration file. Throws `INVALID_CONFIG` with a one-line message that names the setting and the problem.
  */
-export function readConfig(file: string, surroundings: ConfigSurroundings = {}): ClusterConfig {
+export function readConfig(file: string, context: ConfigContext = {}): ClusterConfig {
   let text: string;
   try {
     text = readFileSync(file, 'utf8');
@@ -102,37 +102,33 @@ export function readConfig(file: string, surroundings: ConfigSurroundings = {}):
       { cause },
     );
   }
-  return parseConfig(text, file, surroundings);
+  return parseConfig(text, file, context);
 }
 
 /**
  * Parses the text of a configuration. `file` appears in errors, and relative paths are resolved against its directory.
  */
-export function parseConfig(
-  text: string,
-  file: string,
-  surroundings: ConfigSurroundings = {},
-): ClusterConfig {
+export function parseConfig(text: string, file: string, context: ConfigContext = {}): ClusterConfig {
   const errors: ParseError[] = [];
   const value = parseJson(text, file, errors);
   const error = errors[0];
   if (error !== undefined) {
     const lines = text.slice(0, error.offset).split('\n');
-    const place = `line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`;
+    const location = `line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`;
     throw new KvraftError(
       'INVALID_CONFIG',
-      `${file}: ${place}: invalid JSON: ${printParseErrorCode(error.error)}`,
+      `${file}: ${location}: invalid JSON: ${printParseErrorCode(error.error)}`,
     );
   }
-  const variables = new Variables(surroundings.environment ?? {});
+  const variables = new Variables(context.environment ?? {});
   const top: TopFields = new ConfigFields(file, '', value, variables);
   const path = top.path('path', DEFAULT_PATH);
-  const dialect = parseDialect(top, surroundings.dialect ?? 'kvraft');
+  const dialect = parseDialect(top, context.dialect ?? 'kvraft');
   const bind = top.host('bind', '');
-  const places: ServerAddresses[] = [];
+  const serverPorts: ServerAddresses[] = [];
   const servers = top
     .list('servers', 1, limits.serversMax)
-    .map((fields) => parseServer(fields, dialect, bind, places));
+    .map((fields) => parseServer(fields, dialect, bind, serverPorts));
   const { monitors, ...engine } = parseEngine(top, bind);
   const entries = [...servers, ...monitors];
   const usualThreads = usualClientThreads(servers.map(({ hostname }) => hostname));
@@ -140,10 +136,10 @@ export function parseConfig(
     path: resolve(dirname(file), path === '...' || path === '' ? DEFAULT_PATH : path),
     servers: servers.map((server) => ({
       ...server,
-      ...placeOf(server, entries),
-      isOpenUnasked: server.hostname === '' && server.bind === '',
+      ...resolveHost(server, entries),
+      isOpenByDefault: server.hostname === '' && server.bind === '',
     })),
-    monitors: monitors.map((monitor) => ({ ...monitor, ...placeOf(monitor, entries) })),
+    monitors: monitors.map((monitor) => ({ ...monitor, ...resolveHost(monitor, entries) })),
     requestTimeoutMs: top.milliseconds('requestTimeoutMs', 1, 3_600_000, REQUEST_TIMEOUT_MS),
     keyBytesMax: top.integer('keyBytesMax', 1, limits.keyBytesCeiling, limits.keyBytesMax),
     valueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesMax),
@@ -165,7 +161,7 @@ export function parseConfig(
     variables: [...variables.found],
   };
   top.done();
-  checkServers(top, config, places);
+  checkServers(top, config, serverPorts);
   return config;
 }
 
@@ -182,15 +178,15 @@ function parseJson(text: string, file: string, errors: ParseError[]): unknown {
 }
 
 /** The ports of one server, each with the name of the setting that defines it. */
-type ServerAddresses = readonly { readonly place: string; readonly port: number }[];
+type ServerAddresses = readonly { readonly location: string; readonly port: number }[];
 
-type ServerEntry = Omit<ServerConfig, 'bind' | 'isOpenUnasked'> & HostEntry;
+type ServerEntry = Omit<ServerConfig, 'bind' | 'isOpenByDefault'> & HostEntry;
 
 function parseServer(
   fields: ConfigFields,
   dialect: TextDialectName,
   bind: string,
-  places: ServerAddresses[],
+  serverPorts: ServerAddresses[],
 ): ServerEntry {
   const id = fields.integer('Id', 0, SERVER_ID_MAX);
   const host = parseHost(fields, bind);
@@ -198,8 +194,8 @@ function parseServer(
   const logPort = fields.integer('LogPort', 1, PORT_MAX);
   const listeners = parseListeners(fields, clientPort, parseDialect(fields, dialect));
   fields.done();
-  const ports = listeners.map(({ place, listener }) => ({ place, port: listener.port }));
-  places.push(ports.toSpliced(1, 0, { place: 'LogPort', port: logPort }));
+  const ports = listeners.map(({ location, listener }) => ({ location, port: listener.port }));
+  serverPorts.push(ports.toSpliced(1, 0, { location: 'LogPort', port: logPort }));
   return { id, ...host, clientPort, logPort, listeners: listeners.map(({ listener }) => listener) };
 }
 
@@ -237,16 +233,16 @@ function parseReplicaOptions(top: TopFields): ReplicaOptions {
 function checkServers(
   top: TopFields,
   { engine, servers, monitors }: ClusterConfig,
-  places: readonly ServerAddresses[],
+  serverPorts: readonly ServerAddresses[],
 ): void {
   const ids = new Map<number, number>();
   const addresses = new Map<string, string>();
-  const take = (hostname: string, port: number, place: string): void => {
+  const take = (hostname: string, port: number, location: string): void => {
     const address = `${hostname.toLowerCase()}:${port}`;
     const other = addresses.get(address);
     if (other !== undefined)
-      throw top.fault(place, `port ${port} on ${hostname} is already used by ${other}`);
-    addresses.set(address, place);
+      throw top.fault(location, `port ${port} on ${hostname} is already used by ${other}`);
+    addresses.set(address, location);
   };
   for (const [at, { id, hostname }] of servers.entries()) {
     const twin = ids.get(id);
@@ -258,7 +254,8 @@ function checkServers(
         `servers[${at}].Id`,
         `must be below ${VIEW_SERVER_IDS_FROM} with the primary-backup engine, got ${id}`,
       );
-    for (const { place, port } of places[at] ?? []) take(hostname, port, `servers[${at}].${place}`);
+    for (const { location, port } of serverPorts[at] ?? [])
+      take(hostname, port, `servers[${at}].${location}`);
   }
   for (const [at, { hostname, port }] of monitors.entries()) take(hostname, port, `monitors[${at}].Port`);
 }

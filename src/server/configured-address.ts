@@ -6,7 +6,7 @@ import type { ServerConfig } from './config.ts';
 export type NamedServer = Pick<ServerConfig, 'id' | 'hostname' | 'clientPort' | 'logPort' | 'listeners'>;
 
 /** The endpoints of a configured server. */
-export const placeOf = ({ hostname, logPort, listeners }: Omit<NamedServer, 'id'>): ServerEndpoints => ({
+export const endpointsOf = ({ hostname, logPort, listeners }: Omit<NamedServer, 'id'>): ServerEndpoints => ({
   host: hostname,
   logPort,
   clients: listeners.map((listener) => `${listenerName(listener)}:${listener.port}`),
@@ -32,8 +32,8 @@ function clientListener(name: string, port: number): ListenerConfig {
 }
 
 /** The configuration of a server that must run at other endpoints than those in its entry. */
-export function configuredAt(own: ServerConfig, place: ServerEndpoints): ServerConfig {
-  const server = serverAt(own.id, place);
+export function configuredAt(own: ServerConfig, endpoints: ServerEndpoints): ServerConfig {
+  const server = serverAt(own.id, endpoints);
   // A server that was bound to its own host is now bound to the new host.
-  return { ...own, ...server, bind: own.bind === own.hostname ? place.host : own.bind };
+  return { ...own, ...server, bind: own.bind === own.hostname ? endpoints.host : own.bind };
 }

@@ -6,7 +6,7 @@ import { route, type HttpRoute } from '../protocols/http/http-route.ts';
 import { installed, PageFile, pageTypes } from './page-file.ts';
 
 /** The build output of `src/web/console`, next to the directory or bundle that this file is compiled into. */
-const FOLDER = join(import.meta.dirname, '..', 'console');
+const DIRECTORY = join(import.meta.dirname, '..', 'console');
 
 /** The page may run only its own scripts and connect only to this server. `blob:` images preview stored values. */
 const policy = [
@@ -25,10 +25,10 @@ const policy = [
 ].join('; ');
 
 function readFiles(): ReadonlyMap<string, PageFile> {
-  const names = installed(() => readdirSync(FOLDER)).filter((name) =>
+  const names = installed(() => readdirSync(DIRECTORY)).filter((name) =>
     Object.hasOwn(pageTypes, extname(name)),
   );
-  return new Map(names.map((name) => [name, new PageFile(join(FOLDER, name), policy)]));
+  return new Map(names.map((name) => [name, new PageFile(join(DIRECTORY, name), policy)]));
 }
 
 /**

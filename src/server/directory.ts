@@ -5,7 +5,7 @@ import type { AddressBook } from '../replica/members/address-book.ts';
 import { monitorAddress, serverAddress } from './addresses.ts';
 import type { ClusterConfig } from './config.ts';
 import { monitorNode } from './config-monitors.ts';
-import { placeOf, serverAt, type NamedServer } from './configured-address.ts';
+import { endpointsOf, serverAt, type NamedServer } from './configured-address.ts';
 import type { KnownAddress } from './status.ts';
 
 export interface DirectoryOptions {
@@ -13,7 +13,7 @@ export interface DirectoryOptions {
   readonly keys: ClusterKeys;
   readonly clock: Pick<Clock, 'defer'>;
   /** Null under the primary-backup engine, which takes all addresses from the configuration. */
-  readonly places: AddressBook | null;
+  readonly addressBook: AddressBook | null;
 }
 
 /**
@@ -29,9 +29,9 @@ export class Directory {
   constructor(options: DirectoryOptions) {
     this.#options = options;
     this.#servers = this.#read();
-    const { places, clock } = options;
-    if (places === null) return;
-    places.onChange = () => {
+    const { addressBook, clock } = options;
+    if (addressBook === null) return;
+    addressBook.onChange = () => {
       if (this.#isOutdated) return;
       this.#isOutdated = true;
       // Defer the update: changes arrive one at a time, some in the middle of a connection's handshake check.
@@ -50,15 +50,16 @@ export class Directory {
 
   /** All candidate addresses of the other servers and the monitors, for the transport. */
   get peers(): Peers {
-    const { config, keys, places } = this.#options;
-    return peersOf(config, keys, places?.addresses);
+    const { config, keys, addressBook } = this.#options;
+    return peersOf(config, keys, addressBook?.addresses);
   }
 
   /** The addresses of all servers for status output, including pending additions and moves. */
-  get places(): KnownAddress[] {
-    const { places } = this.#options;
-    if (places?.isReplicated === true) return [...places.entries].map(([id, entry]) => ({ id, ...entry }));
-    return this.#servers.map((server) => ({ id: server.id, at: placeOf(server) }));
+  get addresses(): KnownAddress[] {
+    const { addressBook } = this.#options;
+    if (addressBook?.isReplicated === true)
+      return [...addressBook.entries].map(([id, entry]) => ({ id, ...entry }));
+    return this.#servers.map((server) => ({ id: server.id, at: endpointsOf(server) }));
   }
 
   /** The LogPort of a server. */
@@ -69,16 +70,16 @@ export class Directory {
 
   /** One message for each server whose configured address differs from the address that the cluster has recorded. */
   get differences(): string[] {
-    const { config, places } = this.#options;
-    if (places?.isReplicated !== true) return [];
+    const { config, addressBook } = this.#options;
+    if (addressBook?.isReplicated !== true) return [];
     return config.servers.flatMap((configured) => {
       const server = this.#servers.find(({ id }) => id === configured.id);
       if (server === undefined) return [];
-      const [known, said] = [server, configured].map(textOf);
-      return known === said
+      const [known, configuredText] = [server, configured].map(textOf);
+      return known === configuredText
         ? []
         : [
-            `config.json has server ${server.id} at ${said}, but the cluster uses its recorded address ${known}`,
+            `config.json has server ${server.id} at ${configuredText}, but the cluster uses its recorded address ${known}`,
           ];
     });
   }
@@ -89,8 +90,10 @@ export class Directory {
   }
 
   #read(): readonly NamedServer[] {
-    const { config, places } = this.#options;
-    return places === null ? config.servers : [...places.servers].map(([id, place]) => serverAt(id, place));
+    const { config, addressBook } = this.#options;
+    return addressBook === null
+      ? config.servers
+      : [...addressBook.servers].map(([id, endpoints]) => serverAt(id, endpoints));
   }
 }
 
@@ -98,10 +101,12 @@ export class Directory {
 export function peersOf(
   config: ClusterConfig,
   keys: ClusterKeys,
-  places: AddressBook['addresses'] = new Map(config.servers.map((server) => [server.id, [placeOf(server)]])),
+  addresses: AddressBook['addresses'] = new Map(
+    config.servers.map((server) => [server.id, [endpointsOf(server)]]),
+  ),
 ): Peers {
   const peers = new Map<number, readonly Address[]>();
-  for (const [server, all] of places)
+  for (const [server, all] of addresses)
     peers.set(
       server,
       all.map(({ host, logPort }) => serverAddress({ hostname: host, logPort }, keys)),
@@ -111,6 +116,6 @@ export function peersOf(
 }
 
 const textOf = (server: NamedServer): string => {
-  const { host, logPort, clients } = placeOf(server);
+  const { host, logPort, clients } = endpointsOf(server);
   return `${host} (LogPort ${logPort}, ${clients.join(' ')})`;
 };

@@ -35,14 +35,14 @@ export function listen(transport: TcpTransport): Promise<void> {
 /** If this member is the leader, transfers leadership and waits a limited time for the new leader. */
 export function handOver(replica: Leading): Promise<void> {
   return new Promise((resolve) => {
-    const patience = nodeClock.setTimer(HAND_OVER_MS_MAX, resolve);
+    const timeout = nodeClock.setTimer(HAND_OVER_MS_MAX, resolve);
     replica.onLeaderChange = () => {
       if (replica.isLeader || replica.leaderServer() === null) return;
-      patience.cancel();
+      timeout.cancel();
       resolve();
     };
     if (replica.handOver()) return;
-    patience.cancel();
+    timeout.cancel();
     resolve();
   });
 }

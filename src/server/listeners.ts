@@ -29,19 +29,19 @@ import { memcachedFacts } from './memcached-facts.ts';
 import type { ListenerStatus } from './status.ts';
 
 /** The context passed to the listener factories. */
-interface MakerContext extends ListenerContext {
+interface FactoryContext extends ListenerContext {
   /** Tracks the leader for all listeners of the server. */
   readonly watch: LeaderWatch;
 }
 
-type Maker<P extends Protocol> = (
+type ListenerFactory<P extends Protocol> = (
   listener: Extract<ListenerConfig, { readonly protocol: P }>,
   options: RequestListenerOptions,
-  context: MakerContext,
+  context: FactoryContext,
 ) => Listener;
 
 /** The listener factory of each protocol. */
-const makers: { readonly [P in Protocol]: Maker<P> } = {
+const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
   text: ({ dialect: name }, options, context) => {
     const dialect = textDialects[name];
     return textListener({ ...options, dialect, redirects: redirectsOf(dialect, context), rpc: context.rpc });
@@ -83,7 +83,7 @@ const namesOf = ({ httpHosts }: ClusterConfig, { servers }: Directory): string[]
  * Builds the redirects for a dialect that has them. Each points to the server's port for the same dialect, or
  * else to its ClientPort.
  */
-function redirectsOf(dialect: TextDialect, { directory, own, watch }: MakerContext): Redirects | null {
+function redirectsOf(dialect: TextDialect, { directory, own, watch }: FactoryContext): Redirects | null {
   const { redirect } = dialect;
   if (redirect === null) return null;
   const linesOf = (): Map<number, string> =>
@@ -139,7 +139,7 @@ export class Listeners {
       ...{ keyBytesMax, valueBytesMax, requestTimeoutMs },
     };
     this.#listeners = context.own.listeners.map((config) => {
-      const make = makers[config.protocol] as Maker<Protocol>;
+      const make = factories[config.protocol] as ListenerFactory<Protocol>;
       return { config, listener: make(config, { ...shared, port: config.port }, { ...context, watch }) };
     });
   }

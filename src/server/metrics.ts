@@ -75,8 +75,10 @@ interface FollowedLog {
  */
 export function lagsOf(node: FollowedLog): ReadonlyMap<number, number> {
   const others = node.progress().filter(({ member }) => serverOf(member) !== serverOf(node.id));
-  const byLife = others.toSorted((a, b) => a.member - b.member);
-  return new Map(byLife.map(({ member, matchIndex }) => [serverOf(member), node.lastIndex - matchIndex]));
+  const byGeneration = others.toSorted((a, b) => a.member - b.member);
+  return new Map(
+    byGeneration.map(({ member, matchIndex }) => [serverOf(member), node.lastIndex - matchIndex]),
+  );
 }
 
 /** A proposal is a batch of concurrent writes, and a read covers all keys of one request. */

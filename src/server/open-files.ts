@@ -43,10 +43,10 @@ export interface ClientCapacity {
 
 export function clientCapacity(settings: Settings, filesMax = openFilesMax()): ClientCapacity {
   const configured = settings.connectionsMax;
-  const room = Math.floor((filesMax - ownFiles(settings)) / (1 + refusedPart));
-  const connectionsMax = Math.min(configured, room);
+  const capacity = Math.floor((filesMax - ownFiles(settings)) / (1 + refusedPart));
+  const connectionsMax = Math.min(configured, capacity);
   const why =
-    room < configured
+    capacity < configured
       ? `the open-file limit of this process is ${filesMax}: ${REMEDY}`
       : 'the connectionsMax setting allows no more';
   return { connectionsMax, fullMessage: `refusing new clients: ${connectionsMax} are connected, and ${why}` };

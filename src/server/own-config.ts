@@ -36,10 +36,10 @@ export function ownConfig({ config, serverId, logger, listen = [] }: OwnSetup): 
  * command line added.
  */
 export function ownAt(
-  place: ServerEndpoints,
+  endpoints: ServerEndpoints,
   configured: ServerConfig,
   { listen = [] }: OwnSetup,
 ): ServerConfig {
-  const own = configuredAt(configured, place);
+  const own = configuredAt(configured, endpoints);
   return { ...own, listeners: addListeners(own, listen) };
 }

@@ -11,14 +11,14 @@ export interface Reach {
   readonly logPort: number;
   readonly listeners: readonly ListenerConfig[];
   /** True if the server listens on all interfaces only because neither `hostname` nor `bind` is set. */
-  readonly isOpenUnasked: boolean;
+  readonly isOpenByDefault: boolean;
   readonly tls: TlsConfig | null;
   readonly secret: SecretConfig | null;
   /** Whether authentication is enabled, so that clients are limited to their user's permissions. */
   readonly hasUsers: boolean;
 }
 
-export function tellReach(reach: Reach, logger: Logger): void {
+export function logReach(reach: Reach, logger: Logger): void {
   logger.info({}, describeReach(reach));
   for (const warning of warningsOf(reach)) logger.warn({}, warning);
 }
@@ -43,8 +43,8 @@ function proofOf({ tls, secret }: Pick<Reach, 'tls' | 'secret'>): string {
 
 /** Warnings about unprotected ports, each with a remedy. Access from the same machine causes no warning. */
 export function warningsOf(reach: Reach): string[] {
-  const { isOpenUnasked, tls, hasUsers } = reach;
-  const isMeant = !isOpenUnasked || tls?.clientCertAuth === true || hasUsers;
+  const { isOpenByDefault, tls, hasUsers } = reach;
+  const isMeant = !isOpenByDefault || tls?.clientCertAuth === true || hasUsers;
   return [...(isMeant ? [] : [openToClients]), ...serverPortWarnings(reach)];
 }
 

@@ -25,7 +25,7 @@ import { nodeVfs } from '../wal/node-vfs.ts';
 import { monitorAddress, otherServers } from './addresses.ts';
 import { rpcAddress } from './config-listeners.ts';
 import { monitorNode } from './config-monitors.ts';
-import { dataFolder, type ClusterConfig, type ServerConfig } from './config.ts';
+import { serverDirectory, type ClusterConfig, type ServerConfig } from './config.ts';
 import type { ListenerConfig } from './config-listeners.ts';
 import { membersOf, type ServerDescription } from './description.ts';
 import { Directory, peersOf } from './directory.ts';
@@ -38,11 +38,11 @@ import { Admin } from './admin/admin.ts';
 import { checkOpenFiles, clientCapacity } from './open-files.ts';
 import { randomPrng } from './random-prng.ts';
 import { KnownAddresses } from './members/known-addresses.ts';
-import { tellReach } from './reach.ts';
+import { logReach } from './reach.ts';
 import { AddressProbe } from './members/address-probe.ts';
 import { prepareRebuild, startOver } from './members/rebuild.ts';
 import { ownAt, ownConfig } from './own-config.ts';
-import { placeOf } from './configured-address.ts';
+import { endpointsOf } from './configured-address.ts';
 import { programVersion } from './program-version.ts';
 import { visibleStatus, type ServerStatus } from './status.ts';
 
@@ -109,9 +109,9 @@ export async function openServer(
   const { config, serverId } = setup;
   checkOpenFiles(config);
   const configured = ownConfig(setup);
-  const folder = dataFolder(config, serverId);
-  const lock = await lockDirectory(folder);
-  const known = knownAddresses(setup, folder);
+  const dataDirectory = serverDirectory(config, serverId);
+  const lock = await lockDirectory(dataDirectory);
+  const known = knownAddresses(setup, dataDirectory);
   const own = known === null ? configured : ownAt(known.own, configured, setup);
   const exceptions = new ExceptionLog(nodeClock, setup.logger);
   const transport = new TcpTransport({
@@ -121,10 +121,10 @@ export async function openServer(
   let server: Server | null = null;
   try {
     await listen(transport);
-    const begins = newIncarnation ?? (Identity.exists(nodeVfs, folder) ? null : setup.joins) ?? null;
-    if (begins !== null) Identity.create(nodeVfs, folder, identitySetup(setup), begins);
-    else if (setup.rebuild) await rebuild(setup, folder);
-    server = new Server(setup, { own, folder, known, exceptions }, lock, transport);
+    const begins = newIncarnation ?? (Identity.exists(nodeVfs, dataDirectory) ? null : setup.joins) ?? null;
+    if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
+    else if (setup.rebuild) await rebuild(setup, dataDirectory);
+    server = new Server(setup, { own, dataDirectory, known, exceptions }, lock, transport);
     await server.start();
     return server;
   } catch (error) {
@@ -139,10 +139,13 @@ export async function openServer(
 }
 
 /** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
-function knownAddresses({ config, serverId, logger }: ServerSetup, folder: string): KnownAddresses | null {
+function knownAddresses(
+  { config, serverId, logger }: ServerSetup,
+  dataDirectory: string,
+): KnownAddresses | null {
   if (config.engine !== 'raft') return null;
-  const configured = new Map(config.servers.map((server) => [server.id, placeOf(server)]));
-  return new KnownAddresses({ vfs: nodeVfs, folder, serverId, configured, logger });
+  const configured = new Map(config.servers.map((server) => [server.id, endpointsOf(server)]));
+  return new KnownAddresses({ vfs: nodeVfs, directory: dataDirectory, serverId, configured, logger });
 }
 
 const identitySetup = ({ config, serverId }: ServerSetup): IdentitySetup => ({
@@ -151,12 +154,12 @@ const identitySetup = ({ config, serverId }: ServerSetup): IdentitySetup => ({
   prng: randomPrng(),
 });
 
-async function rebuild(setup: OpenSetup, folder: string): Promise<void> {
+async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
   const { config, logger } = setup;
   const others = otherServers(setup);
-  if (config.engine === 'raft') return prepareRebuild(folder, identitySetup(setup), others, logger);
+  if (config.engine === 'raft') return prepareRebuild(dataDirectory, identitySetup(setup), others, logger);
   const monitors = config.monitors.map((monitor) => monitorAddress(monitor, setup));
-  return startOver(folder, others, monitors, logger);
+  return startOver(dataDirectory, others, monitors, logger);
 }
 
 function transportOptions(
@@ -182,12 +185,13 @@ function transportOptions(
 
 type OpenEngine = OpenReplica<KvStateMachine> | OpenPrimaryBackup<KvStateMachine>;
 
-const placesOf = (open: OpenEngine): AddressBook | null => ('places' in open ? open.places : null);
+const addressBookOf = (open: OpenEngine): AddressBook | null =>
+  'addressBook' in open ? open.addressBook : null;
 
 /** What `openServer` prepares for a server in addition to its setup. */
-interface ServerGround {
+interface ServerParts {
   readonly own: ServerConfig;
-  readonly folder: string;
+  readonly dataDirectory: string;
   /** Null under the primary-backup engine. */
   readonly known: KnownAddresses | null;
   readonly exceptions: ExceptionLog;
@@ -195,13 +199,13 @@ interface ServerGround {
 
 function openEngine(
   { config, serverId, logger, onFatal }: ServerSetup,
-  { folder, known }: ServerGround,
+  { dataDirectory, known }: ServerParts,
   transport: TcpTransport,
 ): OpenEngine {
   const setup = {
     serverId,
     servers: config.servers.map(({ id }) => id),
-    folder,
+    directory: dataDirectory,
     vfs: nodeVfs,
     openStore: (path: string) => openLmdbStore(path, { clock: nodeClock, prng: randomPrng() }),
     // Never pass configured limits to the state machine: servers with different limits would diverge.
@@ -215,7 +219,7 @@ function openEngine(
     segmentBytes: config.segmentBytes,
     onFatal,
   };
-  if (known !== null) return openReplica({ ...setup, places: known.places });
+  if (known !== null) return openReplica({ ...setup, addresses: known.addresses });
   const viewServers = config.monitors.map(({ id }) => monitorNode(id));
   return openPrimaryBackup({ ...setup, viewServers, timings: config.timings });
 }
@@ -242,22 +246,22 @@ class Server implements OpenServer {
   #addressProbe: AddressProbe | null = null;
   #waiting = '';
 
-  constructor(setup: OpenSetup, ground: ServerGround, lock: DirectoryLock, transport: TcpTransport) {
-    const { own } = ground;
+  constructor(setup: OpenSetup, parts: ServerParts, lock: DirectoryLock, transport: TcpTransport) {
+    const { own } = parts;
     const { config, serverId, logger, tls } = setup;
     this.#setup = setup;
     this.#own = own;
     this.#lock = lock;
     this.#transport = transport;
-    this.#open = openEngine(setup, ground, transport);
+    this.#open = openEngine(setup, parts, transport);
     const { replica, machine } = this.#open;
-    const places = placesOf(this.#open);
-    const directory = new Directory({ config, keys: setup, clock: nodeClock, places });
+    const addressBook = addressBookOf(this.#open);
+    const directory = new Directory({ config, keys: setup, clock: nodeClock, addressBook });
     this.#directory = directory;
     const { connectionsMax, fullMessage } = clientCapacity(config);
     const onFull = (): void => logger.warn({}, fullMessage);
-    this.#exceptions = ground.exceptions;
-    const onException = ground.exceptions.report;
+    this.#exceptions = parts.exceptions;
+    const onException = parts.exceptions.report;
     this.#admission = new Admission({ clock: nodeClock, connectionsMax, onFull, onException });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     const service = new Service({
@@ -287,10 +291,10 @@ class Server implements OpenServer {
       clock: nodeClock,
       engine: config.engine,
       serverId,
-      folder: ground.folder,
+      dataDirectory: parts.dataDirectory,
       directory,
       config,
-      places,
+      addressBook,
       transport,
       audit: this.#audit,
       admission: this.#admission,
@@ -316,7 +320,7 @@ class Server implements OpenServer {
       admin: this.admin,
       tls,
     });
-    this.#followPlaces(ground.known);
+    this.#followAddresses(parts.known);
   }
 
   get #measured(): MeasuredParts {
@@ -330,12 +334,12 @@ class Server implements OpenServer {
   }
 
   /** Keeps the transport's peers and the clients up to date as servers are added, moved or removed. */
-  #followPlaces(known: KnownAddresses | null): void {
-    const places = placesOf(this.#open);
-    if (places === null) return;
+  #followAddresses(known: KnownAddresses | null): void {
+    const addressBook = addressBookOf(this.#open);
+    if (addressBook === null) return;
     const follow = (): void => {
       this.#transport.setPeers(this.#directory.peers);
-      known?.update(places);
+      known?.update(addressBook);
     };
     follow();
     const { serverId } = this.#setup;
@@ -346,13 +350,13 @@ class Server implements OpenServer {
     this.#addressProbe = new AddressProbe({
       serverId,
       processId: this.admin.processId,
-      places,
+      addressBook,
       keys: this.#setup,
       onFound,
     });
     this.#directory.watch(() => {
       follow();
-      this.#addressProbe?.look();
+      this.#addressProbe?.check();
       this.#rpc.serversChanged();
     });
   }
@@ -362,7 +366,7 @@ class Server implements OpenServer {
     replica.start();
     const { config, logger } = this.#setup;
     const { tls, secret } = config;
-    tellReach({ ...this.#own, tls, secret, hasUsers: this.#open.machine.access.isOn }, logger);
+    logReach({ ...this.#own, tls, secret, hasUsers: this.#open.machine.access.isOn }, logger);
     await this.#listeners.start();
     this.admin.open();
     logger.info(this.status(), 'listening');
@@ -410,8 +414,8 @@ class Server implements OpenServer {
       release: status.release,
       upgrade: status.upgrade,
       migrating: machine.isMigrating,
-      places: this.#directory.places,
-      arePlacesReplicated: placesOf(this.#open)?.isReplicated === true,
+      places: this.#directory.addresses,
+      arePlacesReplicated: addressBookOf(this.#open)?.isReplicated === true,
       differences: this.#directory.differences,
     };
   }

@@ -1,7 +1,7 @@
 import { KvraftError } from '../base/errors.ts';
 import { isTakenPort } from '../base/listening-port.ts';
 import type { Environment } from './config-variables.ts';
-import { dataFolder, parseConfig, type ClusterConfig } from './config.ts';
+import { serverDirectory, parseConfig, type ClusterConfig } from './config.ts';
 import { FIRST_PORTS, plainServers, type PlainServer } from './plain-config.ts';
 import type { ServerStatus } from './status.ts';
 
@@ -50,11 +50,11 @@ async function isForPort(error: unknown, config: ClusterConfig): Promise<boolean
  * Returns an error if the data directory belongs to a multi-server cluster, in which case the server would
  * wait for the others forever.
  */
-export function companyFault(config: ClusterConfig, { voters }: ServerStatus): KvraftError | null {
+export function multiServerError(config: ClusterConfig, { voters }: ServerStatus): KvraftError | null {
   if (voters.every((id) => id === ALONE)) return null;
   return new KvraftError(
     'INVALID_CONFIG',
-    `${dataFolder(config, ALONE)} belongs to a cluster with the servers ${voters.toSorted((a, b) => a - b).join(', ')}: ` +
+    `${serverDirectory(config, ALONE)} belongs to a cluster with the servers ${voters.toSorted((a, b) => a - b).join(', ')}: ` +
       'start them with their configuration, or use another data directory',
   );
 }

@@ -10,7 +10,7 @@ import { openViewServer, type OpenViewServer } from '../replica/open-view-server
 import { openLmdbStore } from '../store/lmdb-backend.ts';
 import { lockDirectory, type DirectoryLock } from '../wal/directory-lock.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
-import { monitorFolder, type ClusterConfig } from './config.ts';
+import { monitorDirectory, type ClusterConfig } from './config.ts';
 import { monitorNode, type MonitorConfig } from './config-monitors.ts';
 import { monitorAddress } from './addresses.ts';
 import { answerPeer } from './admin/dispatch.ts';
@@ -45,10 +45,10 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   const { config, logger } = setup;
   const own = ownViewServer(setup);
   const keys = await openClusterKeys(config, logger);
-  const folder = monitorFolder(config, own.id);
+  const directory = monitorDirectory(config, own.id);
   for (const warning of serverPortWarnings({ ...config, ...own, logPort: own.port }))
     logger.warn({}, warning);
-  const lock = await lockDirectory(folder);
+  const lock = await lockDirectory(directory);
   let open: OpenViewServer | null = null;
   let viewServer: RunningViewServer | null = null;
   const transport = new TcpTransport({
@@ -75,11 +75,11 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
     const serverId = monitorNode(own.id);
     const servers = config.monitors.map(({ id }) => monitorNode(id));
     if (setup.rebuild)
-      await rebuild({ ...setup, ...keys }, own, folder, { serverId, foundingServers: servers });
+      await rebuild({ ...setup, ...keys }, own, directory, { serverId, foundingServers: servers });
     open = openViewServer({
       serverId,
       servers,
-      folder,
+      directory,
       vfs: nodeVfs,
       openStore: (path) => openLmdbStore(path, { clock: nodeClock, prng: randomPrng() }),
       transport,
@@ -106,7 +106,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
 function rebuild(
   { config, logger, ...keys }: ViewServerSetup & ClusterKeys,
   own: MonitorConfig,
-  folder: string,
+  directory: string,
   identity: Omit<IdentitySetup, 'prng'>,
 ): Promise<void> {
   const others = config.monitors.filter(({ id }) => id !== own.id);
@@ -117,7 +117,7 @@ function rebuild(
   }
   const addresses = others.map((monitor) => monitorAddress(monitor, keys));
   const prng = randomPrng();
-  return prepareRebuild(folder, { ...identity, prng }, addresses, logger);
+  return prepareRebuild(directory, { ...identity, prng }, addresses, logger);
 }
 
 function ownViewServer({ config, monitorId }: ViewServerSetup): MonitorConfig {

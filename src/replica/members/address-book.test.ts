@@ -6,8 +6,8 @@ import { memberId, type ConfState, type MemberId } from '../../raft/types.ts';
 import { AddressBook, type ConfiguredAddresses } from './address-book.ts';
 
 const at = (host: string): ServerEndpoints => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });
-const hosts = (places: readonly ServerEndpoints[] | undefined): string[] =>
-  (places ?? []).map(({ host }) => host);
+const hosts = (addresses: readonly ServerEndpoints[] | undefined): string[] =>
+  (addresses ?? []).map(({ host }) => host);
 
 const configured = (changed: readonly number[] = []): ConfiguredAddresses => ({
   own: at('a'),
@@ -20,15 +20,15 @@ const configured = (changed: readonly number[] = []): ConfiguredAddresses => ({
 
 test('configured addresses apply until the state has addresses, which then survive a restart', () => {
   const storage = new MemoryStorage();
-  const places = new AddressBook(storage, configured());
-  assert.equal(places.own?.isReplicated, false);
-  assert.deepEqual(hosts([...places.servers.values()]), ['a', 'b']);
+  const addressBook = new AddressBook(storage, configured());
+  assert.equal(addressBook.own?.isReplicated, false);
+  assert.deepEqual(hosts([...addressBook.servers.values()]), ['a', 'b']);
   let changes = 0;
-  places.onChange = () => changes++;
-  places.apply({ record: 'servers', entries: { 0: { at: at('a') }, 1: { at: at('b'), to: at('c') } } });
-  places.apply({ record: 'servers', entries: { 2: { at: null, to: at('d') } } });
+  addressBook.onChange = () => changes++;
+  addressBook.apply({ record: 'servers', entries: { 0: { at: at('a') }, 1: { at: at('b'), to: at('c') } } });
+  addressBook.apply({ record: 'servers', entries: { 2: { at: null, to: at('d') } } });
   assert.equal(changes, 2);
-  for (const each of [places, new AddressBook(storage, configured())]) {
+  for (const each of [addressBook, new AddressBook(storage, configured())]) {
     assert.equal(each.own?.isReplicated, true);
     assert.deepEqual(hosts([...each.servers.values()]), ['a', 'b'], 'clients get only current addresses');
     assert.deepEqual(hosts(each.addresses.get(1)), ['b', 'c'], 'servers try both addresses');
@@ -38,9 +38,9 @@ test('configured addresses apply until the state has addresses, which then survi
 
 test('an address edited in the configuration is tried until the state updates that server', () => {
   const storage = new MemoryStorage();
-  const places = new AddressBook(storage, configured([1]));
-  places.apply({ record: 'servers', entries: { 0: { at: at('a') } } });
-  assert.deepEqual(hosts(places.addresses.get(1)), ['b']);
+  const addressBook = new AddressBook(storage, configured([1]));
+  addressBook.apply({ record: 'servers', entries: { 0: { at: at('a') } } });
+  assert.deepEqual(hosts(addressBook.addresses.get(1)), ['b']);
   new AddressBook(storage).apply({ record: 'servers', entries: { 1: { at: at('old') } } });
   const restarted = new AddressBook(storage, configured([1]));
   assert.deepEqual(hosts(restarted.addresses.get(1)), ['old', 'b']);
@@ -53,28 +53,29 @@ const here = (host: string, isReplicated = true): OwnAddress => ({ ...at(host), 
 const confOf = (...voters: readonly MemberId[]): ConfState => {
   return { voters, votersOutgoing: [], learners: [], learnersNext: [] };
 };
-const nobody = (): boolean => false;
+const noneLeft = (): boolean => false;
 
 test('a server that was down learns the addresses of its peers from their handshakes', () => {
-  const places = new AddressBook(new MemoryStorage(), configured());
-  places.hear(1, here('x', false));
+  const addressBook = new AddressBook(new MemoryStorage(), configured());
+  addressBook.hear(1, here('x', false));
   assert.deepEqual(
-    hosts(places.addresses.get(1)),
+    hosts(addressBook.addresses.get(1)),
     ['b'],
     'an unreplicated address may be valid only on its own machine',
   );
-  places.hear(1, here('x'));
-  assert.deepEqual(hosts(places.addresses.get(1)), ['x', 'b']);
+  addressBook.hear(1, here('x'));
+  assert.deepEqual(hosts(addressBook.addresses.get(1)), ['x', 'b']);
   // The first entries that it receives may predate the latest moves, including a move back to the current address.
-  for (const host of ['w', 'x', 'y']) places.apply({ record: 'servers', entries: { 1: { at: at(host) } } });
-  places.load();
-  assert.deepEqual(hosts(places.addresses.get(1)), ['y', 'x']);
-  places.apply({ record: 'servers', entries: { 1: { at: at('x') } } });
-  assert.deepEqual(hosts(places.addresses.get(1)), ['x']);
-  places.hear(1, here('z'));
-  assert.deepEqual(hosts(places.addresses.get(1)), ['x', 'z'], 'the machine was renamed');
-  places.apply({ record: 'servers', entries: { 1: { at: at('z') } } });
-  assert.deepEqual(hosts(places.addresses.get(1)), ['z'], 'the old address is dropped');
+  for (const host of ['w', 'x', 'y'])
+    addressBook.apply({ record: 'servers', entries: { 1: { at: at(host) } } });
+  addressBook.load();
+  assert.deepEqual(hosts(addressBook.addresses.get(1)), ['y', 'x']);
+  addressBook.apply({ record: 'servers', entries: { 1: { at: at('x') } } });
+  assert.deepEqual(hosts(addressBook.addresses.get(1)), ['x']);
+  addressBook.hear(1, here('z'));
+  assert.deepEqual(hosts(addressBook.addresses.get(1)), ['x', 'z'], 'the machine was renamed');
+  addressBook.apply({ record: 'servers', entries: { 1: { at: at('z') } } });
+  assert.deepEqual(hosts(addressBook.addresses.get(1)), ['z'], 'the old address is dropped');
 });
 
 test('both incarnations of a moving server stay reachable, in any handshake order, until the old one leaves', () => {
@@ -84,31 +85,35 @@ test('both incarnations of a moving server stay reachable, in any handshake orde
     [1, next],
     [next, 1],
   ]) {
-    const places = new AddressBook(new MemoryStorage(), configured());
+    const addressBook = new AddressBook(new MemoryStorage(), configured());
     let changes = 0;
-    places.onChange = () => changes++;
-    for (const life of order) places.hear(life, here(life === next ? 'c' : 'b'));
-    assert.deepEqual(new Set(hosts(places.addresses.get(1))), new Set(['b', 'c']));
+    addressBook.onChange = () => changes++;
+    for (const incarnation of order) addressBook.hear(incarnation, here(incarnation === next ? 'c' : 'b'));
+    assert.deepEqual(new Set(hosts(addressBook.addresses.get(1))), new Set(['b', 'c']));
     assert.equal(changes, 1, 'the old address is already known from the configuration');
-    places.apply({ record: 'servers', entries: { 1: { at: at('c') } } });
-    places.retain(confOf(0, 1), nobody);
-    assert.deepEqual(hosts(places.addresses.get(1)), ['c', 'b'], 'the old incarnation still has clients');
-    places.retain(confOf(0, next), (life) => life === 1);
-    assert.deepEqual(hosts(places.addresses.get(1)), ['c']);
-    places.hear(further, here('d'));
-    places.retain(confOf(0, next), nobody);
-    assert.deepEqual(hosts(places.addresses.get(1)), ['c', 'd'], 'a later entry may make it a member');
+    addressBook.apply({ record: 'servers', entries: { 1: { at: at('c') } } });
+    addressBook.retain(confOf(0, 1), noneLeft);
+    assert.deepEqual(
+      hosts(addressBook.addresses.get(1)),
+      ['c', 'b'],
+      'the old incarnation still has clients',
+    );
+    addressBook.retain(confOf(0, next), (incarnation) => incarnation === 1);
+    assert.deepEqual(hosts(addressBook.addresses.get(1)), ['c']);
+    addressBook.hear(further, here('d'));
+    addressBook.retain(confOf(0, next), noneLeft);
+    assert.deepEqual(hosts(addressBook.addresses.get(1)), ['c', 'd'], 'a later entry may make it a member');
   }
 });
 
 test('the entry of a removed server is deleted, and that of an expected server is kept', () => {
   const storage = new MemoryStorage();
-  const places = new AddressBook(storage);
+  const addressBook = new AddressBook(storage);
   const entries = { 0: { at: at('a') }, 1: { at: at('b') }, 2: { at: null, to: at('c') } };
-  places.apply({ record: 'servers', entries });
-  places.hear(1, here('b'));
-  places.retain(confOf(0), (life) => life === 1);
-  assert.deepEqual([...places.entries.keys()], [0, 2]);
+  addressBook.apply({ record: 'servers', entries });
+  addressBook.hear(1, here('b'));
+  addressBook.retain(confOf(0), (incarnation) => incarnation === 1);
+  assert.deepEqual([...addressBook.entries.keys()], [0, 2]);
   assert.deepEqual([...new AddressBook(storage).entries.keys()], [0, 2]);
-  assert.deepEqual(hosts(places.addresses.get(1)), []);
+  assert.deepEqual(hosts(addressBook.addresses.get(1)), []);
 });

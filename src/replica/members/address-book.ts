@@ -64,8 +64,8 @@ export class AddressBook {
   }
 
   /** Sets the announced address when this server turns out to be reachable at another one than it started with. */
-  set own(place: ServerEndpoints | undefined) {
-    this.#own = place;
+  set own(endpoints: ServerEndpoints | undefined) {
+    this.#own = endpoints;
     this.onChange();
   }
 
@@ -101,16 +101,17 @@ export class AddressBook {
   /** All addresses at which peers try to reach one server. */
   addressesOf(server: number): ServerEndpoints[] {
     const entry = this.#entries.get(server);
-    const places: ServerEndpoints[] = [];
-    const add = (place: ServerEndpoints | null | undefined): void => {
-      if (place != null && !places.some((known) => isSameEndpoints(known, place))) places.push(place);
+    const addresses: ServerEndpoints[] = [];
+    const add = (endpoints: ServerEndpoints | null | undefined): void => {
+      if (endpoints != null && !addresses.some((known) => isSameEndpoints(known, endpoints)))
+        addresses.push(endpoints);
     };
     add(entry?.at);
     add(entry?.to);
-    for (const [member, place] of this.#heard)
-      if (serverOf(member) === server && (place.isReplicated || this.isReplicated)) add(place);
+    for (const [member, endpoints] of this.#heard)
+      if (serverOf(member) === server && (endpoints.isReplicated || this.isReplicated)) add(endpoints);
     if (entry === undefined || this.#changed.has(server)) add(this.#configured.get(server));
-    return places;
+    return addresses;
   }
 
   /** Reloads the addresses from the state after a snapshot is installed. */
@@ -136,15 +137,15 @@ export class AddressBook {
    * Drops the addresses of servers that are no longer members of `conf`. `hasLeft` tells whether an
    * incarnation was removed; any other non-member may still be added later in the log.
    */
-  retain(conf: ConfState, hasLeft: (life: MemberId) => boolean): void {
+  retain(conf: ConfState, hasLeft: (incarnation: MemberId) => boolean): void {
     const members = membersOf(conf);
     const servers = members.map(serverOf);
     const gone = [...this.#entries].filter(([server, { at }]) => at !== null && !servers.includes(server));
     for (const [server] of gone) this.#forget(server);
-    const isOver = (life: MemberId): boolean =>
-      !members.includes(life) && (hasLeft(life) || !isLatest(life, conf));
+    const isOver = (incarnation: MemberId): boolean =>
+      !members.includes(incarnation) && (hasLeft(incarnation) || !isLatest(incarnation, conf));
     const over = [...this.#heard.keys()].filter(isOver);
-    for (const life of over) this.#heard.delete(life);
+    for (const incarnation of over) this.#heard.delete(incarnation);
     if (gone.length + over.length > 0) this.onChange();
   }
 
@@ -152,19 +153,19 @@ export class AddressBook {
    * Whether peers can use the address that a server announces. A server on another machine may announce
    * itself as localhost.
    */
-  believes(server: number, { host }: ServerEndpoints): boolean {
+  isUsableAddress(server: number, { host }: ServerEndpoints): boolean {
     const { at, to } = this.#entries.get(server) ?? { at: this.#configured.get(server) };
-    const known = [at, to].filter((place) => place != null);
-    return !isLoopback(host) || known.length === 0 || known.some((place) => isLoopback(place.host));
+    const known = [at, to].filter((endpoints) => endpoints != null);
+    return !isLoopback(host) || known.length === 0 || known.some((endpoints) => isLoopback(endpoints.host));
   }
 
   /**
    * Records the address that an admitted peer announced. This is how a server that was down learns that
    * others have moved.
    */
-  hear(member: MemberId, place: OwnAddress): void {
+  hear(member: MemberId, endpoints: OwnAddress): void {
     const before = this.addressesOf(serverOf(member));
-    this.#heard.set(member, place);
+    this.#heard.set(member, endpoints);
     const now = this.addressesOf(serverOf(member));
     const isKnown = (each: ServerEndpoints): boolean => before.some((known) => isSameEndpoints(known, each));
     if (now.length !== before.length || !now.every(isKnown)) this.onChange();

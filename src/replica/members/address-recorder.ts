@@ -8,7 +8,7 @@ import type { AddressBook } from './address-book.ts';
 
 export interface AddressRecorderOptions {
   readonly node: Pick<RawNode, 'id' | 'role' | 'term' | 'appliedIndex' | 'confStateAt' | 'propose'>;
-  readonly places: AddressBook;
+  readonly addressBook: AddressBook;
   readonly transport: Pick<Transport, 'dismiss'>;
   readonly logTimeMs: () => number;
 }
@@ -21,15 +21,15 @@ export interface AddressRecorderOptions {
 export class AddressRecorder {
   readonly #options: AddressRecorderOptions;
   /** The address that each member announced. */
-  readonly #told = new Map<MemberId, ServerEndpoints>();
+  readonly #announced = new Map<MemberId, ServerEndpoints>();
   /** The index and term of the last record that this leader appended. */
   #written = { index: 0, term: 0 };
   /** Whether this server has announced its address as replicated, so that peers use it. */
-  #isBelieved: boolean;
+  #hasAnnounced: boolean;
 
   constructor(options: AddressRecorderOptions) {
     this.#options = options;
-    this.#isBelieved = options.places.isReplicated;
+    this.#hasAnnounced = options.addressBook.isReplicated;
   }
 
   /** Whether the last appended record may not be applied yet. */
@@ -38,17 +38,18 @@ export class AddressRecorder {
     return this.#written.term === node.term && this.#written.index > node.appliedIndex;
   }
 
-  hear(member: MemberId, place: ServerEndpoints): void {
-    this.#told.set(member, place);
+  hear(member: MemberId, endpoints: ServerEndpoints): void {
+    this.#announced.set(member, endpoints);
   }
 
   tick(): void {
-    const { node, places } = this.#options;
-    if (!places.isReplicated) return;
-    if (!this.#isBelieved) this.#introduceAnew();
+    const { node, addressBook } = this.#options;
+    if (!addressBook.isReplicated) return;
+    if (!this.#hasAnnounced) this.#reannounce();
     if (node.role !== 'leader' || this.isInFlight) return;
-    const { own } = places;
-    if (own !== undefined && places.believes(serverOf(node.id), own)) this.#told.set(node.id, own);
+    const { own } = addressBook;
+    if (own !== undefined && addressBook.isUsableAddress(serverOf(node.id), own))
+      this.#announced.set(node.id, own);
     const entries = this.#news(node.confStateAt(node.appliedIndex));
     if (Object.keys(entries).length > 0) this.write(entries);
   }
@@ -58,15 +59,15 @@ export class AddressRecorder {
    * it is marked as replicated, and a server that has just joined or was down did not know that at its first
    * handshake. A voter that is still at its recorded address is reachable anyway.
    */
-  #introduceAnew(): void {
-    const { node, places, transport } = this.#options;
-    this.#isBelieved = true;
+  #reannounce(): void {
+    const { node, addressBook, transport } = this.#options;
+    this.#hasAnnounced = true;
     const server = serverOf(node.id);
-    const { own } = places;
-    const { at } = places.entryOf(server) ?? {};
+    const { own } = addressBook;
+    const { at } = addressBook.entryOf(server) ?? {};
     const isVoter = node.confStateAt(node.appliedIndex).voters.includes(node.id);
     if (isVoter && own !== undefined && at != null && isSameEndpoints(at, own)) return;
-    for (const other of places.addresses.keys()) if (other !== server) transport.dismiss(other);
+    for (const other of addressBook.addresses.keys()) if (other !== server) transport.dismiss(other);
   }
 
   /** Appends a record with these entries. Only the leader calls this. */
@@ -78,12 +79,12 @@ export class AddressRecorder {
 
   /** The entries of members whose announced address differs from the state. */
   #news(conf: ConfState): Record<string, ServerEntry> {
-    const { places } = this.#options;
+    const { addressBook } = this.#options;
     const news: Record<string, ServerEntry> = {};
-    for (const [member, { host, logPort, clients }] of this.#told) {
+    for (const [member, { host, logPort, clients }] of this.#announced) {
       const server = serverOf(member);
-      const entry: ServerEntry = places.entryOf(server) ?? { at: null };
-      if (lifeThatCounts(conf, server, entry) !== member) continue;
+      const entry: ServerEntry = addressBook.entryOf(server) ?? { at: null };
+      if (recordedIncarnation(conf, server, entry) !== member) continue;
       const at = { host, logPort, clients };
       if (entry.at !== null && isSameEndpoints(entry.at, at)) continue;
       const { to, ...rest } = entry;
@@ -98,7 +99,7 @@ export class AddressRecorder {
  * The incarnation whose address is recorded: the voting one or, for a read replica, the oldest, until its
  * successor has caught up.
  */
-function lifeThatCounts(conf: ConfState, server: number, { copy }: ServerEntry): MemberId | undefined {
+function recordedIncarnation(conf: ConfState, server: number, { copy }: ServerEntry): MemberId | undefined {
   const isOne = (member: MemberId): boolean => serverOf(member) === server;
   return copy === true ? conf.learners.find(isOne) : conf.voters.findLast(isOne);
 }

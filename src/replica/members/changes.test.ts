@@ -12,7 +12,7 @@ const at = (host: string, logPort = 9_000): ServerEndpoints => ({ host, logPort,
 /** A mock leader of servers that still use their configured addresses. Its records are applied immediately. */
 function leaderOf(voters: readonly number[], release = 2, hosts: readonly string[] = []) {
   const servers = new Map(voters.map((server) => [server, at(hosts[server] ?? `kv-${server}`)]));
-  const places = new AddressBook(new MemoryStorage(), { own: at('kv-0'), servers, changed: new Set() });
+  const addressBook = new AddressBook(new MemoryStorage(), { own: at('kv-0'), servers, changed: new Set() });
   const conf: ConfState = { voters, votersOutgoing: [], learners: [], learnersNext: [] };
   const transfers: number[] = [];
   const node = {
@@ -28,32 +28,32 @@ function leaderOf(voters: readonly number[], release = 2, hosts: readonly string
   };
   const recorder = {
     isInFlight: false,
-    write: (entries: ServersRecord['entries']) => places.apply({ record: 'servers', entries }),
+    write: (entries: ServersRecord['entries']) => addressBook.apply({ record: 'servers', entries }),
   };
   const change = (wish: MemberChange): ChangeAnswer =>
-    beginChange(wish, { node, places, recorder, release, known: [], logTimeMs: 0 });
-  return { change, places, recorder, transfers };
+    beginChange(wish, { node, addressBook, recorder, release, known: [], logTimeMs: 0 });
+  return { change, addressBook, recorder, transfers };
 }
 
 const reasonOf = (answer: ChangeAnswer): string => ('reason' in answer ? answer.reason : answer.state);
 
 test('the first change records all addresses in the state, and reports done when it is repeated', () => {
-  const { change, places } = leaderOf([0, 1, 2]);
+  const { change, addressBook } = leaderOf([0, 1, 2]);
   const wish: MemberChange = { kind: 'add', server: 3, place: at('kv-3'), copy: false };
   assert.deepEqual([change(wish), change(wish)], [{ state: 'begun' }, { state: 'done' }]);
-  assert.deepEqual(places.entryOf(1), { at: at('kv-1') });
-  assert.deepEqual(places.entryOf(3), { at: null, to: at('kv-3') });
+  assert.deepEqual(addressBook.entryOf(1), { at: at('kv-1') });
+  assert.deepEqual(addressBook.entryOf(3), { at: null, to: at('kv-3') });
   const forget: MemberChange = { kind: 'forget', server: 3 };
   assert.deepEqual([change(forget), change(forget)], [{ state: 'begun' }, { state: 'done' }]);
-  assert.equal(places.entryOf(3), undefined);
+  assert.equal(addressBook.entryOf(3), undefined);
 });
 
 test('a pending move is cancelled by a move to the current address', () => {
-  const { change, places } = leaderOf([0, 1, 2]);
+  const { change, addressBook } = leaderOf([0, 1, 2]);
   change({ kind: 'move', server: 1, place: at('new') });
-  assert.deepEqual(places.entryOf(1), { at: at('kv-1'), to: at('new') });
+  assert.deepEqual(addressBook.entryOf(1), { at: at('kv-1'), to: at('new') });
   change({ kind: 'move', server: 1, place: at('kv-1') });
-  assert.deepEqual(places.entryOf(1), { at: at('kv-1') });
+  assert.deepEqual(addressBook.entryOf(1), { at: at('kv-1') });
 });
 
 test('impossible changes are refused with a reason', () => {
@@ -81,31 +81,34 @@ test('impossible changes are refused with a reason', () => {
 });
 
 test('no server can be added at a port that an old incarnation of another server still uses', () => {
-  const { change, places } = leaderOf([0, 1, 2]);
-  places.hear(1, { ...at('kv-1'), isReplicated: true });
-  places.apply({ record: 'servers', entries: { 1: { at: at('new') } } });
+  const { change, addressBook } = leaderOf([0, 1, 2]);
+  addressBook.hear(1, { ...at('kv-1'), isReplicated: true });
+  addressBook.apply({ record: 'servers', entries: { 1: { at: at('new') } } });
   const add: MemberChange = { kind: 'add', server: 3, place: at('kv-1'), copy: false };
   assert.match(reasonOf(change(add)), /server 1 already uses port 9000 on kv-1/);
   const next = memberId(1, 1);
-  places.retain({ voters: [0, next, 2], votersOutgoing: [], learners: [], learnersNext: [] }, () => false);
+  addressBook.retain(
+    { voters: [0, next, 2], votersOutgoing: [], learners: [], learnersNext: [] },
+    () => false,
+  );
   assert.equal(change(add).state, 'begun');
 });
 
 test('a loopback address is not recorded for a cluster that spans several machines', () => {
-  const { change, places } = leaderOf([0, 1, 2], 2, ['localhost']);
+  const { change, addressBook } = leaderOf([0, 1, 2], 2, ['localhost']);
   assert.match(
     reasonOf(change({ kind: 'move', server: 1, place: at('x') })),
     /server 0 at localhost.*cannot reach/,
   );
-  assert.equal(places.isReplicated, false);
+  assert.equal(addressBook.isReplicated, false);
   const local = leaderOf([0, 1, 2], 2, ['localhost', '127.0.0.1', '127.0.0.2']);
   assert.match(
     reasonOf(local.change({ kind: 'add', server: 3, place: at('x', 7), copy: false })),
     /other machines cannot reach/,
   );
   assert.equal(reasonOf(local.change({ kind: 'move', server: 1, place: at('x') })), 'begun');
-  assert.equal(places.believes(1, at('localhost')), false);
-  assert.equal(local.places.believes(2, at('localhost')), true);
+  assert.equal(addressBook.isUsableAddress(1, at('localhost')), false);
+  assert.equal(local.addressBook.isUsableAddress(2, at('localhost')), true);
 });
 
 test('leadership is transferred only to a voter that is responding', () => {

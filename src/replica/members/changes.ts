@@ -29,7 +29,7 @@ export type ChangeAnswer =
   | { readonly state: 'refused'; readonly reason: string };
 
 /** A change that gives a server new endpoints: an addition or a move. */
-type Placing = Extract<MemberChange, { readonly place: ServerEndpoints }>;
+type AddressChange = Extract<MemberChange, { readonly place: ServerEndpoints }>;
 
 export interface ChangeOptions {
   readonly node: Pick<
@@ -47,7 +47,7 @@ export interface ChangeOptions {
   /** All incarnations that the log knows, including removed ones. */
   readonly known: readonly MemberId[];
   readonly logTimeMs: number;
-  readonly places: AddressBook;
+  readonly addressBook: AddressBook;
   readonly recorder: Pick<AddressRecorder, 'isInFlight' | 'write'>;
   /** The cluster version. */
   readonly release: number;
@@ -63,7 +63,7 @@ const IN_PROGRESS = notYet('another membership or leadership change is in progre
 export function beginChange(change: MemberChange, options: ChangeOptions): ChangeAnswer {
   if (change.kind === 'transfer') return transfer(change.server, options);
   if (change.kind === 'remove') return remove(change.server, options);
-  const { node, places, recorder, release } = options;
+  const { node, addressBook, recorder, release } = options;
   if (release < 2) {
     return refused(
       'the cluster version is 1, in which each server uses the addresses in its own configuration: ' +
@@ -75,44 +75,44 @@ export function beginChange(change: MemberChange, options: ChangeOptions): Chang
   if (!('place' in change)) return forget(change.server, conf, options);
   const entry = entryFor(change, conf, options);
   if ('state' in entry) return entry;
-  const taken = takenBy(change.server, change.place, places.addresses);
+  const taken = takenBy(change.server, change.place, addressBook.addresses);
   if (taken !== null) return refused(taken);
-  const unreachable = foreignLoopback(change, places);
+  const unreachable = foreignLoopback(change, addressBook);
   if (unreachable !== null) return refused(unreachable);
-  recorder.write({ ...(places.isReplicated ? {} : adopted(conf, places)), [change.server]: entry });
+  recorder.write({ ...(addressBook.isReplicated ? {} : adopted(conf, addressBook)), [change.server]: entry });
   return BEGUN;
 }
 
 /** The entries of all current members, which the first change copies from the configuration into the state. */
-function adopted(conf: ConfState, places: AddressBook): Record<string, ServerEntry> {
+function adopted(conf: ConfState, addressBook: AddressBook): Record<string, ServerEntry> {
   const members = new Set(membersOf(conf).map(serverOf));
-  const known = [...places.servers].filter(([server]) => members.has(server));
+  const known = [...addressBook.servers].filter(([server]) => members.has(server));
   return Object.fromEntries(known.map(([server, at]) => [server, { at }]));
 }
 
 /** The server's new entry in the state, or the response if there is nothing to write. */
 function entryFor(
-  change: Placing,
+  change: AddressChange,
   conf: ConfState,
-  { node, places }: ChangeOptions,
+  { node, addressBook }: ChangeOptions,
 ): ServerEntry | ChangeAnswer {
-  const { server, place } = change;
-  const entry = places.entryOf(server);
+  const { server, place: endpoints } = change;
+  const entry = addressBook.entryOf(server);
   const isMember = membersOf(conf).some((member) => serverOf(member) === server);
-  const isExpected = entry?.to !== undefined && isSameEndpoints(entry.to, place);
-  const isThere = entry?.to === undefined && entry?.at != null && isSameEndpoints(entry.at, place);
+  const isExpected = entry?.to !== undefined && isSameEndpoints(entry.to, endpoints);
+  const isThere = entry?.to === undefined && entry?.at != null && isSameEndpoints(entry.at, endpoints);
   if (change.kind === 'add') {
     const copies = entry?.copy === true;
     if ((isExpected || isThere) && copies === change.copy) return DONE;
     if (isMember)
       return refused(`server ${server} is already a member: to change its address, use kvraft member move`);
-    return { at: null, to: place, ...(change.copy && { copy: true }) };
+    return { at: null, to: endpoints, ...(change.copy && { copy: true }) };
   }
   if (isExpected || isThere) return DONE;
   if (!isMember && entry === undefined) {
     return refused(`the cluster has no server ${server}: to add it, use kvraft member add`);
   }
-  const at = entry?.at ?? places.servers.get(server) ?? null;
+  const at = entry?.at ?? addressBook.servers.get(server) ?? null;
   // A voter whose removal is already in the log does not count.
   const others = node.confState().voters.filter((voter) => serverOf(voter) !== server);
   if (at !== null && others.length === 0 && entry?.copy !== true) {
@@ -122,22 +122,22 @@ function entryFor(
     );
   }
   // A move to the current address cancels the pending move.
-  const isBack = at !== null && isSameEndpoints(at, place);
-  return { at, ...(!isBack && { to: place }), ...(entry?.copy === true && { copy: true }) };
+  const isBack = at !== null && isSameEndpoints(at, endpoints);
+  return { at, ...(!isBack && { to: endpoints }), ...(entry?.copy === true && { copy: true }) };
 }
 
 /** Returns an error message if another server already uses one of these ports on the same host, or else null. */
 export function takenBy(
   server: number,
-  place: ServerEndpoints,
+  endpoints: ServerEndpoints,
   addresses: Iterable<readonly [number, readonly (ServerEndpoints | null | undefined)[]]>,
 ): string | null {
-  const ports = portsOf(place);
+  const ports = portsOf(endpoints);
   for (const [other, known] of addresses) {
     for (const each of known) {
       if (each == null) continue;
       const port = portsOf(each).find((taken) => ports.includes(taken));
-      if (other !== server && each.host === place.host && port !== undefined)
+      if (other !== server && each.host === endpoints.host && port !== undefined)
         return `server ${other} already uses port ${port} on ${each.host}`;
     }
   }
@@ -148,8 +148,8 @@ export function takenBy(
  * Returns an error message if a server has a loopback address that servers on other machines cannot reach, or
  * else null.
  */
-function foreignLoopback(change: Placing, places: AddressBook): string | null {
-  const others = [...places.servers].filter(([server]) => server !== change.server);
+function foreignLoopback(change: AddressChange, addressBook: AddressBook): string | null {
+  const others = [...addressBook.servers].filter(([server]) => server !== change.server);
   const hosts = others.map(([, { host }]) => host);
   if (change.kind === 'add') hosts.push(change.place.host);
   const local = others.find(([, { host }]) => isLoopback(host));
@@ -164,7 +164,10 @@ function foreignLoopback(change: Placing, places: AddressBook): string | null {
 const portsOf = ({ logPort, clients }: ServerEndpoints): number[] => [logPort, ...clients.map(portOf)];
 
 /** Removes all incarnations of a server in one configuration change. */
-function remove(server: number, { node, known, places, recorder, logTimeMs }: ChangeOptions): ChangeAnswer {
+function remove(
+  server: number,
+  { node, known, addressBook, recorder, logTimeMs }: ChangeOptions,
+): ChangeAnswer {
   const isOther = (member: MemberId): boolean => serverOf(member) !== server;
   const conf = node.confStateAt(node.appliedIndex);
   const members = membersOf(conf);
@@ -178,7 +181,7 @@ function remove(server: number, { node, known, places, recorder, logTimeMs }: Ch
   const staying = conf.voters.filter(isOther);
   const [last, ...others] = serversOf(staying);
   if (last === undefined) return refused(`server ${server} is the only voter: add another one first`);
-  if (others.length === 0 && places.entryOf(last)?.to !== undefined) {
+  if (others.length === 0 && addressBook.entryOf(last)?.to !== undefined) {
     return notYet(
       `server ${last} has a pending move, which it cannot complete as the only voter: wait until it has moved, ` +
         'or cancel the move with kvraft member move',
@@ -202,19 +205,19 @@ const serversOf = (members: readonly MemberId[]): number[] =>
   [...new Set(members.map(serverOf))].sort((a, b) => a - b);
 
 /** Cancels a pending addition. Also succeeds if the server is not expected. */
-function forget(server: number, conf: ConfState, { places, recorder }: ChangeOptions): ChangeAnswer {
+function forget(server: number, conf: ConfState, { addressBook, recorder }: ChangeOptions): ChangeAnswer {
   if (membersOf(conf).some((member) => serverOf(member) === server))
     return refused(`server ${server} has already joined the cluster: remove it instead`);
-  if (places.entryOf(server) === undefined) return DONE;
+  if (addressBook.entryOf(server) === undefined) return DONE;
   recorder.write({ [server]: null });
   return BEGUN;
 }
 
 function transfer(server: number, { node }: ChangeOptions): ChangeAnswer {
   if (serverOf(node.id) === server) return DONE;
-  const heir = node.confState().voters.findLast((voter) => serverOf(voter) === server);
-  if (heir === undefined) return refused(`server ${server} is not a voter and cannot become the leader`);
-  const isThere = node.progress().some(({ member, recentActive }) => member === heir && recentActive);
+  const successor = node.confState().voters.findLast((voter) => serverOf(voter) === server);
+  if (successor === undefined) return refused(`server ${server} is not a voter and cannot become the leader`);
+  const isThere = node.progress().some(({ member, recentActive }) => member === successor && recentActive);
   if (!isThere) return notYet(`server ${server} is not responding to the leader`);
-  return node.transferLeadership(heir) ? BEGUN : notYet('a leadership change is in progress');
+  return node.transferLeadership(successor) ? BEGUN : notYet('a leadership change is in progress');
 }

@@ -53,7 +53,7 @@ export class Founding {
   readonly #clock: Clock;
   readonly #startMs: number;
   readonly #waitMs: number;
-  #saysWhom = true;
+  #shouldLogWait = true;
   #reminds = true;
 
   constructor({ membership, identity, logger, clock, options }: FoundingOptions) {
@@ -99,8 +99,8 @@ export class Founding {
       return false;
     }
     if (this.#missing.size === 0 || this.#passed(this.#waitMs)) return true;
-    if (this.#saysWhom) {
-      this.#saysWhom = false;
+    if (this.#shouldLogWait) {
+      this.#shouldLogWait = false;
       const until = Number.isFinite(this.#waitMs)
         ? `for at most ${this.#waitMs / 1_000} s`
         : 'until all are connected';

@@ -11,31 +11,31 @@ import { Identity } from './identity.ts';
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-identity-'));
 after(() => fs.rmSync(root, { recursive: true, force: true }));
 
-let folders = 0;
-const newFolder = (): string => path.join(root, String(folders++));
-const open = (folder: string): Identity =>
-  Identity.open(nodeVfs, folder, { serverId: 1, foundingServers: [0, 1, 2], prng: createPrng(7) });
+let directories = 0;
+const newDirectory = (): string => path.join(root, String(directories++));
+const open = (directory: string): Identity =>
+  Identity.open(nodeVfs, directory, { serverId: 1, foundingServers: [0, 1, 2], prng: createPrng(7) });
 
-function written(): { readonly file: string; readonly folder: string; readonly text: string } {
-  const folder = newFolder();
-  const identity = open(folder);
+function written(): { readonly file: string; readonly directory: string; readonly text: string } {
+  const directory = newDirectory();
+  const identity = open(directory);
   identity.joinCluster('0123456789abcdef');
   identity.pin(memberId(2, 0), 'fedcba9876543210');
   identity.pin(memberId(0, 1), '0000000000000001');
-  const file = path.join(folder, 'identity.json');
-  return { file, folder, text: fs.readFileSync(file, 'utf8') };
+  const file = path.join(directory, 'identity.json');
+  return { file, directory, text: fs.readFileSync(file, 'utf8') };
 }
 
 test('the cluster id and the pins survive reopening the data directory', () => {
-  const { folder } = written();
-  const identity = open(folder);
+  const { directory } = written();
+  const identity = open(directory);
   assert.equal(identity.clusterId, '0123456789abcdef');
   assert.equal(identity.pinOf(memberId(2, 0)), 'fedcba9876543210');
   assert.equal(identity.pinOf(memberId(0, 1)), '0000000000000001');
 });
 
 test('a changed digit is reported as damage instead of being read as another identity', () => {
-  const { file, folder, text } = written();
+  const { file, directory, text } = written();
   for (const [from, to] of [
     ['"0123456789abcdef"', '"0123456789abcdee"'],
     ['"fedcba9876543210"', '"fedcba9876543211"'],
@@ -43,14 +43,14 @@ test('a changed digit is reported as damage instead of being read as another ide
   ] as const) {
     assert.ok(text.includes(from));
     fs.writeFileSync(file, text.replace(from, to));
-    assert.throws(() => open(folder), { code: 'STORE_DAMAGED', message: /identity\.json is damaged/ });
+    assert.throws(() => open(directory), { code: 'STORE_DAMAGED', message: /identity\.json is damaged/ });
   }
 });
 
 test('an identity file from an early version, without a checksum, is accepted', () => {
-  const { file, folder, text } = written();
+  const { file, directory, text } = written();
   const { checksum, ...rest } = JSON.parse(text) as { checksum: number };
   assert.equal(typeof checksum, 'number');
   fs.writeFileSync(file, JSON.stringify(rest));
-  assert.equal(open(folder).clusterId, '0123456789abcdef');
+  assert.equal(open(directory).clusterId, '0123456789abcdef');
 });

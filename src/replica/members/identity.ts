@@ -68,14 +68,14 @@ export interface IdentitySetup {
  */
 export class Identity {
   readonly #vfs: Vfs;
-  readonly #folder: string;
+  readonly #directory: string;
   #file: IdentityFile;
   /** The newest release that this build supports. */
   readonly release: number;
 
-  private constructor(vfs: Vfs, folder: string, file: IdentityFile, release = RELEASE) {
+  private constructor(vfs: Vfs, directory: string, file: IdentityFile, release = RELEASE) {
     this.#vfs = vfs;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#file = file;
     this.release = release;
   }
@@ -84,11 +84,11 @@ export class Identity {
    * Reads the identity of a data directory, or creates one if the directory is new. Rejects the directory of
    * another server.
    */
-  static open(vfs: Vfs, folder: string, setup: IdentitySetup): Identity {
-    vfs.makeDirectory(folder);
-    const path = `${folder}/${FILE}`;
+  static open(vfs: Vfs, directory: string, setup: IdentitySetup): Identity {
+    vfs.makeDirectory(directory);
+    const path = `${directory}/${FILE}`;
     if (!vfs.exists(path)) {
-      const log = `${folder}/log`;
+      const log = `${directory}/log`;
       // The identity is the first file created in a data directory, so a log without one means damage.
       if (vfs.exists(log) && vfs.list(log).length > 0) {
         throw new KvraftError(
@@ -96,29 +96,29 @@ export class Identity {
           `${path} is missing, but ${log} exists: restore it from a backup`,
         );
       }
-      return Identity.create(vfs, folder, setup, { generation: 0, clusterId: '' });
+      return Identity.create(vfs, directory, setup, { generation: 0, clusterId: '' });
     }
     const file = parse(path, vfs.readFile(path));
     if (file.serverId !== setup.serverId) {
       throw new KvraftError(
         'INVALID_CONFIG',
-        `${folder} is the data directory of server ${file.serverId}, not of server ${setup.serverId}: ` +
+        `${directory} is the data directory of server ${file.serverId}, not of server ${setup.serverId}: ` +
           'give each server its own directory',
       );
     }
-    const identity = new Identity(vfs, folder, file, setup.release);
+    const identity = new Identity(vfs, directory, file, setup.release);
     const { needs } = identity;
     if (needs.release > identity.release) {
       throw new KvraftError(
         'UNSUPPORTED_VERSION',
-        `${folder} belongs to a cluster of release ${needs.release}, but this kvraft supports only release ${identity.release}: ` +
+        `${directory} belongs to a cluster of release ${needs.release}, but this kvraft supports only release ${identity.release}: ` +
           `run version ${needs.version} or newer; nothing was changed`,
       );
     }
     if (isOtherDraft(needs)) {
       throw new KvraftError(
         'UNSUPPORTED_VERSION',
-        `${folder} holds data of ${describeRelease(needs)}, but this build implements ` +
+        `${directory} holds data of ${describeRelease(needs)}, but this build implements ` +
           `${describeRelease(needFor(needs.release))}; nothing was changed: run the build that wrote the directory, ` +
           'or use that build to export the keys and load them into a new cluster',
       );
@@ -126,14 +126,14 @@ export class Identity {
     return identity;
   }
 
-  static exists(vfs: Vfs, folder: string): boolean {
-    return vfs.exists(`${folder}/${FILE}`);
+  static exists(vfs: Vfs, directory: string): boolean {
+    return vfs.exists(`${directory}/${FILE}`);
   }
 
   /** Creates the identity of an empty data directory, for a new or a rebuilt server. */
   static create(
     vfs: Vfs,
-    folder: string,
+    directory: string,
     { serverId, foundingServers, prng, release }: IdentitySetup,
     { generation, clusterId }: { generation: number; clusterId: string },
   ): Identity {
@@ -147,7 +147,7 @@ export class Identity {
       logCreated: false,
       pins: {},
     };
-    const identity = new Identity(vfs, folder, file, release);
+    const identity = new Identity(vfs, directory, file, release);
     identity.#save();
     return identity;
   }
@@ -229,7 +229,7 @@ export class Identity {
     if (own === engine) return;
     throw new KvraftError(
       'INVALID_CONFIG',
-      `${this.#folder} holds data of the ${own} engine, which the ${engine} engine cannot open: set "engine": "${own}" again; ` +
+      `${this.#directory} holds data of the ${own} engine, which the ${engine} engine cannot open: set "engine": "${own}" again; ` +
         'to change the engine, run kvraft backup and restore the backup into a cluster with new data directories',
     );
   }
@@ -240,7 +240,7 @@ export class Identity {
   }
 
   #save(): void {
-    const path = `${this.#folder}/${FILE}`;
+    const path = `${this.#directory}/${FILE}`;
     const file = this.#vfs.open(`${path}.new`, true);
     try {
       const sealed: SealedFile = { ...this.#file, checksum: checksumOf(this.#file) };
@@ -252,7 +252,7 @@ export class Identity {
       file.close();
     }
     this.#vfs.rename(`${path}.new`, path);
-    this.#vfs.syncDirectory(this.#folder);
+    this.#vfs.syncDirectory(this.#directory);
   }
 }
 

@@ -14,7 +14,7 @@ const conf = (voters: number[], votersOutgoing: number[] = []): ConfState => ({
 });
 
 test('the join of a rebuilt server is logged once, after its old incarnation has lost its vote', () => {
-  const said: string[] = [];
+  const logged: string[] = [];
   // The configuration at each index. The log is always one entry ahead of the applied index.
   const history = [conf([0, 1, 2]), conf([0, 2, REBUILT], [0, 1, 2]), conf([0, 2, REBUILT])];
   const node = {
@@ -28,7 +28,7 @@ test('the join of a rebuilt server is logged once, after its old incarnation has
     progress: () => [],
     proposeConfChange: () => 'not-leader' as const,
   };
-  const logger = { ...silentLogger, info: (_: object, message: string) => said.push(message) };
+  const logger = { ...silentLogger, info: (_: object, message: string) => logged.push(message) };
   const clock = { monotonicMs: () => 0 };
   const joining = new Joining({
     node,
@@ -38,25 +38,25 @@ test('the join of a rebuilt server is logged once, after its old incarnation has
     logTimeMs: () => 0,
     ...noMoves,
   });
-  const saidAfterTick = (): number => {
+  const loggedAfterTick = (): number => {
     joining.tick();
-    return said.length;
+    return logged.length;
   };
 
-  assert.equal(saidAfterTick(), 0);
+  assert.equal(loggedAfterTick(), 0);
   Object.assign(node, { lastIndex: 2, appliedIndex: 1 });
-  assert.equal(saidAfterTick(), 0, 'the cluster is still in the joint configuration');
+  assert.equal(loggedAfterTick(), 0, 'the cluster is still in the joint configuration');
   node.appliedIndex = 2;
-  assert.equal(saidAfterTick(), 1);
+  assert.equal(loggedAfterTick(), 1);
   node.appliedIndex = 3;
-  assert.equal(saidAfterTick(), 1);
+  assert.equal(loggedAfterTick(), 1);
 
   // This server sees the joint configuration as a follower, then becomes the leader, and the change completes
   // before its next tick.
   Object.assign(node, { role: 'follower', lastIndex: 1, appliedIndex: 0 });
-  assert.equal(saidAfterTick(), 1);
+  assert.equal(loggedAfterTick(), 1);
   Object.assign(node, { role: 'leader', lastIndex: 3, appliedIndex: 2 });
-  assert.equal(saidAfterTick(), 2);
+  assert.equal(loggedAfterTick(), 2);
 });
 
 test('a rebuilt server reports what it is waiting for until it is a voter, even without a leader', () => {

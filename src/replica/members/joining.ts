@@ -81,7 +81,7 @@ export class Joining {
 
   tick(): void {
     const { node, transport, clock } = this.#options;
-    this.#tellOfVoters();
+    this.#logNewVoters();
     if (node.role === 'leader') return this.#promote();
     if (!this.#asks()) return;
     const nowMs = clock.monotonicMs();
@@ -101,7 +101,7 @@ export class Joining {
    * On the leader: logs that a server has joined, once the exit from the joint configuration is committed.
    * Until then its old incarnation also counts, and the cluster may not survive the loss of another server.
    */
-  #tellOfVoters(): void {
+  #logNewVoters(): void {
     const { node, logger } = this.#options;
     const leads = node.role === 'leader';
     const { voters, votersOutgoing } = leads ? node.confStateAt(node.appliedIndex) : node.confState();
@@ -128,11 +128,11 @@ export class Joining {
       const { member, isLearner } = peer;
       if (!isLearner || generationOf(member) === 0 || !keepsUp(peer, node.lastIndex)) continue;
       if (!isLatest(member, conf)) continue;
-      const former = membersOf(conf).filter((life) => isLaterIncarnation(member, life));
+      const former = membersOf(conf).filter((incarnation) => isLaterIncarnation(member, incarnation));
       const isCopy = copies(serverOf(member));
       if (isCopy && former.length === 0) continue;
-      const steps = former.map((life): ConfChangeStep => {
-        return { type: !isCopy && isThere(life) ? 'add-learner' : 'remove', member: life };
+      const steps = former.map((incarnation): ConfChangeStep => {
+        return { type: !isCopy && isThere(incarnation) ? 'add-learner' : 'remove', member: incarnation };
       });
       this.#change(isCopy ? steps : [{ type: 'add-voter', member }, ...steps]);
       return;

@@ -28,12 +28,12 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   let nowMs = 10_000;
   const silent = new Set<MemberId>();
   const transfers: MemberId[] = [];
-  const places = new AddressBook(new MemoryStorage(), {
+  const addressBook = new AddressBook(new MemoryStorage(), {
     own: at('a'),
     servers: new Map(),
     changed: new Set(),
   });
-  places.apply({ record: 'servers', entries: { 0: { at: at('a') }, 1: entry } });
+  addressBook.apply({ record: 'servers', entries: { 0: { at: at('a') }, 1: entry } });
   const node = {
     id: 0,
     term: 1,
@@ -66,18 +66,18 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
     transferLeadership: (to: MemberId) => transfers.push(to) > 0,
     propose: (data: Uint8Array) => {
       const record = JSON.parse(Buffer.from(data).toString('utf8', 1)) as Parameters<AddressBook['apply']>[0];
-      places.apply(record);
+      addressBook.apply(record);
       return 9;
     },
   };
   const transport = { send: () => true, dismiss: () => undefined };
-  const shared = { node, places, transport, clock: { monotonicMs: () => nowMs }, logTimeMs: () => 0 };
+  const shared = { node, addressBook, transport, clock: { monotonicMs: () => nowMs }, logTimeMs: () => 0 };
   const moving = new Moving(shared);
   const recorder = new AddressRecorder(shared);
   const joining = new Joining({
     ...shared,
     logger: silentLogger,
-    copies: (server) => places.entryOf(server)?.copy === true,
+    copies: (server) => addressBook.entryOf(server)?.copy === true,
     isThere: (member) => moving.isThere(member),
   });
   const tick = (ms = 25): ConfState => {
@@ -85,16 +85,16 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
     for (const part of [moving, joining, recorder]) part.tick();
     return conf;
   };
-  return { tick, silent, places, recorder, transfers };
+  return { tick, silent, addressBook, recorder, transfers };
 }
 
 test('the new incarnation takes over the vote, and the old one is removed shortly after', () => {
-  const { tick, places, recorder } = leader({ at: at('b'), to: at('c') });
+  const { tick, addressBook, recorder } = leader({ at: at('b'), to: at('c') });
   recorder.hear(1, at('b'));
   recorder.hear(NEXT, at('c'));
   const taken = tick();
   assert.deepEqual([taken.voters, taken.learners], [[0, 2, NEXT], [1]]);
-  assert.deepEqual(places.entryOf(1), { at: at('c') });
+  assert.deepEqual(addressBook.entryOf(1), { at: at('c') });
   assert.deepEqual(tick(1_000).learners, [1], 'the old incarnation finishes its requests');
   tick(500);
   assert.deepEqual(tick(1_500).learners, []);
@@ -114,14 +114,14 @@ test('the new incarnation of a read replica replaces it without becoming a voter
   for (let round = 0; round < 3; round++) copying.tick();
   const { voters, learners } = copying.tick();
   assert.deepEqual([voters, learners], [[0, 2], [NEXT]]);
-  assert.deepEqual(copying.places.entryOf(1), { at: at('c'), copy: true });
+  assert.deepEqual(copying.addressBook.entryOf(1), { at: at('c'), copy: true });
 });
 
 test('a leader with a pending move transfers leadership', () => {
-  const { tick, places, transfers } = leader({ at: at('b') });
+  const { tick, addressBook, transfers } = leader({ at: at('b') });
   tick();
   assert.deepEqual(transfers, []);
-  places.apply({ record: 'servers', entries: { 0: { at: at('a'), to: at('x') } } });
+  addressBook.apply({ record: 'servers', entries: { 0: { at: at('a'), to: at('x') } } });
   tick();
   tick();
   assert.equal(transfers.length, 1);
@@ -131,11 +131,11 @@ test('a leader with a pending move transfers leadership', () => {
 
 test('leadership goes to a voter that is not moving; if all are, each leads for a while, and longer while a learner catches up', () => {
   const moving = (host: string): ServerEntry => ({ at: at(host), to: at(`${host}2`) });
-  const { tick, places, transfers, silent } = leader(moving('b'));
-  places.apply({ record: 'servers', entries: { 0: moving('a'), 2: { at: at('c') } } });
+  const { tick, addressBook, transfers, silent } = leader(moving('b'));
+  addressBook.apply({ record: 'servers', entries: { 0: moving('a'), 2: { at: at('c') } } });
   tick();
   assert.deepEqual(transfers, [2]);
-  places.apply({ record: 'servers', entries: { 2: moving('c') } });
+  addressBook.apply({ record: 'servers', entries: { 2: moving('c') } });
   for (let second = 0; second < 8; second++) tick(1_000);
   assert.equal(transfers.length, 1);
   silent.add(NEXT);
@@ -147,18 +147,18 @@ test('a server reconnects to announce its address once it learns that addresses 
   const dismissedBy = (id: MemberId, host: string): number[] => {
     const dismissed: number[] = [];
     const servers = new Map([0, 1, 2].map((server) => [server, at(`kv-${server}`)]));
-    const places = new AddressBook(new MemoryStorage(), { own: at(host), servers, changed: new Set() });
+    const addressBook = new AddressBook(new MemoryStorage(), { own: at(host), servers, changed: new Set() });
     const conf: ConfState = { voters: [0, 1, 2], votersOutgoing: [], learners: [NEXT], learnersNext: [] };
     const node = { id, term: 1, role: 'follower' as const, appliedIndex: 9 };
     const recorder = new AddressRecorder({
       node: { ...node, confStateAt: () => conf, propose: () => 'not-leader' as const },
-      places,
+      addressBook,
       transport: { dismiss: (server) => dismissed.push(server) },
       logTimeMs: () => 0,
     });
     recorder.tick();
     assert.deepEqual(dismissed, []);
-    places.apply({ record: 'servers', entries: { 1: { at: at('kv-1'), to: at('new') } } });
+    addressBook.apply({ record: 'servers', entries: { 1: { at: at('kv-1'), to: at('new') } } });
     recorder.tick();
     recorder.tick();
     return dismissed;

@@ -7,7 +7,7 @@ import { isLaterIncarnation, isLatest } from './membership.ts';
 import type { AddressBook } from './address-book.ts';
 
 /** How long an old incarnation stays a learner after losing its vote, so that its clients can move to other servers. */
-const FAREWELL_MS = 2_000;
+const DRAIN_MS = 2_000;
 const HAND_OVER_EVERY_MS = 1_000;
 /** If all voters have pending moves, each leads for this long, or longer while a learner is catching up from it. */
 const TURN_MS = 10_000;
@@ -24,7 +24,7 @@ export interface MovingOptions {
     | 'proposeConfChange'
     | 'transferLeadership'
   >;
-  readonly places: AddressBook;
+  readonly addressBook: AddressBook;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logTimeMs: () => number;
 }
@@ -56,7 +56,7 @@ export class Moving {
 
   /** On the leader: whether this incarnation of a server is still running. */
   isThere(member: MemberId): boolean {
-    return this.#options.clock.monotonicMs() - (this.#heardMs.get(member) ?? -Infinity) < FAREWELL_MS;
+    return this.#options.clock.monotonicMs() - (this.#heardMs.get(member) ?? -Infinity) < DRAIN_MS;
   }
 
   tick(): void {
@@ -79,16 +79,17 @@ export class Moving {
    * moving voters, leadership would change too often for a snapshot transfer to finish.
    */
   #leave(nowMs: number): void {
-    const { node, places } = this.#options;
-    const { to } = places.entryOf(serverOf(node.id)) ?? {};
-    const isElsewhere = to !== undefined && places.own !== undefined && !isSameEndpoints(to, places.own);
+    const { node, addressBook } = this.#options;
+    const { to } = addressBook.entryOf(serverOf(node.id)) ?? {};
+    const isElsewhere =
+      to !== undefined && addressBook.own !== undefined && !isSameEndpoints(to, addressBook.own);
     if (!isElsewhere || nowMs - this.#handedOverMs < HAND_OVER_EVERY_MS) return;
-    const stays = (member: MemberId): boolean => places.entryOf(serverOf(member))?.to === undefined;
-    const hadItsTurn = nowMs - (this.#leadsSinceMs ?? nowMs) >= TURN_MS && !this.#teaches;
+    const stays = (member: MemberId): boolean => addressBook.entryOf(serverOf(member))?.to === undefined;
+    const hadItsTurn = nowMs - (this.#leadsSinceMs ?? nowMs) >= TURN_MS && !this.#hasActiveLearner;
     if (handOver(node, stays) || (hadItsTurn && handOver(node))) this.#handedOverMs = nowMs;
   }
 
-  get #teaches(): boolean {
+  get #hasActiveLearner(): boolean {
     const { node } = this.#options;
     const conf = node.confState();
     return node
@@ -103,7 +104,7 @@ export class Moving {
       if (!isReplaced(member, conf)) continue;
       const sinceMs = this.#sinceMs.get(member) ?? nowMs;
       this.#sinceMs.set(member, sinceMs);
-      if (this.isThere(member) && nowMs - sinceMs < FAREWELL_MS) continue;
+      if (this.isThere(member) && nowMs - sinceMs < DRAIN_MS) continue;
       node.proposeConfChange(
         { steps: [{ type: 'remove', member }], context: new Uint8Array(0) },
         logTimeMs(),

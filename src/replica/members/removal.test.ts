@@ -5,7 +5,7 @@ import { memberId, type ConfChange, type ConfState, type MemberId } from '../../
 import type { ServerEntry } from '../envelope.ts';
 import { beginChange, type ChangeAnswer, type ChangeOptions } from './changes.ts';
 
-const PLACE = { host: 'old', logPort: 9_000, clients: ['kvraft:8000'] };
+const ENDPOINTS = { host: 'old', logPort: 9_000, clients: ['kvraft:8000'] };
 
 const conf = (voters: readonly MemberId[], learners: readonly MemberId[] = []): ConfState => ({
   voters,
@@ -39,9 +39,9 @@ function leaderOf(
   };
   const { moving = -1, isInFlight = false } = more;
   const entryOf = (server: number): ServerEntry | undefined =>
-    server === moving ? { at: PLACE, to: { ...PLACE, host: 'new' } } : undefined;
+    server === moving ? { at: ENDPOINTS, to: { ...ENDPOINTS, host: 'new' } } : undefined;
   // A removal must work at release 1, too.
-  const options = { node, places: { entryOf }, recorder: { isInFlight }, release: 1, logTimeMs: 0 };
+  const options = { node, addressBook: { entryOf }, recorder: { isInFlight }, release: 1, logTimeMs: 0 };
   const remove = (server: number, known: readonly MemberId[] = []): ChangeAnswer =>
     beginChange({ kind: 'remove', server }, { ...options, known } as unknown as ChangeOptions);
   return { remove, steps: () => changes.flatMap(({ steps }) => steps) };

@@ -49,7 +49,7 @@ function majorityText(steps: readonly Step[], decision: Step): string {
   const own = steps.filter(({ name, server }) => contributions.has(name) && server === last.server);
   const disk = own.find(({ name }) => name === 'log' || name === 'sync');
   const diskMs = disk === undefined ? 0 : lengthOf(disk);
-  const wayMs = own.reduce((sum, step) => sum + lengthOf(step), -diskMs);
-  if (diskMs >= wayMs) return `the disk of server ${last.server} took ${durationText(diskMs)}`;
-  return `the round trip to server ${last.server} took ${durationText(wayMs)}`;
+  const networkMs = own.reduce((sum, step) => sum + lengthOf(step), -diskMs);
+  if (diskMs >= networkMs) return `the disk of server ${last.server} took ${durationText(diskMs)}`;
+  return `the round trip to server ${last.server} took ${durationText(networkMs)}`;
 }

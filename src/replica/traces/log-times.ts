@@ -24,7 +24,7 @@ export interface Contribution {
 }
 
 /** Marks a missing sync time. Followers of release 1 do not report it. */
-const UNSAID = -1;
+const UNREPORTED = -1;
 
 /**
  * Records when the log reached each index on this server and on its followers. Times are recorded per batch,
@@ -108,7 +108,7 @@ export class LogTimes {
       const sentMs = sent.reached(index)?.atMs;
       if (sentMs === undefined) return [];
       const answer = acknowledged.reached(index);
-      const syncMs = answer === null || answer.tookMs === UNSAID ? null : answer.tookMs;
+      const syncMs = answer === null || answer.tookMs === UNREPORTED ? null : answer.tookMs;
       return [{ member, sentMs, heardMs: answer?.atMs ?? null, syncMs }];
     });
   }
@@ -141,7 +141,7 @@ export class LogTimes {
     }
   }
 
-  #acknowledged(from: MemberId, index: number, syncMs = UNSAID): void {
+  #acknowledged(from: MemberId, index: number, syncMs = UNREPORTED): void {
     this.#follower(from).acknowledged.add(index, this.#clock.monotonicMs(), syncMs);
   }
 

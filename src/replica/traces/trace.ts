@@ -90,11 +90,11 @@ export class Trace {
     if (member === this.#setup.leader) return [this.#step('log', server, sentMs, heardMs)];
     if (heardMs === null || syncMs === null) return [this.#step('answer', server, sentMs, heardMs)];
     // The clocks of two machines are not comparable, so assume that the network delay is symmetric.
-    const wayMs = Math.max(0, heardMs - sentMs - syncMs) / 2;
+    const networkMs = Math.max(0, heardMs - sentMs - syncMs) / 2;
     return [
-      this.#step('send', server, sentMs, sentMs + wayMs),
-      this.#step('sync', server, sentMs + wayMs, heardMs - wayMs),
-      this.#step('answer', server, heardMs - wayMs, heardMs),
+      this.#step('send', server, sentMs, sentMs + networkMs),
+      this.#step('sync', server, sentMs + networkMs, heardMs - networkMs),
+      this.#step('answer', server, heardMs - networkMs, heardMs),
     ];
   }
 

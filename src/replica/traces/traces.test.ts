@@ -36,10 +36,12 @@ function ask(stage: Stage, server: SimServer, key: string | null): ExplainedRequ
   });
   stage.until('an answer', () => isAnswered);
   stage.run(100);
-  const told = stage.servers.flatMap(({ id, open }) =>
+  const responses = stage.servers.flatMap(({ id, open }) =>
     open === null ? [] : [{ server: id, answer: { requests: open.replica.slowRequests } }],
   );
-  const found = joinRequests(told).find((one) => one.key === (key ?? undefined) && one.server === server.id);
+  const found = joinRequests(responses).find(
+    (one) => one.key === (key ?? undefined) && one.server === server.id,
+  );
   assert.ok(found !== undefined, 'the trace is retained');
   return found;
 }

@@ -17,7 +17,7 @@ import type { KvService } from '../../service/kv-service.ts';
 import type { AdminCaller, MemberChange } from '../../service/admin.ts';
 import { kindsOfHolding, type KindOfHolding } from '../cluster/holders.ts';
 import type { ClusterConfig } from '../config.ts';
-import { newPlace, nextPlace } from '../members/next-address.ts';
+import { newEndpoints, movedEndpoints } from '../members/next-address.ts';
 import type { KnownAddress } from '../status.ts';
 import type { Admin } from './admin.ts';
 import { serverId } from './requests.ts';
@@ -218,8 +218,8 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
       },
       answer: (exchange, { body: { isTrial = false, ...body } }) =>
         respond(exchange, async (caller) => {
-          const { places = [] } = await admin.request('status', {}, caller);
-          const change = changeOf(body, places);
+          const { places: addresses = [] } = await admin.request('status', {}, caller);
+          const change = changeOf(body, addresses);
           return { effects: await admin.request('cluster-change', { change, isTrial }, caller) };
         }),
     }),
@@ -237,11 +237,11 @@ function kindOf(text: string | undefined): KindOfHolding {
 
 function changeOf(
   { change: kind, id: server, host, copy = false, ...ports }: Omit<ShapeOf<typeof changeShape>, 'isTrial'>,
-  places: readonly KnownAddress[],
+  addresses: readonly KnownAddress[],
 ): MemberChange {
   if (kind === 'remove' || kind === 'transfer') return { kind, server };
   if (host === undefined) throw new KvraftError('INVALID_ARGUMENT', `"host" is required to ${kind} a server`);
   return kind === 'add'
-    ? { kind, server, place: newPlace(host, ports, places), copy }
-    : { kind, server, place: nextPlace(server, host, ports, places) };
+    ? { kind, server, place: newEndpoints(host, ports, addresses), copy }
+    : { kind, server, place: movedEndpoints(server, host, ports, addresses) };
 }

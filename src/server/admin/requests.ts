@@ -56,7 +56,7 @@ function fields<F extends Parameters<typeof record>[0]>(shapes: F): ReturnType<t
   const { schema, read } = record(shapes);
   const known = (value: Readonly<Record<string, unknown>>): object =>
     Object.fromEntries(Object.keys(shapes).map((name) => [name, value[name]]));
-  return { schema, read: (value, place) => read(known(Object(value)), place) };
+  return { schema, read: (value, at) => read(known(Object(value)), at) };
 }
 
 const none = fields({});
@@ -65,8 +65,8 @@ export const serverId = whole(0, SERVER_ID_MAX);
 
 const endpoints = made(
   fields({ host: text, logPort: integer, clients: list(text, CLIENT_PORTS_MAX) }),
-  (place) => {
-    if (isEndpoints(place)) return place;
+  (value) => {
+    if (isEndpoints(value)) return value;
     throw new KvraftError('INVALID_ARGUMENT', 'a server needs a valid host name and ports from 1 to 65535');
   },
 );
@@ -224,10 +224,10 @@ async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boo
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   const { servers } = await diagnostics.overview();
-  const { places = [], voters } = host.status();
+  const { places: addresses = [], voters } = host.status();
   const running = servers.flatMap(({ id, up, isEmptied }) => (up && !isEmptied ? [id] : []));
   const hasSecret = host.addressOf(serverId)?.secret != null;
-  const plan = planChange(change, { places, voters, running, hasSecret });
+  const plan = planChange(change, { addresses, voters, running, hasSecret });
   if (isTrial) return [...plan.costs];
   const asks: Ask[] = [(message) => ask(serverId, message)];
   // A removed server no longer hears the leader, so it must learn the outcome from the others. `passedOn` prevents a second audit record.

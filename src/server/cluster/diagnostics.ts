@@ -20,7 +20,7 @@ export interface DiagnosticsParts
   extends OverviewParts, Pick<MeasuredParts, 'replica' | 'machine' | 'wal' | 'store' | 'admission'> {
   readonly clock: Clock;
   /** The data directory. */
-  readonly folder: string;
+  readonly dataDirectory: string;
 }
 
 /** Samples this server, and collects status, time series and slow requests from all servers. Results are cached briefly. */
@@ -108,10 +108,10 @@ export class Diagnostics {
   }
 
   #counts(): Counts {
-    const { replica, machine, wal, store, admission, folder } = this.#parts;
+    const { replica, machine, wal, store, admission, dataDirectory } = this.#parts;
     const { proposals, reads } = replica.measures;
-    statfs(folder).then(
-      (space) => (this.diskFreeBytes = freeBytes(folder, space)),
+    statfs(dataDirectory).then(
+      (space) => (this.diskFreeBytes = freeBytes(dataDirectory, space)),
       () => (this.diskFreeBytes = null),
     );
     return {

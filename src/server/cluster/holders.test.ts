@@ -8,7 +8,7 @@ import type { WriteOp, WriteResult } from '../../service/kv-service.ts';
 import { MachineService } from '../../service/machine-service.test-support.ts';
 import { CounterTimes } from './counter-times.ts';
 import { Holders, type KindOfHolding } from './holders.ts';
-import { NOBODY } from './presence.ts';
+import { NO_PRESENCE } from './presence.ts';
 import { visibleRequests, type ExplainedRequest } from './slow-requests.ts';
 
 const USER = 7;
@@ -59,7 +59,7 @@ async function pagesOf(seed: number): Promise<Record<string, unknown[]>> {
   const holders = new Holders({
     ...{ clock: nodeClock, machine, logTimeMs: () => Infinity, servers: () => [0] },
     times: { versions: counter, leases: counter, sessions: counter },
-    ask: async () => NOBODY,
+    ask: async () => NO_PRESENCE,
   });
   const pages = async (kind: KindOfHolding): Promise<unknown[]> => {
     const all: unknown[] = [];

@@ -9,7 +9,7 @@ import type { CounterTimes } from './counter-times.ts';
 import { askAll, type Silent } from '../admin/client.ts';
 import { findLocks, scan } from './locks.ts';
 import {
-  NOBODY,
+  NO_PRESENCE,
   type Client,
   type ConnectedClients,
   type Presence,
@@ -99,8 +99,8 @@ export class Holders {
   async #locks(after: string, reader: Principal): Promise<HoldingPage> {
     const { machine, times, clock } = this.#parts;
     const [, lease = '0', name = ''] = /^(\d{1,15})\.(.*)$/s.exec(after) ?? [];
-    const place = { lease: Number(lease), key: unescapeBytes(name) };
-    const seen = await findLocks(machine, clock, place, ROWS_MAX, reader.rights);
+    const cursor = { lease: Number(lease), key: unescapeBytes(name) };
+    const seen = await findLocks(machine, clock, cursor, ROWS_MAX, reader.rights);
     const { presence, silent } = await this.#presence({
       keys: seen.map(({ key }) => key),
       leases: seen.flatMap(({ lease, queue }) => [lease, ...queue]),
@@ -214,7 +214,7 @@ export class Holders {
     const { servers, ask } = this.#parts;
     const question = { ask: 'presence', keys: [], leases: [], sessions: [], ...of } as const;
     const isEmpty = question.keys.length + question.leases.length + question.sessions.length === 0;
-    if (isEmpty) return { presence: NOBODY, silent: [] };
+    if (isEmpty) return { presence: NO_PRESENCE, silent: [] };
     const { responses, silent } = await askAll<Presence>(
       servers(),
       (server) => ask(server, question),

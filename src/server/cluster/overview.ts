@@ -1,9 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
 import { statusRow } from '../admin/client.ts';
 import type { Directory } from '../directory.ts';
-import { whatRemains } from '../members/plan.ts';
+import { remainingSteps } from '../members/plan.ts';
 import type { ServerStatus, StatusRow } from '../status.ts';
-import { bearableNow, byKnowledge, isEmptied, majorityOf, votersNow } from './resilience.ts';
+import { describeCurrentTolerance, newestFirst, isEmptied, majorityOf, votersNow } from './resilience.ts';
 
 /** The lag, in log entries, that is still normal in a cluster under load. */
 const LAG_USUAL = 10_000;
@@ -64,31 +64,37 @@ export async function readOverview({
   const others = directory.servers.filter(({ id }) => id !== own.id);
   const found = await Promise.all(others.map(({ id }) => statusRow(id, (message) => ask(id, message))));
   const servers = [{ ...own, up: true as const }, ...found].toSorted((a, b) => a.id - b.id);
-  const leaderId = byKnowledge(servers).find((server) => server.id === server.leaderId)?.id ?? null;
+  const leaderId = newestFirst(servers).find((server) => server.id === server.leaderId)?.id ?? null;
   return {
     at: clock.wallMs(),
     answeredBy: own.id,
     leaderId,
-    bears: bearableNow(servers, engine),
+    bears: describeCurrentTolerance(servers, engine),
     servers: servers.map((server) => shown(server, servers, leaderId)),
     expected: expectedOf(servers, directory.addressOf(own.id)?.secret != null),
   };
 }
 
 function expectedOf(servers: readonly StatusRow[], hasSecret: boolean): ExpectedServer[] {
-  const places = byKnowledge(servers)[0]?.places ?? [];
+  const addresses = newestFirst(servers)[0]?.places ?? [];
   const running = servers.flatMap(({ id, up }) => (up ? [id] : []));
-  return places.flatMap(({ id, at, to }) =>
+  return addresses.flatMap(({ id, at, to }) =>
     to === undefined
       ? []
-      : [{ id, isMove: at !== null, remains: whatRemains(id, { at, to }, { places, running, hasSecret }) }],
+      : [
+          {
+            id,
+            isMove: at !== null,
+            remains: remainingSteps(id, { at, to }, { addresses, running, hasSecret }),
+          },
+        ],
   );
 }
 
 function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | null): ShownServer {
   if (!server.up)
     return { ...server, lag: null, waiting: server.reason ?? 'its process is not running', isEmptied: false };
-  const committed = Math.max(...byKnowledge(all).map(({ commitIndex }) => commitIndex));
+  const committed = Math.max(...newestFirst(all).map(({ commitIndex }) => commitIndex));
   const lag = Math.max(0, committed - server.lastApplied);
   if (isEmptied(server, all)) {
     const waiting =
@@ -109,7 +115,7 @@ function waitingOf({ waiting, refusal, migrating }: ServerStatus, lag: number, e
 
 /** Explains why the cluster has no leader. */
 function electionOf(servers: readonly StatusRow[]): string {
-  const { voters = [] } = byKnowledge(servers)[0] ?? {};
+  const { voters = [] } = newestFirst(servers)[0] ?? {};
   const running = votersNow(servers).length;
   const needed = majorityOf(voters.length);
   return running >= needed

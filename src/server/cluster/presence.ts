@@ -28,7 +28,7 @@ export interface ConnectedClients {
   readonly clients: readonly (Client & { readonly number: number; readonly protocol: string })[];
 }
 
-export const NOBODY: Presence = { waiting: [], leases: [], sessions: [] };
+export const NO_PRESENCE: Presence = { waiting: [], leases: [], sessions: [] };
 
 export interface PresenceParts {
   readonly clock: Pick<Clock, 'monotonicMs'>;

@@ -73,10 +73,10 @@ export function visibleRequests(
  */
 function joined(request: SlowRequest, atLeader: SlowRequest): SlowRequest {
   const at = request.steps.findIndex(({ name }) => name === 'leader');
-  const way = request.steps[at];
+  const trip = request.steps[at];
   const decision = atLeader.steps.find(({ name }) => name === 'quorum');
-  if (way?.toMs == null || decision?.toMs == null) return request;
-  const offsetMs = way.fromMs + Math.max(0, way.toMs - way.fromMs - decision.toMs) / 2;
+  if (trip?.toMs == null || decision?.toMs == null) return request;
+  const offsetMs = trip.fromMs + Math.max(0, trip.toMs - trip.fromMs - decision.toMs) / 2;
   const moved = atLeader.steps
     .filter(({ name }) => name !== 'execution')
     .map((step): Step => {

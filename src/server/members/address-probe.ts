@@ -13,7 +13,7 @@ export interface AddressProbeOptions {
   readonly serverId: number;
   /** This server's response to the request `process`. */
   readonly processId: string;
-  readonly places: AddressBook;
+  readonly addressBook: AddressBook;
   readonly keys: ClusterKeys;
   /** Called when this server turns out to be reachable at another address than the one it announced. */
   readonly onFound: () => void;
@@ -35,17 +35,17 @@ export class AddressProbe {
   }
 
   /** Starts probing if a move is pending. Call this after every change of the address book. */
-  look(): void {
-    const place = this.#expected;
-    if (place === null || this.#isAsking || this.#isOver) return;
+  check(): void {
+    const endpoints = this.#expected;
+    if (endpoints === null || this.#isAsking || this.#isOver) return;
     this.#isAsking = true;
-    void this.#isHere(place).then((isHere) => {
+    void this.#isHere(endpoints).then((isHere) => {
       this.#isAsking = false;
       if (this.#isOver) return;
       this.#timer?.cancel();
-      if (!isHere) this.#timer = nodeClock.setTimer(ASK_EVERY_MS, () => this.look());
+      if (!isHere) this.#timer = nodeClock.setTimer(ASK_EVERY_MS, () => this.check());
       else if (this.#expected !== null) {
-        this.#options.places.own = place;
+        this.#options.addressBook.own = endpoints;
         this.#options.onFound();
       }
     });
@@ -61,9 +61,9 @@ export class AddressProbe {
    * a restart.
    */
   get #expected(): ServerEndpoints | null {
-    const { serverId, places } = this.#options;
-    const { own } = places;
-    const { to } = places.entryOf(serverId) ?? {};
+    const { serverId, addressBook } = this.#options;
+    const { own } = addressBook;
+    const { to } = addressBook.entryOf(serverId) ?? {};
     if (to === undefined || own === undefined || !hasSamePorts(to, own) || isSameEndpoints(to, own))
       return null;
     return to;

@@ -7,7 +7,7 @@ import type { ServerInput } from '../config-input.ts';
 import type { ClusterConfig } from '../config.ts';
 import { serverAt } from '../configured-address.ts';
 import { listenerName } from '../config-listeners.ts';
-import { sharedSettings, type ToldConfig } from './shared-settings.ts';
+import { sharedSettings, type JoinConfig } from './shared-settings.ts';
 
 /** The response to a join request: the new server's initial settings, or the reason why it cannot join. */
 export type JoinAnswer =
@@ -17,7 +17,7 @@ export type JoinAnswer =
       /** The generation of the incarnation that starts with an empty data directory. */
       readonly generation: number;
       /** The cluster-wide settings and the addresses of all servers. */
-      readonly config: ToldConfig;
+      readonly config: JoinConfig;
     }
   | { readonly state: 'refused'; readonly reason: string }
   /** The request cannot be granted now, but a retry may succeed. */
@@ -26,7 +26,7 @@ export type JoinAnswer =
 export interface JoinParts {
   readonly config: ClusterConfig;
   /** Null under the primary-backup engine. */
-  readonly places: AddressBook | null;
+  readonly addressBook: AddressBook | null;
   readonly replica: Pick<Replica<unknown>, 'readBarrier' | 'status'>;
   readonly transport: Pick<Transport, 'connected'>;
 }
@@ -34,23 +34,23 @@ export interface JoinParts {
 /** Returns what a server needs to join under this id, as of a read barrier. */
 export async function answerJoin(
   server: number,
-  { config, places, replica, transport }: JoinParts,
+  { config, addressBook, replica, transport }: JoinParts,
   deadlineMs: number,
 ): Promise<JoinAnswer> {
   const ok = await new Promise((resolve) => replica.readBarrier(deadlineMs, ({ ok }) => resolve(ok)));
   if (!ok) return { state: 'not-yet', reason: 'a majority of the servers is not responding' };
-  const { at = null, to } = places?.entryOf(server) ?? {};
-  const place = to ?? at ?? places?.servers.get(server);
-  if (places === null || place === undefined) {
+  const { at = null, to } = addressBook?.entryOf(server) ?? {};
+  const endpoints = to ?? at ?? addressBook?.servers.get(server);
+  if (addressBook === null || endpoints === undefined) {
     const reason = `the cluster does not expect server ${server}: add it first with "kvraft member add ${server} <host>"`;
     return { state: 'refused', reason };
   }
   if (to === undefined && transport.connected(server)) {
-    const reason = `server ${server} is already running at ${place.host}: to move it, use "kvraft member move ${server} <host>"`;
+    const reason = `server ${server} is already running at ${endpoints.host}: to move it, use "kvraft member move ${server} <host>"`;
     return { state: 'not-yet', reason };
   }
-  const others = [...places.servers].filter(([id]) => id !== server);
-  const servers = [...others, [server, place] as const].map(([id, where]) => entryAt(id, where));
+  const others = [...addressBook.servers].filter(([id]) => id !== server);
+  const servers = [...others, [server, endpoints] as const].map(([id, where]) => entryAt(id, where));
   const { clusterId, members } = replica.status();
   const generations = members.filter((member) => serverOf(member) === server).map(generationOf);
   const generation = Math.max(0, ...generations) + 1;
@@ -58,8 +58,8 @@ export async function answerJoin(
 }
 
 /** The configuration entry for a server with these endpoints. */
-export function entryAt(server: number, place: ServerEndpoints): ServerInput {
-  const { id, hostname, clientPort, logPort, listeners } = serverAt(server, place);
+export function entryAt(server: number, endpoints: ServerEndpoints): ServerInput {
+  const { id, hostname, clientPort, logPort, listeners } = serverAt(server, endpoints);
   const [first, ...others] = listeners;
   return {
     id,

@@ -6,19 +6,19 @@ import type { ServerEndpoints } from '../../net/server-address.ts';
 import { SimDisk } from '../../verification/sim/disk.ts';
 import { KnownAddresses } from './known-addresses.ts';
 
-const FOLDER = 'data';
+const DIRECTORY = 'data';
 const at = (host: string): ServerEndpoints => ({ host, logPort: 9_000, clients: ['kvraft:8000'] });
 const none: ReadonlySet<number> = new Set();
 
 /** Server 0, which can be restarted on the same disk with different configurations. */
 function server() {
   const vfs = new SimDisk({ prng: createPrng(1), schedule: () => undefined }).mount();
-  vfs.makeDirectory(FOLDER);
+  vfs.makeDirectory(DIRECTORY);
   return {
     vfs,
     start: (...hosts: string[]): KnownAddresses => {
       const configured = new Map(hosts.map((host, id) => [id, at(host)]));
-      return new KnownAddresses({ vfs, folder: FOLDER, serverId: 0, configured, logger: silentLogger });
+      return new KnownAddresses({ vfs, directory: DIRECTORY, serverId: 0, configured, logger: silentLogger });
     },
   };
 }
@@ -41,9 +41,9 @@ test('an address edited in the configuration is a move, but an outdated configur
 test('nothing is stored until addresses are replicated, and a corrupt file is ignored', () => {
   const { start, vfs } = server();
   start('a').update({ own: undefined, isReplicated: false, unsettled: none });
-  assert.deepEqual(vfs.list(FOLDER), []);
+  assert.deepEqual(vfs.list(DIRECTORY), []);
   start('a').update({ own: undefined, isReplicated: true, unsettled: none });
-  const file = vfs.open(`${FOLDER}/places.json`, false);
+  const file = vfs.open(`${DIRECTORY}/places.json`, false);
   file.writeSync([Buffer.from('{ "own": {} }')], 0);
   file.close();
   const { own, changed } = start('b');

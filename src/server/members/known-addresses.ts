@@ -17,7 +17,7 @@ interface Known {
 export interface KnownAddressesOptions {
   readonly vfs: Vfs;
   /** The server's data directory. */
-  readonly folder: string;
+  readonly directory: string;
   readonly serverId: number;
   /** The endpoints in the current configuration, which must include this server. */
   readonly configured: ReadonlyMap<number, ServerEndpoints>;
@@ -38,9 +38,9 @@ export class KnownAddresses {
   readonly own: ServerEndpoints;
 
   constructor(options: KnownAddressesOptions) {
-    const { folder, serverId, configured } = options;
+    const { directory, serverId, configured } = options;
     this.#options = options;
-    this.#path = `${folder}/${FILE}`;
+    this.#path = `${directory}/${FILE}`;
     this.#known = readKnown(options.vfs, this.#path);
     const own = configured.get(serverId) as ServerEndpoints;
     this.own = this.changed.has(serverId) ? own : (this.#known?.own ?? own);
@@ -49,14 +49,16 @@ export class KnownAddresses {
   /** The servers whose address was edited in the configuration since the last run. */
   get changed(): Set<number> {
     const { configured: before = {} } = this.#known ?? {};
-    const isChanged = (server: number, place: ServerEndpoints): boolean =>
-      before[server] !== undefined && !isSameEndpoints(before[server], place);
+    const isChanged = (server: number, endpoints: ServerEndpoints): boolean =>
+      before[server] !== undefined && !isSameEndpoints(before[server], endpoints);
     const { configured } = this.#options;
-    return new Set([...configured].filter(([server, place]) => isChanged(server, place)).map(([id]) => id));
+    return new Set(
+      [...configured].filter(([server, endpoints]) => isChanged(server, endpoints)).map(([id]) => id),
+    );
   }
 
   /** The addresses with which the replica starts. */
-  get places(): ConfiguredAddresses {
+  get addresses(): ConfiguredAddresses {
     return { own: this.own, servers: this.#options.configured, changed: this.changed };
   }
 
@@ -64,8 +66,8 @@ export class KnownAddresses {
   update({ own, isReplicated, unsettled }: Pick<AddressBook, 'own' | 'isReplicated' | 'unsettled'>): void {
     if (!isReplicated) return;
     const before = this.#known?.configured;
-    const configured = [...this.#options.configured].map(([server, place]) => {
-      return [server, unsettled.has(server) ? (before?.[server] ?? place) : place];
+    const configured = [...this.#options.configured].map(([server, endpoints]) => {
+      return [server, unsettled.has(server) ? (before?.[server] ?? endpoints) : endpoints];
     });
     const { host, logPort, clients } = own ?? this.own;
     const known: Known = { own: { host, logPort, clients }, configured: Object.fromEntries(configured) };
@@ -84,8 +86,8 @@ export class KnownAddresses {
  * The endpoints at which the server with this data directory last ran, or null if its cluster does not
  * replicate addresses.
  */
-export const lastPlace = (vfs: Vfs, folder: string): ServerEndpoints | null =>
-  readKnown(vfs, `${folder}/${FILE}`)?.own ?? null;
+export const lastEndpoints = (vfs: Vfs, directory: string): ServerEndpoints | null =>
+  readKnown(vfs, `${directory}/${FILE}`)?.own ?? null;
 
 function readKnown(vfs: Vfs, path: string): Known | null {
   if (!vfs.exists(path)) return null;

@@ -47,7 +47,7 @@ export function membershipOf(
  * it still has one.
  */
 const ASK_EVERY_MS = 1_000;
-const LOOK_EVERY_MS = 4_000;
+const CHECK_EVERY_MS = 4_000;
 
 export interface WatchedMember {
   status(): OwnStatus;
@@ -64,16 +64,16 @@ export function watchMembership(
 ): () => void {
   let timer: Timer;
   let isOver = false;
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     const member = current();
     const { hearsLeader } = member;
     const answers = hearsLeader ? [] : await statusesOf<ServerStatus>(member.others);
     if (isOver) return;
     await onState(hearsLeader ? UNCLEAR : membershipOf(member.status(), member.isBlank, answers));
-    if (!isOver) wait(hearsLeader ? LOOK_EVERY_MS : ASK_EVERY_MS);
+    if (!isOver) wait(hearsLeader ? CHECK_EVERY_MS : ASK_EVERY_MS);
   };
   const wait = (ms: number): void => {
-    timer = nodeClock.setTimer(ms, () => void look());
+    timer = nodeClock.setTimer(ms, () => void check());
   };
   wait(ASK_EVERY_MS);
   return () => {

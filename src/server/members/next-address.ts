@@ -16,23 +16,27 @@ export interface NamedPorts {
 }
 
 /** The endpoints of a new server. Its ClientPort uses the same dialect as the existing servers. */
-export function newPlace(host: string, ports: NamedPorts, places: readonly KnownAddress[]): ServerEndpoints {
-  const dialect = places.find(({ at }) => at !== null)?.at?.clients[0]?.replace(/:\d+$/, '') ?? 'kvraft';
+export function newEndpoints(
+  host: string,
+  ports: NamedPorts,
+  addresses: readonly KnownAddress[],
+): ServerEndpoints {
+  const dialect = addresses.find(({ at }) => at !== null)?.at?.clients[0]?.replace(/:\d+$/, '') ?? 'kvraft';
   const { clientPort = FIRST_PORTS.ClientPort, logPort = FIRST_PORTS.LogPort } = ports;
   return { host, logPort, clients: [`${dialect}:${clientPort}`, ...furtherPorts(ports)] };
 }
 
 /** The endpoints of a server after a move. Ports that are not specified stay the same. */
-export function nextPlace(
+export function movedEndpoints(
   server: number,
   host: string,
   ports: NamedPorts,
-  places: readonly KnownAddress[],
+  addresses: readonly KnownAddress[],
 ): ServerEndpoints {
-  const known = places.find(({ id }) => id === server);
+  const known = addresses.find(({ id }) => id === server);
   const at = known?.at ?? known?.to;
   if (at === undefined) {
-    const ids = places.map(({ id }) => id).join(', ');
+    const ids = addresses.map(({ id }) => id).join(', ');
     throw new KvraftError('INVALID_ARGUMENT', `the cluster has no server ${server}; its servers are ${ids}`);
   }
   const [first = '', ...others] = at.clients;

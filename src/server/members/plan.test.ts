@@ -2,32 +2,32 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planChange } from './plan.ts';
 
-const placeAt = (id: number, host = `kv-${id}`) => ({ host, logPort: 9000, clients: ['kvraft:8000'] });
-const places = [0, 1, 2].map((id) => ({ id, at: placeAt(id) }));
+const endpointsAt = (id: number, host = `kv-${id}`) => ({ host, logPort: 9000, clients: ['kvraft:8000'] });
+const addresses = [0, 1, 2].map((id) => ({ id, at: endpointsAt(id) }));
 
-const told = (host: string, running: readonly number[]): readonly string[] => {
-  const members = { places, voters: [0, 1, 2], running, hasSecret: false };
-  const plan = planChange({ kind: 'move', server: 0, place: placeAt(0, host) }, members);
+const planLines = (host: string, running: readonly number[]): readonly string[] => {
+  const members = { addresses, voters: [0, 1, 2], running, hasSecret: false };
+  const plan = planChange({ kind: 'move', server: 0, place: endpointsAt(0, host) }, members);
   return [...plan.costs, ...plan.done([0, 1, 2]).split('\n')];
 };
 
 test('the plan for replacing a failed server reports the reduced fault tolerance', () => {
-  assert.deepEqual(told('kv-9', [1, 2]), [
+  assert.deepEqual(planLines('kv-9', [1, 2]), [
     'until server 0 has moved, 2 of 3 voters are up, so the cluster tolerates no failure',
     'server 0 is expected at kv-9. Unless that is the same machine under a new name, run this there:',
     '  kvraft server 0 --join kv-1:9000',
     'The new server copies all data from the others and takes over.',
   ]);
-  const [costs, ...rest] = told('kv-9', [0, 1, 2]);
+  const [costs, ...rest] = planLines('kv-9', [0, 1, 2]);
   assert.equal(costs, 'throughout the move, the cluster has 3 voters and tolerates 1 failure');
   assert.match(rest.at(-1) ?? '', /Then stop the server at the old address\.$/);
 });
 
 test('moving a server to its current address changes nothing, and suggests a rebuild if it is down', () => {
-  assert.deepEqual(told('kv-0', [1, 2]), [
+  assert.deepEqual(planLines('kv-0', [1, 2]), [
     'server 0 is already at that address and will not be moved',
     'server 0 stays at kv-0. If it has lost its data, start it there once with:',
     '  kvraft server 0 --rebuild',
   ]);
-  assert.equal(told('kv-0', [0, 1, 2]).at(-1), 'server 0 stays at kv-0');
+  assert.equal(planLines('kv-0', [0, 1, 2]).at(-1), 'server 0 stays at kv-0');
 });

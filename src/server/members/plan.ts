@@ -1,5 +1,5 @@
 import { KvraftError } from '../../base/errors.ts';
-import { bearable, bearableWith } from '../cluster/resilience.ts';
+import { describeTolerance, describeToleranceWith } from '../cluster/resilience.ts';
 import { isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
 import { addressText } from '../../net/tcp-sockets.ts';
 import { takenBy, type MemberChange } from '../../replica/members/changes.ts';
@@ -7,7 +7,7 @@ import type { KnownAddress } from '../status.ts';
 
 /** The current members of the cluster. */
 export interface PresentMembers {
-  readonly places: readonly KnownAddress[];
+  readonly addresses: readonly KnownAddress[];
   /** The ids of the voters, and of the servers that are running. */
   readonly voters: readonly number[];
   readonly running: readonly number[];
@@ -28,33 +28,33 @@ export interface ChangePlan {
 /** Validates a membership change and describes its effects. Throws `INVALID_ARGUMENT` if the change is impossible. */
 export function planChange(change: MemberChange, members: PresentMembers): ChangePlan {
   const { server } = change;
-  const { places, voters, running } = members;
+  const { addresses, voters, running } = members;
   switch (change.kind) {
     case 'add': {
-      const { place, copy } = change;
-      refuseTaken(server, place, places);
+      const { place: endpoints, copy } = change;
+      refuseTaken(server, endpoints, addresses);
       return {
         costs: [
           copy
-            ? `server ${server} will be a read replica. As before, ${bearable(voters.length)}`
-            : `${bearable(voters.length)}; with server ${server}, ${bearable(voters.length + 1)}`,
+            ? `server ${server} will be a read replica. As before, ${describeTolerance(voters.length)}`
+            : `${describeTolerance(voters.length)}; with server ${server}, ${describeTolerance(voters.length + 1)}`,
         ],
         change,
-        done: () => whatRemains(server, { at: null, to: place }, members),
+        done: () => remainingSteps(server, { at: null, to: endpoints }, members),
       };
     }
     case 'move': {
-      const { place } = change;
-      const at = places.find(({ id }) => id === server)?.at ?? null;
-      refuseTaken(server, place, places);
-      if (at !== null && isSameEndpoints(at, place)) {
+      const { place: endpoints } = change;
+      const at = addresses.find(({ id }) => id === server)?.at ?? null;
+      refuseTaken(server, endpoints, addresses);
+      if (at !== null && isSameEndpoints(at, endpoints)) {
         return {
           costs: [`server ${server} is already at that address and will not be moved`],
           change,
-          done: () => whatHelpsInPlace(server, place, running),
+          done: () => sameAddressAdvice(server, endpoints, running),
         };
       }
-      const bears = bearableWith(voters.filter((id) => running.includes(id)).length, voters.length);
+      const bears = describeToleranceWith(voters.filter((id) => running.includes(id)).length, voters.length);
       return {
         costs: [
           running.includes(server)
@@ -62,7 +62,7 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
             : `until server ${server} has moved, ${bears}`,
         ],
         change,
-        done: () => whatRemains(server, { at, to: place }, members),
+        done: () => remainingSteps(server, { at, to: endpoints }, members),
       };
     }
     case 'transfer':
@@ -77,11 +77,11 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
   }
 }
 
-function planRemoval(server: number, { places, voters }: PresentMembers): ChangePlan {
+function planRemoval(server: number, { addresses, voters }: PresentMembers): ChangePlan {
   const staying = voters.filter((voter) => voter !== server).length;
   const costs =
-    staying < voters.length && staying > 0 ? [`without server ${server}, ${bearable(staying)}`] : [];
-  if (places.some((place) => place.id === server && place.at === null)) {
+    staying < voters.length && staying > 0 ? [`without server ${server}, ${describeTolerance(staying)}`] : [];
+  if (addresses.some(({ id, at }) => id === server && at === null)) {
     return {
       costs,
       change: { kind: 'forget', server },
@@ -98,17 +98,17 @@ function planRemoval(server: number, { places, voters }: PresentMembers): Change
 }
 
 /** Rejects conflicting ports early, before the operator confirms the change. The leader checks again. */
-function refuseTaken(server: number, place: ServerEndpoints, places: readonly KnownAddress[]): void {
-  const ports = [place.logPort, ...place.clients.map(portOf)];
+function refuseTaken(server: number, endpoints: ServerEndpoints, addresses: readonly KnownAddress[]): void {
+  const ports = [endpoints.logPort, ...endpoints.clients.map(portOf)];
   const twice = ports.find((port, at) => ports.indexOf(port) < at);
   if (twice !== undefined) throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is specified twice`);
-  const others = places.map(({ id, at, to }) => [id, [at, to]] as const);
-  const taken = takenBy(server, place, others);
+  const others = addresses.map(({ id, at, to }) => [id, [at, to]] as const);
+  const taken = takenBy(server, endpoints, others);
   if (taken !== null) throw new KvraftError('INVALID_ARGUMENT', taken);
 }
 
 /** The advice for a move to the same address. The operator may be trying to replace a server that has lost its data. */
-const whatHelpsInPlace = (server: number, { host }: ServerEndpoints, running: readonly number[]): string =>
+const sameAddressAdvice = (server: number, { host }: ServerEndpoints, running: readonly number[]): string =>
   running.includes(server)
     ? `server ${server} stays at ${host}`
     : [
@@ -117,7 +117,7 @@ const whatHelpsInPlace = (server: number, { host }: ServerEndpoints, running: re
       ].join('\n');
 
 /** The remaining steps to start a server at its expected address, as text. Each command is on its own line. */
-export function whatRemains(
+export function remainingSteps(
   server: number,
   { at, to }: { readonly at: ServerEndpoints | null; readonly to: ServerEndpoints },
   members: Omit<PresentMembers, 'voters'>,
@@ -140,7 +140,7 @@ export function whatRemains(
 /**
  * The command that starts an expected server. It joins through a LogPort, which needs the cluster secret but no user.
  */
-function joinLine(server: number, { places, running }: Omit<PresentMembers, 'voters'>): string {
-  const at = places.find(({ id, at }) => id !== server && at !== null && running.includes(id))?.at;
+function joinLine(server: number, { addresses, running }: Omit<PresentMembers, 'voters'>): string {
+  const at = addresses.find(({ id, at }) => id !== server && at !== null && running.includes(id))?.at;
   return `kvraft server ${server} --join ${at == null ? '<host:port of any server>' : addressText({ host: at.host, port: at.logPort })}`;
 }

@@ -13,9 +13,9 @@ import { answerPeer, type Member } from '../admin/dispatch.ts';
 import { adminRequests } from '../admin/requests.ts';
 
 test('a rebuild leaves the old data in place until a quorum is available, even if a server claims to be the leader', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-serving-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  mkdirSync(join(folder, 'log'));
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-serving-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  mkdirSync(join(directory, 'log'));
   let outcome: ReadOutcome = { ok: false, error: new KvraftError('TIMEOUT', 'no majority confirmed it') };
   const clock = new ManualClock();
   const member = {
@@ -30,25 +30,25 @@ test('a rebuild leaves the old data in place until a quorum is available, even i
     onAdmin: (request, respond) => void answerPeer({ serving }, member, request).then(respond),
   });
   const identity = { serverId: 0, foundingServers: [0, 1, 2], prng: createPrng(1) };
-  const rebuild = (): Promise<void> => prepareRebuild(folder, identity, [leader.address], silentLogger);
+  const rebuild = (): Promise<void> => prepareRebuild(directory, identity, [leader.address], silentLogger);
   await assert.rejects(rebuild(), { code: 'UNREACHABLE', message: /the other members have no quorum/ });
-  assert.deepEqual(readdirSync(folder), ['log']);
+  assert.deepEqual(readdirSync(directory), ['log']);
   outcome = { ok: true, stampMs: 0 };
   await rebuild();
-  assert.deepEqual(readdirSync(folder).sort(), ['identity.json', 'replaced-1']);
+  assert.deepEqual(readdirSync(directory).sort(), ['identity.json', 'replaced-1']);
 });
 
 test('old data is moved to a new directory even if an earlier replaced-N directory was deleted', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kvraft-rebuild-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-rebuild-'));
+  context.after(() => rmSync(directory, { recursive: true }));
   const replace = (): void => {
-    mkdirSync(join(folder, 'log'));
-    moveAside(folder, silentLogger);
+    mkdirSync(join(directory, 'log'));
+    moveAside(directory, silentLogger);
   };
   replace();
   replace();
-  rmSync(join(folder, 'replaced-1'), { recursive: true });
+  rmSync(join(directory, 'replaced-1'), { recursive: true });
   replace();
-  assert.deepEqual(readdirSync(folder).sort(), ['replaced-2', 'replaced-3']);
-  assert.deepEqual(readdirSync(join(folder, 'replaced-3')), ['log']);
+  assert.deepEqual(readdirSync(directory).sort(), ['replaced-2', 'replaced-3']);
+  assert.deepEqual(readdirSync(join(directory, 'replaced-3')), ['log']);
 });

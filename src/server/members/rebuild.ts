@@ -28,14 +28,17 @@ interface Known {
  * quorum.
  */
 export async function prepareRebuild(
-  folder: string,
+  directory: string,
   setup: IdentitySetup,
   others: readonly Address[],
   logger: Logger,
 ): Promise<void> {
   const known = await askOthers(others, setup.serverId);
-  moveAside(folder, logger);
-  Identity.create(nodeVfs, folder, setup, { generation: known.generation + 1, clusterId: known.clusterId });
+  moveAside(directory, logger);
+  Identity.create(nodeVfs, directory, setup, {
+    generation: known.generation + 1,
+    clusterId: known.clusterId,
+  });
 }
 
 /**
@@ -44,7 +47,7 @@ export async function prepareRebuild(
  * server is the primary, and so has all data, according to both the view service and that server itself.
  */
 export async function startOver(
-  folder: string,
+  directory: string,
   others: readonly Address[],
   monitors: readonly Address[],
   logger: Logger,
@@ -60,21 +63,21 @@ export async function startOver(
       'start the monitors and the other servers first (kvraft status shows what they are waiting for)';
     throw new KvraftError('UNREACHABLE', message);
   }
-  moveAside(folder, logger);
+  moveAside(directory, logger);
 }
 
 /** Moves the data of the previous incarnation into a new subdirectory, `replaced-<n>`. */
-export function moveAside(folder: string, logger: Logger): void {
-  const present = CONTENT.filter((name) => existsSync(join(folder, name)));
+export function moveAside(directory: string, logger: Logger): void {
+  const present = CONTENT.filter((name) => existsSync(join(directory, name)));
   if (present.length === 0) return;
   // Continue from the highest number, because earlier directories may have been deleted.
-  const numbers = readdirSync(folder).map((name) => Number(/^replaced-([0-9]+)$/.exec(name)?.[1] ?? 0));
-  const aside = join(folder, `replaced-${Math.max(...numbers) + 1}`);
+  const numbers = readdirSync(directory).map((name) => Number(/^replaced-([0-9]+)$/.exec(name)?.[1] ?? 0));
+  const aside = join(directory, `replaced-${Math.max(...numbers) + 1}`);
   mkdirSync(aside, PRIVATE_DIRECTORY);
   // Move the identity last: until then, the directory still belongs to the old incarnation.
-  for (const name of present.toReversed()) renameSync(join(folder, name), join(aside, name));
+  for (const name of present.toReversed()) renameSync(join(directory, name), join(aside, name));
   nodeVfs.syncDirectory(aside);
-  nodeVfs.syncDirectory(folder);
+  nodeVfs.syncDirectory(directory);
   logger.warn(
     { aside },
     'rebuilding: the old data was moved aside; delete it once the rebuild has succeeded',

@@ -49,8 +49,8 @@ const shared: Required<
 test('a joining server gets every cluster-wide setting but uses its own files', () => {
   const config = parseConfig(JSON.stringify({ ...shared, servers, path: '/old/data' }), '/old/config.json');
   const environment = { KVRAFT_TLS_CERT: 'b.pem', KVRAFT_TLS_KEY: 'b.key', KVRAFT_TLS_CA: 'ca.pem' };
-  const told = JSON.stringify({ ...sharedSettings(config), servers });
-  const joined = parseConfig(told, '/new/told', { environment });
+  const sent = JSON.stringify({ ...sharedSettings(config), servers });
+  const joined = parseConfig(sent, '/new/config.json', { environment });
   assert.deepEqual(joined, {
     ...config,
     path: resolve('/new/data'),
@@ -63,9 +63,9 @@ test('a joining server gets every cluster-wide setting but uses its own files', 
 test('an absolute audit log path is shared with a joining server unless its environment overrides it', () => {
   const file = resolve('/var/log/audit.log');
   const config = parseConfig(JSON.stringify({ servers, auditLog: { file } }), '/old/config.json');
-  const told = JSON.stringify({ ...sharedSettings(config), servers });
-  assert.equal(parseConfig(told, '/new/told').audit?.file, file);
+  const sent = JSON.stringify({ ...sharedSettings(config), servers });
+  assert.equal(parseConfig(sent, '/new/config.json').audit?.file, file);
   const own = resolve('/elsewhere/audit.log');
   const environment = { KVRAFT_AUDIT_LOG_FILE: own };
-  assert.equal(parseConfig(told, '/new/told', { environment }).audit?.file, own);
+  assert.equal(parseConfig(sent, '/new/config.json', { environment }).audit?.file, own);
 });

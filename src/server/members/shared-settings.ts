@@ -3,13 +3,13 @@ import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
 import type { ClusterConfig } from '../config.ts';
 
 /** The configuration sent to a joining server. It omits the TLS files, which are local to each machine. */
-export type ToldConfig = Omit<ConfigInput, 'tls'> & { readonly tls?: Pick<TlsInput, 'clientCertAuth'> };
+export type JoinConfig = Omit<ConfigInput, 'tls'> & { readonly tls?: Pick<TlsInput, 'clientCertAuth'> };
 
 type SettingName = Exclude<keyof ConfigInput, 'servers'>;
 
 /** For every setting, a function that returns the value to send to a joining server, or undefined to send none. */
 type Settings = {
-  readonly [Name in SettingName]: (config: ClusterConfig) => ToldConfig[Name] | undefined;
+  readonly [Name in SettingName]: (config: ClusterConfig) => JoinConfig[Name] | undefined;
 };
 
 /** Not shared: each machine sets this in its own environment. */
@@ -61,7 +61,7 @@ const auditInput = ({ fileAsNamed, reads, writes }: AuditConfig): AuditInput => 
 };
 
 /** The settings that apply to the whole cluster rather than to one machine. */
-export function sharedSettings(config: ClusterConfig): Omit<ToldConfig, 'servers'> {
-  const told = Object.entries(settings).map(([name, of]) => [name, of(config)] as const);
-  return Object.fromEntries(told.filter(([, value]) => value !== undefined));
+export function sharedSettings(config: ClusterConfig): Omit<JoinConfig, 'servers'> {
+  const shared = Object.entries(settings).map(([name, of]) => [name, of(config)] as const);
+  return Object.fromEntries(shared.filter(([, value]) => value !== undefined));
 }

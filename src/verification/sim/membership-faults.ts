@@ -49,7 +49,7 @@ export class MembershipFaults {
     if (next === null || !this.#cluster.survives([next], ({ isIntact }) => !isIntact)) return null;
     const [last = 0, ...others] = new Set(next.voters.map(serverOf));
     // The only one that votes cannot move, as another one must lead meanwhile. No removal that people ask for does that.
-    if (others.length === 0 && leader.open?.places.entryOf(last)?.to !== undefined) return null;
+    if (others.length === 0 && leader.open?.addressBook.entryOf(last)?.to !== undefined) return null;
     let result: number | string = 'not-leader';
     leader.run(() => {
       result = node.proposeConfChange({ steps, context: new Uint8Array(0) }, node.lastStampMs);

@@ -46,7 +46,7 @@ export class ServerIncarnations {
       const moves = this.#cluster.otherMachineOf(server)?.isOutside === false;
       if (!moves) this.added++;
       this.#transcript.add(`server ${server.serverId} joins${moves ? ' once more' : ''}`);
-      server.join(life.clusterId, life.generation, other.open.places.servers);
+      server.join(life.clusterId, life.generation, other.open.addressBook.servers);
       if (moves) this.#giveUpAfter(server, GIVE_UP_MS);
     });
   }
@@ -55,8 +55,8 @@ export class ServerIncarnations {
   #giveUpAfter(server: SimServer, delayMs: number): void {
     this.#scheduler.schedule(delayMs, () => {
       if (server.isOutside || !server.isRebuilt) return;
-      const places = this.#cluster.leader()?.open?.places;
-      if (places?.entryOf(server.serverId) !== undefined || places?.isReplicated !== true)
+      const addressBook = this.#cluster.leader()?.open?.addressBook;
+      if (addressBook?.entryOf(server.serverId) !== undefined || addressBook?.isReplicated !== true)
         return this.#giveUpAfter(server, delayMs);
       this.#transcript.add(`server ${server.serverId} is not expected any more`);
       server.leave();
@@ -111,8 +111,8 @@ export class ServerIncarnations {
     this.#scheduler.schedule(RETRY_MS, () => {
       if (!server.isRebuilt) return;
       const leader = this.#cluster.leader();
-      const { places, replica } = leader?.open ?? {};
-      if (places?.isReplicated === true && places.entryOf(server.serverId) === undefined) {
+      const { addressBook, replica } = leader?.open ?? {};
+      if (addressBook?.isReplicated === true && addressBook.entryOf(server.serverId) === undefined) {
         const { serverId, place, isCopy: copy } = server;
         const deadlineMs = (leader?.process?.clock.monotonicMs() ?? 0) + RETRY_MS;
         const change = { kind: 'add', server: serverId, place, copy } as const;

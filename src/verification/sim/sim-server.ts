@@ -198,16 +198,17 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     transport.place = own.host;
     const open = openReplica({
       ...surroundings,
-      places: { own, servers, changed: new Set() },
+      addresses: { own, servers, changed: new Set() },
       serverId,
       servers: serverIds,
-      folder: FOLDER,
+      directory: FOLDER,
       makeMachine: (storage) =>
         new KvStateMachine(storage, machineOptions(world), world.historyLimits ?? HISTORY_LIMITS),
       options: world.replica,
       segmentBytes: world.segmentBytes,
     });
-    transport.finds = (server, host) => open.places.addressesOf(server).some((place) => place.host === host);
+    transport.finds = (server, host) =>
+      open.addressBook.addressesOf(server).some((place) => place.host === host);
     this.member = open.replica.node.id;
     this.#service = new Service({ ...open, clock, passwords: passwords(clock) });
     this.#rpc = this.#rpcService(open, this.#service, clock);

@@ -10,7 +10,7 @@ import type { Entry } from '#dist/raft/types.js';
 import { decodeEntry } from '#dist/replica/envelope.js';
 import type { EngineName } from '#dist/replica/members/identity.js';
 import { foundingConf, Membership } from '#dist/replica/members/membership.js';
-import { openFolder } from '#dist/replica/open-folder.js';
+import { openDataDirectory } from '#dist/replica/open-data-directory.js';
 import { defaultReplicaOptions } from '#dist/replica/options.js';
 import type { StateMachine } from '#dist/base/state-machine.js';
 import { SlicedCommands } from '#dist/replica/sliced-commands.js';
@@ -48,11 +48,11 @@ export interface FolderContents {
  */
 export async function readFolder(folder: DataFolder): Promise<FolderContents> {
   const ledger = new Ledger();
-  const { identity, store, wal, machine, initial } = openFolder(
+  const { identity, store, wal, machine, initial } = openDataDirectory(
     {
       serverId: folder.serverId,
       servers: [folder.serverId],
-      folder: folder.path,
+      directory: folder.path,
       vfs: nodeVfs,
       openStore: (path) => openLmdbStore(path, { clock: nodeClock, prng: randomPrng() }),
       makeMachine: (storage) => machineOf(folder, storage, ledger),

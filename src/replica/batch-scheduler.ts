@@ -3,7 +3,7 @@ import { WAIT_MS_MIN } from '../base/pace.ts';
 import type { ProposalRouter } from './proposal-router.ts';
 import type { Reads } from './reads.ts';
 
-export interface RoundsOptions {
+export interface BatchSchedulerOptions {
   readonly router: Pick<ProposalRouter<unknown>, 'sendInMs'>;
   readonly reads: Pick<Reads, 'count' | 'askInMs' | 'isInFlight'>;
   readonly clock: Clock;
@@ -21,13 +21,13 @@ export interface Due {
 }
 
 /** Decides when batches of proposals and reads are sent, and schedules a turn when a held batch becomes due. */
-export class Rounds {
-  readonly #options: RoundsOptions;
+export class BatchScheduler {
+  readonly #options: BatchSchedulerOptions;
   #timer: Timer | null = null;
   #heldProposals = false;
   #heldReads = false;
 
-  constructor(options: RoundsOptions) {
+  constructor(options: BatchSchedulerOptions) {
     this.#options = options;
   }
 

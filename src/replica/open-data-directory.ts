@@ -25,14 +25,14 @@ export interface ReplicaSetup<Machine extends StateMachine> {
   /** The configured server ids, which bootstrap the cluster if the data directory is new. */
   readonly servers: readonly number[];
   /** The configured addresses. Without them, no addresses are announced and servers cannot be moved. */
-  readonly places?: ConfiguredAddresses;
+  readonly addresses?: ConfiguredAddresses;
   /** See `IdentitySetup.release`. */
   readonly release?: number;
   /** The data directory, which only this server uses. */
-  readonly folder: string;
+  readonly directory: string;
   readonly vfs: Vfs;
   /** Opens the store in the given directory. */
-  readonly openStore: (folder: string) => Store;
+  readonly openStore: (directory: string) => Store;
   readonly makeMachine: (storage: StateStorage) => Machine;
   readonly transport: Transport;
   readonly clock: Clock;
@@ -50,7 +50,7 @@ export interface OpenPart {
   close(done: (error: Error | null) => void): void;
 }
 
-export interface OpenFolder<Machine extends StateMachine> {
+export interface OpenDataDirectory<Machine extends StateMachine> {
   readonly identity: Identity;
   readonly store: Store;
   readonly wal: Wal;
@@ -62,25 +62,25 @@ export interface OpenFolder<Machine extends StateMachine> {
  * Opens the identity, the store and the log of a data directory, in this order, and checks that they are
  * consistent. Throws a `KvraftError` that describes the problem if they are not.
  */
-export function openFolder<Machine extends StateMachine>(
+export function openDataDirectory<Machine extends StateMachine>(
   setup: Omit<ReplicaSetup<Machine>, 'transport'>,
   engine: EngineName,
-): OpenFolder<Machine> & { readonly initial: Required<InitialLog> } {
+): OpenDataDirectory<Machine> & { readonly initial: Required<InitialLog> } {
   assertOptions(setup.options);
-  const { serverId, servers, release, folder, vfs, clock, prng, logger, onFatal } = setup;
+  const { serverId, servers, release, directory, vfs, clock, prng, logger, onFatal } = setup;
   const own = { serverId, foundingServers: servers, prng, ...(release !== undefined && { release }) };
-  const identity = Identity.open(vfs, folder, own);
+  const identity = Identity.open(vfs, directory, own);
   identity.checkEngine(engine);
-  const walFolder = `${folder}/log`;
-  if (identity.logCreated && !(vfs.exists(walFolder) && vfs.list(walFolder).length > 0)) {
-    throw new KvraftError('LOG_DAMAGED', `${walFolder} is missing or empty: ${REMEDY}`);
+  const walDirectory = `${directory}/log`;
+  if (identity.logCreated && !(vfs.exists(walDirectory) && vfs.list(walDirectory).length > 0)) {
+    throw new KvraftError('LOG_DAMAGED', `${walDirectory} is missing or empty: ${REMEDY}`);
   }
-  const store = setup.openStore(`${folder}/state`);
+  const store = setup.openStore(`${directory}/state`);
   setup.onOpened?.(store);
   const space = new DiskSpace({ store, logger });
   const { wal, recovered } = openWal(
     vfs,
-    walFolder,
+    walDirectory,
     { segmentBytes: setup.segmentBytes, prng, clock },
     { onFatal, onSpace: (error) => (space.logError = error) },
   );

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Rounds } from './rounds.ts';
+import { BatchScheduler } from './batch-scheduler.ts';
 
 /** A scheduler with a frozen clock, whose wait times and timers the test controls. */
 function setUp() {
@@ -8,7 +8,7 @@ function setUp() {
     ...{ sendInMs: Infinity, askInMs: Infinity, isInFlight: false, turns: 0 },
     timers: [] as [number, () => void][],
   };
-  const rounds = new Rounds({
+  const batches = new BatchScheduler({
     router: { sendInMs: () => bench.sendInMs },
     reads: {
       count: 1,
@@ -30,69 +30,69 @@ function setUp() {
     tickMs: 10,
     schedule: () => bench.turns++,
   });
-  return { bench, rounds };
+  return { bench, batches };
 }
 
 test('proposals and reads are due only when their wait time is zero', () => {
-  const { bench, rounds } = setUp();
-  assert.deepEqual(rounds.due(), { proposals: false, reads: false, nowMs: 0 });
+  const { bench, batches } = setUp();
+  assert.deepEqual(batches.due(), { proposals: false, reads: false, nowMs: 0 });
   bench.sendInMs = 0;
-  assert.deepEqual(rounds.due(), { proposals: true, reads: false, nowMs: 0 });
+  assert.deepEqual(batches.due(), { proposals: true, reads: false, nowMs: 0 });
   bench.askInMs = 0;
-  assert.deepEqual(rounds.due(), { proposals: true, reads: true, nowMs: 0 });
+  assert.deepEqual(batches.due(), { proposals: true, reads: true, nowMs: 0 });
 });
 
 test('a held batch gets a new turn if the previous batch completed during this turn', () => {
-  const { bench, rounds } = setUp();
+  const { bench, batches } = setUp();
   bench.sendInMs = 0.5;
-  rounds.due();
+  batches.due();
   bench.sendInMs = 0;
-  rounds.next();
+  batches.next();
   assert.equal(bench.turns, 1);
 });
 
 test('a batch that is still held at the end of a turn sets one timer', () => {
-  const { bench, rounds } = setUp();
+  const { bench, batches } = setUp();
   bench.askInMs = 0.5;
-  rounds.due();
-  rounds.next();
-  rounds.due();
-  rounds.next();
+  batches.due();
+  batches.next();
+  batches.due();
+  batches.next();
   assert.deepEqual([bench.turns, bench.timers.map(([delayMs]) => delayMs)], [0, [0.5]]);
   bench.timers[0]?.[1]();
   assert.equal(bench.turns, 1);
 });
 
 test('a batch that is due but has no leader does not cause a busy loop', () => {
-  const { bench, rounds } = setUp();
+  const { bench, batches } = setUp();
   bench.sendInMs = 0;
-  rounds.due();
-  rounds.next();
+  batches.due();
+  batches.next();
   assert.deepEqual([bench.turns, bench.timers.length], [0, 0]);
 });
 
 test('long waits are left to the tick', () => {
-  const { bench, rounds } = setUp();
+  const { bench, batches } = setUp();
   bench.sendInMs = 50;
-  rounds.due();
-  rounds.next();
+  batches.due();
+  batches.next();
   assert.equal(bench.timers.length, 0);
 });
 
 test('a batch without a leader causes no busy loop while another batch is held', () => {
-  const { bench, rounds } = setUp();
+  const { bench, batches } = setUp();
   bench.askInMs = 0;
   bench.sendInMs = 5;
-  rounds.due();
-  rounds.next();
+  batches.due();
+  batches.next();
   assert.deepEqual([bench.turns, bench.timers.map(([delayMs]) => delayMs)], [0, [5]]);
 });
 
 test('a wait below the resolution of the clock is rounded up', () => {
-  const { bench, rounds } = setUp();
+  const { bench, batches } = setUp();
   bench.sendInMs = 1e-14;
-  rounds.due();
-  rounds.next();
+  batches.due();
+  batches.next();
   assert.deepEqual(
     bench.timers.map(([delayMs]) => delayMs),
     [0.01],
@@ -100,17 +100,17 @@ test('a wait below the resolution of the clock is rounded up', () => {
 });
 
 test('reads that arrive while others are held schedule no extra turns', () => {
-  const { bench, rounds } = setUp();
-  rounds.due();
+  const { bench, batches } = setUp();
+  batches.due();
   bench.isInFlight = true;
-  rounds.readWaits();
+  batches.readWaits();
   assert.equal(bench.turns, 1, 'the first held read schedules a turn to set the timer');
   bench.askInMs = 0.5;
-  rounds.due();
-  rounds.next();
-  for (let i = 0; i < 10; i++) rounds.readWaits();
+  batches.due();
+  batches.next();
+  for (let i = 0; i < 10; i++) batches.readWaits();
   assert.equal(bench.turns, 1);
   bench.isInFlight = false;
-  rounds.readWaits();
+  batches.readWaits();
   assert.equal(bench.turns, 2, 'the previous batch has completed, so the read need not wait for the timer');
 });
