@@ -8,6 +8,14 @@ const root = join(import.meta.dirname, '..');
 const folder = join(root, 'dist', 'kvraft-client');
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
+/** The README of the package is its section in the manual. */
+function readme() {
+  const page = readFileSync(join(root, 'docs', 'client.md'), 'utf8');
+  const section = page.split(/^## /m).find((each) => each.startsWith('The kvraft-client package\n'));
+  if (section === undefined) throw new Error('docs/client.md has no section "The kvraft-client package"');
+  return `# ${section}`;
+}
+
 /** What of `kvraft` is the client's, by the names under which this package has it: `./client` is the package itself. */
 const entries = Object.entries(manifest.exports)
   .filter(([, { types }]) => /^\.\/dist\/(client|adapters)\//.test(types))
@@ -119,7 +127,7 @@ export function buildClientPackage() {
     },
   );
   copyFileSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
-  copyFileSync(join(root, 'docs', 'kvraft-client.md'), join(folder, 'README.md'));
+  writeFileSync(join(folder, 'README.md'), readme());
   writeFileSync(
     join(folder, 'THIRD-PARTY-LICENSES.txt'),
     licencesOf([...library, ...commands]).join(`\n${'-'.repeat(80)}\n\n`),

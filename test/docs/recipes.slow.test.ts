@@ -70,8 +70,8 @@ describe('the recipes', () => {
 
   test('sessions are shared by all web servers, and outlive a leader', async () => {
     const [one = 0, other = 0] = await freePorts(2);
-    start('Sessions of a web server', one);
-    start('Sessions of a web server', other);
+    start('Web sessions', one);
+    start('Web sessions', other);
     const login = await ask(one, '/login');
     const [cookie = ''] = login.headers.getSetCookie();
     assert.equal(await login.text(), 'welcome\n');
@@ -85,7 +85,7 @@ describe('the recipes', () => {
   test('the job is done once a minute, whichever machine or leader dies', async () => {
     // A minute of a second.
     const machine = (id: number): Program =>
-      start('A job once a minute on three machines', id, (text) => text.replaceAll('60_000', '1_000'));
+      start('Scheduled job', id, (text) => text.replaceAll('60_000', '1_000'));
     const minutes = async (): Promise<number[]> =>
       [...((await db.get('reports'))?.string() ?? '').matchAll(/^minute (\d+), made by .+$/gm)].map(
         ([, minute]) => Number(minute),
@@ -112,8 +112,8 @@ describe('the recipes', () => {
 
   test('the rate limiter counts over all web servers, and lets requests through in an outage', async () => {
     const ports = await freePorts(2);
-    start('A rate limiter', ports[0]);
-    start('A rate limiter', ports[1]);
+    start('Rate limiter', ports[0]);
+    start('Rate limiter', ports[1]);
     const statuses = async (count: number): Promise<number[]> =>
       Promise.all(
         Array.from({ length: count }, async (_, at) => (await ask(ports[at % 2] ?? 0, '/')).status),
@@ -130,11 +130,11 @@ describe('the recipes', () => {
   });
 
   test('services learn of settings, also of those that changed while a leader was replaced', async () => {
-    const service = start('Settings that services follow');
+    const service = start('Dynamic configuration');
     const shows = (color: string): Promise<unknown> =>
       until(`the color is ${color}`, async () => service.stdout.endsWith(`the color is ${color}\n`));
     await shows('blue');
-    const command = /^npx kvraft (.+)$/m.exec(section('Settings that services follow'))?.[1] ?? '';
+    const command = /^npx kvraft (.+)$/m.exec(section('Dynamic configuration'))?.[1] ?? '';
     const { code } = await kvraftIn({ cwd: cluster.folder }, ...command.split(' '));
     assert.equal(code, 0);
     await shows('green');
@@ -143,22 +143,22 @@ describe('the recipes', () => {
   });
 
   test('the counter gives each number once', async () => {
-    const [result] = await Promise.all([start('A counter').ended(), replaceLeader()]);
+    const [result] = await Promise.all([start('Unique sequence numbers').ended(), replaceLeader()]);
     assert.equal(result.stdout, '10 different numbers\n', result.stderr);
     assert.equal((await db.get('orders/last'))?.string(), '10');
   });
 
   test('one machine leads, and campaigns again when it has lost the leadership', async () => {
-    const heading = 'An election that campaigns again';
+    const heading = 'Leader election';
     const leads = (program: Program, times: number): Promise<unknown> =>
-      until(`it leads ${times} times`, async () => program.stdout.match(/^leads$/gm)?.length === times);
+      until(`it leads ${times} times`, async () => program.stdout.match(/^elected$/gm)?.length === times);
     const first = start(heading, 1);
     await leads(first, 1);
     await replaceLeader();
     // Somebody removes the key: the leadership is over.
     await db.delete('workers/leader');
     await leads(first, 2);
-    assert.match(first.stdout, /^leads\nleads no longer\nleads\n$/);
+    assert.match(first.stdout, /^elected\nno longer the leader\nelected\n$/);
     const second = start(heading, 2);
     first.process.kill('SIGKILL');
     await leads(second, 1);
