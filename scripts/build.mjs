@@ -99,6 +99,7 @@ export function build() {
     modified(join(root, 'package-lock.json')),
     modified(import.meta.filename),
     modified(join(import.meta.dirname, 'client-package.mjs')),
+    modified(join(root, 'docs', 'client.md')),
     modified(join(import.meta.dirname, 'lab-page.mjs')),
     modified(join(import.meta.dirname, 'pages.mjs')),
   );

@@ -104,7 +104,7 @@ async function askOthers(others: readonly Address[], serverId: number): Promise<
   if (!isServed) {
     const message =
       'cannot rebuild: the other members have no quorum, which is needed to readmit this one; ' +
-      'start them first, or see docs/lost-folders.md if most of them have lost their data';
+      'start them first, or see docs/members.md#recover-from-data-loss if most of them have lost their data';
     throw new KvraftError('UNREACHABLE', message);
   }
   return { clusterId, generation };

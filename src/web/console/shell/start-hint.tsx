@@ -20,7 +20,7 @@ export function StartHint({ ids }: { readonly ids: readonly number[] }) {
         Under systemd, that is <code>systemctl start kvraft</code>. It needs its data folder: if that is lost,{' '}
         {isLeaderless.value ? (
           <>
-            the manual says what to do on its page <code>docs/lost-folders.md</code>.
+            the manual says what to do on its page <code>docs/members.md#recover-from-data-loss</code>.
           </>
         ) : (
           <>
