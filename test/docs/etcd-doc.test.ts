@@ -35,7 +35,7 @@ test('the page has every method of the API, with all of its options, and says wh
       const options = request.fields.map((field) => `\`${field.name}\``).join(', ');
       assert.equal(row?.options, options, name);
       const isThere = Object.hasOwn(answers[service] ?? {}, method);
-      assert.equal(row?.remark.startsWith('not there'), !isThere, name);
+      assert.equal(row?.remark.startsWith('not implemented'), !isThere, name);
     }
   }
   assert.deepEqual([...documented.keys()], names);
