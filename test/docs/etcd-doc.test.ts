@@ -24,7 +24,7 @@ const documented = new Map<string, Row>(
   ]),
 );
 
-test('the page has every method of the API, with all of its options, and says which are not there', () => {
+test('the page has every method of the API, with all of its options, and marks those that are not implemented', () => {
   const answers = etcdAnswers(backendOf(openStore())) as Readonly<Record<string, object | undefined>>;
   const names: string[] = [];
   for (const [service, methods] of Object.entries(services)) {

@@ -42,7 +42,7 @@ export interface Http2Host {
 }
 
 /**
- * The server's side of one HTTP/2 connection (RFC 9113), without a socket. `docs/adr/0026-http2-of-our-own.md` says why this is not
+ * The server's side of one HTTP/2 connection (RFC 9113), without a socket. `docs/adr/0026-custom-http2.md` says why this is not
  * Node's.
  */
 export class Http2Session implements StreamHost {
