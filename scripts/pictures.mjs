@@ -1,5 +1,5 @@
-// `npm run pictures`: takes the pictures of the manual anew, in a browser (`node test/programs/install.mjs chromium` gets one).
-// Another page: another row.
+// `npm run pictures`: retakes the manual's screenshots in a browser (`node test/programs/install.mjs
+// chromium` installs one). To add a screenshot, add a row to PICTURES.
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,15 +10,15 @@ const root = join(import.meta.dirname, '..');
 
 let servers = null;
 
-/** Opens the console of a cluster that runs for the pictures. */
+/** Opens the console of a demo cluster, which is started on first use. */
 async function openConsole(page, place) {
   servers ??= await busyCluster();
   await page.goto(servers.address(0) + place);
-  // What is asked for at the beginning is there, and drawn.
+  // Wait for the initial requests to complete and the page to render.
   await sleep(3_000);
 }
 
-/** `open` leads the page to what is to be seen. */
+/** `open` navigates to the state that the screenshot shows. */
 const PICTURES = [
   {
     file: 'docs/pictures/console-cluster.png',
@@ -43,10 +43,10 @@ const PICTURES = [
     size: { width: 1200, height: 750 },
     open: async (page) => {
       const { labFile } = await import('../dist/test/support/lab.js');
-      // The moment in which two candidates ask for votes.
+      // At this timestamp, two candidates are requesting votes.
       await page.goto(`${labFile}#scene=split-vote&at=1171`);
       await page
-        .getByRole('button', { name: /asks for votes/ })
+        .getByRole('button', { name: /, candidate,/ })
         .first()
         .waitFor();
     },

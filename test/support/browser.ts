@@ -1,4 +1,4 @@
-/** A real browser that looks at the consoles of real servers. */
+/** Drives a real browser against the consoles of real servers. */
 import assert from 'node:assert/strict';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 import { connect, type Client } from '#dist/client/index.js';
@@ -6,17 +6,17 @@ import { freePorts } from './ports.ts';
 import { ProcessCluster, until } from './processes.ts';
 import { programFile, whyWithout } from './programs.ts';
 
-/** Why tests with a browser are skipped; false: they run. */
+/** The reason to skip browser tests, or false if a browser is available. */
 export const noBrowser = whyWithout('chromium');
 
 const args = [
-  // It asks for nothing but what the pages ask for.
+  // Stop the browser from making network requests of its own.
   '--disable-background-networking',
   '--disable-component-update',
   '--disable-sync',
   '--no-first-run',
   '--disable-quic',
-  // Of another protocol, but a test may be given it.
+  // Chromium blocks this port by default, but a test may be assigned it.
   '--explicitly-allowed-ports=10080',
   ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),
 ];
@@ -31,13 +31,13 @@ function resolving(names: readonly string[]): string[] {
   return ['--no-proxy-server', `--host-resolver-rules=${rules.join(', ')}`];
 }
 
-/** Servers with their consoles, a client that fills them, and a browser. */
+/** A test fixture with a cluster that serves the console, a client and a browser. */
 export class ConsoleWorld implements AsyncDisposable {
   readonly cluster: ProcessCluster;
   readonly client: Client;
   readonly #ports: readonly number[];
   readonly #browser: Browser;
-  /** What no page may do. */
+  /** Page errors and policy violations, which fail the test on disposal. */
   readonly #faults: string[] = [];
 
   private constructor(cluster: ProcessCluster, ports: readonly number[], client: Client, browser: Browser) {
@@ -52,10 +52,10 @@ export class ConsoleWorld implements AsyncDisposable {
     const cluster = await ProcessCluster.create(size, extra, (id) => ({ HttpPort: ports[id] }));
     cluster.startAll();
     await cluster.leader();
-    // A majority elects it, and the others may come later.
+    // A majority is enough to elect a leader, so other servers may still be starting.
     await Promise.all(
       ports.map((port) =>
-        until('every server shows its console', () =>
+        until('every server serves its console', () =>
           fetch(`http://127.0.0.1:${port}/livez`).then(
             ({ ok }) => ok,
             () => false,
@@ -71,14 +71,14 @@ export class ConsoleWorld implements AsyncDisposable {
     return `http://127.0.0.1:${this.#ports[id]}/`;
   }
 
-  /** Opens the console of a server, at a place of it such as `#/keys`. */
+  /** Opens a server's console at a route such as `#/keys`. */
   async page(id: number, place = '', options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext(options);
     const page = await context.newPage();
     const fail = (text: string): void => void this.#faults.push(text);
     page.on('pageerror', (error) => fail(`${error.name}: ${error.message}`));
     page.on('dialog', (dialog) => {
-      fail(`a dialog says ${dialog.message()}`);
+      fail(`unexpected dialog: ${dialog.message()}`);
       void dialog.dismiss();
     });
     page.on('console', (message) => {
@@ -88,7 +88,7 @@ export class ConsoleWorld implements AsyncDisposable {
     page.on('request', (request) => {
       const url = request.url();
       if (!servers.some((address) => url.startsWith(address)) && !url.startsWith('blob:'))
-        fail(`a request for ${url}`);
+        fail(`unexpected request: ${url}`);
     });
     await page.goto(this.address(id) + place);
     return page;
@@ -102,6 +102,6 @@ export class ConsoleWorld implements AsyncDisposable {
   }
 }
 
-/** Waits until the page has this text, in whatever element. */
+/** Waits until the text is visible anywhere on the page. */
 export const seen = (page: Page, text: string | RegExp): Promise<void> =>
   page.getByText(text).first().waitFor({ state: 'visible' });

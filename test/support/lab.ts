@@ -1,4 +1,4 @@
-/** The page of the lab, in a browser and without one. */
+/** Runs the lab page, in a browser or directly in Node.js. */
 import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
@@ -6,16 +6,16 @@ import type { Browser, Page } from 'playwright-core';
 import type { News, Order } from '#dist/web/lab/protocol.js';
 import { labPage } from '#dist/cli/lab-page.js';
 
-/** Without a graphics card, every frame costs what it is large. */
+/** Use a small viewport, because without a GPU the cost of a frame grows with its size. */
 const SMALL = { width: 640, height: 560 };
 
-/** On a busy machine the stage moves slowly. */
+/** Playback is slow on a busy machine. */
 const PATIENCE_MS = 120_000;
 
-/** The address of the page as a file. */
+/** The `file:` URL of the lab page. */
 export const labFile = pathToFileURL(labPage).href;
 
-/** Opens the page as a file, with what stands behind the `#`; a fault in it fails the test. */
+/** Opens the lab with the given URL fragment. A page error fails the test. */
 export async function openLab(browser: Browser, text: string): Promise<Page> {
   const page = await browser.newPage({ viewport: SMALL });
   page.setDefaultTimeout(PATIENCE_MS);
@@ -26,7 +26,7 @@ export async function openLab(browser: Browser, text: string): Promise<Page> {
   return page;
 }
 
-/** The events of a play by the engine that stands in the page, which runs in this process. */
+/** Runs a play in this process, using the engine embedded in the page, and returns the trace. */
 export function eventsInNode(text: string): string[] {
   const html = readFileSync(labPage, 'utf8');
   const engine = /<script type="text\/plain" id="engine">([^]*?)<\/script>/.exec(html)?.[1] ?? '';
@@ -46,7 +46,7 @@ const linesOf = (news: News): string[] =>
     ? news.changes.flatMap((change) => (change.type === 'line' ? [change.text] : []))
     : [];
 
-/** Runs in the page. */
+/** A script for the page that runs a play in the worker and collects the trace. */
 const listen = `(text) => new Promise((resolve, reject) => {
   const engine = document.getElementById('engine').textContent;
   const worker = new Worker(URL.createObjectURL(new Blob([engine], { type: 'text/javascript' })));
@@ -60,6 +60,6 @@ const listen = `(text) => new Promise((resolve, reject) => {
   worker.postMessage({ type: 'open', run: 1, text });
 })`;
 
-/** The same in the browser, by the worker of the page. */
+/** Runs a play in the browser's worker and returns the trace. */
 export const eventsInBrowser = (page: Page, text: string): Promise<string[]> =>
   page.evaluate<string[]>(`(${listen})(${JSON.stringify(text)})`);

@@ -6,7 +6,7 @@ import type { ExplainedRequest } from '#dist/server/cluster/slow-requests.js';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-test('any server tells of all, whether one leads or not', async () => {
+test('any server reports the state of the whole cluster, with or without a leader', async () => {
   const ports = await freePorts(3);
   await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
   cluster.startAll();
@@ -19,7 +19,7 @@ test('any server tells of all, whether one leads or not', async () => {
   const leader = await cluster.leader();
   const [asked = 0, lost = 0] = cluster.ids.filter((id) => id !== leader);
 
-  const whole = await until('all are there', async () => {
+  const whole = await until('all servers are up', async () => {
     const found = await page(asked);
     const isWell = found.servers.every(({ up, waiting }) => up && waiting === '');
     return isWell && found.leaderId !== null && found;
@@ -32,7 +32,7 @@ test('any server tells of all, whether one leads or not', async () => {
 
   const put = await fetch(`http://127.0.0.1:${ports[asked]}/v1/keys/a%2Fb`, { method: 'PUT', body: '1' });
   assert.equal(put.status, 201);
-  const { requests } = await until('the write is told', async () => {
+  const { requests } = await until('the write is listed', async () => {
     const told = await read<{ requests: readonly ExplainedRequest[] }>(asked, `/slow?server=${asked}`);
     return told.requests.some(({ key }) => key === 'a%2Fb') && told;
   });
@@ -43,7 +43,7 @@ test('any server tells of all, whether one leads or not', async () => {
   assert.equal((await fetch(`http://127.0.0.1:${ports[asked]}/v1/cluster/series?server=9`)).status, 404);
 
   await cluster.kill('SIGKILL', lost);
-  const without = await until('one is missed', async () => {
+  const without = await until('a server is reported as down', async () => {
     const found = await page(asked);
     return found.servers.some(({ up }) => !up) && found;
   });

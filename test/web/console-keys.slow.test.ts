@@ -8,7 +8,7 @@ import { full } from '../support/full.ts';
 
 const options = { skip: noBrowser };
 
-test('keys and values are shown as they are, and never run', options, async () => {
+test('keys and values are displayed literally and never executed', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client } = world;
   const evil = '<img src=x onerror=alert(1)>';
@@ -31,7 +31,7 @@ test('keys and values are shown as they are, and never run', options, async () =
   await page.getByRole('link', { name: evil }).click();
   await page.getByRole('tabpanel').getByText(svg).waitFor();
   await page.getByRole('link', { name: 'picture' }).click();
-  const picture = page.getByRole('img', { name: 'The value, as a picture' });
+  const picture = page.getByRole('img', { name: 'The value as an image' });
   await picture.waitFor();
   assert.equal(
     await picture.evaluate((image) => (image as unknown as { naturalWidth: number }).naturalWidth),
@@ -39,11 +39,11 @@ test('keys and values are shown as they are, and never run', options, async () =
   );
 });
 
-/** A square of 10 by 10. */
+/** A 10 × 10 pixel image. */
 const PNG =
   'iVBORw0KGgoAAAANSUhEUgAAAAoAAAAKCAYAAACNMs+9AAAAFUlEQVR42mNk+M9Qz0AEYBxVSF+FABJADveWkH6oAAAAAElFTkSuQmCC';
 
-test('whoever saves a value learns that somebody was faster, and puts both together', options, async () => {
+test('saving detects a concurrent change and offers to merge it', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client } = world;
   await client.put('motd', 'Welcome.\n\nThe sale ends on Friday.\n', { ttl: 3_600_000 });
@@ -54,44 +54,44 @@ test('whoever saves a value learns that somebody was faster, and puts both toget
   await value.fill('Welcome, friends.\n\nThe sale ends on Friday.\n');
   await client.put('motd', 'Welcome.\n\nThe sale ends on Sunday.\n', { ttl: 3_600_000 });
   await button('Save');
-  await seen(page, 'Somebody was faster.');
-  await seen(page, 'both fit together');
+  await seen(page, 'Edit conflict.');
+  await seen(page, 'can be merged automatically');
   assert.match((await client.get('motd'))?.string() ?? '', /^Welcome\./);
-  await button('Put both together');
+  await button('Merge');
   const merged = 'Welcome, friends.\n\nThe sale ends on Sunday.\n';
   assert.equal(await value.inputValue(), merged);
   await button('Save');
   await seen(page, 'Saved.');
   const entry = await client.get('motd');
   assert.equal(entry?.string(), merged);
-  assert.ok((entry?.ttl ?? 0) > 3_500_000, 'it keeps the time that it had');
+  assert.ok((entry?.ttl ?? 0) > 3_500_000, 'the key keeps its TTL');
 
-  // The same line: one has to choose. And the page says so before anything is saved.
+  // Both sides change the same line, so the user must choose. The page warns before the user saves.
   await button('Edit');
   await value.fill('Mine.\n');
   await client.put('motd', 'Theirs.\n');
-  await seen(page, 'Somebody has changed the key meanwhile.');
-  await button('See what');
+  await seen(page, 'This key has changed since you started editing.');
+  await button('Show changes');
   await page.getByText('Mine', { exact: true }).click();
-  await button('Put both together');
+  await button('Merge');
   await button('Save');
   await seen(page, 'Saved.');
   assert.equal((await client.get('motd'))?.string(), 'Mine.\n');
 
-  // What belongs to a lease goes on to do so.
+  // An edited key stays attached to its lease.
   await using lease = await client.lease({ ttl: 60_000 });
   await client.put('motd', 'until the lease ends', { lease });
-  await seen(page, `lease ${lease.id}`);
+  await seen(page, `ID ${lease.id}`);
   await button('Edit');
   await value.fill('still so');
   await button('Save');
   await seen(page, 'still so');
   assert.equal((await client.get('motd'))?.string(), 'still so');
   await lease.revoke();
-  await seen(page, 'There is no such key');
+  await seen(page, 'This key does not exist');
 });
 
-test('keys are made, exported, imported and deleted', options, async () => {
+test('keys can be created, exported, imported and deleted', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client, cluster } = world;
   const server = `127.0.0.1:${cluster.address(0).ClientPort}`;
@@ -120,13 +120,13 @@ test('keys are made, exported, imported and deleted', options, async () => {
   assert.equal(lines.length, 152);
 
   await button('Delete all');
-  await dialog.getByText('152 keys will be gone').waitFor();
-  await dialog.getByLabel('Type 152 to go on').fill('152');
+  await dialog.getByText('152 keys will be deleted').waitFor();
+  await dialog.getByLabel('Type 152 to confirm').fill('152');
   await dialog.getByRole('button', { name: 'Delete 152 keys' }).click();
   await seen(page, '152 keys deleted.');
   for await (const { key } of client.keys({ prefix: 'app/' })) assert.fail(`${key} is still there`);
 
-  // What the page has written, the command reads, and the other way round.
+  // The command line can load the console's export, and vice versa.
   const loaded = await kvraft('load', file, '--servers', server);
   assert.equal(loaded.code, 0, loaded.stderr);
   const exported = await kvraft('export', file, '--servers', server);
@@ -148,7 +148,7 @@ test('keys are made, exported, imported and deleted', options, async () => {
 
 const many = full ? 1_000_000 : 5_000;
 
-test(`${many} keys open at once, and only what is seen is there`, options, async () => {
+test(`a folder of ${many} keys opens quickly and renders only the visible rows`, options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client } = world;
   const nameOf = (i: number): string => `m/${String(i).padStart(7, '0')}`;
@@ -172,7 +172,7 @@ test(`${many} keys open at once, and only what is seen is there`, options, async
   const links = page.getByRole('list', { name: 'Keys and folders' }).getByRole('link');
   assert.ok((await links.count()) < 100);
 
-  // By keyboard to what has not been loaded yet.
+  // Use the keyboard to reach rows that have not been loaded yet.
   await links.first().focus();
   await page.keyboard.press('End');
   await seen(page, '2,000 entries so far');
@@ -189,22 +189,22 @@ test(`${many} keys open at once, and only what is seen is there`, options, async
   await page.getByRole('link', { name: nameOf(many - 5).slice(2) }).waitFor();
   await seen(page, /^10 entries$/);
 
-  // Who only knows a part of the name finds it as well. All names are looked through for that: of a million, it takes longer than a test may.
+  // Search by substring. This scans every key, which takes too long for a test with a million keys.
   if (many > 100_000) return;
   const part = nameOf(many - 5).slice(3);
   await page.getByRole('searchbox').fill(`m/${part}`);
-  await seen(page, 'No key begins so.');
-  await page.getByRole('button', { name: 'Find it anywhere in names' }).click();
+  await seen(page, 'No keys match this prefix.');
+  await page.getByRole('button', { name: 'Search anywhere in key names' }).click();
   await page.getByRole('link', { name: nameOf(many - 5).slice(2) }).waitFor();
   await seen(page, /^1 entry$/);
   await page.getByRole('searchbox').fill('m/none');
-  await page.getByRole('button', { name: 'Find it anywhere in names' }).click();
-  await seen(page, 'No name has this in it.');
+  await page.getByRole('button', { name: 'Search anywhere in key names' }).click();
+  await seen(page, 'No key names contain this text.');
 
-  // Before they are deleted, they are counted.
+  // The delete dialog counts the keys first.
   await page.goto(`${world.address(0)}#/keys?in=m%2F`);
   await page.getByRole('button', { name: 'Delete all' }).click();
-  await page.getByText(`${many.toLocaleString('en')} keys will be gone.`).waitFor();
+  await page.getByText(`${many.toLocaleString('en')} keys will be deleted.`).waitFor();
 });
 
 test('the import checks the whole file first, and reads UTF-16', options, async () => {

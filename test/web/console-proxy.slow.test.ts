@@ -28,7 +28,7 @@ async function startProxy(world: ConsoleWorld): Promise<AsyncDisposable & { read
     stdio: 'ignore',
   });
   const exited = once(nginx, 'exit');
-  await until('nginx answers', () =>
+  await until('nginx responds', () =>
     fetch(`http://127.0.0.1:${port}/kvraft/livez`).then(
       ({ ok }) => ok,
       () => false,
@@ -73,13 +73,13 @@ test('the console behind nginx edits the right key', { skip: whyWithout('chromiu
   // Without a Content-Length, the start of a large value must not pass for all of it.
   await client.put('large', 'a line\n'.repeat(100_000));
   await open('large');
-  await seen(page, /These are the first 256 KiB of 68\d/);
+  await seen(page, /Showing the first 256 KiB of 68\d/);
 
   await page.goto(`http://rebound.example:${proxy.port}/kvraft/livez`);
   const write = `fetch('v1/keys/b', { method: 'DELETE', headers: { 'X-Requested-With': 'fetch' } })`;
   assert.equal(
     await page.evaluate(`${write}.then(({ status }) => status)`),
     403,
-    'an unknown name cannot write',
+    'a request with an unknown host name cannot write',
   );
 });

@@ -20,7 +20,7 @@ const merging = await loadPageModule<{
   merge(mine: string, before: string, theirs: string): Piece[];
 }>('web/console/value/merging.ts');
 
-test('each scene to which the console leads is there', async () => {
+test('every lab scene that the console links to exists', async () => {
   const { scenes } = await loadPageModule<{ readonly scenes: Readonly<Record<string, string>> }>(
     'web/console/shell/lab-link.tsx',
   );
@@ -28,7 +28,7 @@ test('each scene to which the console leads is there', async () => {
   for (const name of Object.values(scenes)) assert.ok(known.includes(name), name);
 });
 
-test('whatever a key is called, its name can be read, and typed again', () => {
+test('any key is displayed as printable text that parses back to the same key', () => {
   const text = fc.string({ unit: 'binary' }).map((text) => new TextEncoder().encode(text));
   fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), text), (bytes) => {
@@ -43,7 +43,7 @@ test('whatever a key is called, its name can be read, and typed again', () => {
   assert.equal(keys.textOfKey('%FFa'), '\\xffa');
 });
 
-test('JSON is laid out without a change of what it says', () => {
+test('pretty-printing JSON preserves its value', () => {
   fc.assert(
     fc.property(fc.json(), (json) => {
       const text = values
@@ -61,7 +61,7 @@ test('JSON is laid out without a change of what it says', () => {
   assert.equal(text, '{\n  "a": [\n    12345678901234567890,\n    1.0\n  ],\n  "b": {}\n}');
 });
 
-test('bytes are told apart from text, also where a character is cut in two', () => {
+test('binary data is distinguished from text, even if a character is truncated', () => {
   const bytes = new TextEncoder().encode('grün');
   assert.equal(values.textOf(bytes, true), 'grün');
   assert.equal(values.textOf(bytes.subarray(0, 3), false), 'gr');
@@ -74,7 +74,7 @@ test('bytes are told apart from text, also where a character is cut in two', () 
   assert.equal(values.hexLines(new TextEncoder().encode('ab\n'), 2), '000000  61 62  ab\n000002  0a     ·');
 });
 
-test('changes in different lines fit together, and others are left to the reader', () => {
+test('changes to different lines merge, and changes to the same line conflict', () => {
   assert.deepEqual(merging.merge('A\nb\nc', 'a\nb\nc', 'a\nb\nC'), [{ lines: ['A', 'b', 'C'] }]);
   assert.deepEqual(merging.merge('x', 'a', 'y'), [{ mine: ['x'], theirs: ['y'] }]);
   assert.deepEqual(merging.merge('same', 'a', 'same'), [{ lines: ['same'] }]);

@@ -10,7 +10,7 @@ const options = { skip: noBrowser };
 const press = (page: Page, name: string | RegExp): Promise<void> =>
   page.getByRole('button', { name, exact: true }).click();
 
-test('what somebody has typed is lost only if he says so', options, async () => {
+test('unsaved text is discarded only after confirmation', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client } = world;
   await client.put('motd', 'hello');
@@ -37,28 +37,28 @@ test('what somebody has typed is lost only if he says so', options, async () => 
   }
   await page.getByRole('searchbox').fill('ot');
   await page.getByRole('link', { name: 'other' }).click();
-  await press(page, 'Drop it');
+  await press(page, 'Discard');
   await page.getByRole('heading', { name: 'other' }).waitFor();
   assert.equal(await asksBrowser(), false);
 
-  // Of two changes of the same line both stay, unless the reader chooses.
+  // By default, a merge keeps both versions of a conflicting line.
   await press(page, 'Edit');
   await value.fill('mine');
   await client.put('other', 'theirs');
   await press(page, 'Save');
-  await press(page, 'Put both together');
+  await press(page, 'Merge');
   assert.equal(await value.inputValue(), 'theirs\nmine');
   await press(page, 'Save');
   await seen(page, 'Saved.');
 });
 
-test('a press counts while the page reads what somebody else has changed', options, async () => {
+test('buttons still work while the page reloads a changed key', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client } = world;
   for (const value of ['the first', 'the second']) await client.put('motd', value);
   const page = await world.page(0, '#/keys?key=motd');
-  await page.getByText('Earlier values').click();
-  const button = page.getByRole('button', { name: 'Bring back' });
+  await page.getByText('History', { exact: true }).click();
+  const button = page.getByRole('button', { name: 'Restore' });
   await button.waitFor();
   let isReading = false;
   await page.route(/\/v1\/keys\/\?key=motd/, (route) => {
@@ -71,35 +71,35 @@ test('a press counts while the page reads what somebody else has changed', optio
     return isReading;
   });
   await button.first().click();
-  await page.getByText('somebody else has changed the key meanwhile').waitFor();
+  await page.getByText('the key was changed by another client').waitFor();
 });
 
-test('what a key was before can be brought back, and the list shows what others do', options, async () => {
+test('earlier values can be restored, and lists show changes by other clients', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client } = world;
   await client.put('motd', 'the first');
   await client.put('motd', 'the second');
   const page = await world.page(0, '#/keys?key=motd');
-  await page.getByText('Earlier values').click();
+  await page.getByText('History', { exact: true }).click();
   const earlier = page.getByRole('listitem').filter({ hasText: 'the first' });
-  await earlier.getByRole('button', { name: 'Bring back' }).click();
-  await until('it has the first value', async () => (await client.get('motd'))?.string() === 'the first');
+  await earlier.getByRole('button', { name: 'Restore' }).click();
+  await until('the key has its first value', async () => (await client.get('motd'))?.string() === 'the first');
 
   await press(page, 'Delete');
   await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-  await until('it is gone', async () => (await client.get('motd')) === null);
+  await until('the key is deleted', async () => (await client.get('motd')) === null);
   await page.getByText('Deleted', { exact: true }).waitFor();
   const last = page.getByRole('listitem').filter({ hasText: 'the first' }).first();
-  await last.getByRole('button', { name: 'Bring back' }).click();
-  await until('it is there again', async () => (await client.get('motd'))?.string() === 'the first');
+  await last.getByRole('button', { name: 'Restore' }).click();
+  await until('the key is restored', async () => (await client.get('motd'))?.string() === 'the first');
 
-  // Nobody has to reload the page to see new keys, and all of each name.
+  // New keys appear without a reload, with trailing spaces made visible.
   await client.put('made by others ', 'x');
   await client.put(' ', 'x');
   await page.getByRole('link', { name: 'made by others\\x20' }).waitFor();
   await page.getByRole('link', { name: '\\x20', exact: false }).first().waitFor();
 
-  // What was heard stays when somebody looks for something else, and the slash leads to the search from everywhere.
+  // Received changes survive a change of filter, and `/` focuses the search field from any view.
   await page.getByRole('link', { name: 'Live', exact: true }).click();
   await page.getByRole('tab', { name: 'Changes' }).waitFor();
   await client.put('a/1', 'x');
@@ -118,31 +118,31 @@ test('what a key was before can be brought back, and the list shows what others 
   );
 });
 
-test('what is left to do for a new server stays on the page', options, async () => {
+test('the remaining steps for a new server stay on the page', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { ClientPort, LogPort } = world.cluster.address(0);
   const [client = 0, log = 0] = await freePorts(2);
   const page = await world.page(0);
   const dialog = page.getByRole('dialog');
   await press(page, 'Add a server');
-  await dialog.getByLabel('Machine').fill('127.0.0.1');
-  await dialog.getByLabel('ClientPort').fill(String(ClientPort));
-  await dialog.getByLabel('LogPort').fill(String(log));
-  await press(page, 'What will happen?');
+  await dialog.getByLabel('Host').fill('127.0.0.1');
+  await dialog.getByLabel('Client port').fill(String(ClientPort));
+  await dialog.getByLabel('Peer port').fill(String(log));
+  await press(page, 'Preview');
   await dialog.getByText(`Server 0 already uses port ${ClientPort} on 127.0.0.1.`).waitFor();
-  await dialog.getByLabel('ClientPort').fill(String(client));
-  await press(page, 'What will happen?');
+  await dialog.getByLabel('Client port').fill(String(client));
+  await press(page, 'Preview');
   await press(page, 'Back');
-  await press(page, 'What will happen?');
-  await press(page, 'Add it');
-  await dialog.getByText('It is done.').waitFor();
+  await press(page, 'Preview');
+  await press(page, 'Add server');
+  await dialog.getByText('Change applied.').waitFor();
   await press(page, 'Close');
   const command = `kvraft server 1 --join 127.0.0.1:${LogPort}`;
   await page.getByText(command, { exact: true }).waitFor();
   assert.equal(await page.getByText('KVRAFT_CLUSTER_SECRET_FILE').count(), 0);
 
-  await press(page, 'Expect it no more');
-  await press(page, 'Remove it');
+  await press(page, 'Remove pending server');
+  await press(page, 'Remove server');
   await page.getByText(command, { exact: true }).waitFor({ state: 'hidden' });
   await dialog.getByText('Server 1 is no longer expected: stop it if it is running.').waitFor();
 });

@@ -9,7 +9,7 @@ const options = { skip: noBrowser };
 
 const rowOf = (page: Page, server: number) => page.getByRole('row', { name: `Server ${server}` });
 
-test('the console needs nothing but its server, and is small', options, async () => {
+test('the console is small and loads nothing from other hosts', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const answer = await fetch(world.address(0));
   const policy = answer.headers.get('content-security-policy') ?? '';
@@ -29,7 +29,7 @@ test('the console needs nothing but its server, and is small', options, async ()
   assert.equal((await fetch(`${world.address(0)}console/..%2fserver%2fserver.js`)).status, 404);
 });
 
-test('the leader is killed while the cluster is looked at', options, async () => {
+test('the console shows a failover after the leader is killed', options, async () => {
   await using world = await ConsoleWorld.open(3);
   const { cluster, client } = world;
   await client.put('greeting', 'hello');
@@ -37,8 +37,8 @@ test('the leader is killed while the cluster is looked at', options, async () =>
   const follower = (leader + 1) % 3;
   const page = await world.page(follower);
   const atLeader = await world.page(leader, '#/keys?key=greeting');
-  await rowOf(page, leader).getByText('Leads').waitFor();
-  await seen(page, `Server ${leader} leads, all 3 servers are up`);
+  await rowOf(page, leader).getByText('Leader', { exact: true }).waitFor();
+  await seen(page, `Server ${leader} is the leader, all 3 servers are up`);
   await seen(atLeader, 'hello');
 
   await cluster.kill('SIGKILL', leader);
@@ -46,22 +46,22 @@ test('the leader is killed while the cluster is looked at', options, async () =>
   await page.getByRole('link', { name: `Server ${leader} is down` }).click();
   await seen(page, `kvraft server ${leader}`);
   const next = await cluster.leader();
-  await rowOf(page, next).getByText('Leads').waitFor();
+  await rowOf(page, next).getByText('Leader', { exact: true }).waitFor();
 
-  // A page that came from it says where one can go on, and leads to the same place there.
-  await seen(atLeader, `Server ${leader} does not answer.`);
+  // A page served by the killed server links to the same view on the other servers.
+  await seen(atLeader, `Server ${leader} is not responding.`);
   await atLeader.getByRole('link', { name: 'Cluster', exact: true }).click();
-  const old = new RegExp(`^At [\\d:]+: Server ${leader} leads, all 3 servers are up$`);
+  const old = new RegExp(`^At [\\d:]+: Server ${leader} is the leader, all 3 servers are up$`);
   await atLeader.getByRole('heading', { name: old }).waitFor();
   await atLeader.goBack();
   await atLeader.getByRole('link', { name: `server ${follower}` }).click();
   await atLeader.getByRole('heading', { name: 'greeting' }).waitFor();
 
   cluster.start(leader);
-  await rowOf(page, leader).getByText('Follows').waitFor();
+  await rowOf(page, leader).getByText('Follower').waitFor();
 });
 
-test('without a majority it shows what the server knows, and says so', options, async () => {
+test('without a quorum, the console shows stale data with a warning', options, async () => {
   await using world = await ConsoleWorld.open(3);
   const { cluster, client } = world;
   await client.put('greeting', 'hello');
@@ -69,15 +69,15 @@ test('without a majority it shows what the server knows, and says so', options, 
   const page = await world.page(0, '#/keys');
   await page.getByRole('link', { name: 'greeting' }).waitFor();
   await cluster.kill('SIGKILL', 1, 2);
-  await seen(page, 'No server leads.');
-  await seen(page, 'Start server 1 or 2 again');
+  await seen(page, 'The cluster has no leader.');
+  await seen(page, 'Restart server 1 or 2');
   await page.getByRole('link', { name: 'greeting' }).click();
   await seen(page, 'hello');
-  await seen(page, 'perhaps old');
+  await seen(page, 'May be stale');
   assert.ok(await page.getByRole('button', { name: 'Edit' }).isDisabled());
   const [lab] = await Promise.all([
     page.waitForEvent('popup'),
-    page.getByRole('link', { name: 'watch in the lab what happens' }).click(),
+    page.getByRole('link', { name: 'see what happens in the lab' }).click(),
   ]);
   await lab.getByRole('heading', { name: 'A leader is cut off' }).waitFor();
   await lab.close();
@@ -85,12 +85,12 @@ test('without a majority it shows what the server knows, and says so', options, 
   await seen(page, /1 of 3 voters is up, but a quorum needs 2/);
 
   cluster.start(1);
-  await page.getByText('No server leads.').first().waitFor({ state: 'hidden' });
+  await page.getByText('The cluster has no leader.').first().waitFor({ state: 'hidden' });
   await page.goBack();
   await page.getByRole('button', { name: 'Edit' }).click();
 });
 
-test('users log in, see what their rights allow, and log out', options, async () => {
+test('users log in, see only what their permissions allow, and log out', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client } = world;
   await client.put('app/greeting', 'hello');
@@ -107,7 +107,7 @@ test('users log in, see what their rights allow, and log out', options, async ()
   await page.getByLabel('User').fill('ada');
   await page.getByLabel('Password').fill('wrong');
   await page.keyboard.press('Enter');
-  await seen(page, 'The cluster knows no user with this name and password.');
+  await seen(page, 'Incorrect user name or password.');
   await page.getByLabel('Password').fill('a password');
   await page.keyboard.press('Enter');
   await page.getByRole('link', { name: 'app/' }).waitFor();
@@ -116,18 +116,18 @@ test('users log in, see what their rights allow, and log out', options, async ()
   await page.getByRole('link', { name: 'app/' }).click();
   await page.getByRole('link', { name: 'greeting' }).click();
   await seen(page, 'hello');
-  await seen(page, 'You may read this key, and not change it.');
+  await seen(page, 'You have read-only access to this key.');
   for (const name of ['Edit', 'Delete', 'New key', 'Delete all', 'Import'])
     assert.ok(await page.getByRole('button', { name, exact: true }).isDisabled(), name);
-  await page.getByRole('link', { name: 'Keys that you may read' }).waitFor();
+  await page.getByRole('link', { name: 'Readable keys' }).waitFor();
   await page.getByRole('link', { name: 'Live' }).click();
   await page.getByRole('tab', { name: 'Locks' }).click();
-  await seen(page, 'Nobody holds a lock that you may see.');
+  await seen(page, 'No locks that you have permission to see.');
   await page.getByRole('link', { name: 'Cluster' }).click();
   await rowOf(page, 0).waitFor();
   assert.equal(await page.getByRole('button', { name: 'Add a server' }).count(), 0);
 
-  // Another tab is logged in, too, and out with the first one.
+  // Tabs share one login, so logging out affects both.
   const other = await page.context().newPage();
   await other.goto(`${world.address(0)}#/keys`);
   await other.getByRole('link', { name: 'app/' }).waitFor();
@@ -136,16 +136,16 @@ test('users log in, see what their rights allow, and log out', options, async ()
   await other.getByLabel('Password').waitFor();
 });
 
-test('changes are seen as they happen, by one connection for all tabs', options, async () => {
+test('changes appear live, and all tabs share one connection', options, async () => {
   await using world = await ConsoleWorld.open(1);
   const { client, cluster } = world;
   const page = await world.page(0, '#/live?in=app%2F');
-  await seen(page, 'Nothing has changed of late.');
+  await seen(page, 'No recent changes.');
   const tabs = await Promise.all(
     Array.from({ length: 7 }, async () => {
       const tab = await page.context().newPage();
       await tab.goto(`${world.address(0)}#/live`);
-      await seen(tab, 'Nothing has changed of late.');
+      await seen(tab, 'No recent changes.');
       return tab;
     }),
   );
@@ -157,51 +157,51 @@ test('changes are seen as they happen, by one connection for all tabs', options,
   assert.equal(await changes.count(), 2);
   assert.equal(await page.getByText('not of interest').count(), 0);
   for (const tab of tabs) await seen(tab, 'not of interest');
-  // Browsers have six connections to a server, and one of each tab would use them up.
+  // Browsers allow six connections per server, which one stream per tab would exhaust.
   const { listeners } = (await cluster.status(0)) ?? { listeners: [] };
   assert.ok((listeners.find(({ name }) => name === 'http')?.connections ?? 99) <= 6);
 
   await page.getByRole('button', { name: 'Pause' }).click();
   await client.put('app/2', 'two');
-  await page.getByRole('button', { name: 'Go on, 1 new' }).click();
+  await page.getByRole('button', { name: 'Resume (1 new)' }).click();
   await page.getByRole('row', { name: 'app/2' }).waitFor();
 
-  // Whoever comes later sees which keys were changed last, and when.
+  // A page opened later shows the recent changes with their times.
   const later = await world.page(0, '#/live');
   await later
     .getByRole('row', { name: 'app/2' })
     .getByText(/^\d\d:\d\d:\d\d$/)
     .waitFor();
 
-  // More than anybody can read are counted. Of fewer keys, every change is there.
+  // A burst of changes is truncated and counted. A narrower prefix lists every change.
   await client.batch(Array.from({ length: 100 }, (_, i) => ({ op: 'put', key: `many/${i}`, value: 'x' })));
-  await seen(later, '100 changes in the last second, of which the newest 20 are listed.');
+  await seen(later, '100 changes in the last second; the latest 20 are listed.');
   await seen(later, '80 more changes, not listed');
   await later.getByRole('searchbox').fill('many/9');
   await later.getByRole('row', { name: /^many\/9 Written/ }).waitFor();
   assert.equal(await later.getByRole('row', { name: 'many/9' }).count(), 11);
 });
 
-test('a lock is seen with who holds it, and a slow request with where its time went', options, async () => {
+test('the console lists held locks and breaks down slow requests', options, async () => {
   await using world = await ConsoleWorld.open(3);
   const { client } = world;
   const page = await world.page(0, '#/live?what=locks');
   await client.lock('locks/report', { ttl: 30_000 }, async () => {
     await page.getByRole('row', { name: 'locks/report' }).waitFor();
   });
-  await seen(page, 'Nobody holds a lock');
+  await seen(page, 'No locks or elections are held');
   await page.getByRole('link', { name: 'Slow requests' }).click();
   await page.getByRole('group').first().click();
-  await seen(page, 'Majority');
+  await seen(page, 'Quorum');
 
-  // What a server does not tell is not kept quiet about.
+  // The page warns when a server's data is missing.
   const follower = ((await world.cluster.leader()) + 1) % 3;
   const other = await world.page((follower + 1) % 3, '#/slow');
   await world.cluster.kill('SIGKILL', follower);
-  await seen(other, `Server ${follower} does not answer. What only it knows is missing here.`);
+  await seen(other, `Server ${follower} does not answer. Its requests are not shown.`);
 });
 
-test('everything fits on a phone, and can be read in light and in the dark', options, async () => {
+test('every view fits on a phone and has enough contrast in both themes', options, async () => {
   await using world = await ConsoleWorld.open(1);
   await world.client.put('a/rather/long/key/'.repeat(10), 'x'.repeat(1_000));
   for (const colorScheme of ['light', 'dark'] as const) {
@@ -219,7 +219,7 @@ test('everything fits on a phone, and can be read in light and in the dark', opt
   }
 });
 
-/** Pairs of colours of the design that are hard to read on each other: WCAG 2.2 wants a contrast of 4.5. */
+/** Finds colour pairs below the contrast ratio of 4.5 that WCAG 2.2 requires. */
 const FAINT = `(() => {
   const canvas = document.createElement('canvas').getContext('2d');
   const luminance = (name) => {

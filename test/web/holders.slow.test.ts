@@ -5,12 +5,12 @@ import type { HoldingPage, HoldingRow } from '#dist/server/cluster/holders.js';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-/** The header of a user and a password. */
+/** Builds a Basic authentication header. */
 const as = (user: string, password: string): Record<string, string> => ({
   Authorization: `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`,
 });
 
-test('who holds what, and who waits for it, is told to those who may know', async () => {
+test('lock holders and waiters are listed only for users with permission', async () => {
   const ports = await freePorts(3);
   await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
   cluster.startAll();
@@ -45,11 +45,11 @@ test('who holds what, and who waits for it, is told to those who may know', asyn
       await isOver;
     });
   });
-  // What somebody announces of himself goes with his lease, and is no lock.
+  // An ordinary key attached to a lease is not listed as a lock.
   const lease = await holder.lease({ ttl: 60_000 });
   await holder.put('app/address', '10.0.0.7', { lease });
   const ends = Promise.allSettled([held, other.lock('app/job 1', {}, () => undefined)]);
-  const lock = await until('the other one waits', async () => {
+  const lock = await until('the second client is waiting', async () => {
     const [row, ...others] = await read('locks');
     assert.deepEqual(others, []);
     return row?.waiting?.length === 1 && row;
@@ -60,7 +60,7 @@ test('who holds what, and who waits for it, is told to those who may know', asyn
   );
   assert.ok(Math.abs((lock.since ?? 0) - Date.now()) < 60_000, String(lock.since));
   assert.ok((lock.ttl ?? 0) > 0 && (lock.ttl ?? 0) <= 10_000);
-  // Every server tells the same.
+  // Every server returns the same list.
   assert.deepEqual(
     (await read('locks', {}, 2)).map(({ name, token }) => [name, token]),
     [[lock.name, lock.token]],
@@ -78,9 +78,9 @@ test('who holds what, and who waits for it, is told to those who may know', asyn
   await holder.access.setUser('root', { password: 'secret', roles: ['admin'] });
   await using root = await connect({ servers, user: 'root', password: 'secret' });
   await root.access.enable();
-  const [seen] = await until('the server knows the users', async () => {
+  const [seen] = await until('the server enforces permissions', async () => {
     const rows = await read('locks', as('app', 'secret')).catch(() => []);
-    // The key, but not where its holder is.
+    // This user sees the lock, but not its holder's address.
     return rows[0]?.address === null && rows;
   });
   assert.equal(seen?.name, lock.name);
@@ -93,7 +93,7 @@ test('who holds what, and who waits for it, is told to those who may know', asyn
   await ends;
 });
 
-test('members are changed over HTTP, after it was said what that costs, by those who manage the cluster', async () => {
+test('administrators can preview and apply membership changes over HTTP', async () => {
   const ports = await freePorts(3);
   await using cluster = await ProcessCluster.create(3, {}, (id) => ({ HttpPort: ports[id] }));
   cluster.startAll();
@@ -112,9 +112,9 @@ test('members are changed over HTTP, after it was said what that costs, by those
     200,
     `without server ${removed}, the cluster has 2 voters and tolerates no failure`,
   ]);
-  assert.equal((await cluster.status(leader))?.voters.length, 3, 'it was a trial');
-  assert.equal((await change({ change: 'add', id: 7, isTrial: true }))[0], 400, 'without a machine');
-  assert.equal((await change({ change: 'move', id: 7, host: 'there' }))[0], 400, 'there is no such server');
+  assert.equal((await cluster.status(leader))?.voters.length, 3, 'a dry run changes nothing');
+  assert.equal((await change({ change: 'add', id: 7, isTrial: true }))[0], 400, 'the host is missing');
+  assert.equal((await change({ change: 'move', id: 7, host: 'there' }))[0], 400, 'the server does not exist');
 
   assert.equal((await change({ change: 'transfer', id: next }))[0], 200);
   assert.equal(await cluster.leader(), next);

@@ -9,25 +9,25 @@ import { noBrowser, openBrowser } from '../support/browser.ts';
 import { eventsInBrowser, eventsInNode, openLab } from '../support/lab.ts';
 import { until } from '../support/processes.ts';
 
-/** What `kvraft sim --trace` prints of these seeds. */
+/** The output of `kvraft sim --trace` for these seeds. */
 const worlds = [3, 8].map((seed) => {
   const lines: string[] = [];
   runWorld(seed, { onLine: (line) => lines.push(line) });
   return { seed, lines };
 });
 
-test('a seed gives the same events in the page of the lab as in the simulator', () => {
+test('the engine embedded in the lab produces the same events as the simulator', () => {
   for (const { seed, lines } of worlds) assert.deepEqual(eventsInNode(`seed=${seed}`), lines, `seed ${seed}`);
 });
 
-test('a failure that kvraft sim prints names its address in the lab', async () => {
+test('kvraft sim prints a lab URL for a failure', async () => {
   const { stdout } = await kvraft('sim', '--seed', '3', '--steps', '50');
   assert.match(stdout, /\n {2}watch: file:\/\/\S+\/lab\/index\.html#seed=3\n/);
 });
 
-test('kvraft lab serves the page to this machine', async () => {
+test('kvraft lab serves the page on localhost', async () => {
   using lab = new Command('lab');
-  await until('it says where', () => Promise.resolve(lab.stdout.includes('Ctrl-C')));
+  await until('the command prints its URL', () => Promise.resolve(lab.stdout.includes('Ctrl-C')));
   const address = /http:\/\/127\.0\.0\.1:\d+/.exec(lab.stdout)?.[0] ?? '';
   const answer = await fetch(address);
   assert.equal(answer.headers.get('content-type'), 'text/html; charset=utf-8');
@@ -40,7 +40,7 @@ test('kvraft lab serves the page to this machine', async () => {
   assert.match(stderr, /^kvraft: cannot serve the lab: .*EADDRINUSE/);
 });
 
-test('the page asks nobody for anything, and runs no text of others', () => {
+test('the lab page makes no network requests and runs only its own scripts', () => {
   const html = readFileSync(labPage, 'utf8');
   const policy = /http-equiv="Content-Security-Policy" content="([^"]*)"/.exec(html)?.[1] ?? '';
   assert.match(policy, /^default-src 'none'; script-src 'sha256-[^' ]+';/);
@@ -54,7 +54,7 @@ describe('in a browser', { skip: noBrowser }, () => {
     browser = await openBrowser();
   });
   after(() => browser.close());
-  // A page goes on simulating as long as it is open.
+  // Close the pages, because an open page keeps simulating.
   afterEach(async () => {
     for (const context of browser.contexts()) await context.close();
   });
@@ -62,72 +62,72 @@ describe('in a browser', { skip: noBrowser }, () => {
   const server = (page: Page, id: number) => page.getByRole('button', { name: new RegExp(`^Server ${id},`) });
   const seen = (page: Page, text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
 
-  test('a seed gives the same events as in the simulator', async () => {
+  test('a seed produces the same events as in the simulator', async () => {
     const page = await openLab(browser, '');
     for (const { seed, lines } of worlds)
       assert.deepEqual(await eventsInBrowser(page, `seed=${seed}`), lines, `seed ${seed}`);
   });
 
-  test('a scene comes to its last sentence, and leads to the next one', async () => {
+  test('a scene plays to its last caption and links to the next scene', async () => {
     const page = await openLab(browser, '');
     await page.getByRole('link', { name: /A leader is cut off/ }).click();
     await page.getByLabel('Speed').selectOption('8');
     const next = page.getByRole('link', { name: /^Next:/ });
-    const goOn = page.getByRole('button', { name: 'Go on', exact: true });
+    const goOn = page.getByRole('button', { name: 'Continue', exact: true });
     while (!(await next.isVisible())) if (await goOn.isVisible()) await goOn.click().catch(() => undefined);
-    await seen(page, /The cut is mended/);
+    await seen(page, /The partition heals/);
     await next.click();
-    await seen(page, /A client may read from any server/);
+    await seen(page, /A client can read from any server/);
   });
 
-  test('a server that is clicked dies, and lives again where time is turned back', async () => {
+  test('a killed server is up again after rewinding', async () => {
     const page = await openLab(browser, 'servers=3');
     await server(page, 1).click();
     await page.getByRole('button', { name: 'Kill' }).click();
-    await page.getByRole('button', { name: /^Server 1, is down/ }).waitFor();
+    await page.getByRole('button', { name: /^Server 1, down/ }).waitFor();
     await page.keyboard.press('Escape');
     const address = page.url();
     assert.match(address, /#servers=3&seed=1&do=[\d.]+\+kill\+1$/);
 
-    await page.getByRole('button', { name: /^Stop time/ }).click();
-    await page.getByRole('button', { name: 'From the beginning' }).click();
-    await page.getByRole('button', { name: /^Server 1, leads, term 1/ }).waitFor();
+    await page.getByRole('button', { name: /^Pause/ }).click();
+    await page.getByRole('button', { name: 'Go to start' }).click();
+    await page.getByRole('button', { name: /^Server 1, leader, term 1/ }).waitFor();
 
     const other = await openLab(browser, address.slice(address.indexOf('#') + 1));
-    await other.getByRole('button', { name: /^Server 1, is down/ }).waitFor();
+    await other.getByRole('button', { name: /^Server 1, down/ }).waitFor();
 
-    // What is done in the past takes the place of what came after it.
+    // An action in the past replaces the later actions.
     await server(page, 2).click();
     await page.getByRole('button', { name: 'Kill' }).click();
     await page.getByRole('button', { name: 'Slow disk' }).click();
-    await page.getByRole('button', { name: /^Server 2, is down/ }).waitFor();
+    await page.getByRole('button', { name: /^Server 2, down/ }).waitFor();
     await seen(page, 'slow disk');
     assert.match(page.url(), /seed=1&do=[\d.]+\+kill\+2&do=[\d.]+\+slow-disk\+2\+200$/);
 
-    // Step by step, also into what has not happened yet.
+    // Stepping works even beyond the time simulated so far.
     await page.keyboard.press('Escape');
-    const leader = page.getByRole('button', { name: /^Server 1, leads/ });
+    const leader = page.getByRole('button', { name: /^Server 1, leader/ });
     await leader.waitFor();
-    await page.getByRole('button', { name: 'One step on' }).click();
-    await page.getByRole('button', { name: 'One step back' }).click();
+    await page.getByRole('button', { name: 'Step forward' }).click();
+    await page.getByRole('button', { name: 'Step back' }).click();
     await leader.waitFor();
   });
 
-  test('a client writes to a server that is cut off, and gets no answer', async () => {
+  test('a write to an isolated server times out', async () => {
     const page = await openLab(browser, 'servers=3');
     await page.getByLabel('Speed').selectOption('8');
     await server(page, 1).click();
     await page.getByRole('button', { name: 'Write' }).click();
     await seen(page, 'done');
-    await page.getByRole('button', { name: 'Cut off', exact: true }).click();
+    await page.getByRole('button', { name: 'Isolate', exact: true }).click();
     await page.getByLabel('Value').fill('<img src=x onerror=alert(1)>');
     await page.getByRole('button', { name: 'Write' }).click();
     await seen(page, 'x = <img src=x onerror=');
-    await seen(page, 'no answer in time');
+    await seen(page, 'timed out');
   });
 
-  test('an address that names nothing says so', async () => {
+  test('an invalid link shows an error', async () => {
     const page = await openLab(browser, 'scene=nothing');
-    await seen(page, /names nothing that can be played/);
+    await seen(page, /does not match any scene or simulation/);
   });
 });

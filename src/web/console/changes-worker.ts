@@ -1,4 +1,4 @@
-/** Runs once for all tabs of a browser, which together have one connection for changes: browsers open six to a server. */
+/** One stream is shared by all tabs, because browsers allow only six connections per server. */
 import type { News, Wish } from './changes/messages.ts';
 import { ChangeStream } from './changes/stream.ts';
 

@@ -1,45 +1,45 @@
 /**
- * What is seen of a run, as data: the engine writes it down while the servers run, and the page shows any moment of it,
- * forwards and backwards. Servers are known by their ids, times are milliseconds of the simulation.
+ * The events of a run. The engine records them while the servers run, and the page uses them to display any
+ * moment, forwards or backwards. Servers are identified by ID, and times are in simulated milliseconds.
  */
 
 export type Role = 'leader' | 'candidate' | 'pre-candidate' | 'follower';
 
-/** What a server is and holds, from a moment on. */
+/** A server's state at one point in time. */
 export interface ServerState {
   readonly isUp: boolean;
-  /** Why it refuses to start; empty: it does not. */
+  /** The reason why the server refuses to start, or an empty string. */
   readonly refusal: string;
   readonly role: Role;
   readonly term: number;
-  /** In this term; 0: for nobody. */
+  /** The server's vote in this term, or 0 if it has not voted. */
   readonly votedFor: number;
-  /** 0: it knows none. */
+  /** 0 if the server knows of no leader. */
   readonly leaderId: number;
-  /** Entries before it are forgotten: the state holds them. */
+  /** Entries before this index have been compacted. */
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** The log by terms: each with the index of its first entry. Index and term name an entry (the paper's §5.3). */
+  /** Each term in the log, with the index of its first entry. Index and term identify an entry (paper §5.3). */
   readonly terms: readonly (readonly [firstIndex: number, term: number])[];
-  /** Its disk has entries up to here. */
+  /** The index of the last entry on disk. */
   readonly durableIndex: number;
   readonly commitIndex: number;
-  /** The keys that clients of this run asked for, and their values: `x = 1`. */
+  /** The keys that clients have used in this run, with their values, such as `x = 1`. */
   readonly keys: readonly string[];
-  /** A leader heard these since it last counted who is there. */
+  /** The followers that a leader has heard from since its last quorum check. */
   readonly heard: readonly number[];
-  /** Of the machine: `frozen`, `slow disk`, `full disk`, `clock +1 h`. */
+  /** Injected faults, such as `frozen`, `slow disk`, `full disk` or `clock +1 h`. */
   readonly troubles: readonly string[];
 }
 
-/** What a message is about; the page gives each kind a shape. */
+/** The category of a message, which determines its shape on the page. */
 export type MessageKind =
   | 'heartbeat'
   | 'heartbeat-answer'
   | 'entries'
   | 'entries-answer'
   | 'refusal'
-  /** Asks whether it could win: that binds nobody. */
+  /** Asks whether the sender could win an election. The response is not binding. */
   | 'pre-vote-request'
   | 'pre-vote'
   | 'vote-request'
@@ -53,7 +53,7 @@ export type MessageKind =
 
 export type Change =
   | { readonly type: 'server'; readonly atMs: number; readonly id: number; readonly state: ServerState }
-  /** Without a sign of the leader the server acts at the end of it; a leader without a majority steps down. */
+  /** The election timer. When it expires, a follower campaigns, and a leader without a quorum steps down. */
   | {
       readonly type: 'patience';
       readonly atMs: number;
@@ -65,12 +65,12 @@ export type Change =
   | {
       readonly type: 'message';
       readonly atMs: number;
-      /** Null: it gets lost. */
+      /** Null if the message is lost. */
       readonly arrivesMs: number | null;
       readonly from: number;
       readonly to: number;
       readonly kind: MessageKind;
-      /** Of the sender; of the first entry, where there are entries. */
+      /** The sender's term, or the first entry's term if the message carries entries. */
       readonly term: number;
     }
   | {
@@ -92,23 +92,23 @@ export type Change =
   | {
       readonly type: 'answer';
       readonly atMs: number;
-      /** Of the request. */
+      /** The ID of the request. */
       readonly id: number;
       readonly outcome: 'ok' | 'failed' | 'unknown';
       readonly text: string;
     }
-  /** Something that stands in the transcript, as `kvraft sim --trace` prints it. */
+  /** A line of the trace, as printed by `kvraft sim --trace`. */
   | { readonly type: 'line'; readonly atMs: number; readonly text: string }
-  /** What is worth seeing begins here; the log up to `index` was written before. */
+  /** Marks the end of the setup. Entries up to `index` were written during the setup. */
   | { readonly type: 'opening'; readonly atMs: number; readonly index: number }
-  /** A sentence of a scene, and the servers that it speaks of. */
+  /** A scene's caption, and the servers to highlight. */
   | {
       readonly type: 'sentence';
       readonly atMs: number;
       readonly text: string;
       readonly servers: readonly number[];
     }
-  /** What a script does, in short; time does not wait for it. */
+  /** A short note on what the script is doing. Unlike a caption, it does not pause playback. */
   | { readonly type: 'note'; readonly atMs: number; readonly text: string }
-  /** The script is over; what happens from now on is up to people. */
+  /** The script has finished. From here on, only the user acts. */
   | { readonly type: 'end'; readonly atMs: number; readonly failure: string | null };

@@ -4,7 +4,7 @@ import { formatPlay, parsePlay, playOf, type Play } from './play.ts';
 
 const parse = (text: string): Play | null => parsePlay(text, () => 5);
 
-test('an address says all that decides a run', () => {
+test('a play survives a round trip through its URL', () => {
   const play: Play = {
     script: { kind: 'scene', name: 'cut-off' },
     seed: 1,
@@ -27,11 +27,11 @@ test('an address says all that decides a run', () => {
     assert.deepEqual(parse(formatPlay(playOf(script, 8_145))), playOf(script, 8_145));
 });
 
-test('the address of a random world is the seed of kvraft sim', () => {
+test('the URL of a random simulation is just its kvraft sim seed', () => {
   assert.equal(formatPlay(playOf({ kind: 'world' }, 8_145)), 'seed=8145');
 });
 
-test('an address that names nothing is refused', () => {
+test('invalid URLs are rejected', () => {
   const wrong = [
     '',
     'nothing',

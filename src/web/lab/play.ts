@@ -1,33 +1,33 @@
 import { formatAction, parseAction, type TimedAction } from '../../verification/sim/manual/actions.ts';
 
-/** What is played until people take over. */
+/** The scripted part of a run, which plays until the user takes over. */
 export type Script =
-  /** Nothing: so many servers wait for people. */
+  /** No script: an idle cluster for the user to experiment with. */
   | { readonly kind: 'free'; readonly servers: number }
-  /** A scene of the lab. */
+  /** A narrated scene. */
   | { readonly kind: 'scene'; readonly name: string }
-  /** One of `kvraft sim --scenario list`. */
+  /** A scenario from `kvraft sim --scenario list`. */
   | { readonly kind: 'scenario'; readonly name: string }
-  /** The random world of `kvraft sim --seed`. */
+  /** The random simulation that `kvraft sim --seed` runs. */
   | { readonly kind: 'world' };
 
-/** All that decides what happens. The same play is the same run, event for event. */
+/** Everything that determines a run. The same play always produces the same events. */
 export interface Play {
   readonly script: Script;
   readonly seed: number;
-  /** When people ended the script, in milliseconds; null: they let it come to its end. */
+  /** When the user interrupted the script, in milliseconds, or null if the script ran to its end. */
   readonly takenOverMs: number | null;
   readonly deeds: readonly TimedAction[];
 }
 
 export const SERVERS_MIN = 3;
 export const SERVERS_MAX = 7;
-/** The run of a longer list would take longer than anybody waits. */
+/** More actions than this would take too long to replay. */
 const DEEDS_MAX = 500;
 
 export const playOf = (script: Script, seed = 1): Play => ({ script, seed, takenOverMs: null, deeds: [] });
 
-/** What stands behind the `#` of an address: `servers=5&seed=1&do=812.5+kill+3`. */
+/** Formats a play as a URL fragment, such as `servers=5&seed=1&do=812.5+kill+3`. */
 export function formatPlay({ script, seed, takenOverMs, deeds }: Play): string {
   const fields = new URLSearchParams();
   if (script.kind === 'free') fields.set('servers', String(script.servers));
@@ -38,7 +38,7 @@ export function formatPlay({ script, seed, takenOverMs, deeds }: Play): string {
   return fields.toString();
 }
 
-/** What `formatPlay` wrote, or somebody typed; null if it names nothing. `serversOf` gives 0 for a script that is not known. */
+/** Parses a URL fragment, or returns null if it is invalid. `serversOf` must return 0 for an unknown script. */
 export function parsePlay(text: string, serversOf: (script: Script, seed: number) => number): Play | null {
   const fields = new URLSearchParams(text);
   const script = parseScript(fields);

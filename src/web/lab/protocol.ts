@@ -2,14 +2,14 @@ import type { Action, TimedAction } from '../../verification/sim/manual/actions.
 import type { Change } from './changes.ts';
 import type { Play } from './play.ts';
 
-/** What the page and its worker, in which the servers run, say to each other. */
+/** The messages between the page and the worker that runs the simulation. */
 
 export type Order =
-  /** Begins another run; `text` is as `formatPlay` wrote it. Runs are numbered, so that late news of an older one is known. */
+  /** Starts a run from the output of `formatPlay`. The run number identifies late messages from earlier runs. */
   | { readonly type: 'open'; readonly run: number; readonly text: string }
-  /** Lets time go on to there. */
+  /** Advances the simulation to `toMs`. */
   | { readonly type: 'advance'; readonly run: number; readonly toMs: number }
-  /** Somebody does something now, which is the moment up to which time has gone. */
+  /** Applies a user action at the current simulated time. */
   | { readonly type: 'do'; readonly run: number; readonly deed: Action };
 
 export interface Titled {
@@ -18,7 +18,7 @@ export interface Titled {
   readonly about: string;
 }
 
-/** All that can be played. */
+/** The available scenes and scenarios. */
 export interface Library {
   readonly scenes: readonly Titled[];
   readonly scenarios: readonly Titled[];
@@ -26,16 +26,16 @@ export interface Library {
 
 export type News =
   | { readonly type: 'library'; readonly library: Library }
-  /** Null: the text names nothing that can be played. */
+  /** `play` is null if the text does not specify a valid play. */
   | { readonly type: 'opened'; readonly run: number; readonly play: Play | null; readonly servers: number }
   | {
       readonly type: 'changes';
       readonly run: number;
       readonly changes: readonly Change[];
-      /** All that happened up to then is told. */
+      /** All changes up to this time have been sent. */
       readonly edgeMs: number;
-      /** Whether the order is carried out. */
+      /** True if the command has completed. */
       readonly isDone: boolean;
-      /** What was done, and when. */
+      /** The action that was applied, with its time. */
       readonly deed?: TimedAction;
     };

@@ -1,4 +1,4 @@
-/** What the bundler makes of files that are no code. */
+/** Types for the non-code files that the bundler imports. */
 declare module '*.css';
 declare module '*.svg' {
   const address: string;

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact';
 
 export type Tone = 'plain' | 'accent' | 'good' | 'warn' | 'bad';
 
-/** One word or two about the state of what it stands beside. */
+/** A short status label. */
 export function Badge({
   tone = 'plain',
   children,

@@ -2,15 +2,15 @@ import type { ButtonHTMLAttributes, ComponentChildren } from 'preact';
 import { Icon, type IconName } from './icon.tsx';
 
 interface ButtonProps extends Omit<ButtonHTMLAttributes, 'icon'> {
-  /** `primary`: what the page is for, one at most at a time. `danger`: cannot be undone. `quiet`: beside other things. */
+  /** `primary` is the main action (at most one at a time), `danger` is irreversible, and `quiet` is secondary. */
   readonly kind?: 'plain' | 'primary' | 'danger' | 'quiet';
   readonly icon?: IconName;
-  /** What it does is under way: it takes no second press. */
+  /** True while the action is in progress. Further clicks are ignored. */
   readonly isBusy?: boolean;
   readonly children?: ComponentChildren;
 }
 
-/** Without children, it is as wide as its icon, and `aria-label` says what it does. */
+/** A button. Without children, it shows only its icon and needs an `aria-label`. */
 export function Button({ kind = 'plain', icon, isBusy = false, children, onClick, ...rest }: ButtonProps) {
   const isIcon = children === undefined;
   return (

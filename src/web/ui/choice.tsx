@@ -2,14 +2,14 @@ import type { ComponentChildren } from 'preact';
 import { useId } from 'preact/hooks';
 
 interface ChoiceProps<Value extends string> {
-  /** What is chosen; only screen readers say it. */
+  /** The group's accessible name, which is not displayed. */
   readonly label: string;
   readonly options: readonly { readonly value: Value; readonly title: ComponentChildren }[];
   readonly value: Value;
   readonly onChange: (value: Value) => void;
 }
 
-/** One of a few, all of them seen. */
+/** A segmented control for choosing one of a few options. */
 export function Choice<Value extends string>({ label, options, value, onChange }: ChoiceProps<Value>) {
   const name = useId();
   return (

@@ -3,23 +3,23 @@ import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 
 interface DialogProps {
   readonly title: string;
-  /** The reader wants to leave it: by Escape, or beside it. */
+  /** Called when the user presses Escape or clicks outside the dialog. */
   readonly onClose: () => void;
-  /** The reader has pressed Enter, or the button of type `submit` among the actions. */
+  /** Called when the user presses Enter or the submit button. */
   readonly onSubmit?: () => void;
-  /** Buttons; what the dialog is for stands last. */
+  /** The dialog's buttons, with the main action last. */
   readonly actions: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
-/** Asks for something before the page goes on. It is open as long as it is rendered. */
+/** A modal dialog, which is open for as long as it is rendered. */
 export function Dialog({ title, onClose, onSubmit, actions, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
   useLayoutEffect(() => {
     const dialog = element.current;
     dialog?.showModal();
-    // Gives the focus back to what opened it.
+    // Closing returns the focus to the element that opened the dialog.
     return () => dialog?.close();
   }, []);
   return (

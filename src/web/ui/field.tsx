@@ -4,11 +4,11 @@ import { useId } from 'preact/hooks';
 type FieldProps = InputHTMLAttributes & {
   readonly label: string;
   readonly hint?: ComponentChildren;
-  /** What is wrong with what was typed. */
+  /** A validation error to show below the input. */
   readonly fault?: string | undefined;
 };
 
-/** A line to type into, with its name above. */
+/** A single-line input with a label above it. */
 export function Field({ label, hint, fault, ...input }: FieldProps) {
   const id = useId();
   return (

@@ -1,11 +1,11 @@
-/** Numbers for people. */
+/** Formats numbers, sizes and times for display. */
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
 const rough = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 });
 
 export const countText = (count: number): string => whole.format(count);
 
-/** `1 key`, `2,000 keys`. */
+/** Formats a count with its noun, such as `1 key` or `2,000 keys`. */
 export const counted = (count: number, one: string, many = `${one}s`): string =>
   `${countText(count)} ${count === 1 ? one : many}`;
 
@@ -24,7 +24,7 @@ const timeUnits = [
   ['s', 1_000],
 ] as const;
 
-/** A span of time in its largest unit, and in the next one where that says more: `4 min 10 s`, `12 ms`. */
+/** Formats a duration with at most two units, such as `4 min 10 s` or `12 ms`. */
 export function spanText(ms: number): string {
   const at = timeUnits.findIndex(([, unitMs]) => ms >= unitMs);
   const [name, unitMs] = timeUnits[at] ?? ['ms', 1];
@@ -38,5 +38,5 @@ export function spanText(ms: number): string {
 
 const clock = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
 
-/** The time of day, by the reader's clock. */
+/** Formats the time of day in the local time zone. */
 export const clockText = (atMs: number): string => clock.format(atMs);

@@ -7,7 +7,7 @@ interface NoticeProps {
   readonly children: ComponentChildren;
 }
 
-/** Says what the reader has to know before the rest of the page; screen readers say it as soon as it appears. */
+/** A prominent message, which screen readers announce when it appears. */
 export function Notice({ tone = 'accent', children }: NoticeProps) {
   const icon = tone === 'good' ? 'check' : tone === 'accent' ? 'info' : 'bad';
   return (

@@ -3,22 +3,22 @@ import type { ComponentChildren } from 'preact';
 export interface Column<Row> {
   readonly title: string;
   readonly cell: (row: Row) => ComponentChildren;
-  /** Stands to the right, so that digits stand below each other. */
+  /** Right-aligns the column so that digits line up. */
   readonly isNumber?: boolean;
-  /** Left out on narrow pages. */
+  /** Hides the column on narrow screens. */
   readonly isMinor?: boolean;
 }
 
 interface TableProps<Row> {
-  /** What screen readers call it. */
+  /** The table's accessible name. */
   readonly label: string;
-  /** The first one names the row. */
+  /** The first column is the row header. */
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string | number;
   /** The key of the row whose details are open. */
   readonly current?: string | number | null;
-  /** What stands there when there are no rows. */
+  /** The content to show when there are no rows. */
   readonly empty: ComponentChildren;
 }
 

@@ -2,12 +2,12 @@ import type { ComponentChildren } from 'preact';
 import { useId, useRef } from 'preact/hooks';
 
 interface TabsProps<Id extends string> {
-  /** What screen readers call them. */
+  /** The tab list's accessible name. */
   readonly label: string;
   readonly tabs: readonly { readonly id: Id; readonly title: string }[];
   readonly current: Id;
   readonly onSelect: (id: Id) => void;
-  /** What the current tab shows. */
+  /** The content of the current tab. */
   readonly children: ComponentChildren;
 }
 
@@ -18,7 +18,7 @@ const steps: Readonly<Record<string, number>> = {
   End: Infinity,
 };
 
-/** Parts of a page of which one is seen; by keyboard, the arrows lead from one to the next. */
+/** A tab list and its panel. The arrow keys switch between tabs. */
 export function Tabs<Id extends string>({ label, tabs, current, onSelect, children }: TabsProps<Id>) {
   const id = useId();
   const list = useRef<HTMLDivElement>(null);

@@ -6,7 +6,7 @@ type Theme = (typeof themes)[number];
 
 const STORED = 'kvraft-theme';
 
-/** A browser may be told to keep nothing; then the choice lasts as long as the page. */
+/** Reads the saved theme. If storage is disabled, the choice lasts only until the page is closed. */
 function stored(): Theme {
   try {
     const value = localStorage.getItem(STORED);
@@ -22,7 +22,7 @@ const system = matchMedia('(prefers-color-scheme: dark)');
 const isSystemDark = signal(system.matches);
 system.addEventListener('change', () => (isSystemDark.value = system.matches));
 
-/** For what is drawn, and has to be drawn anew in other colours. */
+/** Canvases subscribe to this signal to redraw when the theme changes. */
 export const isDark = computed(() =>
   theme.value === 'system' ? isSystemDark.value : theme.value === 'dark',
 );
@@ -33,9 +33,9 @@ function show(): void {
 }
 show();
 
-const titles = { system: 'as the system', light: 'light', dark: 'dark' } as const;
+const titles = { system: 'system', light: 'light', dark: 'dark' } as const;
 
-/** Leads from one to the next: as the system, light, dark. */
+/** A button that cycles through the system, light and dark themes. */
 export function ThemeButton() {
   const next = (): void => {
     theme.value = themes[(themes.indexOf(theme.value) + 1) % themes.length] ?? 'system';
@@ -43,10 +43,10 @@ export function ThemeButton() {
     try {
       localStorage.setItem(STORED, theme.value);
     } catch {
-      // It is not kept.
+      // Storage is disabled, so the choice is not saved.
     }
   };
   return (
-    <Button kind="quiet" icon={theme.value} aria-label={`Colours: ${titles[theme.value]}`} onClick={next} />
+    <Button kind="quiet" icon={theme.value} aria-label={`Theme: ${titles[theme.value]}`} onClick={next} />
   );
 }

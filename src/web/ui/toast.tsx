@@ -16,14 +16,14 @@ const dismiss = (id: number): void => {
   toasts.value = toasts.value.filter((toast) => toast.id !== id);
 };
 
-/** Says in a corner that something is done; what failed stays there until it is read. */
+/** Shows a brief notification. Errors stay until the user dismisses them. */
 export function toast(text: string, tone: Toast['tone'] = 'good'): void {
   const id = ++last;
   toasts.value = [...toasts.value, { id, text, tone }];
   if (tone === 'good') setTimeout(() => dismiss(id), SHOWN_MS);
 }
 
-/** Where they appear: once in a page. */
+/** The container for notifications. Render it once per page. */
 export function Toasts() {
   return (
     <div class="toasts" role="status">

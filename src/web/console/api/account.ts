@@ -3,26 +3,26 @@ import { ask, askJson, Refusal, strangers } from './ask.ts';
 
 export type Right = 'read' | 'write' | 'manage';
 
-/** Keys on which somebody has a right: those that begin so, or those from `start` on and before `end`. All of it stands escaped. */
+/** A permission on a key prefix, or on the key range [`start`, `end`). Keys are percent-encoded. */
 export interface Grant {
   readonly right: Right;
   readonly prefix?: string;
   readonly start?: string;
-  /** Null: up to the last. */
+  /** Null if the range has no upper bound. */
   readonly end?: string | null;
 }
 
-/** Who asks, as the server knows him. */
+/** The current user, as reported by the server. */
 export interface Account {
   readonly user: string | null;
-  /** The cluster only serves those whom it knows. */
+  /** True if the cluster requires authentication. */
   readonly asksForUsers: boolean;
-  /** He may change the cluster and its users. */
+  /** True if the user is allowed to manage the cluster and its users. */
   readonly manages: boolean;
   readonly rights: readonly Grant[];
 }
 
-/** Null: the server has not said it yet. */
+/** The current account, or null until the server has responded. */
 export const account = signal<Account | null>(null);
 
 async function readAccount(): Promise<void> {
@@ -34,13 +34,13 @@ async function readAccount(): Promise<void> {
   }
 }
 
-/** Asks at the beginning, and whenever the server did not know who was asking. */
+/** Fetches the account at startup and after every 401 response. */
 export const watchAccount = (): (() => void) =>
   effect(() => {
     if (strangers.value >= 0) untracked(() => void readAccount());
   });
 
-/** Rejects with a `Refusal`. */
+/** Rejects with an `ApiError` if the login fails. */
 export async function logIn(user: string, password: string): Promise<void> {
   account.value = await askJson<Account>('POST', 'v1/login', { json: { user, password } });
 }

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 
-/** The body of an error. */
+/** The JSON body of an error response. */
 interface Told {
   readonly code?: string;
   readonly message?: string;
@@ -8,20 +8,20 @@ interface Told {
   readonly index?: number;
 }
 
-/** Why a server did not do what it was asked for: docs/http.md. */
+/** A failed request to the HTTP API (see docs/http.md). */
 export class Refusal extends Error {
-  /** 0: it did not answer. */
+  /** The HTTP status, or 0 if the server did not respond. */
   readonly status: number;
   readonly code: string;
-  /** Whether the request surely was not executed. */
+  /** `not-applied` if the request definitely had no effect. */
   readonly outcome: 'not-applied' | 'unknown';
-  /** Of the key, where a condition did not hold; null: there is no such key. */
+  /** The key's current version after a failed precondition, or null if the key does not exist. */
   readonly version: number | null;
-  /** Of several operations, the one that could not be done. */
+  /** The index of the operation that failed, for a batch. */
   readonly index: number | undefined;
 
   constructor(status: number, told: Told, version: number | null = null) {
-    const { code = 'INTERNAL', message = `the server answered ${status}`, outcome = 'unknown', index } = told;
+    const { code = 'INTERNAL', message = `the server responded with status ${status}`, outcome = 'unknown', index } = told;
     super(message);
     this.status = status;
     this.code = code;
@@ -31,13 +31,13 @@ export class Refusal extends Error {
   }
 }
 
-/** Whether the server that this page came from has answered last time. */
+/** True if the server that served this page responded to the last request. */
 export const isReached = signal(true);
 
-/** Counts up whenever the server answers again after it did not. */
+/** Incremented whenever the server becomes reachable again. */
 export const returns = signal(0);
 
-/** Counts up whenever the server says that it has to know who is asking. */
+/** Incremented on every 401 response. */
 export const strangers = signal(0);
 
 interface Request {
@@ -46,7 +46,7 @@ interface Request {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Asks the server that this page came from. Rejects with a `Refusal`, or with what `signal` was aborted for. */
+/** Sends a request to the server that served this page. Rejects with an `ApiError` or the abort reason. */
 export async function ask(method: string, path: string, request: Request = {}): Promise<Response> {
   const { body = null, headers = {}, signal = null } = request;
   let response: Response;
@@ -54,7 +54,8 @@ export async function ask(method: string, path: string, request: Request = {}): 
     response = await fetch(new URL(path, document.baseURI), {
       method,
       body,
-      // The server then asks for no password by a box of the browser's own, and accepts the request from behind a proxy.
+      // This header suppresses the browser's own password prompt, and makes the server accept the request
+      // through a proxy.
       headers: { 'X-Requested-With': 'fetch', ...headers },
       signal,
       cache: 'no-store',
@@ -64,7 +65,7 @@ export async function ask(method: string, path: string, request: Request = {}): 
     isReached.value = false;
     throw new Refusal(0, {
       code: 'UNREACHABLE',
-      message: 'this server does not answer',
+      message: 'the server is not responding',
       outcome: method === 'GET' ? 'not-applied' : 'unknown',
     });
   }
@@ -104,14 +105,14 @@ export async function askJson<T>(
   return (await response.json()) as T;
 }
 
-/** Servers say things as parts of sentences. */
+/** Turns a server message into a sentence by adding a capital letter and a final period. */
 export const sentence = (text: string): string =>
   `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.:?]$/.test(text) ? '' : '.'}`;
 
-/** What went wrong, as a sentence. */
+/** Formats an error as a sentence for display. */
 export function textOfError(error: unknown): string {
   if (!(error instanceof Refusal)) return error instanceof Error ? error.message : String(error);
   const { message, outcome, status } = error;
   const text = sentence(message);
-  return outcome === 'unknown' && status !== 0 ? `${text} It may have been done all the same.` : text;
+  return outcome === 'unknown' && status !== 0 ? `${text} The request may still have been applied.` : text;
 }

@@ -2,14 +2,14 @@ import { computed, signal } from '@preact/signals';
 import { whileVisible } from '../shell/visible.ts';
 import { askJson, isReached, Refusal } from './ask.ts';
 
-/** Where a server is; each of `clients` as `http:8100`. */
+/** A server's host and ports. Each element of `clients` has the form `http:8100`. */
 export interface ServerEndpoints {
   readonly host: string;
   readonly logPort: number;
   readonly clients: readonly string[];
 }
 
-/** What is used here of a row of `kvraft status --json`, and what is known of its server besides. */
+/** The fields of a `kvraft status --json` row that the console uses, plus some details about the server. */
 export interface ServerState {
   readonly id: number;
   readonly up: true;
@@ -18,7 +18,7 @@ export interface ServerState {
   readonly leaderId: number | null;
   readonly lastApplied: number;
   readonly keys: number;
-  /** Of the last change of any key. */
+  /** The version of the most recent change to any key. */
   readonly version: number;
   readonly stateHash: string;
   readonly voters: readonly number[];
@@ -30,11 +30,11 @@ export interface ServerState {
   readonly refusal: string;
   readonly places?: readonly { readonly id: number; readonly at: ServerEndpoints | null }[];
   readonly diskFreeBytes?: number | null;
-  /** Entries of the log that it lacks. */
+  /** The number of log entries by which the server is behind. */
   readonly lag?: number | null;
-  /** What it waits for, in words; empty: nothing. */
+  /** A description of what the server is waiting for, or an empty string. */
   readonly waiting: string;
-  /** It runs without the data that its cluster knows it by, and has no vote. Absent: the server that was asked runs an older version. */
+  /** True if the server has lost its data and cannot vote. Older releases omit this field. */
   readonly isEmptied?: boolean;
 }
 
@@ -44,42 +44,42 @@ export interface DownServer {
   readonly waiting?: string;
 }
 
-/** Whether it does what it is there for. */
+/** True if the server is up and has its data. */
 export const isWell = (server: ServerState | DownServer): server is ServerState =>
   server.up && server.isEmptied !== true;
 
 export interface ClusterState {
-  /** When it was so, in milliseconds since 1970. */
+  /** When this state was collected, in milliseconds since the Unix epoch. */
   readonly at: number;
-  /** Null: no server leads, as far as the one knows that was asked. */
+  /** Null if the responding server knows of no leader. */
   readonly leaderId: number | null;
   readonly answeredBy: number;
-  /** How many more servers may fail, in words. */
+  /** A sentence that says how many more failures the cluster can tolerate. */
   readonly bears: string;
   readonly servers: readonly (ServerState | DownServer)[];
-  /** Were added or moved, and have not come yet. Absent: the server runs an older version. */
+  /** Servers that were added or moved but have not joined yet. Older releases omit this field. */
   readonly expected?: readonly ExpectedServer[];
 }
 
 export interface ExpectedServer {
   readonly id: number;
-  /** It is a member already, at another place. */
+  /** True if the server is already a member at another address. */
   readonly isMove: boolean;
-  /** What is left to do, in words. */
+  /** Instructions for the remaining steps. */
   readonly remains: string;
 }
 
 const ASKED_EVERY_MS = 2_000;
-/** Where the cluster is not what somebody looks at, and all is well. */
+/** The polling interval while the cluster is healthy and another view is open. */
 const CALM_MS = 5_000;
 
-/** The last that the server at hand said of its cluster; null: nothing yet. */
+/** The latest cluster state, or null before the first response. */
 export const cluster = signal<ClusterState | null>(null);
 
-/** Nobody can say how the keys are now, and nothing can be changed. */
+/** Without a leader, reads may be stale and writes are impossible. */
 export const isLeaderless = computed(() => cluster.value !== null && cluster.value.leaderId === null);
 
-/** What the server at hand says of itself. */
+/** The state of the server that served this page. */
 export const ownState = computed(() => {
   const own = cluster.value?.servers.find(({ id }) => id === cluster.value?.answeredBy);
   return own?.up === true ? own : null;
@@ -89,12 +89,12 @@ async function readCluster(signal?: AbortSignal): Promise<void> {
   try {
     cluster.value = await askJson<ClusterState>('GET', 'v1/cluster', { signal });
   } catch (error) {
-    // That it does not answer is known by now, and the next question may be answered.
+    // `isReached` already reflects the failure, and the next poll may succeed.
     if (!(error instanceof Refusal) && signal?.aborted !== true) throw error;
   }
 }
 
-/** `isBeside`: whether something else is looked at. */
+/** Polls the cluster state. `isInBackground` returns true while another view is open. */
 export const watchCluster = (isBeside: () => boolean): (() => void) =>
   whileVisible(() => {
     const { leaderId = null, servers = [] } = cluster.value ?? {};
@@ -105,7 +105,7 @@ export const watchCluster = (isBeside: () => boolean): (() => void) =>
 export const placeOf = (server: number): ServerEndpoints | null =>
   ownState.value?.places?.find(({ id }) => id === server)?.at ?? null;
 
-/** Where the page goes on, as it is, at the other servers. */
+/** The URL of the current view on each of the other servers. */
 export function otherConsoles(): { readonly id: number; readonly address: string }[] {
   const { id: own, places = [] } = ownState.value ?? {};
   return places.flatMap(({ id, at }) => {

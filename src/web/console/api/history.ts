@@ -1,6 +1,6 @@
 import { askJson } from './ask.ts';
 
-/** Bytes, as text or in base64. */
+/** A value, as text or base64. */
 interface Written {
   readonly value?: string;
   readonly base64?: string;
@@ -9,9 +9,9 @@ interface Written {
 interface Told extends Written {
   readonly type: 'put' | 'delete' | 'expire';
   readonly version: number;
-  /** Milliseconds. */
+  /** The age of the change in milliseconds. */
   readonly ago: number;
-  /** What the key had before; null: it was not there. */
+  /** The key's previous value, or null if the key did not exist. */
   readonly previous: (Written & { readonly version: number }) | null;
 }
 
@@ -20,20 +20,20 @@ interface Answer {
   readonly next?: number;
 }
 
-/** What a key was from one moment on. */
+/** One version in a key's history. */
 export interface Stage {
   readonly version: number;
   readonly kind: Told['type'];
-  /** By the clock of this machine; null: longer ago than the cluster remembers changes. */
+  /** When the version was written, by the local clock. Null if that change has been compacted. */
   readonly since: number | null;
-  /** Null: the key was not there. */
+  /** Null if the key was deleted or had expired. */
   readonly bytes: Uint8Array<ArrayBuffer> | null;
 }
 
 export interface Stages {
-  /** The newest first. */
+  /** Ordered from newest to oldest. */
   readonly stages: readonly Stage[];
-  /** Where earlier ones begin; null: none is known. */
+  /** The cursor for older versions, or null if there are none. */
   readonly next: number | null;
 }
 
@@ -46,7 +46,7 @@ function bytesOf({ value, base64 }: Written): Uint8Array<ArrayBuffer> | null {
 
 const CHANGES = 20;
 
-/** What a key was before a version, or lately. */
+/** Fetches a page of a key's history: the versions older than `before`, or the latest ones. */
 export async function readStages(key: string, before: number | null, signal: AbortSignal): Promise<Stages> {
   const from = before === null ? '' : `&before=${before}`;
   const path = `v1/history/?key=${key}&values=text&limit=${CHANGES}${from}`;

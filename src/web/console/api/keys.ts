@@ -3,21 +3,22 @@ import { toBase64 } from '../keys/key-text.ts';
 import { ask, askJson, Refusal, versionOf } from './ask.ts';
 import { isLeaderless } from './cluster.ts';
 
-/** A key and its value, or the beginning of that. Keys stand escaped, here and everywhere. */
+/** A key and its value, which may be truncated. Keys are percent-encoded throughout the console. */
 export interface Entry {
   readonly key: string;
   readonly bytes: Uint8Array<ArrayBuffer>;
-  /** Of the whole value. */
+  /** The size of the complete value in bytes. */
   readonly size: number;
   readonly version: number;
-  /** By the clock of this machine; null: never. */
+  /** The expiry time by the local clock, or null if the key does not expire. */
   readonly expiresAt: number | null;
-  /** It is what this server knows, for no server leads: it may be old. */
+  /** True if the value was read from the server's local state because there is no leader. */
   readonly isStale: boolean;
 }
 
 /**
- * Reads keys as they are now. While nobody can say that, as this server knows them: also where the leader is lost in the meantime.
+ * Performs a linearizable read. Falls back to a stale read if there is no leader, or if the leader is lost
+ * during the request.
  */
 export async function read(
   path: string,
@@ -53,7 +54,7 @@ export async function read(
 /** The key is in the query, because browsers and proxies normalize paths: `a//b` and `a/./b` would become `a/b`. */
 export const urlOfKey = (key: string): string => `v1/keys/?key=${key}`;
 
-/** Null: there is no such key. Of a long value, about so many bytes. */
+/** Reads a key, truncating its value to `mostBytes`. Returns null if the key does not exist. */
 export async function readEntry(key: string, mostBytes: number, signal: AbortSignal): Promise<Entry | null> {
   try {
     const { response, isStale } = await read('v1/keys/', [`key=${key}`], signal);
@@ -86,7 +87,7 @@ async function beginningOf(response: Response, mostBytes: number): Promise<Pick<
     size += value.length;
   }
   await reader?.cancel();
-  // The last part may reach far beyond.
+  // The last chunk may extend far beyond the limit.
   const bytes = new Uint8Array(Math.min(size, mostBytes));
   let at = 0;
   for (const part of parts) {
@@ -96,10 +97,10 @@ async function beginningOf(response: Response, mostBytes: number): Promise<Pick<
   return { bytes, size: length === null ? size : Number(length) };
 }
 
-/** What the store remembers of a key beside its value. */
+/** A key's metadata. */
 export interface Facts {
   readonly changes: number;
-  /** The key goes with it; null: with none. */
+  /** The lease that the key is attached to, or null. */
   readonly lease: number | null;
 }
 
@@ -112,15 +113,15 @@ export async function readFacts(key: string, signal: AbortSignal): Promise<Facts
 }
 
 interface Write {
-  /** That the key must still have; null: it must not be there. */
+  /** The version that the key must have, or null if the key must not exist. */
   readonly version: number | null;
-  /** As somebody typed it; null: the key never expires. */
+  /** The TTL as the user typed it, or null for no expiry. */
   readonly ttl: string | null;
-  /** That the key goes on to go with. */
+  /** The lease that the key stays attached to. */
   readonly lease?: number | null;
 }
 
-/** Rejects with a `Refusal` of status 412 if somebody was faster. */
+/** Rejects with an `ApiError` with status 412 if the key was changed concurrently. */
 export async function writeValue(
   key: string,
   value: string | Blob,

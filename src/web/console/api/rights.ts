@@ -1,7 +1,7 @@
 import { rawOf } from '../keys/key-text.ts';
 import { account, type Grant, type Right } from './account.ts';
 
-/** Who may do one of these may do those before it, too. */
+/** Each permission includes the ones before it. */
 const rights: readonly Right[] = ['read', 'write', 'manage'];
 
 function covers({ prefix, start = '', end = null }: Grant, keys: string): boolean {
@@ -14,13 +14,13 @@ const grantsFor = (right: Right): readonly Grant[] =>
   (account.value?.rights ?? []).filter((grant) => rights.indexOf(grant.right) >= rights.indexOf(right));
 
 /**
- * Whether the reader may do that to all keys that begin so, and so to the key of this name. The page goes by it in what it offers; the
- * server decides.
+ * True if the user has the permission on all keys with this prefix, including the key equal to it. The
+ * console uses this only to enable controls; the server enforces permissions.
  */
 export function may(right: Right, prefix: string): boolean {
   const keys = rawOf(prefix);
   return grantsFor(right).some((grant) => covers(grant, keys));
 }
 
-/** To some key at least. */
+/** True if the user has the permission on at least one key. */
 export const maySome = (right: Right): boolean => grantsFor(right).length > 0;

@@ -1,13 +1,13 @@
 import type { StreamState, Summary } from './stream.ts';
 
-/** What a tab wants of the worker. */
+/** A message from a tab to the shared worker. */
 export interface Wish {
-  /** Of one watch. */
+  /** Identifies the watch. */
   readonly id: number;
-  /** Null: it ends. */
+  /** The prefix to watch, or null to cancel the watch. */
   readonly prefix: string | null;
 }
 
-/** What the worker tells a tab. */
+/** A message from the shared worker to a tab. */
 export type News =
   { readonly id: number; readonly summary: Summary } | { readonly id: number; readonly state: StreamState };

@@ -1,26 +1,26 @@
-/** A change of a key, as the server tells it. */
+/** A change to a key, as reported by the server. */
 export interface Change {
   readonly type: 'put' | 'delete' | 'expire' | 'flush';
-  /** Escaped; empty where all keys are gone at once. */
+  /** The percent-encoded key. Empty for a flush. */
   readonly key: string;
   readonly version: number;
-  /** What the value begins with, as text; absent where there is none. */
+  /** The start of the value as text. Absent if the change has no value. */
   readonly value?: string;
-  /** When it was made, by the clock of this machine. Absent: nobody asked, or the cluster does not remember. */
+  /** When the change was made, by the local clock. Absent if not requested or no longer known. */
   readonly madeAt?: number;
 }
 
-/** What has happened since somebody was told last. */
+/** The changes since the previous summary. */
 export interface Summary {
-  /** When it was heard here. */
+  /** When the summary was received. */
   readonly at: number;
-  /** How many changes there were. */
+  /** The total number of changes, including unlisted ones. */
   readonly count: number;
-  /** The last ones in their order: all, unless there were too many for anybody to read. */
+  /** The most recent changes, oldest first. Truncated if there were too many to display. */
   readonly newest: readonly Change[];
 }
 
-/** `lost`: some changes were not heard, and never will be. */
+/** `lost` means that some changes were missed and cannot be recovered. */
 export type StreamState = 'waiting' | 'live' | 'lost';
 
 export interface Watcher {
@@ -29,40 +29,40 @@ export interface Watcher {
   readonly turn: (state: StreamState) => void;
 }
 
-/** The same in the words of the server. */
+/** A summary in the server's JSON format. */
 interface Told {
   readonly prefix: string;
   readonly changes: number;
   readonly newest: readonly (Omit<Change, 'key' | 'madeAt'> & {
     readonly key?: string;
     readonly base64?: string;
-    /** Milliseconds. */
+    /** The age of the change in milliseconds. */
     readonly ago?: number;
   })[];
 }
 
-/** Nobody reads faster, and each time costs the server something. */
+/** More frequent summaries would be unreadable and would add load on the server. */
 const TOLD_EVERY_MS = 1_000;
-/** More changes at a time nobody could follow. */
+/** The default limit on changes listed per summary. */
 const LISTED = 20;
 const AGAIN_AFTER_MS = 2_000;
 
 interface StreamOptions {
-  /** The changes from this version on are old, and are to say when they were made. */
+  /** Replays past changes from this version on, with their timestamps. */
   readonly from?: number | null;
   readonly listed?: number;
 }
 
-/** One connection to the server for all who watch keys, whatever they watch. */
+/** Multiplexes all watchers over one server-sent event stream. */
 export class ChangeStream {
   readonly #address: string;
-  /** How it is asked. */
+  /** The query parameters that every connection uses. */
   readonly #how: string;
   readonly #watchers = new Set<Watcher>();
   #source: EventSource | null = null;
   #prefixes = '';
   #state: StreamState = 'waiting';
-  /** The version from which on changes are wanted; null: whichever comes next. */
+  /** The version to resume from, or null to start with the next change. */
   #from: number | null;
 
   constructor(address: string, { from = null, listed = LISTED }: StreamOptions = {}) {
@@ -71,7 +71,7 @@ export class ChangeStream {
     this.#how = `values=text&newest=${listed}&every=${TOLD_EVERY_MS}${from === null ? '' : '&ago=true'}`;
   }
 
-  /** Gives back what ends it. */
+  /** Adds a watcher. Returns a function that removes it. */
   watch(watcher: Watcher): () => void {
     this.#watchers.add(watcher);
     watcher.turn(this.#state === 'live' ? 'live' : 'waiting');
@@ -82,7 +82,7 @@ export class ChangeStream {
     };
   }
 
-  /** Asks for what is watched now, unless that is what comes already. */
+  /** Reconnects if the set of watched prefixes has changed. */
   #connect(): void {
     const prefixes = new Set([...this.#watchers].map(({ prefix }) => prefix));
     const wanted = [...prefixes].map((prefix) => `prefix=${prefix}`).join('&');
@@ -106,7 +106,7 @@ export class ChangeStream {
     });
     source.addEventListener('error', () => {
       this.#turn('waiting');
-      // It tries again by itself, unless the server has refused it.
+      // EventSource reconnects automatically, except after the server has rejected the request.
       if (source.readyState === EventSource.CLOSED) setTimeout(() => this.#retry(source), AGAIN_AFTER_MS);
     });
   }
@@ -117,9 +117,9 @@ export class ChangeStream {
     this.#connect();
   }
 
-  /** Everything up to here is known, also when another connection goes on. */
+  /** Records the stream's position, so that a new connection can resume from it. */
   #passed({ lastEventId }: MessageEvent): void {
-    // Behind the version, the id may say what the reader can see.
+    // The event ID starts with the version and may continue with the user's read scope.
     if (lastEventId !== '') this.#from = Number.parseInt(lastEventId) + 1;
   }
 
@@ -133,7 +133,7 @@ export class ChangeStream {
       newest: newest.map(({ key = '', base64, ago, ...change }) => ({
         ...change,
         key,
-        ...(base64 !== undefined && { value: 'bytes that are no text' }),
+        ...(base64 !== undefined && { value: '(binary data)' }),
         ...(ago !== undefined && { madeAt: at - ago }),
       })),
     };

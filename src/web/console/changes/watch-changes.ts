@@ -6,10 +6,13 @@ import { ChangeStream, type Watcher } from './stream.ts';
 const watchers = new Map<number, Watcher>();
 let last = 0;
 
-/** Begins a watch, and gives back what ends it. */
+/** Starts a watch and returns a function that cancels it. */
 type Watch = (watcher: Watcher) => () => void;
 
-/** Where browsers know them, the policy of the page lets text be a program only by this way, and markup by none. */
+/**
+ * In browsers with Trusted Types, the content security policy allows script URLs only through this API, and
+ * forbids turning strings into markup.
+ */
 declare const trustedTypes:
   | {
       createPolicy(
@@ -45,7 +48,7 @@ function watchByWorker(): Watch {
   };
 }
 
-/** Some browsers, on phones above all, have no workers that several tabs share: there each tab has its own stream. */
+/** The fallback for browsers without shared workers, mostly on phones: each tab opens its own stream. */
 function watchAlone(): Watch {
   const stream = new ChangeStream(new URL('v1/changes', document.baseURI).href);
   return (watcher) => stream.watch(watcher);
@@ -53,7 +56,7 @@ function watchAlone(): Watch {
 
 let watch: Watch | null = null;
 
-/** Tells of changes of all keys that begin so, as long as somebody looks. Gives back what ends it. */
+/** Watches the keys with a prefix while the page is visible. Returns a function that cancels the watch. */
 export const watchChanges = (watcher: Watcher): (() => void) =>
   effect(() => {
     if (!isVisible.value) return;

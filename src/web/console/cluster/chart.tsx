@@ -8,12 +8,12 @@ import type { Lines } from './series.ts';
 interface ChartProps {
   readonly title: string;
   readonly lines: Lines;
-  /** What each line is called, and its colour. */
+  /** The name and colour of each line. */
   readonly names: readonly { readonly name: string; readonly colour: string }[];
-  /** Moments to mark, in seconds since 1970. */
+  /** Timestamps to mark, in seconds since the Unix epoch. */
   readonly marks: readonly number[];
   readonly textOf: (value: number) => string;
-  /** Bytes are counted in powers of two. */
+  /** Puts the axis ticks at powers of two. */
   readonly isBytes: boolean;
 }
 
@@ -21,7 +21,7 @@ const HEIGHT = 132;
 const powersOfTwo = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 const charts = uPlot.sync('cluster');
 
-/** A canvas knows no variables of CSS: an element that has the colour does. */
+/** Resolves a CSS colour through an element, because a canvas cannot use CSS variables. */
 function colourOf(element: HTMLElement, colour: string): string {
   element.style.color = colour;
   const known = getComputedStyle(element).color;
@@ -29,13 +29,13 @@ function colourOf(element: HTMLElement, colour: string): string {
   return known;
 }
 
-/** Between gaps there is no line that would show them. */
+/** Finds the points with a gap on both sides, which no line segment would show. */
 const lonePoints = (values: ArrayLike<number | null | undefined>): number[] =>
   Array.from(values, (value, at) =>
     value != null && values[at - 1] == null && values[at + 1] == null ? at : -1,
   ).filter((at) => at !== -1);
 
-/** Lines over the last hour. What was at one moment is shown by all charts of the page at once. */
+/** A line chart of the last hour. The cursor is synchronized across all charts on the page. */
 export function Chart({ title, lines, names, marks, textOf, isBytes }: ChartProps) {
   const frame = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
@@ -62,7 +62,7 @@ export function Chart({ title, lines, names, marks, textOf, isBytes }: ChartProp
         legend: { show: false },
         padding: [8, 28, 0, 0],
         cursor: { sync: { key: charts.key }, y: false, points: { size: 6 }, drag: { x: false, y: false } },
-        // Where all is null or zero, the axis still has numbers that can be told apart.
+        // Keep the tick labels distinct when all values are null or zero.
         scales: { y: { range: (_, __, max) => [0, max > 0 ? max * 1.1 : 1] } },
         axes: [
           {
@@ -137,7 +137,7 @@ export function Chart({ title, lines, names, marks, textOf, isBytes }: ChartProp
       <div ref={frame} aria-hidden="true" />
       <ul class="chart-values">
         {names.map(({ name, colour }, line) => {
-          // The newest point of one server may be older than that of another.
+          // One server's newest sample may be a slot older than another's.
           const value = values[line]?.[shown] ?? (at === null ? values[line]?.[shown - 1] : null);
           return (
             <li key={name}>

@@ -9,13 +9,13 @@ import { colourOfServer } from './server-name.tsx';
 
 const percentiles = [
   { value: 'P50Ms', title: 'Median' },
-  { value: 'P99Ms', title: '99 %' },
+  { value: 'P99Ms', title: 'p99' },
 ] as const;
 type Percentile = (typeof percentiles)[number]['value'];
 
 const perSecond = (value: number): string => `${value < 10 ? Number(value.toFixed(1)) : countText(value)}/s`;
 
-/** The last hour of all servers, a colour for each. */
+/** Charts of the last hour, with one colour per server. */
 export function Charts() {
   useEffect(watchSeries, []);
   const [percentile, setPercentile] = useState<Percentile>('P99Ms');
@@ -23,31 +23,31 @@ export function Charts() {
   const names = ids.map((id) => ({ name: `server ${id}`, colour: colourOfServer(id) }));
   const seen = news.value;
   const elections = useMemo(() => electionsOf(ids), [seen, ids.join()]);
-  // One point makes no line.
+  // A line needs at least two points.
   const isKnown = linesOf('writes', ids).times.length > 1;
-  const which = percentile === 'P50Ms' ? 'median' : '99 % within';
+  const which = percentile === 'P50Ms' ? 'median' : 'p99';
   const charts: readonly (readonly [string, SeriesName, (value: number) => string])[] = [
     ['Writes', 'writes', perSecond],
     ['Reads', 'reads', perSecond],
-    [`Time of a write, ${which}`, `write${percentile}`, spanText],
-    [`Time of a read, ${which}`, `read${percentile}`, spanText],
-    [`Sync of the disk, ${which}`, `sync${percentile}`, spanText],
+    [`Write latency (${which})`, `write${percentile}`, spanText],
+    [`Read latency (${which})`, `read${percentile}`, spanText],
+    [`Disk sync latency (${which})`, `sync${percentile}`, spanText],
     ['Memory', 'memoryBytes', bytesText],
   ];
   return (
     <section aria-labelledby="charts">
       <div class="section-head">
-        <h2 id="charts">The last hour</h2>
+        <h2 id="charts">Last hour</h2>
         <ElectionText times={elections} />
         <Choice
-          label="Which of the times"
+          label="Latency percentile"
           options={percentiles}
           value={percentile}
           onChange={setPercentile}
         />
       </div>
       {seen > 0 && !isKnown && (
-        <p class="quiet">The servers have just begun to take notes: the first lines come in some seconds.</p>
+        <p class="quiet">The servers have just started collecting metrics. The charts will appear in a few seconds.</p>
       )}
       <div class="charts">
         {(isKnown ? charts : []).map(([title, series, textOf]) => (
@@ -73,7 +73,7 @@ function OneChart({ series, ids, seen, ...rest }: OneChartProps) {
   return <Chart {...rest} lines={lines} />;
 }
 
-/** When leaders were elected: all servers that were there tell of the same election. */
+/** The times of leader elections. An election that several servers report counts once. */
 function electionsOf(ids: readonly number[]): number[] {
   const { times, values } = linesOf('elections', ids);
   return times.filter((_, at) => values.some((line) => (line[at] ?? 0) > 0));
@@ -81,10 +81,10 @@ function electionsOf(ids: readonly number[]): number[] {
 
 function ElectionText({ times }: { readonly times: readonly number[] }) {
   const last = times.at(-1);
-  if (last === undefined) return <span class="quiet">No election.</span>;
+  if (last === undefined) return <span class="quiet">No elections</span>;
   return (
     <span class="quiet">
-      <span class="election-mark" /> {counted(times.length, 'election')}, the last one{' '}
+      <span class="election-mark" /> {counted(times.length, 'election')}, most recently{' '}
       {spanText(Math.max(0, now.value - last * 1_000))} ago
     </span>
   );

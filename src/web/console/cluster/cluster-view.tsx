@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { Badge, Button, Icon, Table, type Column } from '../../ui/index.ts';
-import { bytesText, clockText, counted, countText, spanText } from '../../ui/figures.ts';
+import { bytesText, clockText, countText, spanText } from '../../ui/figures.ts';
 import { account } from '../api/account.ts';
 import { isReached, sentence } from '../api/ask.ts';
 import {
@@ -21,25 +21,25 @@ import './cluster.css';
 
 type Server = ServerState | DownServer;
 
-/** How the cluster is, in a sentence. */
+/** Summarizes the cluster's health in one sentence. */
 function summary({ leaderId, servers }: ClusterState): string {
   const up = servers.filter(isWell).length;
   const all =
     up === servers.length
       ? `all ${servers.length} servers are up`
       : `${up} of ${servers.length} servers are up`;
-  if (servers.length === 1) return leaderId === null ? 'The server does not serve yet' : 'One server, alone';
-  if (leaderId === null) return `No server leads, ${all}`;
-  return `Server ${leaderId} leads, ${all}`;
+  if (servers.length === 1) return leaderId === null ? 'The server is not ready yet' : 'Single-server cluster';
+  if (leaderId === null) return `No leader, ${all}`;
+  return `Server ${leaderId} is the leader, ${all}`;
 }
 
 function StateBadge({ server, leaderId }: { readonly server: Server; readonly leaderId: number | null }) {
   if (!server.up) return <Badge tone="bad">Down</Badge>;
-  if (server.isEmptied === true) return <Badge tone="bad">Has no data</Badge>;
-  if (server.id === leaderId) return <Badge tone="accent">Leads</Badge>;
-  if (!server.voters.includes(server.id)) return <Badge>Copies</Badge>;
-  if (server.leaderId === null) return <Badge tone="warn">Looks for a leader</Badge>;
-  return <Badge tone="good">Follows</Badge>;
+  if (server.isEmptied === true) return <Badge tone="bad">Data lost</Badge>;
+  if (server.id === leaderId) return <Badge tone="accent">Leader</Badge>;
+  if (!server.voters.includes(server.id)) return <Badge>Learner</Badge>;
+  if (server.leaderId === null) return <Badge tone="warn">No leader</Badge>;
+  return <Badge tone="good">Follower</Badge>;
 }
 
 const ofUp =
@@ -69,9 +69,9 @@ const columns = (leaderId: number | null): readonly Column<Server>[] => [
     ),
   },
   {
-    title: 'Behind by',
+    title: 'Lag (entries)',
     isNumber: true,
-    cell: ofUp(({ lag }) => (lag == null ? '–' : lag === 0 ? 'nothing' : counted(lag, 'entry', 'entries'))),
+    cell: ofUp(({ lag }) => (lag == null ? '–' : countText(lag))),
   },
   {
     title: 'Free disk',
@@ -86,15 +86,15 @@ const columns = (leaderId: number | null): readonly Column<Server>[] => [
     isMinor: true,
     cell: ofUp(({ connections }) => countText(connections)),
   },
-  { title: 'Runs for', isNumber: true, isMinor: true, cell: ofUp(({ uptimeMs }) => spanText(uptimeMs)) },
+  { title: 'Uptime', isNumber: true, isMinor: true, cell: ofUp(({ uptimeMs }) => spanText(uptimeMs)) },
   { title: 'Version', isNumber: true, isMinor: true, cell: ofUp(({ program = 'before 0.2.0' }) => program) },
 ];
 
 export function ClusterView() {
   const state = cluster.value;
-  // Here, as a server that is removed is gone before its dialog has said what is left to do.
+  // The dialog's state is kept here, because a removed server disappears before the dialog shows the next steps.
   const [wish, setWish] = useState<Wish | null>(null);
-  if (state === null) return <p class="quiet">Asking the servers …</p>;
+  if (state === null) return <p class="quiet">Loading …</p>;
   const { server } = place.value.fields;
   const chosen = state.servers.find(({ id }) => String(id) === server);
   const isOld = !isReached.value;
@@ -107,7 +107,7 @@ export function ClusterView() {
             {summary(state)}
           </h1>
           <p class="quiet">
-            {isOld ? 'What has happened since, the other servers can tell.' : sentence(state.bears)}
+            {isOld ? 'This may be out of date. Open another server’s console for the current state.' : sentence(state.bears)}
           </p>
         </div>
         {account.value?.manages === true && (
@@ -126,7 +126,7 @@ export function ClusterView() {
         rows={state.servers}
         keyOf={({ id }) => id}
         current={chosen?.id ?? null}
-        empty="No server is known."
+        empty="No servers."
       />
       <Expected servers={state.expected ?? []} onWish={setWish} />
       {chosen !== undefined && <ServerDetails server={chosen} leaderId={state.leaderId} onWish={setWish} />}

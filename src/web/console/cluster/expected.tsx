@@ -9,7 +9,7 @@ interface ExpectedProps {
   readonly onWish: (wish: Wish) => void;
 }
 
-/** Servers that were added or moved, and what is left to do until they are there. */
+/** Lists servers that were added or moved but have not joined yet, with the remaining steps. */
 export const Expected = ({ servers, onWish }: ExpectedProps) => (
   <>
     {servers.map(({ id, isMove, remains }) => (
@@ -17,7 +17,7 @@ export const Expected = ({ servers, onWish }: ExpectedProps) => (
         <Told text={remains} />
         {!isMove && account.value?.manages === true && (
           <Button disabled={isLeaderless.value} onClick={() => onWish({ change: 'remove', server: id })}>
-            Expect it no more
+            Remove pending server
           </Button>
         )}
       </Notice>

@@ -6,10 +6,10 @@ import { Told } from '../shell/command.tsx';
 
 type Change = 'add' | 'move' | 'remove' | 'transfer';
 
-/** What the reader wants to change. */
+/** The membership change that the user has chosen. */
 export interface Wish {
   readonly change: Change;
-  /** Absent: a new one. */
+  /** The server's ID. Absent when adding a server. */
   readonly server?: number;
 }
 
@@ -21,20 +21,20 @@ const titles: Readonly<Record<Change, (server: number) => string>> = {
   add: () => 'Add a server',
   move: (server) => `Move server ${server} to another machine`,
   remove: (server) => `Remove server ${server}`,
-  transfer: (server) => `Let server ${server} lead`,
+  transfer: (server) => `Transfer leadership to server ${server}`,
 };
 
 const verbs: Readonly<Record<Change, string>> = {
-  add: 'Add it',
-  move: 'Move it',
-  remove: 'Remove it',
-  transfer: 'Let it lead',
+  add: 'Add server',
+  move: 'Move server',
+  remove: 'Remove server',
+  transfer: 'Transfer leadership',
 };
 
 const portNames = [
-  ['clientPort', 'ClientPort', '8000'],
-  ['logPort', 'LogPort', '9000'],
-  ['httpPort', 'HttpPort', 'none'],
+  ['clientPort', 'Client port', '8000'],
+  ['logPort', 'Peer port', '9000'],
+  ['httpPort', 'HTTP port', 'none'],
 ] as const;
 type PortName = (typeof portNames)[number][0];
 
@@ -48,7 +48,7 @@ const numbersOf = (ports: Readonly<Partial<Record<PortName, string>>>): Record<s
       .map(([name, text]) => [name, Number(text)]),
   );
 
-/** Changes the members of the cluster, after it has said what that brings. */
+/** Previews the effects of a membership change, and applies it after confirmation. */
 export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
   const { servers = [], expected = [] } = cluster.value ?? {};
   const nextId = Math.max(-1, ...[...servers, ...expected].map(({ id }) => id)) + 1;
@@ -107,7 +107,7 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
               type="submit"
               isBusy={isBusy}
             >
-              {isKnown ? verbs[change] : 'What will happen?'}
+              {isKnown ? verbs[change] : 'Preview'}
             </Button>
           </>
         )
@@ -117,7 +117,7 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
         <>
           {change === 'add' && (
             <Field
-              label="Number"
+              label="Server ID"
               type="number"
               min={0}
               max={SERVER_MAX}
@@ -127,9 +127,9 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
             />
           )}
           <Field
-            label="Machine"
+            label="Host"
             placeholder="kv-3.example.internal"
-            hint="The name or address by which all other servers reach it."
+            hint="The host name or IP address at which the other servers can reach the server."
             required
             autofocus
             value={host}
@@ -143,7 +143,7 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
                 type="number"
                 min={1}
                 max={PORT_MAX}
-                placeholder={change === 'move' ? 'as it is' : usual}
+                placeholder={change === 'move' ? 'unchanged' : usual}
                 value={ports[name] ?? ''}
                 onInput={({ currentTarget }) => setPorts({ ...ports, [name]: currentTarget.value })}
               />
@@ -151,7 +151,7 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
           </div>
         </>
       )}
-      {isDone && <Notice tone="good">It is done.</Notice>}
+      {isDone && <Notice tone="good">Change applied.</Notice>}
       {effects !== null && (
         <ul class="effects">
           {effects.map((effect) => (
@@ -162,7 +162,7 @@ export function MemberDialog({ change, server, onClose }: MemberDialogProps) {
         </ul>
       )}
       {needsHost && isKnown && !isDone && (
-        <p class="quiet">Then you start it on its machine, with a command that is shown next.</p>
+        <p class="quiet">The next step shows the command that starts the server on its host.</p>
       )}
       {fault !== null && <Notice tone="bad">{textOfError(fault)}</Notice>}
     </Dialog>

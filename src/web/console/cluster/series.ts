@@ -3,7 +3,7 @@ import { askJson, Refusal } from '../api/ask.ts';
 import { cluster } from '../api/cluster.ts';
 import { whileVisible } from '../shell/visible.ts';
 
-/** What each server remembers of itself, by the names of `GET /v1/cluster/series`. */
+/** The metrics that each server records, as named by `GET /v1/cluster/series`. */
 export type SeriesName =
   | 'writes'
   | 'reads'
@@ -24,10 +24,10 @@ interface Answer {
   readonly series: Readonly<Record<SeriesName, Values>>;
 }
 
-/** The last hour of one server: a slot for each span of time, with about the same numbers at all servers. */
+/** One server's metrics for the last hour. Slots are numbered by time, so they roughly align across servers. */
 interface History {
   readonly everyMs: number;
-  /** How far from the beginning of a slot the server takes its points. */
+  /** The offset within a slot at which the server takes its samples. */
   readonly offsetMs: number;
   readonly slots: Map<number, Readonly<Partial<Record<SeriesName, number | null>>>>;
 }
@@ -37,7 +37,7 @@ const ASKED_EVERY_MS = 10_000;
 
 const histories = new Map<number, History>();
 
-/** Counts up when there is more to see. */
+/** Incremented after each poll, to redraw the charts. */
 export const news = signal(0);
 
 async function readHistory(id: number, signal: AbortSignal): Promise<void> {
@@ -49,7 +49,7 @@ async function readHistory(id: number, signal: AbortSignal): Promise<void> {
   });
   const slots =
     known?.everyMs === everyMs ? known.slots : new Map<number, Partial<Record<SeriesName, number | null>>>();
-  // Clocks are set by a little all the time, which must not move a point to another slot.
+  // Keep the first offset, so that small clock adjustments do not move a sample to another slot.
   const offsetMs = known?.offsetMs ?? fromMs % everyMs;
   const first = Math.round((fromMs - offsetMs) / everyMs);
   const names = Object.keys(series) as SeriesName[];
@@ -62,14 +62,14 @@ async function readHistory(id: number, signal: AbortSignal): Promise<void> {
   histories.set(id, { everyMs, offsetMs, slots });
 }
 
-/** Asks for the last hour of all servers, and then for what is new. */
+/** Fetches the last hour from every server, then polls for new samples. */
 export const watchSeries = (): (() => void) =>
   whileVisible(ASKED_EVERY_MS, async (signal) => {
     const ids = cluster.value?.servers.map(({ id }) => id) ?? [];
     await Promise.all(
       ids.map((id) =>
         readHistory(id, signal).catch((error: unknown) => {
-          // One that is down tells nothing: its line has a gap.
+          // A server that is down leaves a gap in its line.
           if (!(error instanceof Refusal) && !signal.aborted) throw error;
         }),
       ),
@@ -78,13 +78,13 @@ export const watchSeries = (): (() => void) =>
   });
 
 export interface Lines {
-  /** In seconds since 1970. */
+  /** Timestamps in seconds since the Unix epoch. */
   readonly times: readonly number[];
-  /** Of each server, by the order of `ids`. */
+  /** One array per server, in the order of `ids`. */
   readonly values: readonly Values[];
 }
 
-/** One series of several servers over the same times. */
+/** Aligns one metric from several servers on a common time axis. */
 export function linesOf(name: SeriesName, ids: readonly number[]): Lines {
   const known = ids.map((id) => histories.get(id));
   const everyMs = known.find((history) => history !== undefined)?.everyMs ?? 1_000;

@@ -13,7 +13,7 @@ interface ServerDetailsProps {
   readonly onWish: (wish: Wish) => void;
 }
 
-/** What is known of one server, and what can be done with it. */
+/** The details of one server and the actions available for it. */
 export function ServerDetails({ server, leaderId, onWish }: ServerDetailsProps) {
   const { id } = server;
   const at = placeOf(id);
@@ -21,19 +21,19 @@ export function ServerDetails({ server, leaderId, onWish }: ServerDetailsProps) 
     ...(at === null
       ? []
       : ([
-          ['Machine', at.host],
+          ['Host', at.host],
           [
             'Ports',
-            [...at.clients.map((client) => client.replace(':', ' ')), `servers ${at.logPort}`].join(', '),
+            [...at.clients.map((client) => client.replace(':', ' ')), `peer ${at.logPort}`].join(', '),
           ],
         ] as const)),
     ...(server.up
       ? ([
           ['Term', countText(server.term)],
-          ['Log executed up to', countText(server.lastApplied)],
-          ['Log on disk', bytesText(server.walBytesOnDisk)],
+          ['Applied index', countText(server.lastApplied)],
+          ['Log size on disk', bytesText(server.walBytesOnDisk)],
           ['Keys', countText(server.keys)],
-          ['State', server.stateHash],
+          ['State hash', server.stateHash],
         ] as const)
       : []),
   ];
@@ -62,11 +62,11 @@ export function ServerDetails({ server, leaderId, onWish }: ServerDetailsProps) 
         <div class="server-actions">
           {!isLeader && isWell(server) && (
             <Button disabled={isLeaderless.value} onClick={() => onWish({ change: 'transfer', server: id })}>
-              Let it lead
+              Make leader
             </Button>
           )}
           <Button disabled={isLeaderless.value} onClick={() => onWish({ change: 'move', server: id })}>
-            {server.up ? 'Move to another machine' : 'Replace by another machine'}
+            {server.up ? 'Move to another machine' : 'Replace with another machine'}
           </Button>
           <Button disabled={isLeaderless.value} onClick={() => onWish({ change: 'remove', server: id })}>
             Remove

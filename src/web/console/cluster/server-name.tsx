@@ -1,4 +1,4 @@
-/** Colours are given by the order of the ids, and stay those of their servers on every page. */
+/** A server's colour depends only on its ID, so it is the same in every view. */
 export const colourOfServer = (id: number): string => `var(--series-${(id % 7) + 1})`;
 
 export const ServerName = ({ id }: { readonly id: number }) => (

@@ -17,8 +17,8 @@ import { RowList } from './row-list.tsx';
 import { folderEnd, separator, separators, type Separator } from './separators.ts';
 
 /**
- * What is there stays until the next list has come: nothing flickers while somebody types. `isSearch`: names may have what stands behind the
- * folder anywhere, and need not begin so.
+ * Loads the key list for a prefix. The old list stays visible until the new one has loaded, to avoid flicker
+ * while typing. With `isSearch`, the text after the folder matches anywhere in a key name.
  */
 function useKeyList(prefix: string, by: Separator, isSearch: boolean): KeyList | null {
   const [shown, setShown] = useState<KeyList | null>(null);
@@ -35,7 +35,7 @@ function useKeyList(prefix: string, by: Separator, isSearch: boolean): KeyList |
     void list.more().then(() => list.isOpen && setShown(list));
     return () => list.close();
   }, [prefix, by, isSearch, changes, isStale, tries]);
-  // What others change is seen with the next look at the cluster.
+  // Changes by other clients are noticed at the next poll of the cluster state.
   const version = ownState.value?.version ?? 0;
   useEffect(() => shown?.follow(version), [shown, version]);
   return shown;
@@ -60,14 +60,14 @@ export function Browser() {
     <section class="browser" aria-label="Keys">
       <div class="browser-tools">
         <PrefixField
-          label="Find keys by what they begin with"
+          label="Filter keys by prefix"
           prefix={prefix}
           onChange={(to) => replaceWith('keys', { ...place.value.fields, in: to, anywhere: undefined })}
         />
         <Button
           icon="add"
           disabled={isLeaderless.value || !maySome('write')}
-          title={maySome('write') ? undefined : 'You may not write keys'}
+          title={maySome('write') ? undefined : 'You do not have permission to write keys'}
           onClick={() => setOpen('new')}
         >
           New key
@@ -76,7 +76,7 @@ export function Browser() {
       <div class="browser-tools">
         <Crumbs prefix={prefix} by={by} />
         <Choice
-          label="What parts keys into folders"
+          label="Folder separator"
           options={separators}
           value={by}
           onChange={(value) => goTo('keys', { ...fields, by: value === '%2F' ? undefined : value })}
@@ -99,7 +99,7 @@ export function Browser() {
           kind="quiet"
           icon="delete"
           disabled={isLeaderless.value || !may('write', prefix)}
-          title={may('write', prefix) ? undefined : 'You may not write all of these keys'}
+          title={may('write', prefix) ? undefined : 'You do not have permission to delete all of these keys'}
           onClick={() => setOpen('delete')}
         >
           Delete all
@@ -110,7 +110,7 @@ export function Browser() {
   );
 }
 
-/** The way from all keys to this folder. */
+/** Breadcrumbs from the root to the current folder. */
 function Crumbs({ prefix, by }: { readonly prefix: string; readonly by: Separator }) {
   const { fields } = place.value;
   const parts = by === 'none' ? [] : prefix.slice(0, folderEnd(prefix, by)).split(by).slice(0, -1);
@@ -123,7 +123,7 @@ function Crumbs({ prefix, by }: { readonly prefix: string; readonly by: Separato
   }));
   return (
     <nav class="crumbs" aria-label="Folders">
-      {[{ text: may('read', '') ? 'All keys' : 'Keys that you may read', prefix: '' }, ...crumbs].map(
+      {[{ text: may('read', '') ? 'All keys' : 'Readable keys', prefix: '' }, ...crumbs].map(
         ({ text, prefix: to }) => (
           <a
             key={to}
@@ -138,28 +138,28 @@ function Crumbs({ prefix, by }: { readonly prefix: string; readonly by: Separato
   );
 }
 
-/** Offers to look for what was typed within names, where it does not begin one, or not the one that is wanted. */
+/** Offers to search for the typed text as a substring instead of a prefix. */
 function SearchButton({ parent }: { readonly parent: string }) {
   const { fields } = place.value;
   const { in: prefix = '', anywhere } = fields;
   if (prefix === parent || anywhere === 'true') return null;
   return (
     <Button kind="quiet" onClick={() => replaceWith('keys', { ...fields, anywhere: 'true' })}>
-      Find it anywhere in names
+      Search anywhere in key names
     </Button>
   );
 }
 
-/** What a list says that has no rows. */
+/** The empty state of the key list. */
 function Nothing({ list, parent }: { readonly list: KeyList; readonly parent: string }) {
   const { in: prefix, anywhere } = place.value.fields;
   const text = (): string => {
     if (anywhere === 'true')
       return list.isWhole.value
-        ? 'No name has this in it.'
-        : `Looking, at ${counted(list.looked.value, 'name')} so far …`;
-    if (!may('read', prefix ?? '')) return 'There is no such key that you may read.';
-    return prefix === undefined ? 'There are no keys yet.' : 'No key begins so.';
+        ? 'No key names contain this text.'
+        : `Searching: ${counted(list.looked.value, 'key')} scanned …`;
+    if (!may('read', prefix ?? '')) return 'No matching keys that you have permission to read.';
+    return prefix === undefined ? 'There are no keys yet.' : 'No keys match this prefix.';
   };
   return (
     <div class="browser-empty quiet">
@@ -178,15 +178,15 @@ function Rows({ list, parent }: { readonly list: KeyList; readonly parent: strin
     return (
       <div class="browser-empty">
         <Notice tone="bad">{textOfError(fault)}</Notice>
-        <Button onClick={() => void list.more()}>Try again</Button>
+        <Button onClick={() => void list.more()}>Retry</Button>
       </div>
     );
   }
   if (count === 0) return <Nothing list={list} parent={parent} />;
   const isSearch = fields['anywhere'] === 'true';
   const more = isSearch
-    ? ` so far, of ${countText(list.looked.value)} that were looked at`
-    : ' so far, and more below';
+    ? ` so far (${countText(list.looked.value)} scanned)`
+    : ' so far; scroll for more';
   return (
     <>
       <RowList
@@ -202,10 +202,10 @@ function Rows({ list, parent }: { readonly list: KeyList; readonly parent: strin
         <span role="status">
           {counted(count, 'entry', 'entries')}
           {list.isWhole.value ? '' : more}
-          {list.isStale.value ? ', perhaps old' : ''}
+          {list.isStale.value ? ' (may be stale)' : ''}
           {list.isOutdated.value && (
             <>
-              , and some have changed.{' '}
+              . The list may be out of date.{' '}
               <Button kind="quiet" onClick={() => void list.refresh()}>
                 Refresh
               </Button>
@@ -247,7 +247,7 @@ function RowLink({
       <Icon name="key" />
       <span class="row-name mono">{textOfKey(key === parent ? key : key.slice(parent.length))}</span>
       {ttl !== null && (
-        <span class="row-more" title="time left">
+        <span class="row-more" title="Time to live">
           <Icon name="clock" size={12} /> {spanText(ttl * 1_000)}
         </span>
       )}

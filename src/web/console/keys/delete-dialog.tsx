@@ -7,10 +7,10 @@ import { ownChanges } from './own-changes.ts';
 import { textOfKey } from './key-text.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
 
-/** Of more keys than this, their number has to be typed. */
+/** To delete more keys than this, the user must confirm by typing their number. */
 const CARELESS_MAX = 100;
 
-/** Deletes what begins so, after a count. */
+/** Counts the keys with a prefix, and deletes them after confirmation. */
 export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
   const [count, setCount] = useState<number | null>(null);
   const [typed, setTyped] = useState('');
@@ -43,7 +43,7 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
     count !== null && count > 0 && (count <= CARELESS_MAX || typed.replaceAll(/\D/g, '') === String(count));
   return (
     <Dialog
-      title={prefix === '' ? 'Delete all keys?' : 'Delete all keys that begin so?'}
+      title={prefix === '' ? 'Delete all keys?' : 'Delete all keys with this prefix?'}
       onClose={onClose}
       onSubmit={() => void (isSure && remove())}
       actions={
@@ -60,13 +60,13 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
       {count !== null && (
         <p>
           {count === 0
-            ? 'There are none.'
-            : `${counted(count, 'key')} will be gone. As long as the cluster remembers them, an hour unless it is set otherwise, kvraft undo --prefix brings them back.`}
+            ? 'There are no keys to delete.'
+            : `${counted(count, 'key')} will be deleted. You can restore them with kvraft undo --prefix while they are in the history (one hour by default).`}
         </p>
       )}
       {count !== null && count > CARELESS_MAX && (
         <Field
-          label={`Type ${count} to go on`}
+          label={`Type ${count} to confirm`}
           inputMode="numeric"
           value={typed}
           onInput={({ currentTarget }) => setTyped(currentTarget.value)}

@@ -13,7 +13,7 @@ interface Page {
   readonly next: string | null;
 }
 
-/** Collects all entries that begin so, page by page. */
+/** Fetches all entries with the prefix, page by page. */
 async function collect(
   prefix: string,
   signal: AbortSignal,
@@ -30,7 +30,7 @@ async function collect(
       signal,
     );
     const page = (await response.json()) as Page;
-    // Browsers keep large ones on disk.
+    // Browsers can spill large blobs to disk.
     parts.push(new Blob(page.keys.map(lineOf)));
     next = page.next;
     onProgress((count += page.keys.length));
@@ -84,18 +84,17 @@ export function ExportDialog({ prefix, onClose }: KeysDialogProps) {
     >
       <p>
         {prefix === '' ? (
-          'All keys'
+          'Exports all keys'
         ) : (
           <>
-            All keys that begin with <span class="mono">{textOfKey(prefix)}</span>
+            Exports all keys with the prefix <span class="mono">{textOfKey(prefix)}</span>
           </>
         )}
-        {may('read', prefix) ? '' : ' and that you may read'}, one in each line of a file that this page and{' '}
-        <code>kvraft load</code> read.
+        {may('read', prefix) ? '' : ' that you have permission to read'}, one per line. To load the file, use Import or{' '}
+        <code>kvraft load</code>.
       </p>
       <p class="quiet">
-        What is written meanwhile may be in it or not. <code>kvraft export</code> takes everything as it is at
-        one moment.
+        The file may or may not include concurrent writes. For a consistent snapshot, use <code>kvraft export</code> instead.
       </p>
       {fault !== null && <Notice tone="bad">{textOfError(fault)}</Notice>}
     </Dialog>

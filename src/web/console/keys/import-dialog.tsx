@@ -6,10 +6,10 @@ import { ownChanges } from './own-changes.ts';
 import { operationsOf, type Operation } from './json-lines.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
 
-/** How much goes to the server at once: all of it, or nothing. */
+/** The size limits of one batch. Each batch is applied atomically. */
 const BATCH = { operations: 500, bytes: 256 * 1_024 };
 
-/** Resolves with how many lines were executed. Reads the file twice, so that nothing is loaded if any line is invalid. */
+/** Returns the number of lines applied. Reads the file twice, so that nothing is loaded if any line is invalid. */
 async function load(file: File, signal: AbortSignal, onProgress: (lines: number) => void): Promise<number> {
   for await (const _ of operationsOf(file)) signal.throwIfAborted();
   let batch: Operation[] = [];
@@ -87,7 +87,7 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
       }
     >
       <p>
-        A file with a line for each key, as this page and <code>kvraft export</code> write it:
+        Choose a JSON Lines file with one key per line, as Export and <code>kvraft export</code> produce:
       </p>
       <pre class="quiet">{'{"key": "greeting", "value": "hello"}'}</pre>
       <input
@@ -96,7 +96,7 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
         aria-label="File"
         onChange={({ currentTarget: { files } }) => setFile(files?.[0] ?? null)}
       />
-      <p class="quiet">Keys that are there already are written over.</p>
+      <p class="quiet">Existing keys are overwritten.</p>
       {fault !== null && <Notice tone="bad">{fault}</Notice>}
     </Dialog>
   );

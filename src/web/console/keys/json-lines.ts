@@ -1,9 +1,9 @@
-/** The lines of the files that `kvraft export` writes and `kvraft load` reads: docs/command-line.md. */
+/** The JSON Lines format that `kvraft export` writes and `kvraft load` reads (see docs/command-line.md). */
 import { parseLine } from '../../../base/load-line.ts';
 import { decodeLines, HEAD_BYTES, lineError, type Line } from '../../../base/text-lines.ts';
 import { bytesOfKey, escapedOfBytes, toBase64 } from './key-text.ts';
 
-/** Bytes as the server's JSON has them: as text, or in base64. */
+/** A value in the HTTP API's JSON, as text or base64. */
 interface ValueFields {
   readonly value?: string;
   readonly base64?: string;
@@ -12,15 +12,15 @@ interface ValueFields {
 export interface Exported extends ValueFields {
   readonly key: string;
   readonly version: number;
-  /** Seconds; null: it does not expire. */
+  /** The TTL in seconds, or null if the key does not expire. */
   readonly ttl: number | null;
 }
 
-/** What a line asks for, as the server takes it in a batch. */
+/** A line converted to an operation for `POST /v1/batch`. */
 export interface Operation extends ValueFields {
   readonly op: 'put' | 'append' | 'delete';
   readonly key: string;
-  /** In seconds. */
+  /** The TTL in seconds. */
   readonly ttl?: number;
 }
 
@@ -29,7 +29,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const fromBase64 = (text: string): Uint8Array =>
   Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
-/** A key as text where it is text, else under another name in base64. */
+/** Encodes a key as `key` if it is valid UTF-8, and as `keyBase64` otherwise. */
 function keyFields(bytes: Uint8Array): Record<string, string> {
   try {
     return { key: decoder.decode(bytes) };

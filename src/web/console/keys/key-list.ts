@@ -2,17 +2,17 @@ import { signal } from '@preact/signals';
 import { read } from '../api/keys.ts';
 import { rawOf, textOfKey } from './key-text.ts';
 
-/** A key as a list tells it; all of it stands escaped. */
+/** A key in a listing. The key is percent-encoded. */
 export interface KeyRow {
   readonly key: string;
   readonly version: number;
-  /** Of its value. */
+  /** The size of the value. */
   readonly bytes: number;
-  /** Seconds that it has left; null: it does not expire. */
+  /** The remaining TTL in seconds, or null if the key does not expire. */
   readonly ttl: number | null;
 }
 
-/** All keys that begin with the same, up to the next separator. */
+/** A group of keys that share a prefix up to the next separator. */
 export interface FolderRow {
   readonly prefix: string;
 }
@@ -24,61 +24,61 @@ export const isFolder = (row: Row): row is FolderRow => 'prefix' in row;
 interface Page {
   readonly keys: readonly KeyRow[];
   readonly folders?: readonly FolderRow[];
-  /** Where the next page begins; null: nowhere. */
+  /** The start of the next page, or null on the last page. */
   readonly next: string | null;
 }
 
 const nameOf = (row: Row): string => rawOf(isFolder(row) ? row.prefix : row.key);
 
-/** In the order of the store. */
+/** Merges keys and folders in the store's byte order. */
 function rowsOf({ keys, folders = [] }: Page): Row[] {
   const named = [...keys, ...folders].map((row) => ({ row, name: nameOf(row) }));
   return named.sort((a, b) => (a.name < b.name ? -1 : 1)).map(({ row }) => row);
 }
 
-/** Of so many rows, a list is loaded anew by itself when keys have changed; of more only when the reader wants it. */
+/** Lists with up to this many rows refresh automatically. Longer lists refresh only on request. */
 const FOLLOWED_MAX = 1_000;
 
-/** However often keys change, a list that was loaded anew stays as it is for so long, and for so much longer with each row. */
+/** The minimum interval between automatic refreshes. Each row adds ROW_REST_MS. */
 const REST_MS = 10_000;
 const ROW_REST_MS = 200;
-/** If it stays as it is for longer, the reader is told, and can have it loaded. */
+/** If the next refresh is further away than this, the list is marked as outdated and offers a Refresh button. */
 const SILENT_MS_MAX = 20_000;
-/** It is being loaded: a moment later it is not. */
+/** How long to postpone a refresh while a page is loading. */
 const LOADING_MS = 100;
 
-/** So many more keys a search finds at least before it waits for somebody to look at them. */
+/** A search pauses after this many new matches, until the user scrolls down. */
 const FOUND_AT_ONCE = 100;
 
-/** What stands in one folder, loaded page by page as far as somebody looks. */
+/** The contents of one folder, loaded page by page as the user scrolls. */
 export class KeyList {
-  /** They grow in place, as there may be a million: what holds them is another one after each change. */
+  /** The array grows in place, as it may hold a million rows. The wrapper is replaced to trigger the signal. */
   readonly #shown = signal<{ readonly rows: Row[] }>({ rows: [] });
   readonly isWhole = signal(false);
   readonly fault = signal<unknown>(null);
   readonly isStale = signal(false);
-  /** Keys have changed since it was loaded, perhaps some of these. */
+  /** True if the store has changed since the list was loaded, so the list may be out of date. */
   readonly isOutdated = signal(false);
-  /** Of a search: how many keys it has looked at. */
+  /** The number of keys that a search has scanned. */
   readonly looked = signal(0);
   readonly #fields: readonly string[];
   readonly #folder: string;
-  /** What names have somewhere behind the folder, in small letters; empty: this is no search. */
+  /** The lowercase substring to search for after the folder prefix. Empty if this is not a search. */
   readonly #part: string;
   #isSearching = false;
   readonly #end = new AbortController();
   #next = '';
   #isLoading = false;
   #refreshedMs = -Infinity;
-  /** It will be loaded anew as soon as it has rested. */
+  /** True if a refresh is scheduled. */
   #isDue = false;
   #refreshed = Promise.resolve();
-  /** That the store had reached when the list was last known to follow it. */
+  /** The latest store version that the list has been notified of. */
   #version: number;
 
   /**
-   * `separator`: empty where there are no folders. `version`: one that the store has reached. `part`: only names that have this text behind
-   * `prefix`; for that, the keys have to be looked at one by one.
+   * `separator` is empty for a flat list. `version` is a version that the store has reached. `part` restricts
+   * the list to keys that contain this text after `prefix`, which requires a scan.
    */
   constructor(prefix: string, separator: string, version: number, part = '') {
     this.#version = version;
@@ -95,7 +95,7 @@ export class KeyList {
     return this.#shown.value.rows;
   }
 
-  /** Loads the next page, unless that is under way. */
+  /** Loads the next page, unless a load is in progress. */
   async more(): Promise<void> {
     await this.#refreshed;
     if (this.isWhole.value) return;
@@ -103,7 +103,7 @@ export class KeyList {
     else await this.#load(this.#shown.peek().rows, this.#next, 100);
   }
 
-  /** Shows what it finds page by page: to look at all keys may take long. */
+  /** Shows matches page by page, because a full scan can take a long time. */
   async #search(): Promise<void> {
     if (this.#isSearching) return;
     this.#isSearching = true;
@@ -119,16 +119,16 @@ export class KeyList {
     return textOfKey(row.key.slice(this.#folder.length)).toLowerCase().includes(this.#part);
   }
 
-  /** Loads as much as there is already once more. */
+  /** Reloads as many rows as are currently loaded. */
   refresh(): Promise<void> {
     this.#refreshedMs = performance.now();
     this.#refreshed = this.#load([], '', this.#shown.peek().rows.length);
     return this.#refreshed;
   }
 
-  /** The store stands at this version now, and the list soon does, too. */
+  /** Schedules a refresh if the store's version has changed. */
   follow(version: number): void {
-    // A search looks at all keys, which is too much to do it again by itself.
+    // A search scans all keys, which is too expensive to repeat automatically.
     if (version === this.#version || this.#part !== '') return;
     this.#version = version;
     if (this.#shown.peek().rows.length > FOLLOWED_MAX) this.isOutdated.value = true;
@@ -158,7 +158,7 @@ export class KeyList {
     this.#end.abort();
   }
 
-  /** Puts the next rows behind these, so many at least if there are. */
+  /** Appends at least `least` rows to `rows`, if that many exist. */
   async #load(rows: Row[], from: string, least: number): Promise<void> {
     if (this.#isLoading || !this.isOpen) return;
     this.#isLoading = true;
@@ -166,7 +166,7 @@ export class KeyList {
     try {
       const found: Row[] = [];
       let next: string | null = from;
-      // A page may have few keys, or none, though more follow.
+      // A page can be short or empty even though more keys follow.
       do {
         const page: Page = await this.#read(next);
         for (const row of rowsOf(page)) if (this.#isFound(row)) found.push(row);

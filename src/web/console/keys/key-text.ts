@@ -1,16 +1,16 @@
 /**
- * Keys are bytes. Here, and in the paths of the server, they stand escaped as by `encodeURIComponent`; people read and type them as
- * `kvraft` prints them: as text, and with a backslash what is none.
+ * Keys are byte strings. The console and the HTTP API percent-encode them as `encodeURIComponent` does. Users
+ * read and type them as `kvraft` prints them: as text, with backslash escapes for other bytes.
  */
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The bytes, one per character: so they have the order of the store. */
+/** Decodes a key to one character per byte, so that strings sort in the store's order. */
 export const rawOf = (escaped: string): string =>
   escaped.replaceAll(/%(..)/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
 
-/** The reverse. */
+/** The inverse of `rawOf`. */
 export const escapedOf = (raw: string): string =>
   raw.replaceAll(/[^\w.!~*'()-]/g, (byte) => `%${hexOf(byte).toUpperCase()}`);
 
@@ -29,10 +29,10 @@ export const toBase64 = (bytes: Uint8Array): string => btoa(rawBytes(bytes));
 const signs: Readonly<Record<string, string>> = { '\\': '\\\\', '\t': '\\t', '\n': '\\n', '\r': '\\r' };
 const shown = (character: string): string => signs[character] ?? `\\x${hexOf(character)}`;
 
-/** A key, or the beginning of one, for people. */
+/** Formats a key or prefix for display. */
 export function textOfKey(escaped: string): string {
   try {
-    // Control characters, those that turn the direction of the text around them, and spaces that nobody would see.
+    // Escape control characters, bidirectional overrides, and leading or trailing spaces.
     return decoder
       .decode(bytesOfKey(escaped))
       .replaceAll(/[\p{Cc}\p{Bidi_Control}\\]|^\p{Z}+|\p{Z}+$/gu, (sign) =>
@@ -45,7 +45,7 @@ export function textOfKey(escaped: string): string {
 
 const controls: Readonly<Record<string, string>> = { '\\\\': '\\', '\\t': '\t', '\\n': '\n', '\\r': '\r' };
 
-/** What somebody has typed as a key. */
+/** Parses a key that the user has typed. */
 export function keyOfText(text: string): string {
   const parts = text.split(/(\\x[0-9a-f]{2}|\\[\\tnr])/i);
   const raw = parts.map((part, at) =>

@@ -3,7 +3,7 @@ import { ValuePane } from '../value/value-pane.tsx';
 import { Browser } from './browser.tsx';
 import './keys.css';
 
-/** The keys of one folder, and beside them, or on phones in their place, the value of one. */
+/** The key list with the selected key's value beside it. On phones, the value replaces the list. */
 export function KeysView() {
   const { fields } = place.value;
   const { key = '' } = fields;
@@ -11,7 +11,7 @@ export function KeysView() {
     <div class={`keys ${key === '' ? '' : 'has-key'}`}>
       <Browser />
       {key === '' ? (
-        <p class="keys-hint quiet">Choose a key to see its value.</p>
+        <p class="keys-hint quiet">Select a key to view its value.</p>
       ) : (
         <ValuePane key={key} name={key} back={linkTo('keys', { ...fields, key: undefined })} />
       )}

@@ -9,7 +9,7 @@ import { ownChanges } from './own-changes.ts';
 import { keyOfText, textOfKey } from './key-text.ts';
 
 export interface KeysDialogProps {
-  /** What all keys begin with that the reader sees. */
+  /** The prefix of the keys currently listed. */
   readonly prefix: string;
   readonly onClose: () => void;
 }
@@ -28,7 +28,7 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
     setBusy(true);
     try {
       await writeValue(key, value, { version: null, ttl: ttl === '' ? null : ttl });
-      toast(`${name} is there.`);
+      toast(`Created ${name}.`);
       ownChanges.value++;
       goTo('keys', { ...place.value.fields, key });
       onClose();
@@ -61,10 +61,10 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
         onInput={({ currentTarget }) => setName(currentTarget.value)}
         fault={
           isThere
-            ? 'There is such a key already.'
+            ? 'This key already exists.'
             : isAllowed
               ? undefined
-              : 'You may not write a key of this name.'
+              : 'You do not have permission to write this key.'
         }
       />
       <div class="field">
@@ -82,7 +82,7 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
       </div>
       <Field
         label="Time to live"
-        placeholder="for ever"
+        placeholder="no expiry"
         hint="Seconds, or a duration such as 10m, 2h or 7d."
         value={ttl}
         onInput={({ currentTarget }) => setTtl(currentTarget.value)}

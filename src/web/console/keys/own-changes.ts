@@ -1,4 +1,4 @@
 import { signal } from '@preact/signals';
 
-/** Counts up when this page has made or deleted keys: lists are then loaded anew. */
+/** Incremented when this page changes keys, which reloads the key list. */
 export const ownChanges = signal(0);

@@ -2,29 +2,29 @@ import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 interface RowListProps {
-  /** What screen readers call it. */
+  /** The list's accessible name. */
   readonly label: string;
   readonly count: number;
-  /** A link, with these attributes. */
+  /** Renders a row as a link with the given attributes. */
   readonly row: (
     at: number,
     link: { readonly tabIndex: number; readonly 'data-at': number },
   ) => ComponentChildren;
-  /** The last rows are nearly seen: if there are more, now is the time. */
+  /** Called when the user scrolls near the end, so that more rows can be loaded. */
   readonly onEnd: () => void;
 }
 
-/** So many rows beyond what is seen are there already. */
+/** The number of rows rendered above and below the viewport. */
 const SPARE = 12;
 const NEAR_END = 200;
 
-/** Any number of rows of one height, of which only those exist that are seen. The arrow keys lead from one to the next. */
+/** A virtualized list of fixed-height rows, navigable with the arrow keys. */
 export function RowList({ label, count, row, onEnd }: RowListProps) {
   const frame = useRef<HTMLDivElement>(null);
   const measure = useRef<HTMLLIElement>(null);
   const [view, setView] = useState({ top: 0, height: 600, row: 34 });
   const [chosen, setActive] = useState(0);
-  // Another list may have fewer.
+  // The list may have become shorter since the row was chosen.
   const active = Math.max(0, Math.min(chosen, count - 1));
   const isMoving = useRef(false);
 
@@ -74,7 +74,7 @@ export function RowList({ label, count, row, onEnd }: RowListProps) {
   };
 
   const seen = Array.from({ length: Math.max(0, end - first) }, (_, at) => first + at);
-  // What has the focus must go on to exist.
+  // Keep the focused row rendered even when it is outside the viewport.
   if (count > 0 && (active < first || active >= end)) seen.push(active);
   return (
     <div class="row-list" ref={frame} onScroll={look} onKeyDown={move}>

@@ -1,7 +1,7 @@
 import { computed } from '@preact/signals';
 import { place } from '../shell/address.ts';
 
-/** What parts keys into folders, as it stands in an address. */
+/** The folder separators, as encoded in the URL. */
 export const separators = [
   { value: '%2F', title: '/' },
   { value: '%3A', title: ':' },
@@ -10,12 +10,12 @@ export const separators = [
 
 export type Separator = (typeof separators)[number]['value'];
 
-/** The one that the reader has chosen. */
+/** The separator that the user has chosen. */
 export const separator = computed<Separator>(
   () => separators.find(({ value }) => value === place.value.fields['by'])?.value ?? '%2F',
 );
 
-/** Where a folder ends in what keys begin with: that of `app/us` ends behind the slash. */
+/** The length of the folder part of a prefix. In `app/us`, the folder ends after the slash. */
 export const folderEnd = (prefix: string, by: Separator): number => {
   const last = by === 'none' ? -1 : prefix.lastIndexOf(by);
   return last === -1 ? 0 : last + by.length;

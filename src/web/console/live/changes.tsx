@@ -17,7 +17,7 @@ const types: Readonly<Record<Change['type'], readonly [string, Tone]>> = {
   flush: ['All deleted', 'bad'],
 };
 
-/** A cell that is empty in the place of changes that are not listed. */
+/** Wraps a cell renderer so that rows for unlisted changes get an empty cell. */
 const ofChange =
   (cell: (change: Change) => ComponentChild) =>
   (line: Line): ComponentChild =>
@@ -30,7 +30,7 @@ const columns: readonly Column<Line>[] = [
       isGap(line) ? (
         <span class="quiet">{counted(line.unlisted, 'more change')}, not listed</span>
       ) : line.key === '' ? (
-        <span class="quiet">every key</span>
+        <span class="quiet">all keys</span>
       ) : (
         <a class="mono change-key" href={linkTo('keys', { key: line.key })}>
           {textOfKey(line.key)}
@@ -38,7 +38,7 @@ const columns: readonly Column<Line>[] = [
       ),
   },
   {
-    title: 'What',
+    title: 'Event',
     cell: ofChange(({ type }) => {
       const [text, tone] = types[type];
       return <Badge tone={tone}>{text}</Badge>;
@@ -57,28 +57,28 @@ const columns: readonly Column<Line>[] = [
     isMinor: true,
     cell: ofChange(({ version }) => countText(version)),
   },
-  { title: 'When', isNumber: true, cell: ({ at }) => (at === null ? 'earlier' : clockText(at)) },
+  { title: 'Time', isNumber: true, cell: ({ at }) => (at === null ? 'earlier' : clockText(at)) },
 ];
 
 const nothingOf = (prefix: string): string =>
-  may('read', prefix) ? 'Nothing has changed of late.' : 'No key that you may read has changed of late.';
+  may('read', prefix) ? 'No recent changes.' : 'No recent changes to keys that you can read.';
 
-/** So long after one summary there would have been another one, if there were more changes. */
+/** If no summary arrives for this long, the burst of changes is over. */
 const BUSY_MS = 2_500;
 
-/** That there are too many changes to list is said where everybody looks first, as long as it is so. */
+/** A notice above the table, shown while changes arrive too fast to list them all. */
 function Excerpt({ feed }: { readonly feed: Feed }) {
   const excerpt = feed.excerpt.value;
   if (excerpt === null || feed.isPaused.value || now.value - excerpt.at > BUSY_MS) return null;
   const { count, newest } = excerpt;
   return (
     <span class="quiet">
-      {counted(count, 'change')} in the last second, of which the newest {newest.length} are listed.
+      {counted(count, 'change')} in the last second; the latest {newest.length} are listed.
     </span>
   );
 }
 
-/** Changes of keys, as they happen. */
+/** A live table of key changes. */
 export function Changes({ prefix }: { readonly prefix: string }) {
   const feed = useMemo(() => new Feed(), []);
   useEffect(() => feed.watch(prefix), [feed, prefix]);
@@ -88,28 +88,28 @@ export function Changes({ prefix }: { readonly prefix: string }) {
     <div class="changes is-feed">
       <div class="changes-tools">
         <PrefixField
-          label="See changes of keys that begin with"
+          label="Filter changes by key prefix"
           prefix={prefix}
           onChange={(to) => replaceWith('live', { ...place.value.fields, in: to })}
         />
         <Button icon={isPaused ? 'play' : 'pause'} onClick={() => (isPaused ? feed.goOn() : feed.pause())}>
           {isPaused
-            ? `Go on${feed.missed.value === 0 ? '' : `, ${countText(feed.missed.value)} new`}`
+            ? `Resume${feed.missed.value === 0 ? '' : ` (${countText(feed.missed.value)} new)`}`
             : 'Pause'}
         </Button>
         <Excerpt feed={feed} />
       </div>
       {feed.state.value === 'lost' && (
-        <Notice tone="warn">Some changes were not heard: the connection was gone for too long.</Notice>
+        <Notice tone="warn">Some changes were missed because the connection was down for too long.</Notice>
       )}
       <Table
-        label="Changes, the newest first"
+        label="Changes, newest first"
         columns={columns}
         rows={lines}
         keyOf={({ version }) => version}
         empty={feed.state.value === 'waiting' ? 'Connecting …' : nothingOf(prefix)}
       />
-      {lines.length >= LINES_MAX && <p class="quiet">What came before is not shown any more.</p>}
+      {lines.length >= LINES_MAX && <p class="quiet">Older changes are not shown.</p>}
     </div>
   );
 }

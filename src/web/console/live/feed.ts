@@ -3,21 +3,21 @@ import type { Change, StreamState, Summary } from '../changes/stream.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
 import { hearPast } from './past-changes.ts';
 
-/** Nobody reads further back. */
+/** The maximum number of lines that the feed keeps. */
 export const LINES_MAX = 500;
 
 interface ShownChange extends Change {
-  /** When it was made, or heard at once; null: before somebody listened, and longer ago than the cluster remembers. */
+  /** When the change was made, or received if it was live. Null for a past change whose time is no longer known. */
   readonly at: number | null;
 }
 
-/** In the place of changes that are not listed. */
+/** A placeholder for changes that are not listed. */
 interface Gap {
   readonly at: number;
-  /** Where it stands among the changes. */
+  /** The sort position among the changes. */
   readonly version: number;
   readonly unlisted: number;
-  /** What their keys begin with. */
+  /** The watched prefix that the unlisted changes belong to. */
   readonly prefix: string;
 }
 
@@ -25,18 +25,18 @@ export type Line = ShownChange | Gap;
 
 export const isGap = (line: Line): line is Gap => 'unlisted' in line;
 
-/** The last changes, the newest first. What was heard stays when the reader looks for other keys. */
+/** Recent changes, newest first. Received changes are kept when the user switches to another prefix. */
 export class Feed {
   readonly state = signal<StreamState>('waiting');
-  /** Of which some changes are not listed; null: the last one was of all. */
+  /** The last summary if it was truncated, otherwise null. */
   readonly excerpt = signal<Summary | null>(null);
   readonly isPaused = signal(false);
-  /** Came during the pause. */
+  /** The number of changes received while paused. */
   readonly missed = signal(0);
   readonly #lines = signal<readonly Line[]>([]);
   #waiting: readonly Line[] = [];
 
-  /** Goes on with the keys that begin so. Gives back what ends it. */
+  /** Starts watching a prefix. Returns a function that cancels the watch. */
   watch(prefix: string): () => void {
     const ends = [
       watchChanges({
@@ -51,7 +51,7 @@ export class Feed {
     return () => ends.forEach((end) => end());
   }
 
-  /** About keys that begin so. */
+  /** Returns the lines for keys with this prefix. */
   linesOf(prefix: string): readonly Line[] {
     return this.#lines.value.filter((line) =>
       isGap(line) ? line.prefix === prefix : line.type === 'flush' || line.key.startsWith(prefix),
@@ -74,7 +74,7 @@ export class Feed {
     const lines: Line[] = newest.map((change) => ({ ...change, at }));
     const unlisted = count - newest.length;
     this.excerpt.value = unlisted > 0 ? summary : null;
-    // Most of them were made before those that are listed.
+    // Most unlisted changes precede the listed ones.
     if (unlisted > 0) lines.push({ at, version: (newest[0]?.version ?? 0) - 0.5, unlisted, prefix });
     if (!this.isPaused.peek()) return this.#show(lines);
     this.#waiting = joined(this.#waiting, lines);
@@ -86,7 +86,7 @@ export class Feed {
   }
 }
 
-/** Both, without what stands in both. */
+/** Merges two lists of lines without duplicates. */
 function joined(known: readonly Line[], more: readonly Line[]): readonly Line[] {
   const versions = new Set(known.map(({ version }) => version));
   return [...known, ...more.filter(({ version }) => !versions.has(version))]

@@ -13,20 +13,20 @@ import { now, whileVisible } from '../shell/visible.ts';
 
 export type HolderKind = 'locks' | 'leases' | 'sessions' | 'clients';
 
-/** Who holds something, or waits for it, as far as the reader may know. */
+/** A client that holds or waits for something. Details are limited by the current user's permissions. */
 interface Holder {
-  /** The name of a user; empty where there are none. */
+  /** The user name. Empty if the cluster has no users. */
   readonly holder: string;
   readonly address: string | null;
-  /** In milliseconds since 1970; null: longer ago than the server remembers. */
+  /** In milliseconds since the Unix epoch. Null if the server no longer knows the time. */
   readonly since: number | null;
 }
 
 interface Holding extends Holder {
-  /** A key, escaped. */
+  /** The lock's percent-encoded key. */
   readonly name?: string;
   readonly id?: number;
-  /** Milliseconds. */
+  /** The remaining TTL in milliseconds. */
   readonly ttl?: number;
   readonly keys?: readonly string[];
   readonly waiting?: readonly Holder[];
@@ -59,20 +59,20 @@ const since: Column<Holding> = {
   cell: ({ since }) => (since === null ? '–' : spanText(Math.max(0, now.value - since))),
 };
 const left: Column<Holding> = {
-  title: 'Time left',
+  title: 'TTL',
   isNumber: true,
   isMinor: true,
   cell: ({ ttl }) => (ttl === undefined ? '–' : spanText(ttl)),
 };
-const id: Column<Holding> = { title: 'Number', cell: ({ id }) => id };
+const id: Column<Holding> = { title: 'ID', cell: ({ id }) => id };
 
 const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
   locks: [
     { title: 'Lock', cell: ({ name = '' }) => keyLink(name) },
     who,
     {
-      title: 'Waiting',
-      cell: ({ waiting = [] }) => (waiting.length === 0 ? 'nobody' : waiting.map(whoOf).join(', ')),
+      title: 'Waiters',
+      cell: ({ waiting = [] }) => (waiting.length === 0 ? 'none' : waiting.map(whoOf).join(', ')),
     },
     since,
     left,
@@ -81,7 +81,7 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
     id,
     who,
     {
-      title: 'Keys that go with it',
+      title: 'Attached keys',
       cell: ({ keys = [] }) =>
         keys.length === 0 ? 'none' : <span class="key-links">{keys.map(keyLink)}</span>,
     },
@@ -91,25 +91,25 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
   sessions: [id, who, since, left],
   clients: [
     { title: 'Client', cell: whoOf },
-    { title: 'Speaks', cell: ({ protocol }) => protocol },
-    { title: 'With', cell: ({ server }) => (server === undefined ? '–' : <ServerName id={server} />) },
+    { title: 'Protocol', cell: ({ protocol }) => protocol },
+    { title: 'Server', cell: ({ server }) => (server === undefined ? '–' : <ServerName id={server} />) },
     { ...since, title: 'Connected for' },
   ],
 };
 
 const nothing: Readonly<Record<HolderKind, string>> = {
-  locks: 'Nobody holds a lock, and nobody is elected.',
-  leases: 'There are no leases.',
-  sessions: 'There are no sessions.',
-  clients: 'No client is connected.',
+  locks: 'No locks or elections are held.',
+  leases: 'No leases.',
+  sessions: 'No sessions.',
+  clients: 'No clients are connected.',
 };
 
-/** Others may hold what the reader is not shown. */
+/** The empty states for users who cannot see everything. */
 const nothingOfOwn: Readonly<Record<HolderKind, string>> = {
-  locks: 'Nobody holds a lock that you may see.',
-  leases: 'You hold no lease.',
-  sessions: 'You have no session.',
-  clients: 'No client of yours is connected.',
+  locks: 'No locks that you have permission to see.',
+  leases: 'You have no leases.',
+  sessions: 'You have no sessions.',
+  clients: 'You have no connected clients.',
 };
 
 class HolderList {
@@ -154,7 +154,7 @@ class HolderList {
   }
 }
 
-/** Who holds what, since when. */
+/** A table of locks, leases, sessions or clients. */
 export function Holders({ what }: { readonly what: HolderKind }) {
   const list = useMemo(() => new HolderList(what), [what]);
   useEffect(() => whileVisible(ASKED_EVERY_MS, list.load), [list]);
@@ -162,7 +162,7 @@ export function Holders({ what }: { readonly what: HolderKind }) {
   return (
     <div class="changes">
       {list.fault.value !== null && <Notice tone="bad">{textOfError(list.fault.value)}</Notice>}
-      <SilentServers silent={list.silent.value} what="Who its clients are is" />
+      <SilentServers silent={list.silent.value} what="Its clients are" />
       {rows !== null && (
         <Table
           label={what}
@@ -172,7 +172,7 @@ export function Holders({ what }: { readonly what: HolderKind }) {
           empty={account.value?.manages === true ? nothing[what] : nothingOfOwn[what]}
         />
       )}
-      {list.next.value !== null && <Button onClick={() => list.more()}>More</Button>}
+      {list.next.value !== null && <Button onClick={() => list.more()}>Load more</Button>}
     </div>
   );
 }

@@ -12,7 +12,7 @@ const tabs = [
   { id: 'clients', title: 'Clients' },
 ] as const;
 
-/** What happens now, and who holds what. */
+/** Live key changes, and the current locks, leases, sessions and clients. */
 export function LiveView() {
   const { fields } = place.value;
   const what = tabs.find(({ id }) => id === fields['what'])?.id ?? 'changes';
@@ -20,7 +20,7 @@ export function LiveView() {
     <div class="live">
       <h1 class="unseen">Live</h1>
       <Tabs
-        label="What to see"
+        label="Live views"
         tabs={tabs}
         current={what}
         onSelect={(id) => goTo('live', { ...fields, what: id === 'changes' ? undefined : id })}

@@ -2,21 +2,21 @@ import { effect, untracked } from '@preact/signals';
 import { ownState } from '../api/cluster.ts';
 import { ChangeStream, type Summary } from '../changes/stream.ts';
 
-/** So far back it is looked for changes, by their versions. */
+/** How many versions to look back. */
 const VERSIONS = 1_000;
-/** So many of them are told. */
+/** The maximum number of past changes to list. */
 const LISTED = 100;
-/** After so long, none will come. */
+/** If no summary arrives within this time, there are no past changes. */
 const PATIENCE_MS = 2_000;
 
 /**
- * Tells what has changed last before somebody came, as far as the server still knows it: else a page about changes would begin empty,
- * and leave open which key was changed last. Gives back what ends it.
+ * Reports the most recent changes that the server still has, so that the Live view does not start empty.
+ * Returns a function that cancels the request.
  */
 export function hearPast(prefix: string, tell: (summary: Summary) => void): () => void {
   let end: (() => void) | null = null;
   const stop = effect(() => {
-    // The page may not know the cluster yet.
+    // The cluster state may not have loaded yet.
     const through = ownState.value?.version;
     if (end === null && through !== undefined) end = untracked(() => hear(prefix, through, tell));
   });

@@ -4,7 +4,7 @@ import { leave, leaving } from './unsaved.ts';
 export const views = ['cluster', 'keys', 'live', 'slow'] as const;
 export type View = (typeof views)[number];
 
-/** Values are escaped as in the paths of the server: so they are the same here, there, and in a link that somebody sends. */
+/** Query fields. Values stay percent-encoded, so they are identical in the console, the API and shared links. */
 export type Fields = Readonly<Record<string, string | undefined>>;
 
 export interface Place {
@@ -15,7 +15,7 @@ export interface Place {
 /** A link that was typed by hand can contain characters that mean something else in the query of a request. */
 const escaped = (value: string): string => value.replaceAll(/[+#]/g, encodeURIComponent);
 
-/** The address stands behind the `#`: browsers tell it to no server, and to no log of one. */
+/** Parses the route from the URL fragment, which browsers never send, so keys stay out of server logs. */
 function read(): Place {
   const [name = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?', 2);
   const pairs = query.split('&').map((pair) => pair.split('=', 2) as [string, string?]);
@@ -25,10 +25,10 @@ function read(): Place {
   };
 }
 
-/** What the reader looks at. */
+/** The current route. */
 export const place = signal(read());
 
-/** Whether what is open in one place is open in the other, too. */
+/** True if both routes show the same view and key, so navigating between them loses no edits. */
 const areBeside = (a: Place, b: Place): boolean => a.view === b.view && a.fields['key'] === b.fields['key'];
 
 addEventListener('hashchange', () => {
@@ -47,7 +47,7 @@ addEventListener('hashchange', () => {
   );
 });
 
-/** The address of a view; fields that are empty are left out. */
+/** Builds the URL of a view, omitting empty fields. */
 export function linkTo(view: View, fields: Fields = {}): string {
   const pairs = Object.entries(fields).flatMap(([name, value]) =>
     value === undefined || value === '' ? [] : [`${name}=${value}`],
@@ -59,7 +59,7 @@ export function goTo(view: View, fields: Fields = {}): void {
   location.hash = linkTo(view, fields);
 }
 
-/** The same, while something is typed: the way back leads past it. */
+/** Navigates without adding a history entry. Used while the user is typing. */
 export function replaceWith(view: View, fields: Fields = {}): void {
   history.replaceState(null, '', linkTo(view, fields));
   place.value = read();

@@ -38,7 +38,7 @@ export function App() {
     <>
       {isStranger ? <Login /> : <Header />}
       {isStranger ? null : <Condition />}
-      {/* A login may end while somebody types: his text is there again behind the next one. */}
+      {/* A login can expire during an edit. Keep the view mounted so that the text survives the next login. */}
       {(!isStranger || isUnsaved.value) && (
         <main class={`view is-${view}`} style={isStranger ? { display: 'none' } : {}}>
           {account.value !== null && <Content />}

@@ -6,7 +6,7 @@ import { LabLink } from './lab-link.tsx';
 import { StartHint } from './start-hint.tsx';
 import { isUnsaved } from './unsaved.ts';
 
-/** Says above every view what it cannot do now, and what helps. */
+/** A banner above every view, shown when the server is unreachable or the cluster has no leader. */
 export function Condition() {
   const { answeredBy, servers = [] } = cluster.value ?? {};
   const name = answeredBy === undefined ? 'This server' : `Server ${answeredBy}`;
@@ -15,19 +15,18 @@ export function Condition() {
   const { voters = [] } = ownState.value ?? {};
   const down = voters.filter((voter) => !servers.some(({ id, up }) => id === voter && up));
   const able = voters.filter((voter) => servers.some((server) => server.id === voter && isWell(server)));
-  // They elect a leader by themselves as long as they are a majority.
+  // If a majority is healthy, it will elect a leader without intervention.
   const isStuck = able.length * 2 <= voters.length;
   return (
     <div class="condition">
       <Notice tone="warn">
-        <strong>No server leads.</strong> You see what {name.toLowerCase()} knows, which may be old, and
-        nothing can be changed now.{' '}
+        <strong>The cluster has no leader.</strong> Data from {name.toLowerCase()} may be stale, and writes are unavailable.{' '}
         {place.value.view === 'cluster' ? (
-          <LabLink scene="noLeader">Watch in the lab what happens</LabLink>
+          <LabLink scene="noLeader">See what happens in the lab</LabLink>
         ) : (
           <>
             <a href={linkTo('cluster')}>See why</a>, or{' '}
-            <LabLink scene="noLeader">watch in the lab what happens</LabLink>
+            <LabLink scene="noLeader">see what happens in the lab</LabLink>
           </>
         )}
         .{isStuck && <StartHint ids={down} />}
@@ -38,13 +37,13 @@ export function Condition() {
 
 function Unreached({ name }: { readonly name: string }) {
   const others = otherConsoles();
-  // What is typed here stays here, and can be copied.
+  // Open a new tab, so that unsaved text stays here and can be copied.
   const target = isUnsaved.value ? '_blank' : undefined;
   return (
     <div class="condition">
       <Notice tone="bad">
-        <strong>{name} does not answer.</strong> The page tries again by itself.
-        {others.length > 0 && ' Go on at '}
+        <strong>{name} is not responding.</strong> Retrying automatically.
+        {others.length > 0 && ' You can switch to '}
         {others.map(({ id, address }, at) => (
           <>
             {at === 0 ? '' : at === others.length - 1 ? ' or ' : ', '}
@@ -54,7 +53,7 @@ function Unreached({ name }: { readonly name: string }) {
           </>
         ))}
         {others.length > 0 &&
-          (target === undefined ? '.' : ', in another tab: what you have typed stays in this one.')}
+          (target === undefined ? '.' : ' in a new tab. Your unsaved text stays in this tab.')}
       </Notice>
     </div>
   );

@@ -51,7 +51,7 @@ export function Header() {
   );
 }
 
-/** Who is down is seen on every page, before another one is. */
+/** Shows failed servers in every view, so that they are noticed before another one fails. */
 function DownBadge() {
   const down = cluster.value?.servers.filter((server) => !isWell(server)) ?? [];
   const [first] = down;
@@ -61,19 +61,19 @@ function DownBadge() {
       <Badge tone="warn">
         {down.length > 1
           ? `${down.length} servers are down`
-          : `Server ${first.id} ${first.up ? 'has no data' : 'is down'}`}
+          : `Server ${first.id} ${first.up ? 'has lost its data' : 'is down'}`}
       </Badge>
     </a>
   );
 }
 
 function LeaderBadge() {
-  if (!isReached.value) return <Badge tone="bad">No answer</Badge>;
+  if (!isReached.value) return <Badge tone="bad">Disconnected</Badge>;
   if (cluster.value === null) return null;
   const { leaderId } = cluster.value;
   return leaderId === null ? (
     <Badge tone="bad">No leader</Badge>
   ) : (
-    <Badge tone="good">Server {leaderId} leads</Badge>
+    <Badge tone="good">Leader: server {leaderId}</Badge>
   );
 }

@@ -1,18 +1,18 @@
 import type { ComponentChildren } from 'preact';
 
-/** Scenes of the lab that explain what this page shows, by their names in its addresses. */
+/** The lab scenes that the console links to, by their names in lab URLs. */
 export const scenes = {
   write: 'write',
   noLeader: 'cut-off',
 } as const;
 
 interface LabLinkProps {
-  /** Absent: all of them. */
+  /** If absent, the link opens the list of scenes. */
   readonly scene?: keyof typeof scenes;
   readonly children: ComponentChildren;
 }
 
-/** Leads to simulated servers, which the server at hand serves, too. What the reader looks at here stays open. */
+/** A link to the lab, which the same server serves. Opens in a new tab. */
 export const LabLink = ({ scene, children }: LabLinkProps) => (
   <a href={scene === undefined ? 'lab' : `lab#scene=${scenes[scene]}`} target="_blank">
     {children}

@@ -13,7 +13,7 @@ export function Login() {
       await logIn(fields.get('user') as string, fields.get('password') as string);
     } catch (error) {
       const isUnknown = error instanceof Refusal && error.status === 401;
-      setFault(isUnknown ? 'The cluster knows no user with this name and password.' : textOfError(error));
+      setFault(isUnknown ? 'Incorrect user name or password.' : textOfError(error));
       setBusy(false);
     }
   };

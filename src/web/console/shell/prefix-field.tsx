@@ -4,17 +4,17 @@ import { keyOfText, textOfKey } from '../keys/key-text.ts';
 import { enterResults } from './search-key.ts';
 
 interface PrefixFieldProps {
-  /** What screen readers call it. */
+  /** The field's accessible name. */
   readonly label: string;
-  /** Escaped. */
+  /** The percent-encoded prefix. */
   readonly prefix: string;
   readonly onChange: (prefix: string) => void;
 }
 
-/** Takes what keys begin with. The key `/` leads to it, and the arrow down to what was found. */
+/** A search field for a key prefix. `/` focuses it, and the down arrow moves to the results. */
 export function PrefixField({ label, prefix, onChange }: PrefixFieldProps) {
   const [text, setText] = useState(textOfKey(prefix));
-  // Unless it was typed here.
+  // Follow prefix changes that did not come from typing in this field.
   if (keyOfText(text) !== prefix) setText(textOfKey(prefix));
   return (
     <div class="search">
@@ -24,7 +24,7 @@ export function PrefixField({ label, prefix, onChange }: PrefixFieldProps) {
         type="search"
         aria-label={label}
         aria-keyshortcuts="/"
-        placeholder="Keys begin with …"
+        placeholder="Key prefix"
         autocomplete="off"
         autocapitalize="none"
         spellcheck={false}

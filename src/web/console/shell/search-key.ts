@@ -9,7 +9,7 @@ const focusSearch = (): boolean => {
   return field !== null;
 };
 
-/** The key `/` leads to the search of the view, and from views that have none to that of the keys. */
+/** Makes `/` focus the view's search field, or the one in the Keys view if this view has none. */
 export function useSearchKey(): void {
   useEffect(() => {
     const listen = (event: KeyboardEvent): void => {
@@ -20,7 +20,7 @@ export function useSearchKey(): void {
       event.preventDefault();
       if (focusSearch()) return;
       goTo('keys');
-      // The view is there once the address has changed, and was drawn.
+      // The field exists only after the route has changed and the view has rendered.
       addEventListener('hashchange', () => requestAnimationFrame(focusSearch), { once: true });
     };
     addEventListener('keydown', listen);
@@ -28,7 +28,7 @@ export function useSearchKey(): void {
   }, []);
 }
 
-/** From the search down into what it has found. */
+/** Moves the focus from the search field to the results. */
 export function enterResults(): void {
   document.querySelector<HTMLElement>('.row-list [tabindex="0"], .table tbody a')?.focus();
 }

@@ -1,13 +1,13 @@
 import { Notice } from '../../ui/index.ts';
 
-/** A server that did not tell what it knows. */
+/** A server that did not contribute its part of a response. */
 export interface Silent {
   readonly server: number;
-  /** Goes on behind its name. */
+  /** The reason, phrased to follow the server's name. */
   readonly why: string;
 }
 
-/** Says whose part is missing in what the page shows; `what` begins that sentence. */
+/** Warns that data from some servers is missing. `what` is the subject and verb of the last sentence. */
 export const SilentServers = ({
   silent,
   what,
@@ -17,6 +17,6 @@ export const SilentServers = ({
 }) =>
   silent.length === 0 ? null : (
     <Notice tone="warn">
-      {silent.map(({ server, why }) => `Server ${server} ${why}.`).join(' ')} {what} missing here.
+      {silent.map(({ server, why }) => `Server ${server} ${why}.`).join(' ')} {what} not shown.
     </Notice>
   );

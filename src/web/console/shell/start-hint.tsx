@@ -3,7 +3,7 @@ import { Command } from './command.tsx';
 
 const named = (ids: readonly number[]): string => ids.join(ids.length === 2 ? ' or ' : ', ');
 
-/** How servers that are down are started again. */
+/** Instructions for restarting servers that are down. */
 export function StartHint({ ids }: { readonly ids: readonly number[] }) {
   const [first] = ids;
   if (first === undefined) return null;
@@ -11,20 +11,20 @@ export function StartHint({ ids }: { readonly ids: readonly number[] }) {
   return (
     <div class="start-hint">
       <p>
-        Start server {named(ids)} again, on {host ?? 'its machine'}, as it was started before:
+        Restart server {named(ids)} on {host ?? 'its machine'}{' '}with the same options as before:
       </p>
       {ids.map((id) => (
         <Command key={id} text={`kvraft server ${id}`} />
       ))}
       <p>
-        Under systemd, that is <code>systemctl start kvraft</code>. It needs its data folder: if that is lost,{' '}
+        With systemd, run <code>systemctl start kvraft</code>. The server needs its data directory. If the directory is lost,{' '}
         {isLeaderless.value ? (
           <>
-            the manual says what to do on its page <code>docs/members.md#recover-from-data-loss</code>.
+            follow <code>docs/members.md#recover-from-data-loss</code>.
           </>
         ) : (
           <>
-            start it once with <code>--rebuild</code>, and it gets all data from the others.
+            start the server once with <code>--rebuild</code>{' '}to copy all data from the other servers.
           </>
         )}
       </p>
@@ -32,14 +32,13 @@ export function StartHint({ ids }: { readonly ids: readonly number[] }) {
   );
 }
 
-/** How a server gets its data back that has lost it. */
+/** Instructions for rebuilding a server that has lost its data. */
 export const RebuildHint = ({ id }: { readonly id: number }) => (
   <div class="start-hint">
     <p>
-      The others do not know the data folder with which server {id} runs, and refuse it. Stop it. If its old
-      folder is still there, put that in its place. If not, start it once with:
+      The other servers reject server {id} because they do not recognize its data directory. Stop the server. If the original directory still exists, put it back. Otherwise, start the server once with:
     </p>
     <Command text={`kvraft server ${id} --rebuild`} />
-    <p>It then gets all data from the others, as long as they have a leader.</p>
+    <p>The server then copies all data from the other servers, provided that they have a leader.</p>
   </div>
 );

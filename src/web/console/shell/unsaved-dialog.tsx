@@ -1,11 +1,11 @@
 import { Button, Dialog } from '../../ui/index.ts';
 import { decide, leaving } from './unsaved.ts';
 
-/** Asks before text is lost. Enter and Escape keep it. */
+/** Asks for confirmation before discarding unsaved text. Enter and Escape both keep the text. */
 export const UnsavedDialog = () =>
   leaving.value === null ? null : (
     <Dialog
-      title="Drop what you have typed?"
+      title="Discard unsaved changes?"
       onClose={() => decide(false)}
       onSubmit={() => decide(true)}
       actions={
@@ -14,11 +14,11 @@ export const UnsavedDialog = () =>
             Keep editing
           </Button>
           <Button kind="danger" type="submit">
-            Drop it
+            Discard
           </Button>
         </>
       }
     >
-      <p>It is not saved, and this page is the only place where it is.</p>
+      <p>Your changes have not been saved and will be lost.</p>
     </Dialog>
   );

@@ -1,15 +1,15 @@
 import { computed, signal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
 
-/** Parts of the page with text that somebody has typed, and that is nowhere else. */
+/** The components that currently have unsaved text. */
 const holders = signal<ReadonlySet<symbol>>(new Set());
 
 export const isUnsaved = computed(() => holders.value.size > 0);
 
-/** What the reader wants to do, and would lose his text by; null: nothing. */
+/** The navigation that is waiting for confirmation, or null. */
 export const leaving = signal<{ readonly go: () => void; readonly stay: () => void } | null>(null);
 
-/** Has the reader asked before what he typed here is lost, as long as `has` holds. */
+/** While `has` is true, leaving requires the user's confirmation. */
 export function useUnsaved(has: boolean): void {
   useLayoutEffect(() => {
     if (!has) return;
@@ -21,13 +21,13 @@ export function useUnsaved(has: boolean): void {
   }, [has]);
 }
 
-/** Does `go`: where text would be lost, only once the reader has agreed, else `stay`. */
+/** Calls `go`. If there is unsaved text, asks first, and calls `stay` if the user declines. */
 export function leave(go: () => void, stay: () => void = () => undefined): void {
   if (isUnsaved.peek()) leaving.value = { go, stay };
   else go();
 }
 
-/** The reader has decided. */
+/** Completes or cancels the pending navigation. */
 export function decide(isGoing: boolean): void {
   const wish = leaving.peek();
   leaving.value = null;
@@ -36,7 +36,7 @@ export function decide(isGoing: boolean): void {
   else wish?.stay();
 }
 
-// The browser asks in words of its own.
+// The browser shows its own confirmation prompt.
 addEventListener('beforeunload', (event) => {
   if (isUnsaved.peek()) event.preventDefault();
 });

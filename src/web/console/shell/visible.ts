@@ -1,13 +1,13 @@
 import { effect, signal, untracked } from '@preact/signals';
 
-/** Whether somebody looks at the page: if not, it asks for nothing. */
+/** True while the page is visible. Hidden pages do not poll. */
 export const isVisible = signal(document.visibilityState === 'visible');
 
 document.addEventListener('visibilitychange', () => {
   isVisible.value = document.visibilityState === 'visible';
 });
 
-/** Calls `ask`, and again so long after it is done, as long as somebody looks. What it gives back ends that. */
+/** Calls `ask` repeatedly, with a pause after each call, while the page is visible. Returns a stop function. */
 export function whileVisible(
   pauseMs: number | (() => number),
   ask: (signal: AbortSignal) => Promise<void>,
@@ -31,7 +31,7 @@ async function repeat(
   }
 }
 
-/** The time, for texts that say how long ago something was. */
+/** The current time, updated every second, for relative timestamps. */
 export const now = signal(Date.now());
 
 whileVisible(1_000, () => {

@@ -11,18 +11,18 @@ import { kindTexts, Waterfall, type Step } from './waterfall.tsx';
 import './slow.css';
 
 interface SlowRequest {
-  /** In milliseconds since 1970. */
+  /** In milliseconds since the Unix epoch. */
   readonly at: number;
-  /** That was asked. */
+  /** The server that received the request. */
   readonly server: number;
   readonly kind: 'write' | 'read';
   readonly operation?: string;
   readonly key?: string;
-  /** How many went together. */
+  /** The number of operations in the batch. */
   readonly operations?: number;
   readonly totalMs: number;
   readonly steps: readonly Step[];
-  /** What took most of the time, in words. */
+  /** A description of what took most of the time. */
   readonly cause: string;
 }
 
@@ -49,7 +49,7 @@ async function load(signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Where the time of the slowest requests went. */
+/** A latency breakdown of the slowest recent requests. */
 export function SlowView() {
   useEffect(() => whileVisible(ASKED_EVERY_MS, load), []);
   const list = requests.value;
@@ -57,15 +57,15 @@ export function SlowView() {
   return (
     <div class="slow">
       <div>
-        <h1>Where the time went</h1>
+        <h1>Slow requests</h1>
         <p class="quiet">
-          The slowest requests of the last ten minutes, and some ordinary ones beside them.{' '}
-          <LabLink scene="write">What a write waits for</LabLink>
+          The slowest requests of the last ten minutes, with some typical ones for comparison.{' '}
+          <LabLink scene="write">See how a write is committed</LabLink>
         </p>
       </div>
-      <SilentServers silent={silent.value} what="What only it knows is" />
+      <SilentServers silent={silent.value} what="Its requests are" />
       {fault.value !== null && <Notice tone="bad">{textOfError(fault.value)}</Notice>}
-      {list?.length === 0 && <p class="quiet">There were no requests.</p>}
+      {list?.length === 0 && <p class="quiet">No recent requests.</p>}
       {list !== null && list.length > 0 && (
         <>
           <p class="legend quiet">
@@ -110,7 +110,7 @@ function Request({ request, slowest }: { readonly request: SlowRequest; readonly
           </span>
         </summary>
         <Waterfall steps={steps} totalMs={totalMs} />
-        <p class="quiet">Server {server} was asked.</p>
+        <p class="quiet">Received by server {server}.</p>
       </details>
     </li>
   );

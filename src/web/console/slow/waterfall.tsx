@@ -1,12 +1,12 @@
 import { spanText } from '../../ui/figures.ts';
 
-/** A part of the time of a request, as `kvraft slow-requests` names it. */
+/** One phase of a request, as named by `kvraft slow-requests`. */
 export interface Step {
   readonly name: string;
-  /** Where; absent: at the server that was asked. */
+  /** The server on which the phase ran. Absent for the server that received the request. */
   readonly server?: number;
   readonly fromMs: number;
-  /** Null: it had not ended when somebody looked last. */
+  /** Null if the phase had not finished when the trace was taken. */
   readonly toMs: number | null;
 }
 
@@ -20,7 +20,7 @@ const steps: Readonly<Record<string, readonly [title: string, kind: Kind]>> = {
   sync: ['', 'disk'],
   answer: ['', 'way'],
   leader: ['Leader', 'whole'],
-  quorum: ['Majority', 'whole'],
+  quorum: ['Quorum', 'whole'],
   execution: ['Execution', 'work'],
   reply: ['Reply', 'work'],
 };
@@ -30,11 +30,11 @@ export const kindTexts: Readonly<Record<Kind, string>> = {
   way: 'network',
   wait: 'waiting',
   work: 'execution',
-  whole: 'in all',
+  whole: 'total',
 };
 
 interface Line {
-  /** Null: what one server did stands in one line. */
+  /** Null for a line that combines the phases of one server. */
   readonly title: string | null;
   readonly server: number | undefined;
   readonly steps: readonly Step[];
@@ -53,7 +53,7 @@ function linesOf(all: readonly Step[]): Line[] {
   return lines;
 }
 
-/** Where the time of one request went: a line for each part, and for each server. */
+/** The timeline of one request, with a line for each phase and each server. */
 export function Waterfall({
   steps: all,
   totalMs,
@@ -85,7 +85,7 @@ export function Waterfall({
 
 function timeOf(own: readonly Step[]): string {
   const last = own.at(-1);
-  if (last === undefined || last.toMs === null) return 'no answer yet';
+  if (last === undefined || last.toMs === null) return 'no response yet';
   const whole = spanText(last.toMs - (own[0]?.fromMs ?? 0));
   const disk = own.length > 1 ? own.find(({ name }) => name === 'sync') : undefined;
   return disk === undefined || disk.toMs === null

@@ -6,7 +6,7 @@ import { now } from '../shell/visible.ts';
 import { isJson, textOf } from './kinds.ts';
 import type { Draft, OpenKey } from './open-key.ts';
 
-/** Changes the value of a key, if nobody else has done so meanwhile. */
+/** Edits a value. Saving succeeds only if the key has not changed in the meantime. */
 export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft: Draft }) {
   const { text, ttl, seen } = draft;
   const before = seen === null ? '' : (textOf(seen.bytes, true) ?? '');
@@ -18,7 +18,7 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
     ownChanges.value++;
   };
   const left =
-    seen?.expiresAt == null ? 'never expires' : `keeps ${spanText(Math.max(0, seen.expiresAt - now.value))}`;
+    seen?.expiresAt == null ? 'no expiry' : `${spanText(Math.max(0, seen.expiresAt - now.value))} remaining`;
   return (
     <form
       class="editor"
@@ -32,9 +32,9 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
     >
       {open.isOutdated.value && (
         <Notice tone="warn">
-          Somebody has changed the key meanwhile.{' '}
+          This key has changed since you started editing.{' '}
           <Button kind="quiet" isBusy={open.isBusy.value} onClick={() => void open.meet()}>
-            See what
+            Show changes
           </Button>
         </Notice>
       )}
@@ -48,7 +48,7 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
           open.draft.value = { ...draft, text: currentTarget.value };
         }}
       />
-      {wasJson && !isJson(text) && <p class="field-fault">It was JSON, and is none any more.</p>}
+      {wasJson && !isJson(text) && <p class="field-fault">The value is no longer valid JSON.</p>}
       <div class="editor-end">
         <Field
           label="Time to live"
@@ -57,7 +57,7 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
           onInput={({ currentTarget }) => {
             open.draft.value = { ...draft, ttl: currentTarget.value };
           }}
-          hint="Seconds, 10m, 2h, 7d, or never."
+          hint="Seconds, a duration such as 10m, 2h or 7d, or “never”."
         />
         <Button
           onClick={() => {
@@ -66,7 +66,7 @@ export function Editor({ open, draft }: { readonly open: OpenKey; readonly draft
         >
           Cancel
         </Button>
-        <Button kind="primary" type="submit" isBusy={open.isBusy.value} title="Ctrl Enter">
+        <Button kind="primary" type="submit" isBusy={open.isBusy.value} title="Ctrl+Enter">
           Save
         </Button>
       </div>

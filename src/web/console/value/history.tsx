@@ -10,16 +10,16 @@ import { ownChanges } from '../keys/own-changes.ts';
 import { textOf } from './kinds.ts';
 import type { OpenKey } from './open-key.ts';
 
-/** So much of an earlier value is shown. */
+/** Earlier values are truncated to this many characters. */
 const SHOWN_CHARACTERS = 1_000;
 
 interface HistoryProps {
   readonly open: OpenKey;
-  /** As the key is now; null: it is not there. */
+  /** The current entry, or null if the key does not exist. */
   readonly entry: Entry | null;
 }
 
-/** What the key was before, to look at and to bring back. It is asked for when somebody opens it. */
+/** Lists a key's earlier values and lets the user restore one. Loads when the section is expanded. */
 export function History({ open, entry }: HistoryProps) {
   const [isOpen, setOpen] = useState(entry === null);
   const [stages, setStages] = useState<readonly Stage[] | null>(null);
@@ -44,16 +44,16 @@ export function History({ open, entry }: HistoryProps) {
   }, [open, isOpen, version]);
   return (
     <details class="history" open={isOpen} onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
-      <summary>Earlier values</summary>
+      <summary>History</summary>
       {fault !== null && <Notice tone="warn">{textOfError(fault)}</Notice>}
-      {stages?.length === 0 && <p class="quiet">The cluster remembers no change of this key.</p>}
+      {stages?.length === 0 && <p class="quiet">The history contains no changes to this key.</p>}
       <ol>
         {stages?.map((stage) => (
           <StageRow key={stage.version} open={open} stage={stage} isNow={stage.version === version} />
         ))}
       </ol>
       {next !== null && (
-        <Button onClick={() => void load(next, new AbortController().signal)}>Earlier ones</Button>
+        <Button onClick={() => void load(next, new AbortController().signal)}>Load older versions</Button>
       )}
     </details>
   );
@@ -72,16 +72,16 @@ function StageRow({
 }) {
   const restore = async (bytes: Uint8Array<ArrayBuffer>): Promise<void> => {
     if (!(await open.restore(bytes))) return;
-    toast(`The key has the value of version ${countText(version)} again.`);
+    toast(`Restored the value from version ${countText(version)}.`);
     ownChanges.value++;
   };
   const text = bytes === null ? null : textOf(bytes, true);
   return (
     <li>
       <div class="history-head">
-        <span>{since === null ? 'before' : `since ${clockText(since)}`}</span>
+        <span>{since === null ? 'earlier' : `since ${clockText(since)}`}</span>
         <span class="quiet">version {countText(version)}</span>
-        {isNow && <Badge tone="good">Now</Badge>}
+        {isNow && <Badge tone="good">Current</Badge>}
         {bytes === null && <Badge tone="warn">{ends[kind]}</Badge>}
         {bytes !== null && !isNow && may('write', open.key) && (
           <Button
@@ -89,13 +89,13 @@ function StageRow({
             isBusy={open.isBusy.value}
             onClick={() => void restore(bytes)}
           >
-            Bring back
+            Restore
           </Button>
         )}
       </div>
       {bytes !== null && !isNow && (
         <pre class="value-text">
-          {text === null ? `${bytesText(bytes.length)} that are no text` : text.slice(0, SHOWN_CHARACTERS)}
+          {text === null ? `Binary data (${bytesText(bytes.length)})` : text.slice(0, SHOWN_CHARACTERS)}
           {text !== null && text.length > SHOWN_CHARACTERS && (
             <span class="quiet"> … {bytesText(bytes.length)}</span>
           )}

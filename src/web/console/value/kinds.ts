@@ -1,6 +1,6 @@
-/** What the bytes of a value are, as far as they tell it themselves. */
+/** Detects and formats the content type of a value. */
 
-/** How known types of pictures begin; `null`: any byte. SVG is none of them, for it can hold programs. */
+/** The magic numbers of image formats, where null matches any byte. SVG is excluded because it can contain scripts. */
 const pictures: readonly (readonly [type: string, start: readonly (number | null)[]])[] = [
   ['image/png', [0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a]],
   ['image/jpeg', [0xff, 0xd8, 0xff]],
@@ -12,13 +12,13 @@ const pictures: readonly (readonly [type: string, start: readonly (number | null
 export const pictureType = (bytes: Uint8Array): string | null =>
   pictures.find(([, start]) => start.every((byte, at) => byte === null || byte === bytes[at]))?.[0] ?? null;
 
-/** The text that the bytes are in UTF-8; null if they are none. Of a part, the last character may be missing. */
+/** Decodes UTF-8 text, or returns null for binary data. A truncated value may end in a partial character. */
 export function textOf(bytes: Uint8Array, isWhole: boolean): string | null {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes, {
       stream: !isWhole,
     });
-    // Text has lines and tabs, and no other control characters.
+    // Treat control characters other than whitespace and escape as a sign of binary data.
     // oxlint-disable-next-line no-control-regex -- it is about these
     return /[\u0000-\u0008\u000e-\u001a\u001c-\u001f]/.test(text) ? null : text;
   } catch {
@@ -47,7 +47,7 @@ const kindOf = (text: string): JsonToken['kind'] => {
   return /^\w/.test(text) ? 'word' : 'sign';
 };
 
-/** JSON with a line for each value. Numbers stay as they are written: JavaScript's have fewer digits than some of them. */
+/** Pretty-prints JSON as tokens. Numbers keep their spelling, because parsing them could lose precision. */
 export function layOut(json: string): JsonToken[] {
   const tokens: JsonToken[] = [];
   let depth = 0;
@@ -70,7 +70,7 @@ export function layOut(json: string): JsonToken[] {
   return tokens;
 }
 
-/** Lines of offset, bytes and characters. */
+/** Formats a hex dump with offset, byte and character columns. */
 export function hexLines(bytes: Uint8Array, perLineMax: number): string {
   const perLine = Math.max(1, Math.min(perLineMax, bytes.length));
   const lines: string[] = [];

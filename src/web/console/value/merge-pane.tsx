@@ -12,7 +12,7 @@ const choices = [
 ] as const;
 type Choosing = (typeof choices)[number]['value'];
 
-/** Nothing is lost unless somebody says so. */
+/** Keep both sides by default, so that nothing is lost unless the user chooses. */
 const UNCHOSEN: Choosing = 'both';
 
 const signs = { same: ' ', gone: '−', new: '+', 'left-out': '⋯' } as const;
@@ -28,7 +28,7 @@ const Lines = ({ lines }: { readonly lines: readonly DiffLine[] }) => (
   </pre>
 );
 
-/** Somebody was faster: shows what he changed, and puts both together. */
+/** Shows a concurrent change and lets the user merge it with the draft. */
 export function MergePane({ open, conflict }: { readonly open: OpenKey; readonly conflict: Conflict }) {
   const { draft, theirs } = conflict;
   useUnsaved(true);
@@ -38,15 +38,15 @@ export function MergePane({ open, conflict }: { readonly open: OpenKey; readonly
     return (
       <div class="merge">
         <Notice tone="warn">
-          <strong>Somebody was faster.</strong>{' '}
+          <strong>Edit conflict.</strong>{' '}
           {theirs === null
-            ? 'The key was deleted while you edited it.'
-            : 'The key now has a value that is no text.'}
+            ? 'The key was deleted while you were editing it.'
+            : 'The key now has a binary value.'}
         </Notice>
         <div class="merge-actions">
-          <Button onClick={() => open.settle(null)}>Drop my text</Button>
+          <Button onClick={() => open.settle(null)}>Discard my changes</Button>
           <Button kind="primary" onClick={() => open.settle(draft.text)}>
-            Go on with my text
+            Keep my version
           </Button>
         </div>
       </div>
@@ -77,25 +77,25 @@ function TextMerge({ open, conflict: { draft, theirs }, before, after }: TextMer
   return (
     <div class="merge">
       <Notice tone="warn">
-        <strong>Somebody was faster.</strong>{' '}
+        <strong>Edit conflict.</strong>{' '}
         {draft.seen === null
-          ? `The key was made meanwhile: it has version ${theirs?.version}.`
-          : `While you edited version ${draft.seen.version}, version ${theirs?.version} was written.`}{' '}
-        Your text is not lost, and not saved yet.
+          ? `Another client created the key (version ${theirs?.version}).`
+          : `Version ${theirs?.version} was written while you were editing version ${draft.seen.version}.`}{' '}
+        Your changes have not been saved yet.
       </Notice>
-      <h3>What has changed meanwhile</h3>
+      <h3>Their changes</h3>
       <Lines lines={diff(before, after)} />
       {clashes === 0 ? (
-        <p>Your changes are in other lines: both fit together.</p>
+        <p>The changes affect different lines and can be merged automatically.</p>
       ) : (
-        <h3>Both of you have changed the same lines. Which are to stay?</h3>
+        <h3>Both changes affect the same lines. Choose which to keep.</h3>
       )}
       {pieces.map(
         (piece, at) =>
           isClash(piece) && (
             <div key={at} class="clash">
               <Choice
-                label="Which lines are to stay"
+                label="Lines to keep"
                 options={choices}
                 value={chosen[at] ?? UNCHOSEN}
                 onChange={(choice) => setChosen({ ...chosen, [at]: choice })}
@@ -114,10 +114,10 @@ function TextMerge({ open, conflict: { draft, theirs }, before, after }: TextMer
           ),
       )}
       <div class="merge-actions">
-        <Button onClick={() => open.settle(null)}>Drop my changes</Button>
-        <Button onClick={() => open.settle(draft.text)}>Go on with my text alone</Button>
+        <Button onClick={() => open.settle(null)}>Discard my changes</Button>
+        <Button onClick={() => open.settle(draft.text)}>Keep my version</Button>
         <Button kind="primary" onClick={() => open.settle(merged())}>
-          Put both together
+          Merge
         </Button>
       </div>
     </div>

@@ -1,6 +1,6 @@
 import { diff3Merge, diffComm } from 'node-diff3';
 
-/** A place in a text: both agree on it, or only one has changed it; or they differ. */
+/** A region of a merge: either cleanly merged lines or a conflict. */
 export type Piece =
   | { readonly lines: readonly string[] }
   | { readonly mine: readonly string[]; readonly theirs: readonly string[] };
@@ -8,10 +8,10 @@ export type Piece =
 export const isClash = (piece: Piece): piece is Extract<Piece, { mine: unknown }> => 'mine' in piece;
 
 const linesOf = (text: string): string[] => text.split('\n');
-/** What ends with a line end has no line behind it. */
+/** Splits text into lines, ignoring a final newline. */
 const shownLines = (text: string): string[] => linesOf(text.replace(/\n$/, ''));
 
-/** Puts two changes of one text together, line by line. */
+/** Performs a line-based three-way merge. */
 export function merge(mine: string, before: string, theirs: string): Piece[] {
   const regions = diff3Merge(linesOf(mine), linesOf(before), linesOf(theirs), {
     excludeFalseConflicts: true,
@@ -29,10 +29,10 @@ export interface DiffLine {
   readonly text: string;
 }
 
-/** So many lines are shown around a change. */
+/** The number of context lines around a change. */
 const AROUND = 2;
 
-/** What has changed between two texts, with a little of what stands around. */
+/** Computes a line diff with context. */
 export function diff(before: string, after: string): DiffLine[] {
   const regions = diffComm(shownLines(before), shownLines(after)) as readonly {
     readonly common?: readonly string[];

@@ -3,35 +3,35 @@ import { Refusal } from '../api/ask.ts';
 import { deleteKey, readEntry, readFacts, writeValue, type Entry, type Facts } from '../api/keys.ts';
 import { textOf } from './kinds.ts';
 
-/** So much of a value is shown unless somebody wants all of it. */
+/** Values are truncated to this size until the user loads the rest. */
 const PART_BYTES = 256 * 1_024;
 
-/** What somebody has typed in the place of a value. */
+/** An unsaved edit of a value. */
 export interface Draft {
   readonly text: string;
-  /** Empty: what the key has left. */
+  /** The new TTL, or empty to keep the remaining TTL. */
   readonly ttl: string;
-  /** The entry that it began with; null: there was none. */
+  /** The entry that the edit is based on, or null if the key did not exist. */
   readonly seen: Entry | null;
 }
 
-/** Somebody else has written the key since the draft was begun. */
+/** A concurrent write that happened after the edit began. */
 export interface Conflict {
   readonly draft: Draft;
-  /** Null: he has deleted it. */
+  /** The current entry, or null if the key was deleted. */
   readonly theirs: Entry | null;
 }
 
-/** One key that is looked at, and perhaps changed. */
+/** The state of the key that is being viewed or edited. */
 export class OpenKey {
   readonly key: string;
-  /** Undefined: not known yet; null: there is no such key. */
+  /** Undefined while loading, and null if the key does not exist. */
   readonly entry: Signal<Entry | null | undefined> = signal(undefined);
   readonly facts = signal<Facts | null>(null);
   readonly fault = signal<unknown>(null);
   readonly draft = signal<Draft | null>(null);
   readonly conflict = signal<Conflict | null>(null);
-  /** Somebody else has changed the key since the draft was begun. */
+  /** True if another client has changed the key since the edit began. */
   readonly isOutdated = signal(false);
   readonly isBusy = signal(false);
   readonly #end = new AbortController();
@@ -50,7 +50,7 @@ export class OpenKey {
     this.#end.abort();
   }
 
-  /** Nobody has pressed anything for it, so it keeps no button from being pressed. */
+  /** Reloads in the background, without setting `isBusy`, so that buttons stay usable. */
   async load(): Promise<void> {
     try {
       await this.#load();
@@ -64,14 +64,14 @@ export class OpenKey {
     return this.#try(() => this.#load());
   }
 
-  /** Somebody has changed the key, perhaps this page. */
+  /** Called when the key changes, including through this page. */
   heard(version: number): void {
     const { draft } = this;
     if (draft.value === null) void this.load();
     else if (version > (draft.value.seen?.version ?? 0) && !this.isBusy.value) this.isOutdated.value = true;
   }
 
-  /** Shows what has changed before the draft is saved. */
+  /** Shows the concurrent change before the user tries to save. */
   meet(): Promise<void> {
     return this.#try(async () => {
       if (this.draft.value !== null)
@@ -86,24 +86,24 @@ export class OpenKey {
     this.draft.value = { text, ttl: '', seen: entry };
   }
 
-  /** Resolves with whether it was written; if somebody was faster, there is a conflict now. */
+  /** Resolves to true if the draft was saved. Sets `conflict` if the key was changed concurrently. */
   async save(): Promise<boolean> {
     const draft = this.draft.value;
     if (draft === null) return false;
     return this.#write(draft.text, draft);
   }
 
-  /** Puts a file in the place of the value. */
+  /** Replaces the value with the contents of a file. */
   replace(file: Blob): Promise<boolean> {
     return this.#write(file, { text: '', ttl: '', seen: this.entry.value ?? null });
   }
 
-  /** Gives the key what it had before, or what a deleted one had. */
+  /** Writes an earlier value back, recreating the key if it was deleted. */
   restore(bytes: Uint8Array<ArrayBuffer>): Promise<boolean> {
     return this.replace(new Blob([bytes]));
   }
 
-  /** Goes on with another text, on top of what the other one wrote. */
+  /** Resolves the conflict by continuing the edit with `text` on top of the newer version. Null discards the edit. */
   settle(text: string | null): void {
     const conflict = this.conflict.value;
     if (conflict === null) return;
@@ -113,7 +113,7 @@ export class OpenKey {
     this.isOutdated.value = false;
   }
 
-  /** Resolves with whether it is gone. */
+  /** Resolves to true if the key was deleted. */
   async remove(): Promise<boolean> {
     const entry = this.entry.value;
     let isGone = false;
@@ -141,7 +141,7 @@ export class OpenKey {
         if (typeof value === 'string') this.conflict.value = { draft, theirs: await this.#read() };
         else
           throw new Refusal(412, {
-            message: 'somebody else has changed the key meanwhile',
+            message: 'the key was changed by another client',
             outcome: 'not-applied',
           });
       }
@@ -172,7 +172,7 @@ export class OpenKey {
   }
 }
 
-/** A write gives the key another time to live; so what is left of the old one goes with it. */
+/** A write replaces the key's TTL, so send the remaining TTL unless the user has entered a new one. */
 function ttlOf({ ttl, seen }: Draft): string | null {
   if (ttl.trim() !== '') return ttl.trim();
   if (seen === null || seen.expiresAt === null) return null;

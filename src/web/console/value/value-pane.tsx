@@ -22,11 +22,11 @@ import './value.css';
 
 interface ValuePaneProps {
   readonly name: string;
-  /** Leads back to the list, where that is not beside it. */
+  /** The link back to the key list, for narrow screens. */
   readonly back: string;
 }
 
-/** One key: what is known of it, its value, and what can be done with it. */
+/** Shows one key's metadata, value and actions. */
 export function ValuePane({ name, back }: ValuePaneProps) {
   const open = useMemo(() => new OpenKey(name), [name]);
   const isStale = isLeaderless.value;
@@ -60,7 +60,7 @@ export function ValuePane({ name, back }: ValuePaneProps) {
         <Button
           kind="quiet"
           icon="copy"
-          aria-label="Copy the key"
+          aria-label="Copy key"
           onClick={() => void copyText(textOfKey(name))}
         />
       </header>
@@ -88,7 +88,7 @@ export function ValuePane({ name, back }: ValuePaneProps) {
 
 interface FactListProps {
   readonly entry: Entry;
-  /** Null: not known yet. */
+  /** Null while loading. */
   readonly facts: Facts | null;
 }
 
@@ -115,22 +115,22 @@ function FactList({ entry: { version, size, expiresAt, isStale }, facts }: FactL
       )}
       {facts?.lease != null && (
         <div>
-          <dt>Goes with</dt>
+          <dt>Lease</dt>
           <dd>
-            <a href={linkTo('live', { what: 'leases' })}>lease {facts.lease}</a>
+            <a href={linkTo('live', { what: 'leases' })}>ID {facts.lease}</a>
           </dd>
         </div>
       )}
-      {isStale && <Badge tone="warn">perhaps old</Badge>}
+      {isStale && <Badge tone="warn">May be stale</Badge>}
     </dl>
   );
 }
 
 const Missing = ({ open }: { readonly open: OpenKey }) => (
   <div class="value-missing">
-    <p>There is no such key: it was deleted, or its time is over.</p>
+    <p>This key does not exist. It may have been deleted or expired.</p>
     <Button disabled={isLeaderless.value || !may('write', open.key)} onClick={() => open.edit()}>
-      Create it
+      Create key
     </Button>
   </div>
 );
@@ -142,7 +142,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
   const isOff = isLeaderless.value || !isAllowed;
   const remove = async (): Promise<void> => {
     if (!(await open.remove())) return setDeleting(false);
-    toast(`${textOfKey(open.key)} is deleted.`);
+    toast(`Deleted ${textOfKey(open.key)}.`);
     ownChanges.value++;
   };
   return (
@@ -153,7 +153,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
         </Button>
       )}
       <label class={`button ${isOff ? 'is-off' : ''}`}>
-        Replace by a file
+        Replace with file
         <input
           class="unseen"
           type="file"
@@ -163,7 +163,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
             if (file !== undefined)
               void open
                 .replace(file)
-                .then((isWritten) => isWritten && toast(`The value is that of ${file.name} now.`));
+                .then((isWritten) => isWritten && toast(`Replaced the value with ${file.name}.`));
           }}
         />
       </label>
@@ -173,7 +173,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
       <Button disabled={isOff} onClick={() => setDeleting(true)}>
         Delete
       </Button>
-      {!isAllowed && <span class="quiet">You may read this key, and not change it.</span>}
+      {!isAllowed && <span class="quiet">You have read-only access to this key.</span>}
       {isDeleting && (
         <Dialog
           title="Delete this key?"
@@ -189,7 +189,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
           }
         >
           <p class="mono">{textOfKey(open.key)}</p>
-          <p class="quiet">You can bring it back here as long as the cluster remembers it.</p>
+          <p class="quiet">You can restore the key while it is in the history.</p>
         </Dialog>
       )}
     </div>

@@ -8,16 +8,16 @@ import type { OpenKey } from './open-key.ts';
 type Form = 'picture' | 'json' | 'text' | 'hex';
 
 const titles: Readonly<Record<Form, string>> = {
-  picture: 'Picture',
+  picture: 'Image',
   json: 'JSON',
   text: 'Text',
-  hex: 'Bytes',
+  hex: 'Hex',
 };
 
-/** More are slow to lay out, and nobody reads them one by one. */
+/** Larger hex dumps are slow to render and of little use. */
 const HEX_BYTES_MAX = 32 * 1_024;
 
-/** The value in each form that it has; the one that says most is shown first. */
+/** Shows the value in every format that applies, with the most specific format first. */
 export function ValueTabs({ open, entry }: { readonly open: OpenKey; readonly entry: Entry }) {
   const { bytes, size } = entry;
   const isWhole = open.isWhole;
@@ -32,21 +32,21 @@ export function ValueTabs({ open, entry }: { readonly open: OpenKey; readonly en
   const form = forms.find((form) => form === chosen) ?? forms[0] ?? 'hex';
   return (
     <Tabs
-      label="Forms of the value"
+      label="Value format"
       tabs={forms.map((id) => ({ id, title: titles[id] }))}
       current={form}
       onSelect={setChosen}
     >
       {!isWhole && (
         <Notice>
-          These are the first {bytesText(bytes.length)} of {bytesText(size)}.{' '}
+          Showing the first {bytesText(bytes.length)} of {bytesText(size)}.{' '}
           <Button kind="quiet" isBusy={open.isBusy.value} onClick={() => void open.loadAll()}>
             Load all
           </Button>
         </Notice>
       )}
       {form === 'picture' &&
-        (isWhole ? <Picture bytes={bytes} /> : <p class="quiet">Load all of it to see the picture.</p>)}
+        (isWhole ? <Picture bytes={bytes} /> : <p class="quiet">Load the whole value to view the image.</p>)}
       {form === 'json' && <Json text={text ?? ''} />}
       {form === 'text' && (
         <pre class="value-text">{text === '' ? <span class="quiet">empty</span> : text}</pre>
@@ -76,13 +76,13 @@ function Hex({ bytes }: { readonly bytes: Uint8Array }) {
     <>
       <pre class="value-hex">{hexLines(bytes.subarray(0, HEX_BYTES_MAX), perLine)}</pre>
       {bytes.length > HEX_BYTES_MAX && (
-        <p class="quiet">The rest is left out here. Download the value to see all of it.</p>
+        <p class="quiet">The hex dump is truncated. Download the value to see all of it.</p>
       )}
     </>
   );
 }
 
-/** A picture of a type that can hold no program. */
+/** Displays an image in a format that cannot contain scripts. */
 function Picture({ bytes }: { readonly bytes: Uint8Array<ArrayBuffer> }) {
   const [address, setAddress] = useState<string | null>(null);
   const [isBroken, setBroken] = useState(false);
@@ -91,8 +91,8 @@ function Picture({ bytes }: { readonly bytes: Uint8Array<ArrayBuffer> }) {
     setAddress(url);
     return () => URL.revokeObjectURL(url);
   }, [bytes]);
-  if (isBroken) return <p class="quiet">It begins like a picture, but the browser cannot show it.</p>;
+  if (isBroken) return <p class="quiet">The value looks like an image, but the browser cannot display it.</p>;
   return address === null ? null : (
-    <img class="value-picture" src={address} alt="The value, as a picture" onError={() => setBroken(true)} />
+    <img class="value-picture" src={address} alt="The value as an image" onError={() => setBroken(true)} />
   );
 }

@@ -5,13 +5,13 @@ import { decodeEntry } from '../../../replica/envelope.ts';
 
 const CHARACTERS_MAX = 24;
 
-/** What an entry of the log holds, in a word or two. */
+/** Returns a short label for a log entry. */
 export function entryText(entry: Entry): string {
   if (entry.type === 'conf-change') return 'members';
   const content = decodeEntry(entry.data);
   if (content.kind === 'empty') return 'new leader';
   if (content.kind === 'record') return content.record.record;
-  if (content.kind === 'slice') return 'part of a long command';
+  if (content.kind === 'slice') return 'part of a large command';
   const texts = content.proposals.flatMap(({ command }) => commandTexts(command));
   const [first = '', ...more] = texts;
   return more.length === 0 ? first : `${first} +${more.length}`;
@@ -31,7 +31,7 @@ function opText(op: Op): string {
   return shorten(`${op.key} ${sign} ${textOf(op.value)}`);
 }
 
-/** Values of the lab's clients are text. */
+/** Decodes the start of a value. The lab's clients write only text. */
 export const textOf = (value: Uint8Array): string =>
   Buffer.from(value.subarray(0, 4 * CHARACTERS_MAX))
     .toString('utf8')

@@ -5,7 +5,7 @@ import type { Change } from '../changes.ts';
 import type { Recorder } from './recorder.ts';
 import { watchClients } from './watched-way.ts';
 
-/** Slow enough for the eye: messages take ten times as long as in a data center, and elections fit to that. */
+/** Timings slow enough to watch: ten times a data center's latency, with election timeouts to match. */
 const SLOW_WORLD: StageOptions = {
   network: {
     delayMsMin: 9,
@@ -21,7 +21,7 @@ const SLOW_WORLD: StageOptions = {
     tickMs: 10,
     heartbeatIntervalMs: 50,
     electionTimeoutMs: 250,
-    // The patience of servers is seen to run out tick by tick.
+    // Do not skip ticks when idle, so that the election timers visibly count down.
     restTicks: 1,
     diskStallMsMax: 1_000,
     logBytesMax: 64_000,
@@ -29,19 +29,19 @@ const SLOW_WORLD: StageOptions = {
     uncommittedBytesMax: 1_000_000,
     foundingWaitMs: 0,
     finishUpgradeMs: 0,
-    // Each command is one entry, as the scenes say.
+    // The scenes assume one log entry per command.
     sliceBytes: Infinity,
   },
-  // So that a full disk is noticed with the next write.
+  // Checkpoint constantly, so that the next write notices a full disk.
   checkpointBytes: 60,
   requestTimeoutMs: 1_200,
   clientTimeoutMs: 1_500,
 };
 
-/** Between a client and its server. */
+/** The latency between a client and its server. */
 const CLIENT_WAY_MS = 8;
 
-/** A stage that is looked at: all of it is written down, and sentences say what is to be seen. */
+/** A simulation stage that records all events and supports captions. */
 export class LabStage extends Stage {
   readonly recorder: Recorder;
   readonly #write: (change: Change) => void;
@@ -55,18 +55,18 @@ export class LabStage extends Stage {
     this.recorder = watchClients(this, write);
   }
 
-  /** Starts the servers, and lets them come to rest: what happens from then on is worth seeing. */
+  /** Starts the servers and waits until they are idle. Playback begins at that point. */
   open(): void {
     this.startAll();
     this.leader();
-    // Each server begins a session with the first write that it is asked for.
+    // Write through every server now, because a server opens a session on its first write.
     for (const server of this.servers)
       this.clients.mustCall('first', server, { kind: 'put', key: 'x', value: '0' }, 'register');
-    this.until('the servers come to rest', () => this.isSettled());
+    this.until('the servers are idle', () => this.isSettled());
     this.#write({ type: 'opening', atMs: this.scheduler.nowMs, index: this.cluster.commitIndex });
   }
 
-  /** Says what is happening now, and to which servers. */
+  /** Shows a caption and highlights the given servers. */
   tell(text: string, ...servers: readonly SimServer[]): void {
     this.#write({
       type: 'sentence',
@@ -76,7 +76,7 @@ export class LabStage extends Stage {
     });
   }
 
-  /** A client writes; whether it is answered is up to the servers. Returns how to see that. */
+  /** Starts a client write. The returned object is updated when the request completes. */
   put(client: string, server: SimServer, key: string, value: string): { ended: boolean; ok: boolean } {
     return this.#ask(client, server, { kind: 'put', key, value });
   }

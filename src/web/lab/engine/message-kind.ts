@@ -8,7 +8,7 @@ export function messageKind(message: PeerMessage): MessageKind {
     case 'HeartbeatResponse':
       return 'heartbeat-answer';
     case 'AppendEntries':
-      // Without entries it tells how far the log is committed.
+      // An append without entries only carries the commit index.
       return message.entries.length > 0 ? 'entries' : 'heartbeat';
     case 'AppendEntriesResponse':
       return message.success ? 'entries-answer' : 'refusal';
@@ -30,7 +30,7 @@ export function messageKind(message: PeerMessage): MessageKind {
   }
 }
 
-/** The term that its sender is in; of the first entry, where there are entries; 0: it says none. */
+/** Returns the first entry's term if the message has entries, otherwise the sender's term, or 0 if it has none. */
 export function messageTerm(message: PeerMessage): number {
   if (message.type === 'AppendEntries' && message.entries[0] !== undefined) return message.entries[0].term;
   return 'term' in message ? message.term : 0;

@@ -6,15 +6,15 @@ import type { Change, ServerState } from '../changes.ts';
 import { entryText, shorten, textOf } from './entry-text.ts';
 import { messageKind, messageTerm } from './message-kind.ts';
 
-/** As many keys as a server on the stage has room for. */
+/** The number of keys that fit beside a server on the stage. */
 const KEYS_SHOWN = 3;
-/** Syncs that take longer are those of a slow disk. */
+/** A disk is labelled as slow if its syncs take at least this long. */
 const SLOW_SYNC_MS = 20;
 const HOUR_MS = 3_600_000;
 
 const idOf = (member: MemberId): number => (member === NO_MEMBER ? 0 : serverOf(member));
 
-/** What was written down last of a server. */
+/** The last recorded state of a server. */
 interface Known {
   readonly signature: string;
   readonly state: ServerState;
@@ -23,16 +23,16 @@ interface Known {
 
 type Terms = ServerState['terms'];
 
-/** Writes down what happens in a simulated cluster. The run is the same as without it. */
+/** Records the events of a simulated cluster without affecting the run. */
 export class Recorder {
   readonly #cluster: SimCluster;
   readonly #scheduler: Scheduler;
   readonly #tell: (change: Change) => void;
   readonly #known = new Map<number, Known>();
   readonly #links = new Map<string, string>();
-  /** Entries that were described, by index and term. */
+  /** The entries already recorded, identified by index and term. */
   readonly #entries = new Set<string>();
-  /** Keys that clients asked for. */
+  /** The keys that clients have used. */
   readonly #keys = new Set<string>();
   readonly #wallOffsetsMs: ReadonlyMap<number, number>;
   #requests = 0;
@@ -57,7 +57,7 @@ export class Recorder {
     for (const server of cluster.servers) this.look(server);
   }
 
-  /** A client asks a server; what it returns is called when that is over for the client. */
+  /** Records a client request. Returns a function that records its outcome. */
   asked(
     client: string,
     server: number,
@@ -78,7 +78,7 @@ export class Recorder {
       this.#tell({ type: 'answer', atMs: this.#scheduler.nowMs, id, outcome, text: shorten(answer) });
   }
 
-  /** Writes down what has changed about a server. */
+  /** Records a server's state if it has changed. */
   look(server: SimServer): void {
     const before = this.#known.get(server.id);
     const signature = signatureOf(server);
@@ -148,7 +148,7 @@ export class Recorder {
     ];
   }
 
-  /** A timer runs on evenly, and is told only when it was set anew. */
+  /** Records the election timer only when it is reset, because the page can interpolate the countdown. */
   #lookAtPatience(server: SimServer): void {
     const known = this.#known.get(server.id);
     const node = server.open?.replica.node;
@@ -202,7 +202,7 @@ const heardBy = ({ id, open }: SimServer): number[] =>
     .filter(({ member, recentActive }) => recentActive && serverOf(member) !== id)
     .map(({ member }) => serverOf(member));
 
-/** Differs whenever the state does: it is much cheaper to make. */
+/** A cheap fingerprint that changes whenever the server's state does. */
 function signatureOf(server: SimServer): string {
   const { open, disk, skew, refusal, process } = server;
   const machine = `${process?.isPaused} ${disk.capacityBytes} ${disk.faults.syncMsMin} ${skew.wallOffsetMs} ${refusal}`;

@@ -7,7 +7,7 @@ import { playOf, type Play } from '../play.ts';
 import { scenes } from '../scenes/index.ts';
 import { Run } from './run.ts';
 
-/** A run that was begun, and what was written down of it. */
+/** Starts a run and collects its recorded changes. */
 function begin(play: Play): { readonly run: Run; readonly changes: Change[] } {
   const changes: Change[] = [];
   const run = new Run(play, (change) => changes.push(change));
@@ -25,7 +25,7 @@ const failureOf = (changes: readonly Change[]): string | null => of(changes, 'en
 
 describe('scenes', () => {
   for (const { name } of scenes) {
-    test(`${name} comes to its last sentence, with any seed`, () => {
+    test(`the ${name} scene reaches its last caption with any seed`, () => {
       const told = [1, 2, 3].map((seed) => {
         const { changes } = begin(playOf({ kind: 'scene', name }, seed));
         assert.equal(failureOf(changes), null, `seed ${seed}`);
@@ -33,7 +33,7 @@ describe('scenes', () => {
         assert.equal(
           sentences.at(-1)?.atMs,
           of(changes, 'end')[0]?.atMs,
-          'nothing comes after the last sentence',
+          'the scene ends with its last caption',
         );
         return sentences.length;
       });
@@ -42,7 +42,7 @@ describe('scenes', () => {
   }
 });
 
-test('a world is the same whether somebody looks on or not', () => {
+test('recording a random simulation does not change its trace', () => {
   for (const seed of [2, 3]) {
     const lines: string[] = [];
     runWorld(seed, { onLine: (line) => lines.push(line) });
@@ -54,12 +54,12 @@ test('a world is the same whether somebody looks on or not', () => {
   }
 });
 
-test('what people did is done again at the same moments, and the same comes of it', () => {
+test('replaying the user’s actions reproduces the same run', () => {
   const play = playOf({ kind: 'free', servers: 5 }, 3);
   const { run, changes } = begin(play);
   const deeds: (Action & { readonly atMs: number })[] = [];
   const act = (afterMs: number, deed: Action): void => {
-    // In several steps, as a page lets time go on.
+    // Advance in several steps, as the page does.
     for (let step = 0; step < 7; step++) run.advance(run.edgeMs + afterMs / 7);
     run.do(deed);
     deeds.push({ ...deed, atMs: run.edgeMs });
@@ -75,7 +75,7 @@ test('what people did is done again at the same moments, and the same comes of i
   assert.deepEqual(again.changes, changes);
 });
 
-test('people take a scene over where they want', () => {
+test('the user can take over a scene at any point', () => {
   const script = { kind: 'scene', name: 'cut-off' } as const;
   const whole = begin(playOf(script)).changes;
   const takenOverMs = (of(whole, 'sentence')[2]?.atMs ?? 0) + 5.5;
@@ -86,13 +86,13 @@ test('people take a scene over where they want', () => {
     deeds: [{ ...deed, atMs: takenOverMs }],
   });
   const before = whole.filter((change) => !('atMs' in change) || change.atMs <= takenOverMs);
-  assert.deepEqual(changes.slice(0, before.length - 20), before.slice(0, -20), 'until then it is the scene');
+  assert.deepEqual(changes.slice(0, before.length - 20), before.slice(0, -20), 'the run matches the scene up to the takeover');
   run.advance(takenOverMs + 500);
-  assert.equal(of(changes, 'sentence').length, 3, 'the script is over');
+  assert.equal(of(changes, 'sentence').length, 3, 'the script has stopped');
   assert.equal(failureOf(changes), null);
 });
 
-/** Three servers to which something was done; `state` tells what one of them is then. */
+/** Applies actions to a three-server cluster. `state` returns a server's final state. */
 function after(
   deeds: readonly Action[],
   forMs = 400,
@@ -113,8 +113,8 @@ const answers = (changes: readonly Change[]): string[] =>
     .slice(3)
     .map(({ outcome, text }) => `${outcome} ${text}`);
 
-describe('what people do', () => {
-  test('a server is killed, the others go on, and it comes back', () => {
+describe('user actions', () => {
+  test('killing the leader triggers an election, and the server can be restarted', () => {
     const { state } = after([{ kind: 'kill', server: 1 }]);
     assert.equal(state(1).isUp, false);
     assert.ok(state(2).role === 'leader' || state(3).role === 'leader');
@@ -125,7 +125,7 @@ describe('what people do', () => {
     assert.equal(back.state(1).isUp, true);
   });
 
-  test('a leader that is cut off steps down, and answers nobody', () => {
+  test('an isolated leader steps down, and its write times out', () => {
     const { state, changes } = after(
       [
         { kind: 'isolate', server: 1 },
@@ -138,7 +138,7 @@ describe('what people do', () => {
     assert.deepEqual(answers(changes), ['unknown TIMEOUT']);
   });
 
-  test('a way that is cut is cut in its direction only, until it is joined', () => {
+  test('cutting and restoring a link affects only one direction', () => {
     const links = of(
       after([
         { kind: 'cut', server: 1, other: 2 },
@@ -155,14 +155,14 @@ describe('what people do', () => {
     );
   });
 
-  test('a client writes and reads', () => {
+  test('a client can write and read a key', () => {
     const { changes, state } = after([{ kind: 'put', server: 2, key: 'y', value: 'hello world' }]);
     assert.deepEqual(answers(changes), ['ok done']);
     assert.deepEqual(state(3).keys, ['x = 0', 'y = hello world']);
     assert.deepEqual(answers(after([{ kind: 'get', server: 3, key: 'x' }]).changes), ['ok x = 0']);
   });
 
-  test('machines get slow and full disks, and clocks that are wrong', () => {
+  test('slow disks, full disks and clock jumps appear in the server state', () => {
     const { state } = after([
       { kind: 'slow-disk', server: 2, ms: 100 },
       { kind: 'fill-disk', server: 2 },
@@ -178,7 +178,7 @@ describe('what people do', () => {
     assert.deepEqual(later(2).troubles, []);
   });
 
-  test('full disks take no writes', () => {
+  test('writes fail once all disks are full', () => {
     const { run, changes } = begin(playOf({ kind: 'free', servers: 3 }));
     for (const server of [1, 2, 3]) run.do({ kind: 'fill-disk', server });
     for (const value of ['1', '2']) {
@@ -190,9 +190,9 @@ describe('what people do', () => {
     assert.match(second ?? '', /NO_SPACE$/);
   });
 
-  test('a frozen server answers nothing until it wakes', () => {
+  test('the other servers replace a frozen leader', () => {
     const { state } = after([{ kind: 'pause', server: 1, ms: 1_000 }], 900);
-    assert.equal(state(1).role, 'leader', 'it does not know better');
+    assert.equal(state(1).role, 'leader', 'the frozen server still considers itself the leader');
     assert.ok(state(2).role === 'leader' || state(3).role === 'leader');
   });
 });

@@ -18,13 +18,13 @@ import { LabStage } from './lab-stage.ts';
 import { Recorder } from './recorder.ts';
 import { WatchedWay, watchClients } from './watched-way.ts';
 
-/** What the transcript of a random world says of its course. */
+/** Matches the trace lines of a random simulation that are shown as notes. */
 const NOTED = /^ *[\d.]+ (?:fault: )?((?<=fault: ).*|faults end.*|progress was made.*)$/;
 
-/** Ends a script where people take over. */
+/** Thrown to stop the script when the user takes over. */
 class TakenOver extends Error {}
 
-/** How many servers a script has; 0: there is no such script. */
+/** Returns the number of servers in a script, or 0 if the script is unknown. */
 export function serversOf(script: Script, seed: number): number {
   switch (script.kind) {
     case 'free':
@@ -46,8 +46,8 @@ export function serversOf(script: Script, seed: number): number {
 }
 
 /**
- * One run of a play. The script runs to its end at once, or to where people took over; then come their deeds, and from then
- * on time goes as far as it is told to, and takes further deeds.
+ * One run of a play. The script runs immediately, to its end or to the point where the user took over. The
+ * recorded actions are then replayed. After that, time advances on request and new actions are accepted.
  */
 export class Run {
   readonly #play: Play;
@@ -57,7 +57,7 @@ export class Run {
   #takeOver: Timer | null = null;
   #isTakenOver = false;
   #hasFailed = false;
-  /** All events up to here have happened. */
+  /** The time up to which the simulation has run. */
   #edgeMs = 0;
 
   constructor(play: Play, write: (change: Change) => void) {
@@ -82,14 +82,14 @@ export class Run {
     }
   }
 
-  /** Lets everything happen up to that moment. */
+  /** Runs the simulation up to the given time. */
   advance(toMs: number): void {
     if (this.#hasFailed || this.#scheduler === null) return;
     this.#edgeMs = Math.max(this.#edgeMs, toMs);
     this.#guard((scheduler) => void scheduler.runUntil(() => false, this.#edgeMs));
   }
 
-  /** Does something now. */
+  /** Applies an action at the current time. */
   do(deed: Action): void {
     if (!this.#hasFailed) this.#guard(() => this.#hand?.do(deed));
   }
@@ -99,7 +99,7 @@ export class Run {
     try {
       act(this.#scheduler);
     } catch (error) {
-      // A promise was broken: nothing that follows means anything.
+      // An invariant was violated, so the rest of the run would be meaningless.
       this.#end(messageOf(error));
     }
   }
@@ -109,7 +109,7 @@ export class Run {
     this.#write({ type: 'end', atMs: this.#scheduler?.nowMs ?? 0, failure });
   }
 
-  /** Gives what went wrong; null if nothing did. */
+  /** Returns the failure message, or null if the script succeeded. */
   #playScript(): string | null {
     const { script, seed } = this.#play;
     if (script.kind === 'world') return this.#playWorld(seed);
@@ -175,7 +175,7 @@ export class Run {
   readonly #onLine = (text: string): void =>
     this.#write({ type: 'line', atMs: this.#scheduler?.nowMs ?? 0, text });
 
-  /** Called before anything happens. */
+  /** Must be called before the first event. */
   #watch(scheduler: Scheduler, hand: Operator): void {
     this.#scheduler = scheduler;
     this.#hand = hand;
@@ -183,13 +183,13 @@ export class Run {
     if (takenOverMs === null) return;
     this.#takeOver = scheduler.schedule(takenOverMs, () => {
       this.#isTakenOver = true;
-      throw new TakenOver('people have taken over');
+      throw new TakenOver('the user has taken over');
     });
   }
 }
 
 function named<T extends { readonly name: string }>(list: readonly T[], name: string): T {
   const found = list.find((each) => each.name === name);
-  if (found === undefined) throw new Error(`nothing is called ${name}`);
+  if (found === undefined) throw new Error(`unknown scene or scenario: ${name}`);
   return found;
 }

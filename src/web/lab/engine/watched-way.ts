@@ -5,13 +5,13 @@ import type { SimServer } from '../../../verification/sim/sim-server.ts';
 import type { Change } from '../changes.ts';
 import { Recorder } from './recorder.ts';
 
-/** Writes down what clients ask on their way to the servers, and what they are answered. */
+/** Wraps a client transport to record requests and responses. */
 export class WatchedWay implements ClientWay<SimServer> {
   readonly #way: ClientWay<SimServer>;
   readonly #recorder: Recorder;
   readonly #prng: Prng;
 
-  /** `prng` is the one by which `way` chooses among several servers. */
+  /** `prng` must be the generator that the wrapped transport uses to pick a server. */
   constructor(way: ClientWay<SimServer>, recorder: Recorder, prng: Prng) {
     this.#way = way;
     this.#recorder = recorder;
@@ -20,7 +20,7 @@ export class WatchedWay implements ClientWay<SimServer> {
 
   ask(request: Request<SimServer>, done: (answer: Answer) => void): void {
     const { client, servers, invocation } = request;
-    // Chosen here, as the way would choose: it is to be seen who is asked.
+    // Pick the server here, as the wrapped transport would, so that the choice can be recorded.
     const server = servers[servers.length === 1 ? 0 : this.#prng.below(servers.length)] as SimServer;
     const { kind, key, value = '' } = invocation;
     const reads = kind === 'get' || kind === 'getm';
@@ -28,13 +28,13 @@ export class WatchedWay implements ClientWay<SimServer> {
     const ended = this.#recorder.asked(client, server.id, text, key);
     this.#way.ask({ ...request, servers: [server] }, (answer) => {
       if (!answer.ok) ended(answer.outcome === 'not-applied' ? 'failed' : 'unknown', answer.code);
-      else ended('ok', reads ? `${key} = ${answer.result.value ?? 'nothing'}` : 'done');
+      else ended('ok', reads ? `${key} = ${answer.result.value ?? '(not found)'}` : 'done');
       done(answer);
     });
   }
 }
 
-/** Writes down what happens on a stage from now on, and what its clients ask. */
+/** Starts recording a stage's events and client requests. */
 export function watchClients(stage: Stage, write: (change: Change) => void): Recorder {
   const { cluster, scheduler, clients, prng } = stage;
   const recorder = new Recorder(cluster, scheduler, write);

@@ -3,13 +3,13 @@ import { parsePlay } from '../play.ts';
 import type { News, Order } from '../protocol.ts';
 import { Run, scenarios, scenes, serversOf } from './index.ts';
 
-/** As much of a browser's worker as is needed: the engine does not know of browsers. */
+/** The subset of the Web Worker API used here. The engine is compiled without browser types. */
 declare const self: {
   addEventListener(type: 'message', listener: (event: { readonly data: Order }) => void): void;
   postMessage(news: News): void;
 };
 
-/** A long run is shown from its beginning while it is computed. */
+/** Send changes in batches, so that a long run can be displayed while it is still being computed. */
 const CHANGES_AT_ONCE = 1_000;
 
 let current: { readonly number: number; readonly run: Run } | null = null;

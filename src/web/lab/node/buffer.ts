@@ -1,2 +1,2 @@
-/** Takes the place of Node's global `Buffer` in the browser. */
+/** A browser replacement for Node's global `Buffer`. */
 export { Buffer } from 'buffer/';

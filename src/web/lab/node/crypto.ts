@@ -1,4 +1,4 @@
-/** What the simulated servers use of `node:crypto`, for the browser. */
+/** A browser implementation of the parts of `node:crypto` that the simulated servers use. */
 import { hmac } from '@noble/hashes/hmac.js';
 import { scrypt as deriveKey } from '@noble/hashes/scrypt.js';
 import { sha256 } from '@noble/hashes/sha2.js';
@@ -13,7 +13,7 @@ interface Hash {
   digest(): Uint8Array;
 }
 
-/** A digest that is fed step by step, as Node's are. */
+/** An incremental hash with Node's interface. */
 class Digest {
   readonly #hash: Hash;
 
@@ -34,7 +34,7 @@ class Digest {
   }
 }
 
-/** Nothing that runs in the lab asks for another one. */
+/** The code that runs in the lab uses only SHA-256. */
 export const createHash = (_algorithm: 'sha256'): Digest => new Digest(sha256.create());
 
 export const createHmac = (_algorithm: 'sha256', key: Input): Digest =>

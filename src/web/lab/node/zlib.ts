@@ -1,4 +1,4 @@
-/** What the simulated servers use of `node:zlib`, for the browser. */
+/** A browser implementation of the parts of `node:zlib` that the simulated servers use. */
 
 const POLYNOMIAL = 0xedb88320;
 
@@ -8,7 +8,7 @@ const table = Uint32Array.from({ length: 256 }, (_, byte) => {
   return rest;
 });
 
-/** CRC-32 of the bytes, going on from that of those before them. */
+/** Computes a CRC-32, continuing from the checksum of the preceding bytes. */
 export function crc32(bytes: Uint8Array, before = 0): number {
   let rest = ~before;
   for (const byte of bytes) rest = (table[(rest ^ byte) & 0xff] ?? 0) ^ (rest >>> 8);

@@ -2,17 +2,17 @@ import type { IconName } from '../../ui/index.ts';
 import type { Request } from './recording.ts';
 
 const faults: Readonly<Record<string, string>> = {
-  TIMEOUT: 'no answer in time',
-  NO_ANSWER: 'no answer in time',
+  TIMEOUT: 'timed out',
+  NO_ANSWER: 'timed out',
   CONNECTION_LOST: 'connection lost',
-  REFUSED: 'nobody there',
-  NO_SPACE: 'disk is full',
+  REFUSED: 'connection refused',
+  NO_SPACE: 'disk full',
 };
 
-/** Random worlds tell no more. */
-const outcomes = { ok: 'done', failed: 'not done', unknown: 'no answer' } as const;
+/** Fallback labels for random simulations, which report only the outcome. */
+const outcomes = { ok: 'done', failed: 'failed', unknown: 'no response' } as const;
 
-/** What a client was answered up to that moment, in words; null: it waits. */
+/** Describes the response to a request at the given time, or returns null if it is still pending. */
 export function answerOf(
   { answer }: Request,
   ms: number,

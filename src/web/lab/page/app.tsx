@@ -11,7 +11,7 @@ import { Stage } from './stage.tsx';
 import { titleOf } from './titles.ts';
 import { Transport } from './transport.tsx';
 
-/** What the address asks for. */
+/** Opens whatever the URL fragment specifies. */
 function followAddress(): void {
   const text = location.hash.slice(1);
   selected.value = null;
@@ -28,8 +28,8 @@ function followAddress(): void {
 function share(): void {
   const address = `${location.href}&at=${nowMs.value.toFixed(1)}`;
   navigator.clipboard.writeText(address).then(
-    () => toast('The address of this moment is copied.'),
-    () => toast(`Copy this address: ${address}`, 'bad'),
+    () => toast('Copied a link to this moment.'),
+    () => toast(`Copy this link: ${address}`, 'bad'),
   );
 }
 
@@ -45,7 +45,7 @@ const keys: Readonly<Record<string, () => void>> = {
   },
 };
 
-/** Keys that mean something to what has the focus are left to it. */
+/** Handles keyboard shortcuts, except for keys that the focused element uses. */
 function press(event: KeyboardEvent): void {
   const target = event.target as HTMLElement;
   const isTyping = target.matches('input, select, textarea');
@@ -85,7 +85,7 @@ export function App() {
         {title !== null && <h1 class="top-title">{title}</h1>}
         <span class="top-rest" />
         {play.value !== null && (
-          <Button kind="quiet" icon="copy" aria-label="Copy the address of this moment" onClick={share} />
+          <Button kind="quiet" icon="copy" aria-label="Copy a link to this moment" onClick={share} />
         )}
         <ThemeButton />
       </header>
@@ -107,7 +107,7 @@ const Theatre = () => (
       <Caption />
       <Transport />
     </section>
-    <aside class="back" aria-label="What the servers hold">
+    <aside class="back" aria-label="Server state">
       <Logs />
       <Clients />
       <Events />

@@ -14,7 +14,7 @@ import {
   shown,
 } from './player.ts';
 
-/** What is to be said about what is seen. */
+/** The caption below the stage. */
 export function Caption() {
   const { value: current } = play;
   const { end } = recording.value;
@@ -34,35 +34,35 @@ export function Caption() {
 
 const Failure = ({ text }: { readonly text: string }) => (
   <p class="caption-failure">
-    <b>A promise is broken.</b> {text}
+    <b>Invariant violated.</b> {text}
   </p>
 );
 
-/** No line ends within `x = 1`. */
+/** Prevents line breaks inside `x = 1`. */
 const keepTogether = (text: string): string => text.replaceAll(' = ', '\u00a0=\u00a0');
 
 function Words() {
   const { value: current } = play;
-  if (isPreparing.value) return <p class="quiet">One moment: the servers run up to there …</p>;
+  if (isPreparing.value) return <p class="quiet">Running the simulation …</p>;
   if (sentence.value !== null && !isTakenOver.value)
     return <p class="caption-sentence">{keepTogether(sentence.value.text)}</p>;
   if (current?.script.kind === 'scene' && isTakenOver.value)
     return (
       <p class="quiet">
-        From here on it is your story.{' '}
+        You have taken over this scene.{' '}
         <a href={`#${formatPlay(playOf(current.script))}`}>Back to the scene</a>
       </p>
     );
   const note = recording.value.note(shown.value.ms);
   if (note !== undefined && !isTakenOver.value) return <p class="caption-note">{note}</p>;
-  return <p class="quiet">Click a server or a line between two: kill, cut, slow down, write and read.</p>;
+  return <p class="quiet">Click a server or a link to inject faults, or to write and read keys.</p>;
 }
 
-/** Shows how long time still waits. */
+/** The Continue button, with a bar that shows the remaining pause. */
 const Reading = () => (
   <div class="caption-reading">
     <Button kind="primary" icon="next" onClick={goOn}>
-      Go on
+      Continue
     </Button>
     <span
       key={sentence.value?.atMs}
@@ -75,7 +75,7 @@ const Reading = () => (
   </div>
 );
 
-/** After a scene comes the next one. */
+/** The buttons shown at the end of a scene. */
 function Next({ name }: { readonly name: string }) {
   const scenes = library.value?.scenes ?? [];
   const next = scenes[scenes.findIndex((scene) => scene.name === name) + 1];
@@ -96,7 +96,7 @@ function Next({ name }: { readonly name: string }) {
           isPlaying.value = true;
         }}
       >
-        Go on by yourself
+        Keep experimenting
       </Button>
     </div>
   );

@@ -3,14 +3,14 @@ import { recording, shown } from './player.ts';
 
 const SHOWN = 8;
 
-/** What clients asked last, and what they were told. */
+/** The most recent client requests and their responses. */
 export function Clients() {
   const ms = shown.value.ms;
   const requests = recording.value.history(ms, SHOWN);
   return (
     <section class="panel">
       <h2>Clients</h2>
-      {requests.length === 0 && <p class="quiet">Nobody has asked anything yet.</p>}
+      {requests.length === 0 && <p class="quiet">No requests yet.</p>}
       <ul class="requests">
         {requests.map((request) => {
           const answer = answerOf(request, ms);
@@ -20,7 +20,7 @@ export function Clients() {
                 {request.client} to {request.server}
               </span>
               <code>{request.text}</code>
-              <b>{answer?.text ?? 'waits …'}</b>
+              <b>{answer?.text ?? 'pending …'}</b>
             </li>
           );
         })}

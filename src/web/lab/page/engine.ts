@@ -5,28 +5,28 @@ import type { Library, News, Order } from '../protocol.ts';
 
 export interface EngineEvents {
   onLibrary(library: Library): void;
-  /** Null: the text names nothing that can be played. */
+  /** `play` is null if the text does not specify a valid play. */
   onOpened(play: Play | null, servers: number): void;
   onChanges(changes: readonly Change[], edgeMs: number): void;
   onAction(deed: TimedAction): void;
-  /** The engine itself broke. */
+  /** Called when the worker itself crashes. */
   onFailure(message: string): void;
 }
 
-/** The worker in which the servers run; it stands in the page as text, so that the page is one file. */
+/** Starts the simulation worker. Its source is embedded in the page, so that the lab is a single file. */
 function startWorker(): Worker {
   const text = document.getElementById('engine')?.textContent ?? '';
   return new Worker(URL.createObjectURL(new Blob([text], { type: 'text/javascript' })));
 }
 
-/** The simulated servers, as the page talks with them. News of a run that was left are dropped. */
+/** The page's interface to the simulation worker. Messages from abandoned runs are ignored. */
 export class Engine {
   #worker: Worker;
   readonly #events: EngineEvents;
   #run = 0;
-  /** A run has begun, and has not come to where people decide what happens. */
+  /** True while a run's script is still being computed. */
   #isOpening = false;
-  /** Orders that are not carried out yet. */
+  /** The number of commands that the worker has not completed. */
   #pending = 0;
 
   constructor(events: EngineEvents) {
@@ -39,7 +39,7 @@ export class Engine {
   }
 
   open(text: string): void {
-    // It hears nothing before it has come to the end of a long run.
+    // The worker handles no messages until it finishes a long run, so restart it.
     if (this.#isOpening) {
       this.#worker.terminate();
       this.#worker = this.#start();

@@ -2,10 +2,10 @@ import { useSignal } from '@preact/signals';
 import { jump, isPlaying, recording, shown } from './player.ts';
 
 const LINES_SHOWN = 400;
-/** They are most of what happens, and say little. */
+/** Routine messages, which are hidden because they would dominate the trace. */
 const CALM = /Heartbeat|LogTime/;
 
-/** The transcript up to the moment that is shown, newest first: what `kvraft sim --trace` prints. */
+/** The trace up to the displayed moment, newest first, in the format of `kvraft sim --trace`. */
 export function Events() {
   const isOpen = useSignal(false);
   const lines = isOpen.value

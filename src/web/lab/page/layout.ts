@@ -1,35 +1,35 @@
-/** Where servers stand on the stage, in CSS pixels. */
+/** Computes the positions of servers on the stage, in CSS pixels. */
 
 export type Side = 'top' | 'right' | 'bottom' | 'left';
 
 export interface Place {
   readonly x: number;
   readonly y: number;
-  /** Where its words stand: away from the lines between the servers. */
+  /** The side for the server's label, away from the links. */
   readonly side: Side;
 }
 
 export interface Layout {
   readonly width: number;
   readonly height: number;
-  /** Of a server. */
+  /** The radius of a server's disc. */
   readonly radius: number;
-  /** By server id, from 1 on. */
+  /** Indexed by server ID, starting at 1. */
   readonly places: ReadonlyMap<number, Place>;
 }
 
-/** Below it, words stand under their servers: beside them is no room. */
+/** Below this width, labels go under the servers because they do not fit beside them. */
 const NARROW = 620;
 
 export function layOut(count: number, width: number, height: number): Layout {
   const isNarrow = width < NARROW;
   const radius = isNarrow ? 25 : Math.min(36, Math.max(28, height / 16));
-  // Room for the words of the outer ones.
+  // Leave space for the labels of the outermost servers.
   const across = isNarrow ? width / 2 - 58 : Math.min(width / 2 - 232, height * 0.62);
   const top = isNarrow ? 40 : 66;
   const bottom = height - (isNarrow ? 96 : 100);
   const angles = Array.from({ length: count }, (_, at) => (at / count) * 2 * Math.PI - Math.PI / 2);
-  // An odd number of servers reaches less far down than up.
+  // With an odd number of servers, no server is at the very bottom of the circle.
   const lowest = Math.max(...angles.map(Math.sin));
   const down = (bottom - top) / (1 + lowest);
   const places = angles.map((angle, at): [number, Place] => {
@@ -41,7 +41,7 @@ export function layOut(count: number, width: number, height: number): Layout {
   return { width, height, radius, places: new Map(places) };
 }
 
-/** Messages of the two directions keep apart, in pixels from the line between the servers. */
+/** The offset of messages from the link, in pixels, which separates the two directions. */
 const LANE = 5;
 
 export interface Lane {
@@ -51,7 +51,7 @@ export interface Lane {
   readonly toY: number;
 }
 
-/** The way from one server to the other, from rim to rim; beside the line between them, unless `aside` is 0. */
+/** The path between the edges of two servers, offset from the link by `aside` pixels. */
 export function laneOf({ places, radius }: Layout, from: number, to: number, aside = LANE): Lane | null {
   const [a, b] = [places.get(from), places.get(to)];
   if (a === undefined || b === undefined) return null;

@@ -1,6 +1,6 @@
-/** What the signs on the stage mean, drawn as paint.ts draws them. */
+/** The legend for the symbols on the stage. The shapes match those in paint.ts. */
 export const Legend = () => (
-  <ul class="legend" aria-label="Signs">
+  <ul class="legend" aria-label="Legend">
     <li>
       <svg width="8" height="16" aria-hidden="true">
         <circle cx="4" cy="8" r="2.5" class="is-quiet" />
@@ -11,13 +11,13 @@ export const Legend = () => (
       <svg width="12" height="16" aria-hidden="true">
         <rect x="0" y="2" width="12" height="12" rx="2.5" class="is-entry" />
       </svg>
-      log entries, in the colour of their leader
+      log entries, in their leader’s colour
     </li>
     <li>
       <svg width="12" height="16" aria-hidden="true">
         <circle cx="6" cy="8" r="4" class="is-answer" />
       </svg>
-      “on my disk”
+      acknowledgement
     </li>
     <li>
       <svg width="16" height="16" aria-hidden="true">
@@ -32,7 +32,7 @@ export const Legend = () => (
       <svg width="14" height="16" aria-hidden="true">
         <circle cx="7" cy="8" r="5.5" class="is-ring" />
       </svg>
-      time left without a sign of the others
+      election timer
     </li>
   </ul>
 );

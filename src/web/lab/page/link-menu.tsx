@@ -3,7 +3,7 @@ import type { Layout } from './layout.ts';
 import { Menu } from './menu.tsx';
 import { act, recording, shown } from './player.ts';
 
-/** A message takes this much longer on a slow way. */
+/** The extra delay on a slow link. */
 const SLOW_MS = 60;
 
 interface LinkMenuProps {
@@ -12,7 +12,7 @@ interface LinkMenuProps {
   readonly layout: Layout;
 }
 
-/** What can be done to the line between two servers. */
+/** The actions for the link between two servers. */
 export function LinkMenu({ from, to, layout }: LinkMenuProps) {
   const [a, b] = [layout.places.get(from), layout.places.get(to)];
   if (a === undefined || b === undefined) return null;
@@ -24,7 +24,7 @@ export function LinkMenu({ from, to, layout }: LinkMenuProps) {
   const isCut = ways.every((way) => link(way).isCut);
   const isSlow = ways.some((way) => link(way).slowMs > 0);
   return (
-    <Menu title={`Between ${from} and ${to}`} layout={layout} x={(a.x + b.x) / 2} y={(a.y + b.y) / 2}>
+    <Menu title={`Link between ${from} and ${to}`} layout={layout} x={(a.x + b.x) / 2} y={(a.y + b.y) / 2}>
       <div class="menu-rows">
         <Button
           aria-pressed={isCut}
@@ -41,7 +41,7 @@ export function LinkMenu({ from, to, layout }: LinkMenuProps) {
             act(...ways.map(([server, other]) => ({ kind: 'slow-link', server, other, ms }) as const));
           }}
         >
-          Slow
+          Slow down
         </Button>
         {ways.map((way) => {
           const [server, other] = way;

@@ -1,7 +1,7 @@
 import type { Layout } from './layout.ts';
 import { selected } from './selection.ts';
 
-/** The lines between servers, wide enough for a finger. By keyboard, the menu of a server has them. */
+/** Click targets for the links, wide enough for touch. Keyboard users can cut links from a server's menu. */
 export function Links({ layout }: { readonly layout: Layout }) {
   const { places, width, height } = layout;
   const ids = [...places.keys()];
@@ -21,7 +21,7 @@ export function Links({ layout }: { readonly layout: Layout }) {
               selected.value = { kind: 'link', from, to };
             }}
           >
-            <title>{`Between ${from} and ${to}`}</title>
+            <title>{`Link between ${from} and ${to}`}</title>
           </line>
         );
       })}

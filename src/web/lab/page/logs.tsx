@@ -3,16 +3,16 @@ import { colourOf } from './palette.ts';
 import { recording, serverCount, shown } from './player.ts';
 import type { Recording } from './recording.ts';
 
-/** Entries that have room beside one another. */
+/** The number of entries that fit in a row. */
 const COLUMNS = 6;
 
-/** The end of each server's log, entry under entry. */
+/** The tail of each server's log, aligned by index. */
 export function Logs() {
   const made = recording.value;
   const ids = Array.from({ length: serverCount.value }, (_, at) => at + 1);
   const states = ids.map((id) => made.server(id, shown.value.ms));
   const last = Math.max(0, ...states.map((state) => state?.lastIndex ?? 0));
-  // Of what was there in the beginning, the last entry is enough.
+  // Show only the last of the entries that were written during the setup.
   const first = Math.max(1, made.openingIndex, last - COLUMNS + 1);
   const indexes = Array.from({ length: COLUMNS }, (_, at) => first + at);
   return (
@@ -46,8 +46,8 @@ export function Logs() {
       </table>
       <p class="logs-key">
         <span class="entry is-committed">committed</span>
-        <span class="entry">not yet</span>
-        <span class="quiet">in the colour of the leader who wrote it</span>
+        <span class="entry">uncommitted</span>
+        <span class="quiet">coloured by the leader that wrote the entry</span>
       </p>
     </section>
   );
@@ -64,7 +64,7 @@ function Entry({ index, state, made }: EntryProps) {
   if (index > lastIndex) return null;
   if (index < firstIndex)
     return (
-      <span class="entry is-forgotten" title={`Entry ${index} is forgotten: the state holds it`}>
+      <span class="entry is-forgotten" title={`Entry ${index} has been compacted`}>
         ·
       </span>
     );

@@ -7,7 +7,7 @@ import { selected } from './selection.ts';
 interface MenuProps {
   readonly title: string;
   readonly layout: Layout;
-  /** What it belongs to. */
+  /** The position of the server or link that the menu belongs to. */
   readonly x: number;
   readonly y: number;
   readonly children: ComponentChildren;
@@ -16,7 +16,7 @@ interface MenuProps {
 const WIDTH = 264;
 const MARGIN = 8;
 
-/** What can be done to something on the stage, beside it; on a phone at the lower edge. */
+/** A context menu beside a server or link. On phones, it appears at the bottom of the screen. */
 export function Menu({ title, layout, x, y, children }: MenuProps) {
   const element = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
@@ -28,7 +28,7 @@ export function Menu({ title, layout, x, y, children }: MenuProps) {
     menu.querySelector<HTMLElement>('.menu-body button')?.focus({ preventScroll: true });
     return () => opener?.focus({ preventScroll: true });
   }, []);
-  // Where only lines are: the words of a server stand on its other side.
+  // Open towards the center, where the menu covers only links and no labels.
   const gap = layout.radius + 16;
   const left = x > layout.width / 2 - 1 ? x - gap - WIDTH : x + gap;
   return (

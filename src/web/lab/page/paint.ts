@@ -3,21 +3,21 @@ import { laneOf, type Lane, type Layout, type Place } from './layout.ts';
 import type { Palette } from './palette.ts';
 import type { Link, Message, Recording } from './recording.ts';
 
-/** What is painted anew with every frame: lines, messages on them, and the patience of servers. */
+/** Paints the parts of the stage that change every frame: links, messages and election timers. */
 export interface Picture {
   readonly context: CanvasRenderingContext2D;
   readonly layout: Layout;
   readonly palette: Palette;
   readonly recording: Recording;
   readonly ms: number;
-  /** Messages stand in the middle of their way. */
+  /** True for reduced motion: messages are drawn at the midpoint of their path. */
   readonly isStill: boolean;
 }
 
-/** Where a message that gets lost ends, as a share of the way. */
+/** The fraction of its path at which a lost message stops. */
 const LOST_AT = 0.5;
 const FULL = 2 * Math.PI;
-/** Slower than this, a link is marked. */
+/** A link is marked as slow if its extra delay exceeds this. */
 const SLOW_MS = 15;
 
 export function paint(picture: Picture): void {
@@ -29,7 +29,7 @@ export function paint(picture: Picture): void {
   for (const id of ids) paintPatience(picture, id);
 }
 
-/** One line for both ways, as long as they are the same. */
+/** Draws a single line if both directions are in the same state, and two lines otherwise. */
 function paintLink(picture: Picture, a: number, b: number): void {
   const { layout, recording, ms } = picture;
   const [there, back] = [recording.link(a, b, ms), recording.link(b, a, ms)];
@@ -82,7 +82,7 @@ function paintMessage(picture: Picture, message: Message): void {
   const share = isStill ? LOST_AT : (ms - atMs) / flightMs;
   const isStopped = recording.link(from, to, ms).isCut && share >= LOST_AT;
   if (arrivesMs === null || isStopped) {
-    // It comes to the cut, or to where chance ends it, and fades there.
+    // A lost message travels to the midpoint and fades out.
     context.globalAlpha = Math.max(0, 1 - 2 * Math.max(0, share - LOST_AT));
     paintShape(picture, message, pointOn(lane, Math.min(share, LOST_AT)));
   } else {
@@ -168,7 +168,7 @@ function letter(context: CanvasRenderingContext2D, text: string, [x, y]: Point, 
   context.fillText(text, x, y + 0.5);
 }
 
-/** The ring around a server empties while it hears nobody. */
+/** Draws the election timer as a ring that shrinks until the timer is reset. */
 function paintPatience(picture: Picture, id: number): void {
   const { context, layout, palette, recording, ms } = picture;
   const place = layout.places.get(id);
@@ -186,7 +186,7 @@ function paintPatience(picture: Picture, id: number): void {
   if (state.role === 'leader') for (const heard of state.heard) paintHeard(picture, place, heard);
 }
 
-/** On its ring a leader has a dot for each server that it has heard since it last counted them, on the side of that one. */
+/** Draws a dot on the leader's ring, facing a follower that has responded since the last quorum check. */
 function paintHeard({ context, layout, palette }: Picture, { x, y }: Place, heard: number): void {
   const other = layout.places.get(heard);
   if (other === undefined) return;

@@ -1,4 +1,4 @@
-/** The colours of the design, for the canvas: it knows no variables of CSS. */
+/** Resolves the design's colours for the canvas, which cannot use CSS variables. */
 
 const names = [
   'line',
@@ -15,24 +15,24 @@ const names = [
 type Name = (typeof names)[number];
 
 export interface Palette extends Readonly<Record<Name, string>> {
-  /** By server id, from 1 on. */
+  /** Indexed by server ID, starting at 1. */
   readonly servers: readonly string[];
 }
 
-/** Colours for servers; in a larger cluster some share one. */
+/** The number of distinct server colours. Larger clusters reuse them. */
 const COLOURS = 7;
 const SERVERS_MAX = 9;
 
 const seriesOf = (id: number): string => `series-${((id - 1) % COLOURS) + 1}`;
 
-/** The colour of a server, in the words of CSS. */
+/** Returns a server's colour as a CSS value. */
 export const colourOf = (id: number): string => `var(--${seriesOf(id)})`;
 
 const isDark = matchMedia('(prefers-color-scheme: dark)');
 
 let known: { readonly theme: string; readonly palette: Palette } | null = null;
 
-/** As they are now: they change with the theme. */
+/** Returns the colours of the current theme. */
 export function paletteOf(element: HTMLElement): Palette {
   const theme = `${document.documentElement.dataset['theme']} ${isDark.matches}`;
   if (known?.theme === theme) return known.palette;

@@ -6,55 +6,55 @@ import { Engine } from './engine.ts';
 import { Pace } from './pace.ts';
 import { Recording, type Sentence } from './recording.ts';
 
-/** What the page shows; everything on it follows from these. */
+/** The playback state. Everything on the page is derived from these signals. */
 export const library = signal<Library | null>(null);
-/** Null: nothing was chosen yet, and the page shows what there is. */
+/** The current play, or null while the page shows the list of scenes. */
 export const play = signal<Play | null>(null);
 export const serverCount = signal(0);
 export const recording = signal(new Recording());
-/** The moment that is shown, in milliseconds of the simulation; moves with every frame. */
+/** The displayed time in simulated milliseconds, updated every frame. */
 export const nowMs = signal(0);
-/** The same for words and rows: as often as they need it, and when something else has happened by that moment. */
+/** The displayed time for text and tables. Updated less often, and when new events arrive for that moment. */
 export const shown = signal({ ms: 0 });
 export const isPlaying = signal(true);
 export const speed = signal(1);
-/** The sentence that was said last. */
+/** The most recent caption. */
 export const sentence = signal<Sentence | null>(null);
-/** Time waits until it is read. */
+/** True while playback is paused for the user to read a caption. */
 export const isReading = signal(false);
-/** Another run is being computed. */
+/** True while a new run is being computed. */
 export const isPreparing = signal(false);
 export const fault = signal<string | null>(null);
-/** Whether people have changed what happens in the moment that is shown. */
+/** True if the user has intervened at or before the displayed moment. */
 export const isTakenOver = computed(() => {
   const { takenOverMs = null, deeds = [] } = play.value ?? {};
   const { ms } = shown.value;
   return (takenOverMs !== null && takenOverMs <= ms) || (deeds[0] !== undefined && deeds[0].atMs <= ms);
 });
 
-/** Words and rows change so often at most, in real milliseconds. */
+/** The update interval for text and tables, in real milliseconds. */
 const SHOWN_EVERY_MS = 80;
-/** As far ahead of what is shown the servers are, in real milliseconds. */
+/** How far the simulation runs ahead of the display, in real milliseconds. */
 const AHEAD_MS = 50;
 
-/** Longer than an election takes. */
+/** How many message delays a forward step waits for an event. This exceeds the duration of an election. */
 const FLIGHTS_AWAITED = 60;
-/** Nobody waits for the run of a longer time. */
+/** The most simulated time that is computed in advance to open a link. */
 const PREPARED_MS_MAX = 300_000;
 
 export const isReducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
 
-/** What is being computed; it takes the place of what is shown as soon as it has come to the moment that is to be shown. */
+/** The run being computed. It replaces the displayed run once it reaches the start time. */
 let next: { readonly recording: Recording; readonly play: Play; readonly servers: number } | null = null;
-/** What somebody wants who has done something in the past, until it is shown. */
+/** The play that results from an action in the past, until its run is displayed. */
 let wanted: Play | null = null;
-/** Where the next recording is to be shown from; null: from its beginning. */
+/** The time at which to start displaying the next recording, or null for its beginning. */
 let startMs: number | null = null;
 let shownAgoMs = 0;
-/** Sentences before it were said. */
+/** The index of the next caption to show. */
 let nextSentence = 0;
 let readingLeftMs = 0;
-/** Somebody waits for the next thing that happens, for so many flights of a message at most. */
+/** The number of message delays that a pending forward step may still wait for an event. */
 let awaitedFlights = 0;
 const pace = new Pace();
 
@@ -63,7 +63,7 @@ const engine = new Engine({
   onOpened(opened, servers) {
     if (opened === null) {
       isPreparing.value = false;
-      fault.value = 'This address names nothing that can be played. Choose something else.';
+      fault.value = 'This link does not match any scene or simulation. Choose one from the list.';
       return;
     }
     next = { recording: new Recording(), play: opened, servers };
@@ -81,10 +81,10 @@ const engine = new Engine({
     setPlay({ ...current, deeds: [...current.deeds, deed] });
     show(recording.value.edgeMs);
   },
-  onFailure: (message) => (fault.value = `The simulator broke: ${message}`),
+  onFailure: (message) => (fault.value = `The simulator crashed: ${message}`),
 });
 
-/** The address says what is played: it can be sent to somebody. */
+/** Sets the current play and stores it in the URL, so that it can be shared. */
 function setPlay(changed: Play): void {
   play.value = changed;
   history.replaceState(null, '', `#${formatPlay(changed)}`);
@@ -97,7 +97,7 @@ function showNext(ready: NonNullable<typeof next>): void {
   const missingMs = (startMs ?? 0) - made.edgeMs;
   if (!isOpen || missingMs > 0) {
     if (engine.isBusy) return;
-    // Whoever sent the address let time go on after what he did last.
+    // The link points to a time after the last action, so run the simulation up to that time.
     if (missingMs < PREPARED_MS_MAX && made.end?.failure == null)
       return engine.advance(made.edgeMs + missingMs);
   }
@@ -109,13 +109,13 @@ function showNext(ready: NonNullable<typeof next>): void {
     isPreparing.value = false;
     setPlay(ready.play);
     jump(startMs ?? made.openingMs);
-    // The first one is said at the opening.
+    // Show the first caption, which is due at the opening.
     if (startMs === null) nextSentence = 0;
   });
   pace.rest();
 }
 
-/** Shows a moment, and stays there if time does not go on. */
+/** Displays the given moment. */
 export function show(ms: number): void {
   batch(() => {
     nowMs.value = ms;
@@ -123,7 +123,7 @@ export function show(ms: number): void {
   });
 }
 
-/** Goes to a moment that somebody chose. */
+/** Seeks to a moment that the user has chosen. */
 export function jump(ms: number): void {
   const { openingMs, edgeMs, sentences } = recording.value;
   nextSentence = sentences.filter(({ atMs }) => atMs <= ms).length;
@@ -139,7 +139,7 @@ export function step(direction: 1 | -1): void {
   const ms = recording.value.step(nowMs.value, direction);
   if (ms !== undefined) jump(ms);
   else if (direction === 1 && !engine.isBusy && !hasFailed()) {
-    // Behind the edge nothing has happened yet.
+    // The next event has not been simulated yet.
     awaitedFlights = FLIGHTS_AWAITED;
     advanceByFlight();
   }
@@ -157,7 +157,7 @@ function showNextStep(): void {
   jump(ms ?? recording.value.edgeMs);
 }
 
-/** Begins something else: `text` is what stands behind the `#` of an address. */
+/** Opens the play that a URL fragment specifies. */
 export function open(text: string, fromMs: number | null = null): void {
   startMs = fromMs;
   next = null;
@@ -169,12 +169,12 @@ export function open(text: string, fromMs: number | null = null): void {
   engine.open(text);
 }
 
-/** How far the servers are ahead of what is shown, where people decide what happens. */
+/** How far the simulation runs ahead of the display in interactive mode, in simulated milliseconds. */
 const aheadMs = (): number => (pace.msPerSecond * speed.value * AHEAD_MS) / 1_000;
 
 const hasFailed = (): boolean => recording.value.end?.failure != null;
 
-/** Somebody does something to the servers at the moment that is shown: what came after it, did not happen. */
+/** Applies user actions at the displayed moment, discarding everything that happened after it. */
 export function act(...done: readonly Action[]): void {
   const current = wanted ?? play.value;
   if (current === null) return;
@@ -193,7 +193,7 @@ export function act(...done: readonly Action[]): void {
   wanted = changed;
 }
 
-/** The sentence is read: time goes on. */
+/** Resumes playback after a caption. */
 export function goOn(): void {
   isReading.value = false;
   isPlaying.value = true;
@@ -209,9 +209,9 @@ function say(said: Sentence): void {
   });
 }
 
-/** Called with every frame, after so many real milliseconds. */
+/** Called on every animation frame with the elapsed real time. */
 export function tick(realMs: number): void {
-  // After a while in the background nothing is made up for.
+  // Do not catch up on time spent in a background tab.
   const passedMs = Math.min(realMs, 250);
   const { value: made } = recording;
   if (play.value === null || isPreparing.value || !isPlaying.value) return;
@@ -239,5 +239,5 @@ export function tick(realMs: number): void {
   shown.value = { ms: nowMs.value };
 }
 
-/** Long enough for somebody who looks at the stage, too. */
+/** How long a caption pauses playback. Allows time to look at the stage as well. */
 export const readingMs = ({ text }: Sentence): number => 900 + 230 * text.split(' ').length;

@@ -11,7 +11,7 @@ export interface Request extends Of<'request'> {
   answer: Of<'answer'> | null;
 }
 
-/** Something that is worth a mark on the time line. */
+/** An event that is marked on the timeline. */
 export interface Mark {
   readonly atMs: number;
   readonly kind: 'sentence' | 'leader' | 'down';
@@ -19,17 +19,17 @@ export interface Mark {
 }
 
 const OPEN: Link = { isCut: false, slowMs: 0 };
-/** For how many flights of a message answers stay beside their server. */
+/** How long a response stays beside its server, in message delays. */
 const ANSWER_SHOWN = 8;
 const calm: ReadonlySet<string> = new Set(['heartbeat', 'heartbeat-answer', 'other']);
 
-/** Everything that is known of a run: any moment of it can be looked at. */
+/** The recorded events of a run, which can be queried at any point in time. */
 export class Recording {
   readonly #servers = new Map<number, Track<ServerState>>();
   readonly #patience = new Map<number, Track<Patience>>();
   readonly #links = new Map<string, Track<Link>>();
   readonly #entries = new Map<string, string>();
-  /** By term: a term has one leader at most (the paper's §5.2). */
+  /** The leader of each term. A term has at most one leader (paper §5.2). */
   readonly #leaders = new Map<number, number>();
   readonly #messages: Message[] = [];
   readonly #messageTimes: number[] = [];
@@ -42,15 +42,15 @@ export class Recording {
   readonly marks: Mark[] = [];
   readonly #lines: { readonly atMs: number; readonly text: string }[] = [];
   readonly #lineTimes: number[] = [];
-  /** Moments at which something changes that one can see, other than timers and heartbeats. */
+  /** The times of visible changes, excluding timers and heartbeats. */
   readonly #steps: number[] = [];
   openingMs = 0;
-  /** Entries up to here were there before anything worth seeing happened. */
+  /** Entries up to this index were written during the setup. */
   openingIndex = 0;
   edgeMs = 0;
   end: Of<'end'> | null = null;
 
-  /** In the order in which it happened. */
+  /** Changes must be added in chronological order. */
   add(change: Change): void {
     switch (change.type) {
       case 'server':
@@ -112,17 +112,17 @@ export class Recording {
     return this.#entries.get(`${index}/${term}`) ?? '';
   }
 
-  /** Who led in a term; 0: nobody did. */
+  /** Returns the leader of a term, or 0 if the term had none. */
   leaderOf(term: number): number {
     return this.#leaders.get(term) ?? 0;
   }
 
-  /** How long a message is under way, as a rule. */
+  /** The average message delay. */
   get flightMs(): number {
     return this.#flights === 0 ? 10 : this.#flightMsSum / this.#flights;
   }
 
-  /** Messages that are under way. Those that get lost are seen as long as others are. */
+  /** The messages in flight at the given time. Lost messages stay visible for the average delay. */
   *messages(ms: number): Generator<Message> {
     for (let at = countUpTo(this.#messageTimes, ms) - 1; at >= 0; at--) {
       const message = this.#messages[at];
@@ -131,7 +131,7 @@ export class Recording {
     }
   }
 
-  /** Requests that wait, or were answered right before. */
+  /** The requests that are pending or have just completed at the given time. */
   requests(ms: number): Request[] {
     return this.#requests.filter(
       ({ atMs, answer }) =>
@@ -141,13 +141,13 @@ export class Recording {
     );
   }
 
-  /** The last requests up to then, newest first. */
+  /** The last requests up to the given time, newest first. */
   history(ms: number, count: number): Request[] {
     const asked = this.#requests.filter(({ atMs }) => atMs >= this.openingMs && atMs <= ms);
     return asked.slice(-count).reverse();
   }
 
-  /** The last lines of the transcript up to then. */
+  /** The last trace lines up to the given time. */
   lines(ms: number, count: number): readonly { readonly atMs: number; readonly text: string }[] {
     const end = countUpTo(this.#lineTimes, ms);
     return this.#lines.slice(Math.max(0, end - count), end);
@@ -157,13 +157,13 @@ export class Recording {
     return this.#notes.at(ms);
   }
 
-  /** Whether something happens then that is worth to be seen slowly. */
+  /** True if something is happening at the given time that deserves slow playback. */
   isBusy(ms: number): boolean {
     for (const { kind } of this.messages(ms)) if (!calm.has(kind)) return true;
     return this.requests(ms).some(({ atMs }) => ms < atMs + 2 * this.flightMs);
   }
 
-  /** The next moment, or the one before, at which something changes. */
+  /** Returns the time of the next or previous visible change. */
   step(ms: number, direction: 1 | -1): number | undefined {
     const count = countUpTo(this.#steps, ms);
     if (direction === 1) return this.#steps[count];
@@ -179,7 +179,7 @@ export class Recording {
     track.add(atMs, state);
     if (state.role === 'leader' && !this.#leaders.has(state.term)) {
       this.#leaders.set(state.term, id);
-      this.marks.push({ atMs, kind: 'leader', title: `Server ${id} leads term ${state.term}` });
+      this.marks.push({ atMs, kind: 'leader', title: `Server ${id} becomes leader in term ${state.term}` });
     }
     if (before?.isUp === true && !state.isUp)
       this.marks.push({ atMs, kind: 'down', title: `Server ${id} is down` });
@@ -203,7 +203,7 @@ export class Recording {
   }
 }
 
-/** Differs where people see a difference. */
+/** A fingerprint of the visible parts of a server's state. */
 const sightOf = ({
   isUp,
   role,

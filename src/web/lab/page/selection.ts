@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 
-/** What somebody is about to do something to. */
+/** The server or link whose menu is open. */
 export type Selection =
   | { readonly kind: 'server'; readonly id: number }
   | { readonly kind: 'link'; readonly from: number; readonly to: number };

@@ -9,10 +9,10 @@ const FREEZE_MS = 1_000;
 const SLOW_SYNC_MS = 200;
 const HOUR_MS = 3_600_000;
 
-/** Values that nobody has typed: each is another one. */
+/** The last value written. The form suggests the next number, so that each write is distinct. */
 let lastValue = 0;
 
-/** What can be done to a server, and asked of it. */
+/** The faults and client requests available for a server. */
 export function ServerMenu({ id, layout }: { readonly id: number; readonly layout: Layout }) {
   const ms = shown.value.ms;
   const state = recording.value.server(id, ms);
@@ -45,7 +45,7 @@ export function ServerMenu({ id, layout }: { readonly id: number; readonly layou
           </Button>
         )}
         <Button aria-pressed={isAlone} onClick={deed({ kind: isAlone ? 'rejoin' : 'isolate' })}>
-          Cut off
+          Isolate
         </Button>
         <Button disabled={!state.isUp} onClick={deed({ kind: 'pause', ms: FREEZE_MS })}>
           Freeze 1 s
@@ -65,7 +65,7 @@ export function ServerMenu({ id, layout }: { readonly id: number; readonly layou
         </Button>
       </div>
       <fieldset class="menu-links">
-        <legend>Cut off from</legend>
+        <legend>Cut link to</legend>
         {others.map((other) => (
           <Button
             key={other}
@@ -81,7 +81,7 @@ export function ServerMenu({ id, layout }: { readonly id: number; readonly layou
         ))}
       </fieldset>
       <form class="menu-client" onSubmit={write}>
-        <p>Ask it as a client</p>
+        <p>Send a client request</p>
         <input
           class="input"
           aria-label="Key"

@@ -12,11 +12,11 @@ interface ServerProps {
   readonly id: number;
   readonly place: Place;
   readonly radius: number;
-  /** By the sentence that is being read. */
+  /** True if the current caption refers to this server. */
   readonly isSpokenOf: boolean;
 }
 
-/** How many requests have room beside a server. */
+/** The number of requests that fit beside a server. */
 const REQUESTS_SHOWN = 3;
 
 export function Server({ id, place, radius, isSpokenOf }: ServerProps) {
@@ -76,13 +76,13 @@ export function Server({ id, place, radius, isSpokenOf }: ServerProps) {
 }
 
 function doingOf(state: ServerState): string {
-  if (!state.isUp) return state.refusal === '' ? 'is down' : 'refuses to start';
+  if (!state.isUp) return state.refusal === '' ? 'down' : 'cannot start';
   if (state.role !== 'follower') return roleWords[state.role];
-  if (state.leaderId !== 0) return `follows ${state.leaderId}`;
-  return isElecting(state) ? `votes for ${state.votedFor}` : 'hears no leader';
+  if (state.leaderId !== 0) return `follower of ${state.leaderId}`;
+  return isElecting(state) ? `voted for ${state.votedFor}` : 'no leader';
 }
 
-/** Whether the one that it votes for still needs votes, or has just won. */
+/** True if the candidate that this server voted for is still campaigning or has only just won. */
 function isElecting({ votedFor, term }: ServerState): boolean {
   const candidate = recording.value.server(votedFor, shown.value.ms);
   if (candidate?.isUp !== true || candidate.term !== term) return false;
@@ -90,7 +90,7 @@ function isElecting({ votedFor, term }: ServerState): boolean {
   return candidate.role === 'candidate' || (lastTerm === term && candidate.commitIndex < firstOwn);
 }
 
-/** Votes that it was given in that term, on their way or not. */
+/** Counts the votes cast for a candidate in a term, including those still in flight. */
 function votesFor(candidate: number, term: number): number {
   const ids = Array.from({ length: serverCount.value }, (_, at) => at + 1);
   return ids.filter((id) => {
@@ -99,7 +99,7 @@ function votesFor(candidate: number, term: number): number {
   }).length;
 }
 
-/** A request that waits, or was just answered. */
+/** A request that is pending or has just completed. */
 function Client({ request, ms }: { readonly request: Request; readonly ms: number }) {
   const answer = answerOf(request, ms);
   return (

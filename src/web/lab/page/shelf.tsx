@@ -6,16 +6,15 @@ import { library } from './player.ts';
 
 const addressOf = (script: Script, seed = 1): string => `#${formatPlay(playOf(script, seed))}`;
 
-/** All that can be played. */
+/** The start page, which lists everything that can be played. */
 export function Shelf() {
   const { scenes = [], scenarios = [] } = library.value ?? {};
   return (
     <main class="shelf">
       <header>
-        <h1>Watch servers agree</h1>
+        <h1>Watch Raft in action</h1>
         <p>
-          The servers on this stage run the code of kvraft, in your browser. Time is yours: stop it, step it,
-          turn it back.
+          These simulated servers run kvraft’s real code in your browser. You can pause, step and rewind.
         </p>
       </header>
       <section>
@@ -28,8 +27,8 @@ export function Shelf() {
       </section>
       <div class="shelf-more">
         <section>
-          <h2>By yourself</h2>
-          <p class="quiet">Kill, cut, slow down, write and read.</p>
+          <h2>Sandbox</h2>
+          <p class="quiet">Kill servers, cut or slow links, and write and read keys.</p>
           <p class="shelf-row">
             {[3, 5, 7].map((servers) => (
               <a key={servers} class="button" href={addressOf({ kind: 'free', servers })}>
@@ -42,7 +41,7 @@ export function Shelf() {
       </div>
       <details class="scenarios">
         <summary>
-          <h2>All {scenarios.length} scenarios of the simulator</h2>
+          <h2>All {scenarios.length} simulator scenarios</h2>
         </summary>
         <ul>
           {scenarios.map(({ name, about }) => (
@@ -73,7 +72,7 @@ const Scene = ({
   </li>
 );
 
-/** What `kvraft sim --seed` runs. */
+/** A form that opens the simulation that `kvraft sim --seed` runs. */
 function RandomWorld() {
   const seed = useSignal('1');
   const watch = (event: Event): void => {
@@ -82,9 +81,9 @@ function RandomWorld() {
   };
   return (
     <section>
-      <h2>A world at random</h2>
+      <h2>Random simulation</h2>
       <p class="quiet">
-        The seed decides all faults: the run of <code>kvraft sim --seed</code>.
+        The seed determines every fault, exactly as in <code>kvraft sim --seed</code>.
       </p>
       <form class="shelf-row" onSubmit={watch}>
         <input
@@ -100,7 +99,7 @@ function RandomWorld() {
             seed.value = currentTarget.value;
           }}
         />
-        <Button type="submit">Watch</Button>
+        <Button type="submit">Run</Button>
       </form>
     </section>
   );

@@ -20,7 +20,7 @@ import { selected } from './selection.ts';
 import { ServerMenu } from './server-menu.tsx';
 import { Server } from './server.tsx';
 
-/** The servers, and what flies between them. */
+/** The servers and the messages between them. */
 export function Stage() {
   const frame = useRef<HTMLDivElement>(null);
   const size = useSignal({ width: 0, height: 0 });
@@ -61,7 +61,7 @@ export function Stage() {
   );
 }
 
-/** Painted anew with every frame in which something has moved. */
+/** The canvas, which is repainted whenever something moves. */
 function Canvas({ layout }: { readonly layout: Layout }) {
   const element = useRef<HTMLCanvasElement>(null);
   const { width, height } = layout;
@@ -73,7 +73,7 @@ function Canvas({ layout }: { readonly layout: Layout }) {
     if (canvas === null || context == null) return;
     const scale = devicePixelRatio;
     const at = current.value;
-    // Something may have happened in the moment that is shown already.
+    // Subscribe to `shown`, because new events can arrive for the moment already displayed.
     void shown.value;
     if (canvas.width !== Math.round(at.width * scale) || canvas.height !== Math.round(at.height * scale)) {
       canvas.width = Math.round(at.width * scale);

@@ -10,14 +10,14 @@ export function titleOf({ script, seed }: Play): string {
     case 'scenario':
       return script.name;
     case 'world':
-      return `World ${seed}`;
+      return `Random simulation, seed ${seed}`;
   }
 }
 
-/** What a server is doing, in words. */
+/** The label for each Raft role. */
 export const roleWords = {
-  leader: 'leads',
-  candidate: 'asks for votes',
-  'pre-candidate': 'asks whether it could win',
-  follower: 'follows',
+  leader: 'leader',
+  candidate: 'candidate',
+  'pre-candidate': 'pre-candidate',
+  follower: 'follower',
 } as const;

@@ -1,8 +1,8 @@
-/** Values that something had one after the other. Times never fall. */
+/** A value that changes over time. Values must be added in chronological order. */
 export class Track<T> {
   readonly #times: number[] = [];
   readonly #values: T[] = [];
-  /** Where the last look ended: the next one is mostly near. */
+  /** The index found by the last lookup. The next lookup usually has the same result. */
   #at = 0;
 
   add(atMs: number, value: T): void {
@@ -10,7 +10,7 @@ export class Track<T> {
     this.#values.push(value);
   }
 
-  /** What it was at that moment; undefined before the first. */
+  /** Returns the value at the given time, or undefined before the first value. */
   at(ms: number): T | undefined {
     const next = this.#times[this.#at + 1] ?? Infinity;
     const isThere = (this.#times[this.#at] ?? Infinity) <= ms && ms < next;
@@ -19,7 +19,7 @@ export class Track<T> {
   }
 }
 
-/** How many of the times, which never fall, are not after that moment. */
+/** Counts the elements of the sorted array `times` that are at most `ms`. */
 export function countUpTo(times: readonly number[], ms: number): number {
   let from = 0;
   let to = times.length;

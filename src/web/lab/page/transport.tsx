@@ -5,27 +5,27 @@ const speeds = [0.25, 0.5, 1, 2, 4, 8];
 
 const AHEAD_MS = 60;
 
-/** Time: stopped, stepped, slower, and back. */
+/** The playback controls: pause, step, seek and speed. */
 export function Transport() {
   const { openingMs, edgeMs, marks, end } = recording.value;
   const ms = shown.value.ms;
   const isScript = end !== null && ms <= end.atMs && openingMs < end.atMs;
-  // Where people decide what happens, the servers run only a little ahead of what is shown.
+  // In interactive mode the simulation runs only slightly ahead, so end the timeline at the displayed time.
   const endMs = !isScript && edgeMs - ms < AHEAD_MS ? ms : edgeMs;
   const lengthMs = endMs - openingMs || 1;
   const seen = marks.filter(({ atMs }) => atMs >= openingMs && atMs <= endMs);
   return (
     <div class="transport">
-      <Button icon="restart" kind="quiet" aria-label="From the beginning" onClick={() => jump(openingMs)} />
-      <Button icon="back" kind="quiet" aria-label="One step back (←)" onClick={() => step(-1)} />
+      <Button icon="restart" kind="quiet" aria-label="Go to start" onClick={() => jump(openingMs)} />
+      <Button icon="back" kind="quiet" aria-label="Step back (←)" onClick={() => step(-1)} />
       <Button
         icon={isPlaying.value ? 'pause' : 'play'}
-        aria-label={isPlaying.value ? 'Stop time (space)' : 'Let time go on (space)'}
+        aria-label={isPlaying.value ? 'Pause (space)' : 'Play (space)'}
         onClick={() => {
           isPlaying.value = !isPlaying.value;
         }}
       />
-      <Button icon="next" kind="quiet" aria-label="One step on (→)" onClick={() => step(1)} />
+      <Button icon="next" kind="quiet" aria-label="Step forward (→)" onClick={() => step(1)} />
       <div class="timeline" style={{ '--share': String((ms - openingMs) / lengthMs) }}>
         {seen.map(({ atMs, kind, title }) => (
           <i

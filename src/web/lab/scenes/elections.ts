@@ -5,54 +5,54 @@ import type { Scene } from './scene.ts';
 
 const nodeOf = ({ open }: SimServer): RawNode | undefined => open?.replica.node;
 
-/** One server dies, and the others go on. */
+/** The leader crashes, and the other servers elect a new one. */
 function leaderDies(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
-  stage.tell(`Server ${old.id} leads. Its heartbeats tell the others that it is there.`, old);
+  stage.tell(`Server ${old.id} is the leader. Its heartbeats show the followers that it is alive.`, old);
   stage.run(110);
   old.crash();
   stage.run(2);
-  stage.tell(`Its process is killed. The others see their connections break.`, old);
-  stage.until('somebody asks for votes', () => others.some((server) => nodeOf(server)?.role === 'candidate'));
+  stage.tell(`The leader’s process is killed. The followers see their connections close.`, old);
+  stage.until('a server becomes a candidate', () => others.some((server) => nodeOf(server)?.role === 'candidate'));
   const candidate = others.find((server) => nodeOf(server)?.role === 'candidate') as SimServer;
   stage.tell(
-    `Server ${candidate.id} begins a new term and asks for votes. Every server has one vote in a term.`,
+    `Server ${candidate.id} starts a new term and requests votes. Each server can vote once per term.`,
     candidate,
   );
   const next = stage.leader(others);
-  stage.tell(`Three of five is a majority, whoever is down. Server ${next.id} leads now.`, next);
+  stage.tell(`Three of five votes are a majority, even with a server down. Server ${next.id} is the new leader.`, next);
   const done = stage.put('client A', next, 'x', '1');
-  stage.until('a write is answered', () => done.ended);
-  stage.tell('Clients can write again: all of that took less than a second.', next);
+  stage.until('the write completes', () => done.ended);
+  stage.tell('Clients can write again. The failover took less than a second.', next);
   stage.run(60);
   old.start();
   stage.until('the old leader has caught up', () => stage.cluster.isConverged(stage.servers));
-  stage.tell(`Server ${old.id} is started again. It follows, and is sent what it has missed.`, old);
+  stage.tell(`Server ${old.id} restarts as a follower and receives the entries that it missed.`, old);
 }
 
-/** Two candidates at the same moment get two votes each. */
+/** Two simultaneous candidates get two votes each. */
 function splitVote(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
   stage.tell(
-    `Server ${old.id} leads. Each ring shows how long a server still waits for a sign of it.`,
+    `Server ${old.id} is the leader. Each follower’s ring is its election timer, which every heartbeat resets.`,
     ...others,
   );
   stage.run(60);
   stage.partition([old], others);
   stage.run(40);
-  stage.tell('The leader is cut off. A server whose ring is empty asks the others for votes.', old);
-  stage.until('a ring is empty', () => others.some((server) => nodeOf(server)?.role === 'pre-candidate'));
+  stage.tell('The leader is cut off. When a follower’s timer expires, it starts an election.', old);
+  stage.until('an election timer expires', () => others.some((server) => nodeOf(server)?.role === 'pre-candidate'));
   const a = others.find((server) => nodeOf(server)?.role === 'pre-candidate') as SimServer;
   const [b, c, d] = stage.others(old, a) as [SimServer, SimServer, SimServer];
-  // Chance brings this about now and then; here it is helped. Each of the two is heard by one of the others first.
+  // Force a split vote, which otherwise happens only occasionally: each candidate reaches a different voter first.
   stage.network.slowDown(a.id, d.id, 8);
   stage.network.slowDown(b.id, c.id, 8);
   b.run(() => nodeOf(b)?.campaign());
   const asks = (server: SimServer): boolean => nodeOf(server)?.role === 'candidate';
-  stage.until('both ask for votes', () => asks(a) && asks(b));
-  stage.tell(`Servers ${a.id} and ${b.id} do so in the same moment. Each votes for itself.`, a, b);
+  stage.until('both servers are candidates', () => asks(a) && asks(b));
+  stage.tell(`Servers ${a.id} and ${b.id} become candidates at the same moment. Each votes for itself.`, a, b);
   const term = nodeOf(a)?.term ?? 0;
   const votes = (server: SimServer): number =>
     others.filter((voter) => nodeOf(voter)?.votedFor === server.member && nodeOf(voter)?.term === term)
@@ -60,33 +60,33 @@ function splitVote(stage: LabStage): void {
   stage.until('the votes are split', () => votes(a) === 2 && votes(b) === 2);
   stage.run(12);
   stage.tell(
-    'Two votes each, and three are needed: nobody wins this term, as no vote is ever taken back.',
+    'Each has two votes but needs three. Votes cannot be changed, so this term has no leader.',
     a,
     b,
   );
   for (const { id } of others) for (const other of others) stage.network.slowDown(id, other.id, 0);
   stage.run(60);
-  stage.tell('All wait again, each for another time, which is drawn at random.', ...others);
+  stage.tell('Every server restarts its timer with a new random timeout.', ...others);
   const next = stage.leader(others);
   stage.tell(
-    `Server ${next.id} has its votes before anybody else asks in this term, and leads. Chance has settled it.`,
+    `Server ${next.id} collects its votes before another candidate appears, and becomes the leader. Random timeouts broke the tie.`,
     next,
   );
 }
 
-/** Leadership changes hands. */
+/** Scenes about leader election. */
 export const elections: readonly Scene[] = [
   {
     name: 'leader-dies',
-    title: 'The leader dies',
-    about: 'How the others elect a new one, and why a vote counts once.',
+    title: 'The leader crashes',
+    about: 'How the followers elect a new leader, with one vote each per term.',
     options: {},
     play: leaderDies,
   },
   {
     name: 'split-vote',
-    title: 'A vote is split',
-    about: 'Why servers wait for a random time before they ask for votes.',
+    title: 'A split vote',
+    about: 'Why election timeouts are random.',
     options: {},
     play: splitVote,
   },

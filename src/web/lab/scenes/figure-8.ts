@@ -6,31 +6,31 @@ import type { Scene } from './scene.ts';
 const termOf = ({ open }: SimServer): number => open?.replica.node.term ?? 0;
 const lastOf = ({ open }: SimServer): number => open?.replica.node.lastIndex ?? 0;
 
-/** So large that the entry travels alone: nobody sees the spaces. */
+/** Pads a value with invisible spaces so that its entry is sent in a message of its own. */
 const alone = (value: string): string => value.padEnd(limits.appendBytesMax);
 
 function winner(stage: LabStage, among: readonly SimServer[], termAbove: number): SimServer {
   const won = (server: SimServer): boolean => server.leads && termOf(server) > termAbove;
-  stage.until('somebody wins an election', () => among.some(won));
+  stage.until('a server wins an election', () => among.some(won));
   return among.find(won) as SimServer;
 }
 
-/** Figure 8 of the paper (§5.4.2): an entry on a majority of servers that is replaced all the same. */
+/** Figure 8 of the paper (§5.4.2): an entry is overwritten although a majority has stored it. */
 function play(stage: LabStage): void {
   const s1 = stage.leader();
   const [s2, ...rest] = stage.others(s1) as [SimServer, ...SimServer[]];
   stage.tell(
-    'The most famous trap of Raft, figure 8 of its paper: an entry may stand on a majority of servers, and still be lost.',
+    'Figure 8 of the Raft paper shows a subtle case: an entry can be stored on a majority of servers and still be lost.',
     s1,
   );
   stage.run(60);
   stage.partition([s1, s2], rest);
   const index = lastOf(s1) + 1;
   const answer = stage.put('client A', s1, 'x', alone('1'));
-  stage.until('the entry stands on two servers', () => s2.open?.wal.durableIndex === index);
+  stage.until('two servers have stored the entry', () => s2.open?.wal.durableIndex === index);
   const term = termOf(s1);
   stage.tell(
-    `Server ${s1.id} leads term ${term}. Its entry x = 1 reaches server ${s2.id}, and nobody else.`,
+    `Server ${s1.id} is the leader in term ${term}. Its entry x = 1 reaches only server ${s2.id}.`,
     s1,
     s2,
   );
@@ -39,10 +39,10 @@ function play(stage: LabStage): void {
   s2.crash();
   const s5 = winner(stage, rest, term);
   stage.partition();
-  stage.until('its entry is on its disk', () => s5.open?.wal.durableIndex === index);
+  stage.until('the new leader has stored its entry', () => s5.open?.wal.durableIndex === index);
   const later = termOf(s5);
   stage.tell(
-    `Both go down. Server ${s5.id} wins term ${later}, and writes an entry of its own in the same place.`,
+    `Both servers crash. Server ${s5.id} wins term ${later} and writes its own entry at the same index.`,
     s5,
   );
   stage.run(30);
@@ -59,10 +59,10 @@ function play(stage: LabStage): void {
       lastOf(stage.server(to)) >= index,
   );
   stage.tell(
-    `Server ${s5.id} dies, the first two come back. Server ${again.id} wins term ${termOf(again)} and copies the old entry to the others.`,
+    `Server ${s5.id} crashes, and the first two restart. Server ${again.id} wins term ${termOf(again)} and replicates the old entry.`,
     again,
   );
-  stage.until('the entry stands on a majority', () => {
+  stage.until('a majority has stored the entry', () => {
     const { open } = s3;
     return open?.wal.durableIndex === index && open.replica.node.termAt(index) === term;
   });
@@ -72,7 +72,7 @@ function play(stage: LabStage): void {
     'an entry of an old term is not committed',
   );
   stage.tell(
-    `Now x = 1 stands on a majority. Is it safe? No: it is from term ${term}, so the leader must not count it, and tells no client.`,
+    `A majority now has x = 1, but the entry is from term ${term}. The leader must not commit it yet, and does not acknowledge the write.`,
     again,
     s3,
   );
@@ -82,19 +82,19 @@ function play(stage: LabStage): void {
   s5.start();
   const replacing = winner(stage, [s5], termOf(s4));
   stage.tell(
-    `For server ${replacing.id} comes back. Its last entry is from term ${later}, which is newer, so it may win the votes of the others.`,
+    `Here is why: the first two crash again, and server ${replacing.id} restarts. Its last entry is from the newer term ${later}, so it can win the election.`,
     replacing,
   );
   stage.until('the entry is replaced', () => s3.open?.replica.node.termAt(index) !== term);
-  stage.expect(!answer.ok, 'nobody was told of the entry');
+  stage.expect(!answer.ok, 'the write was not acknowledged');
   stage.tell(
-    'And it replaces x = 1. Nobody was told that it was written, so no promise is broken.',
+    'The new leader overwrites x = 1. That write was never acknowledged, so no guarantee is broken.',
     s3,
     replacing,
   );
   stage.leader([s5, s3, s4]);
   stage.tell(
-    'This is why a new leader begins with an entry of its own: once that stands on a majority, all before it is safe, too.',
+    'This is why a new leader first appends an entry in its own term: once a majority has that entry, all earlier entries are committed too.',
     replacing,
   );
 }

@@ -4,5 +4,5 @@ import { machines } from './machines.ts';
 import { majorities } from './majorities.ts';
 import type { Scene } from './scene.ts';
 
-/** In the order in which somebody who is new to Raft should see them. */
+/** The scenes, in the recommended order for newcomers to Raft. */
 export const scenes: readonly Scene[] = [...majorities, ...elections, ...machines, figure8];

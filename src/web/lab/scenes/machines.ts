@@ -4,20 +4,20 @@ import type { Scene } from './scene.ts';
 
 const HOUR_MS = 3_600_000;
 
-/** A majority does not wait for its slowest disk. */
+/** A write does not wait for the slowest disk. */
 function slowDisk(stage: LabStage): void {
   const slow = stage.leader();
   const others = stage.others(slow);
   Object.assign(slow.disk.faults, { syncMsMin: 150, syncMsMax: 150 });
   stage.recorder.look(slow);
-  stage.tell(`Server ${slow.id} leads, and its disk has become slow: each write takes 150 ms.`, slow);
+  stage.tell(`Server ${slow.id} is the leader, and its disk has become slow: each sync takes 150 ms.`, slow);
   stage.run(60);
   const startMs = stage.scheduler.nowMs;
   const quick = stage.put('client A', slow, 'x', '1');
-  stage.until('the write is answered', () => quick.ended);
+  stage.until('the write completes', () => quick.ended);
   const tookMs = Math.round(stage.scheduler.nowMs - startMs);
   stage.tell(
-    `A write takes ${tookMs} ms all the same. The leader sends entries while it writes them, and three other disks are a majority.`,
+    `A write still takes only ${tookMs} ms. The leader replicates entries in parallel with its own disk write, and three followers are a majority.`,
     ...others,
   );
   stage.run(200);
@@ -26,66 +26,66 @@ function slowDisk(stage: LabStage): void {
   const stuck = stage.put('client A', slow, 'x', '2');
   stage.run(60);
   stage.tell(
-    'Now the disk does not answer at all. Writes still get through, but a leader that stores nothing should not stay one.',
+    'Now the disk stalls completely. Writes still commit, but a server that cannot store data should not remain the leader.',
     slow,
   );
-  stage.until('another one leads', () => {
+  stage.until('another server is the leader', () => {
     const leader = stage.cluster.leader();
     return leader !== null && leader !== slow;
   });
   const next = stage.leader(others);
-  stage.tell(`After a second it gives its leadership up. Server ${next.id} takes over.`, slow, next);
-  stage.until('the write is over', () => stuck.ended);
+  stage.tell(`After one second, the leader steps down. Server ${next.id} takes over.`, slow, next);
+  stage.until('the pending write completes', () => stuck.ended);
   const done = stage.put('client B', next, 'x', '3');
-  stage.until('a write is answered', () => done.ended);
-  stage.tell('Four good disks are left, and clients write on.', ...others);
+  stage.until('the next write completes', () => done.ended);
+  stage.tell('Four healthy disks remain, and clients keep writing.', ...others);
 }
 
-/** Keys that expire go by the cluster's own time. */
+/** Keys expire by the cluster's log time, not by the wall clock. */
 function clock(stage: LabStage): void {
   const leader = stage.leader();
   const ttlMs = 900;
   const { clients } = stage;
   const set = { kind: 'set', key: 'lock', value: 'mine', ttlMs } as const;
-  stage.tell('A client takes a lock for 900 ms: a key that goes away by itself.', leader);
+  stage.tell('A client acquires a lock for 900 ms by writing a key with a TTL.', leader);
   clients.mustCall('client A', leader, set, 'versioned');
   const endMs = stage.scheduler.nowMs + ttlMs;
   stage.run(60);
   leader.skew.wallOffsetMs += HOUR_MS;
   stage.recorder.look(leader);
-  stage.tell(`Somebody sets the clock of server ${leader.id} an hour ahead.`, leader);
+  stage.tell(`The clock of server ${leader.id} jumps one hour ahead.`, leader);
   const read = (server: SimServer): string =>
     clients.mustCall('client B', server, { kind: 'getm', key: 'lock' }, 'versioned').status;
-  stage.expect(read(leader) === 'ok', 'no clock ends a lock');
+  stage.expect(read(leader) === 'ok', 'a clock jump does not expire the lock');
   stage.tell(
-    'By that clock the lock is over. It is still there: servers measure how much time passes, and never look at the hour.',
+    'By that clock, the lock has expired. But it is still held, because TTLs count elapsed time and ignore the time of day.',
     leader,
   );
   leader.crash();
   const next = stage.leader(stage.others(leader));
-  stage.expect(read(next) === 'ok', 'no leader ends a lock before its time');
+  stage.expect(read(next) === 'ok', 'a failover does not expire the lock early');
   stage.tell(
-    `The leader dies. Server ${next.id} knows from it how much time had passed, and goes on counting.`,
+    `The leader crashes. Server ${next.id} knows how much time had elapsed, and continues the countdown.`,
     next,
   );
   stage.run(Math.max(0, endMs + 150 - stage.scheduler.nowMs));
-  stage.expect(read(next) === 'not-found', 'the lock ends');
-  stage.tell('After 900 ms the lock is gone, neither early nor late.', next);
+  stage.expect(read(next) === 'not-found', 'the lock expires');
+  stage.tell('After 900 ms, the lock expires on time.', next);
 }
 
-/** Machines that are not what they should be. */
+/** Scenes about faulty disks and clocks. */
 export const machines: readonly Scene[] = [
   {
     name: 'slow-disk',
-    title: 'A disk is slow',
-    about: 'Why a write need not wait for the slowest disk, not even the leader’s.',
+    title: 'A slow disk',
+    about: 'Why a write does not wait for the slowest disk, even the leader’s.',
     options: { requestTimeoutMs: 3_000, clientTimeoutMs: 4_000 },
     play: slowDisk,
   },
   {
     name: 'clock',
-    title: 'A clock jumps',
-    about: 'Why a lock ends in its time, whatever the clocks say.',
+    title: 'A clock jump',
+    about: 'Why a lock expires on time even when a clock is wrong.',
     options: { servers: 3 },
     play: clock,
   },

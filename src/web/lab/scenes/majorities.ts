@@ -5,12 +5,12 @@ import type { Scene } from './scene.ts';
 const lastOf = ({ open }: SimServer): number => open?.replica.node.lastIndex ?? 0;
 const commitOf = ({ open }: SimServer): number => open?.replica.node.commitIndex ?? 0;
 
-/** What a write takes, and why three of five are enough. */
+/** How a write is committed, and why three of five servers are enough. */
 function write(stage: LabStage): void {
   const leader = stage.leader();
   const [follower] = stage.others(leader) as [SimServer];
   stage.tell(
-    `Five servers hold the same data. Server ${leader.id} leads: every change goes through it.`,
+    `Five servers hold the same data. Server ${leader.id} is the leader: every write goes through it.`,
     leader,
   );
   stage.run(60);
@@ -18,33 +18,33 @@ function write(stage: LabStage): void {
   const first = stage.put('client A', leader, 'x', '1');
   stage.until('the leader has the entry', () => lastOf(leader) >= index);
   stage.tell(
-    'A client asks for x = 1. The leader adds an entry to its log and sends it to all others.',
+    'A client writes x = 1. The leader appends an entry to its log and sends it to the followers.',
     leader,
   );
-  stage.until('it is committed', () => commitOf(leader) >= index);
+  stage.until('the entry is committed', () => commitOf(leader) >= index);
   stage.tell(
-    'Three of five have it on disk. That is a majority, so the entry can never be lost: it is committed.',
+    'Three of five servers have the entry on disk. That is a majority, so the entry is committed and cannot be lost.',
     ...stage.servers.filter((server) => server.open?.wal.durableIndex === index),
   );
-  stage.until('the client is answered', () => first.ended);
-  stage.tell('Only now does the client hear “done”.', leader);
-  stage.until('all know it', () => stage.servers.every((server) => commitOf(server) >= index));
+  stage.until('the write completes', () => first.ended);
+  stage.tell('Only now does the leader acknowledge the write to the client.', leader);
+  stage.until('all servers have committed the first write', () => stage.servers.every((server) => commitOf(server) >= index));
   const second = stage.put('client B', follower, 'x', '2');
   stage.run(9);
   stage.tell(
-    `A client may ask any server. Server ${follower.id} passes the write on to the leader.`,
+    `A client can connect to any server. Server ${follower.id} forwards this write to the leader.`,
     follower,
   );
-  stage.until('it is answered', () => second.ended);
-  stage.until('all know it', () => stage.servers.every((server) => commitOf(server) > index));
-  stage.tell('All five hold x = 2.', ...stage.servers);
+  stage.until('the forwarded write completes', () => second.ended);
+  stage.until('all servers have committed the second write', () => stage.servers.every((server) => commitOf(server) > index));
+  stage.tell('All five servers now have x = 2.', ...stage.servers);
 }
 
-/** The scene that must be understood within a minute. */
+/** An isolated leader can serve neither writes nor reads. A viewer should grasp this scene within a minute. */
 function cutOff(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
-  stage.tell(`Server ${old.id} leads. A write counts once three of the five servers have it.`, old);
+  stage.tell(`Server ${old.id} is the leader. A write is committed once three of the five servers have it.`, old);
   stage.run(60);
   stage.partition([old], others);
   stage.run(5);
@@ -52,141 +52,141 @@ function cutOff(stage: LabStage): void {
   const index = lastOf(old) + 1;
   stage.until('the leader has the entry', () => lastOf(old) >= index);
   stage.run(10);
-  stage.tell(`Now it is cut off. A client asks it for x = 1, and nobody else hears of that.`, old);
-  stage.until('somebody asks for votes', () =>
+  stage.tell(`Now the leader is cut off. A client writes x = 1 to it, but the entry reaches no other server.`, old);
+  stage.until('a server becomes a candidate', () =>
     others.some(({ open }) => open?.replica.node.role === 'candidate'),
   );
-  stage.tell('The other four miss their leader. One of them asks for votes.', ...others);
+  stage.tell('The other four servers stop receiving heartbeats. One of them starts an election.', ...others);
   const next = stage.leader(others);
   stage.tell(
-    `Three votes are a majority: server ${next.id} leads now. Server ${old.id} cannot know that.`,
+    `Three votes are a majority, so server ${next.id} is the new leader. Server ${old.id} does not know this.`,
     next,
     old,
   );
   const won = stage.put('client B', next, 'x', '2');
-  stage.until('the majority answers', () => won.ended);
-  stage.tell('Three servers have x = 2, so that is true from now on.', next);
+  stage.until('the majority commits a write', () => won.ended);
+  stage.tell('Three servers have stored x = 2, so that write is committed.', next);
   const read = stage.get('client C', old, 'x');
   stage.run(14);
   stage.tell(
-    `Somebody asks server ${old.id} for x. It still has x = 0, which is wrong by now. So it must ask a majority first.`,
+    `A client reads x from server ${old.id}, which still has the stale value 0. Before responding, a leader must confirm its leadership with a majority.`,
     old,
   );
   stage.until('the old leader steps down', () => !old.leads);
   stage.tell(
-    `Nobody answers. So server ${old.id} cannot answer either: no answer is better than a wrong one.`,
+    `No follower responds, so server ${old.id} cannot serve the read. An error is better than a wrong result.`,
     old,
   );
-  stage.until('its clients are told', () => lost.ended && read.ended);
+  stage.until('both requests to the old leader have ended', () => lost.ended && read.ended);
   stage.heal();
-  stage.until('all agree', () => stage.cluster.isConverged(stage.servers));
+  stage.until('all servers converge', () => stage.cluster.isConverged(stage.servers));
   stage.tell(
-    `The cut is mended. Server ${old.id} drops x = 1, which nobody was promised, and takes over x = 2.`,
+    `The partition heals. Server ${old.id} discards x = 1, which was never acknowledged, and receives x = 2.`,
     ...stage.servers,
   );
 }
 
-/** A follower that lacks the last entry waits for it before it answers. */
+/** A follower that lacks the latest entry waits for it before serving a read. */
 function staleRead(stage: LabStage): void {
   const leader = stage.leader();
   const [late] = stage.others(leader) as [SimServer];
-  stage.tell('A client may read from any server, not only from the leader.', ...stage.servers);
+  stage.tell('A client can read from any server, not only from the leader.', ...stage.servers);
   stage.run(60);
   const release = stage.hold((message, _from, to) => message.type === 'AppendEntries' && to === late.id);
   const index = lastOf(leader) + 1;
   const written = stage.put('client A', leader, 'x', '1');
-  stage.until('the write is confirmed', () => written.ended);
+  stage.until('the write is acknowledged', () => written.ended);
   stage.tell(
-    `x = 1 is written and confirmed. Only server ${late.id} has not heard of it: its message is late.`,
+    `The write x = 1 is acknowledged. Only server ${late.id} lacks it, because a message is delayed.`,
     late,
   );
   const read = stage.get('client B', late, 'x');
   stage.run(10);
   stage.tell(
-    `Now somebody reads x there. Server ${late.id} could answer x = 0 at once. That would be stale: x = 1 was confirmed before.`,
+    `A client now reads x from server ${late.id}. Returning x = 0 would be a stale read, because x = 1 has already been acknowledged.`,
     late,
   );
   stage.run(12);
   stage.tell(
-    'So it asks the leader how far the log is committed. The leader makes sure that it still leads, and tells it.',
+    'So the follower asks the leader for the commit index. The leader confirms that it is still the leader, then responds.',
     late,
     leader,
   );
   stage.run(60);
   stage.expect(!read.ended, 'the read waits for the entry');
   stage.tell(
-    `The answer is: up to entry ${index}. Server ${late.id} lacks that one, and lets its client wait.`,
+    `The commit index is ${index}. Server ${late.id} does not have that entry yet, so the read waits.`,
     late,
   );
   release('deliver');
-  stage.until('the read is answered', () => read.ended);
+  stage.until('the read completes', () => read.ended);
   stage.tell(
-    'The late message is there, and the client reads x = 1. No answer is older than its question.',
+    'The delayed message arrives, and the client reads x = 1. A read always sees every write acknowledged before it began.',
     late,
   );
 }
 
-/** A leader that slept does not know that others went on without it. */
+/** A paused leader does not know that it has been replaced. */
 function frozenLeader(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
-  stage.tell(`Server ${old.id} leads, and x is 0 everywhere.`, old);
+  stage.tell(`Server ${old.id} is the leader, and x is 0 on every server.`, old);
   stage.run(60);
   const wakesMs = stage.scheduler.nowMs + 900;
   old.process?.pause(900);
   stage.recorder.look(old);
   stage.run(20);
   stage.tell(
-    'Its process stands still for a while, as in a long garbage collection. It notices nothing of that.',
+    'The leader’s process freezes, as in a long garbage collection pause. The leader cannot detect this.',
     old,
   );
   const next = stage.leader(others);
-  stage.tell(`The others hear nothing from it, and elect server ${next.id}.`, next);
+  stage.tell(`The followers receive no heartbeats, and elect server ${next.id}.`, next);
   const written = stage.put('client A', next, 'x', '1');
   stage.until('the new value is written', () => written.ended);
-  stage.tell('x = 1 is written and confirmed. Every read from now on must see it.', next);
+  stage.tell('The write x = 1 is acknowledged. Every read from now on must see it.', next);
   const read = stage.get('client B', old, 'x');
   stage.run(wakesMs - 5 - stage.scheduler.nowMs);
   stage.tell(
-    `Server ${old.id} is about to wake up: still as the leader, with x = 0, and with a client that wants to read x.`,
+    `Server ${old.id} is about to resume. It still considers itself the leader, has x = 0, and has a read of x waiting.`,
     old,
   );
-  stage.until('it steps down', () => !old.leads);
+  stage.until('the old leader steps down', () => !old.leads);
   stage.tell(
-    'It never answers by itself alone. The first word from the others tells it of their new term.',
+    'A leader never serves a read without checking with a majority. The first message from another server reveals the new term.',
     old,
   );
-  stage.until('the read is answered', () => read.ended);
-  stage.tell('So it asks the new leader, and its client reads x = 1.', old);
+  stage.until('the read completes', () => read.ended);
+  stage.tell('The old leader steps down and checks with the new leader, and the client reads x = 1.', old);
 }
 
-/** What a majority is good for. */
+/** Scenes about quorums. */
 export const majorities: readonly Scene[] = [
   {
     name: 'write',
-    title: 'A write becomes safe',
-    about: 'Why a client hears “done” only when three of five servers have its write.',
+    title: 'A write is committed',
+    about: 'Why a write is acknowledged only after three of five servers have stored it.',
     options: {},
     play: write,
   },
   {
     name: 'cut-off',
     title: 'A leader is cut off',
-    about: 'Why a leader that reaches nobody cannot answer its clients.',
+    about: 'Why an isolated leader cannot serve its clients.',
     options: { requestTimeoutMs: 500 },
     play: cutOff,
   },
   {
     name: 'stale-read',
-    title: 'A stale read is avoided',
-    about: 'Why every server can be asked, and no answer is older than its question.',
+    title: 'Avoiding a stale read',
+    about: 'How any server can serve a read without returning stale data.',
     options: {},
     play: staleRead,
   },
   {
     name: 'frozen-leader',
-    title: 'A leader sleeps',
-    about: 'Why a leader that missed its own replacement tells nobody anything wrong.',
+    title: 'A frozen leader',
+    about: 'Why a leader that missed its own replacement never returns stale data.',
     options: { requestTimeoutMs: 3_000, clientTimeoutMs: 4_000 },
     play: frozenLeader,
   },

@@ -1,14 +1,14 @@
 import type { StageOptions } from '../../../verification/sim/scenarios/stage.ts';
 import type { LabStage } from '../engine/lab-stage.ts';
 
-/** A story that explains itself: its sentences come when what they speak of happens. */
+/** A scripted simulation with captions that appear as the events happen. */
 export interface Scene {
-  /** In addresses. */
+  /** The scene's identifier in URLs. */
   readonly name: string;
   readonly title: string;
-  /** What one knows afterwards, in a sentence. */
+  /** One sentence on what the scene teaches. */
   readonly about: string;
   readonly options: StageOptions;
-  /** Called when the servers have come to rest; `x` is 0 then. */
+  /** Called once the servers are idle and `x` is 0. */
   readonly play: (stage: LabStage) => void;
 }
