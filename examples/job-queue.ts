@@ -1,4 +1,5 @@
-// A job queue of our own on three processes. One of them is killed in the middle of a job, which another one then does.
+// A replicated job queue on three processes. One process is killed in the middle of a job, and another takes
+// the job over.
 //
 //   npm run example:job-queue
 import { fork } from 'node:child_process';
@@ -11,7 +12,7 @@ import { openReplica, type Context, type StateMachine } from 'kvraft/raft';
 const PORTS_FROM = Number(process.env['EXAMPLE_PORTS_FROM'] ?? 7_100);
 const JOBS = 12;
 const WORK_MS = 100;
-/** A worker that takes longer for a job has lost it. */
+/** A job returns to the queue if its worker takes longer than this. */
 const LEASE_MS = 1_000;
 
 interface Job {
@@ -27,7 +28,7 @@ type Command =
   | { readonly op: 'take' }
   | { readonly op: 'done'; readonly id: number };
 
-/** The state that every process holds: jobs that wait, and those that somebody works on, by the time that he has left. */
+/** The replicated state: waiting jobs, and running jobs in order of their deadlines. */
 class JobQueue implements StateMachine<Job | null> {
   #waiting: Job[] = [];
   #taken: Taken[] = [];
@@ -60,7 +61,7 @@ class JobQueue implements StateMachine<Job | null> {
   }
 }
 
-/** One of the three processes: holds the queue, and works. */
+/** A worker process, which holds a replica of the queue and runs jobs. */
 async function work(id: number, folder: string): Promise<void> {
   const replica = await openReplica({
     id,
@@ -72,15 +73,15 @@ async function work(id: number, folder: string): Promise<void> {
   if (id === 0) for (let i = 1; i <= JOBS; i++) await propose({ op: 'add', task: `job ${i}` });
   for (;;) {
     const job = await propose({ op: 'take' });
-    if (job !== null) process.send?.(['begins', job.task]);
+    if (job !== null) process.send?.(['started', job.task]);
     await sleep(WORK_MS);
     if (job === null) continue;
-    process.send?.(['has done', job.task]);
+    process.send?.(['finished', job.task]);
     await propose({ op: 'done', id: job.id });
   }
 }
 
-/** Starts the three, kills the last one in the middle of a job, and ends when all jobs are done. */
+/** Starts three workers, kills the last one in the middle of a job, and exits when all jobs are done. */
 function watch(): void {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-example-'));
   const workers = [0, 1, 2].map((id) => fork(import.meta.filename, [String(id), folder]));
@@ -88,8 +89,8 @@ function watch(): void {
   for (const [id, worker] of workers.entries()) {
     worker.on('message', ([what, task]: [string, string]) => {
       console.log(`process ${id} ${what} ${task}`);
-      if (what === 'has done') done.add(task);
-      else if (id === 2 && done.size > 2 && worker.kill('SIGKILL')) console.log('process 2 is killed');
+      if (what === 'finished') done.add(task);
+      else if (id === 2 && done.size > 2 && worker.kill('SIGKILL')) console.log('process 2 was killed');
       if (done.size < JOBS) return;
       for (const other of workers) other.kill('SIGKILL');
       rmSync(folder, { recursive: true, force: true });

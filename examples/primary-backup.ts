@@ -1,4 +1,5 @@
-// What a primary, its backup and a view service do when servers are killed, step by step, on real processes.
+// Shows step by step, with real processes, how a primary, its backup and the monitors react when servers are
+// killed.
 //
 //   npm run example:primary-backup
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -15,7 +16,7 @@ const PORTS_FROM = Number(process.env['EXAMPLE_PORTS_FROM'] ?? 8_300);
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-example-'));
 const config = join(folder, 'config.json');
 const running = new Map<string, ChildProcess>();
-/** What went wrong that the example does not tell of: a port that is taken, for instance. */
+/** An unexpected failure, such as a port that is already in use. */
 let broken: string | null = null;
 
 interface Status {
@@ -37,7 +38,7 @@ function start(kind: 'server' | 'monitor', id: number): void {
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'inherit', 'inherit'] });
   running.set(name, child);
   child.once('exit', (code) => {
-    if (running.get(name) === child) broken ??= `${name} has ended by itself, with exit code ${code}`;
+    if (running.get(name) === child) broken ??= `${name} exited unexpectedly with code ${code}`;
   });
 }
 
@@ -59,7 +60,7 @@ async function status(): Promise<Status> {
   return JSON.parse(text) as Status;
 }
 
-/** Waits until the view service says so, and tells the view. */
+/** Waits until the current view satisfies the condition, and prints it. */
 async function view(
   what: string,
   holds: (view: Status['monitors'][number]) => boolean,
@@ -89,7 +90,7 @@ writeFileSync(
 
 let client: Client | null = null;
 try {
-  say('three monitors keep the views; two servers come');
+  say('starting three monitors and two servers');
   for (const id of [0, 1, 2]) start('monitor', id);
   for (const id of [0, 1]) start('server', id);
   const first = await view('two copies', ({ inSync }) => inSync);
@@ -100,25 +101,25 @@ try {
   await client.append('diary', 'one;');
   console.log(`  color is ${(await client.get('color'))?.string()}`);
 
-  say(`the primary, server ${first.primary}, is killed; the client writes on`);
+  say(`killing the primary, server ${first.primary}; the client keeps writing`);
   await kill('server', first.primary ?? 0);
   await client.append('diary', 'two;');
-  const second = await view('its backup leads', ({ primary }) => primary !== first.primary);
+  const second = await view('the backup took over', ({ primary }) => primary !== first.primary);
   console.log(
     `  color is still ${(await client.get('color'))?.string()}, the diary says ${(await client.get('diary'))?.string()}`,
   );
 
-  say('a third server is added: it gets the whole state and is the new backup');
+  say('adding a third server, which receives the full state and becomes the new backup');
   start('server', 2);
   await view('two copies again', ({ inSync }) => inSync);
 
-  say(`now server ${second.primary} is killed, too`);
+  say(`killing server ${second.primary} as well`);
   await kill('server', second.primary ?? 0);
   await client.append('diary', 'three;');
-  await view('the added server leads', ({ primary }) => primary === 2);
+  await view('the added server took over', ({ primary }) => primary === 2);
   console.log(`  the diary says ${(await client.get('diary'))?.string()}`);
 
-  say('the leading monitor is killed: nobody notices');
+  say('killing the lead monitor, which does not affect clients');
   const monitors = (await status()).monitors;
   await kill(
     'monitor',

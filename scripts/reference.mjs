@@ -1,4 +1,4 @@
-// `npm run reference`: makes docs/client-reference.md of the types of the client.
+// `npm run reference`: generates docs/client-reference.md from the client's types.
 import { writeFileSync } from 'node:fs';
 import { build, install } from './build.mjs';
 

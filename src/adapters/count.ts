@@ -1,20 +1,20 @@
 import type { Client, Entry } from '../client/index.ts';
 
-/** A counter whose window begins with the first thing that is counted. */
+/** A counter whose time window starts with its first increment. */
 export interface Count {
   readonly count: number;
-  /** Milliseconds until it begins anew; `null`: never. */
+  /** Milliseconds until the counter resets, or `null` if it never does. */
   readonly msLeft: number | null;
 }
 
-/** Counts `by` things more, or fewer where that is below 0; the count stops at 0. Without a window, for ever. */
+/** Adds `by`, which may be negative, to a counter that stops at 0. With a null window, the counter never resets. */
 export async function count(
   client: Client,
   key: string,
   by: number,
   windowMs: number | null,
 ): Promise<Count> {
-  // At once: whichever the servers see first, the window that there is goes on, and a new one begins now.
+  // The calls can run concurrently: in either order, an existing window continues, and a new one starts now.
   const [{ value }, entry] = await Promise.all([
     client.increment(key, by, windowMs === null ? {} : { ttl: windowMs }),
     client.get(key),

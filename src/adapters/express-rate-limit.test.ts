@@ -10,7 +10,7 @@ import { KvraftRateLimitStore } from './express-rate-limit.ts';
 const cluster = await startTestCluster({ servers: 3 });
 after(() => cluster.close());
 
-test('requests are counted over all programs, while a leader is lost', async (t) => {
+test('application instances share one request count across a leader failure', async (t) => {
   const ask = async (): Promise<() => Promise<Response>> => {
     const store = new KvraftRateLimitStore(await cluster.client());
     const app = express();
@@ -32,7 +32,7 @@ test('requests are counted over all programs, while a leader is lost', async (t)
   assert.equal((await two()).status, 429);
 });
 
-test('counts are read, taken back and reset', async () => {
+test('counts can be read, decremented and reset', async () => {
   const store = new KvraftRateLimitStore(await cluster.client(), { prefix: 'some:' });
   assert.equal(await store.get('ada'), undefined);
   const { resetTime } = await store.increment('ada');

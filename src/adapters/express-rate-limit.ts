@@ -3,13 +3,14 @@ import type { Client } from '../client/index.ts';
 import { count, countOf, type Count } from './count.ts';
 
 export interface KvraftRateLimitOptions {
-  /** Stands before every key: one for each limit that you set. Default: `rate-limit:`. */
+  /** The key prefix. Use a different one for each limiter. Default: `rate-limit:`. */
   readonly prefix?: string;
 }
 
 /**
- * A store for express-rate-limit: `rateLimit({ store: new KvraftRateLimitStore(client), … })`. The client is the caller's, to close,
- * too. All servers of a program count together, and no count is lost with a server of the cluster.
+ * A store for express-rate-limit: `rateLimit({ store: new KvraftRateLimitStore(client), … })`. All instances
+ * of an application share the counters, which survive the failure of a kvraft server. The caller must close
+ * the client.
  */
 export class KvraftRateLimitStore implements Store {
   readonly localKeys = false;
@@ -54,6 +55,6 @@ export class KvraftRateLimitStore implements Store {
 
 const infoOf = ({ count, msLeft }: Count): ClientRateLimitInfo => ({
   totalHits: count,
-  // oxlint-disable-next-line no-restricted-globals -- the library wants the time of this machine
+  // oxlint-disable-next-line no-restricted-globals -- the library expects local wall-clock time
   resetTime: msLeft === null ? undefined : new Date(Date.now() + msLeft),
 });

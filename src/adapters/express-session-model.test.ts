@@ -11,7 +11,7 @@ after(() => cluster.close());
 
 const HOUR_MS = 3_600_000;
 const DEFAULT_TTL_MS = 10_000 * HOUR_MS;
-/** The cluster's clock runs while the clock of the stores stands still. */
+/** The cluster's clock keeps running while the stores' clock is frozen. */
 const TOLERANCE_MS = HOUR_MS / 4;
 const IDS = ['a', 'b', 'c'];
 

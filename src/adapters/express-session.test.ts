@@ -21,7 +21,7 @@ const middleware = session({
 type Fields = Record<string, unknown>;
 type Work = (session: session.Session & Partial<SessionData> & Fields) => unknown;
 
-/** What the next requests do with their sessions, by their paths. */
+/** The session handler for each pending request, by path. */
 const works = new Map<string, Work>();
 const server = createServer((request, response) => {
   void middleware(request as never, response as never, async () => {
@@ -37,12 +37,12 @@ after(async () => {
   await cluster.close();
 });
 
-/** Keeps its cookie. */
+/** An HTTP client that keeps its session cookie. */
 class Browser {
   #cookie = '';
   #requests = 0;
 
-  /** Has the server do this with the session of this browser. */
+  /** Sends a request that runs `work` on this browser's session. */
   async request(work: Work): Promise<unknown> {
     const path = `/${this.#requests++}/${Math.random()}`;
     works.set(path, work);
@@ -53,7 +53,7 @@ class Browser {
   }
 }
 
-/** A request that has read its session, and goes on when it is told to. */
+/** Starts a request that loads its session and then pauses. The returned function lets it finish. */
 async function slowly(browser: Browser, work: Work): Promise<() => Promise<unknown>> {
   let goOn = (): void => undefined;
   const told = new Promise<void>((resolve) => (goOn = resolve));
@@ -73,7 +73,7 @@ async function slowly(browser: Browser, work: Work): Promise<() => Promise<unkno
 
 const fieldsOf: Work = ({ user, cart }) => ({ user, cart });
 
-test('requests of one session keep each other’s changes, while a leader is lost', async () => {
+test('concurrent requests in one session keep each other’s changes across a leader failure', async () => {
   const browser = new Browser();
   await browser.request((session) => Object.assign(session, { user: 'ada', cart: { tea: 1 } }) && null);
   const finish = await slowly(browser, (session) => {
@@ -89,7 +89,7 @@ test('requests of one session keep each other’s changes, while a leader is los
   for (const server of [0, 1, 2]) if (!cluster.isUp(server)) cluster.restart(server);
 });
 
-test('a logout stays one, whatever other requests write after it', async () => {
+test('requests that finish after a logout do not recreate the session', async () => {
   const browser = new Browser();
   await browser.request((session) => Object.assign(session, { user: 'ada' }) && null);
   const finish = [
@@ -102,7 +102,7 @@ test('a logout stays one, whatever other requests write after it', async () => {
   assert.equal(await new Promise((resolve) => store.length((_, length) => resolve(length))), 1);
 });
 
-test('a session lives as long as its cookie, from the last request on', async () => {
+test('each request extends the session to the lifetime of its cookie', async () => {
   const browser = new Browser();
   const id = (await browser.request((session) => Object.assign(session, { user: 'ada' }).id)) as string;
   assert.ok(((await client.get(`sess:${id}`))?.ttl ?? 0) > 50_000);

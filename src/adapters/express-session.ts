@@ -5,9 +5,9 @@ import { KvraftError, type Client, type Entry } from '../client/index.ts';
 import { merge } from './merge.ts';
 
 export interface KvraftSessionOptions {
-  /** Stands before the id of every session. Default: `sess:`. */
+  /** The key prefix for sessions. Default: `sess:`. */
   readonly prefix?: string;
-  /** Milliseconds that a session lives whose cookie has no `maxAge`. Default: a day. */
+  /** The lifetime in milliseconds of a session whose cookie has no `maxAge`. Default: one day. */
   readonly ttl?: number;
 }
 
@@ -20,13 +20,13 @@ interface StoredSession {
   cookie?: { expires?: string | number | false | null; maxAge?: unknown } | null;
 }
 
-/** What a request began with, and what became of it. */
+/** The stored session that a request's copy is based on. */
 interface Origin {
   readonly key: string;
   readonly version: number;
-  /** As this request knows it. */
+  /** The session's JSON as this request last read or wrote it. */
   readonly own: string;
-  /** The same with what others have changed. */
+  /** The JSON in the store, which includes changes by other requests. */
   readonly stored: string;
 }
 
@@ -36,16 +36,17 @@ type Loaded = ReturnType<Store['createSession']>;
 const nothing = (): void => undefined;
 
 /**
- * A store for express-session: `session({ store: new KvraftSessionStore(client), … })`. The client is the caller's, to close, too.
+ * A store for express-session: `session({ store: new KvraftSessionStore(client), … })`. The caller must close
+ * the client.
  *
- * Requests of one session that run at the same time keep each other's changes: each field is as the request left it that changed it.
- * A session that one of them ended is not brought back by the others.
+ * Concurrent requests in one session do not overwrite each other: their changes are merged field by field. If
+ * one request destroys the session, the others do not recreate it.
  */
 export class KvraftSessionStore extends Store {
   readonly #client: Client;
   readonly #prefix: string;
   readonly #ttl: number;
-  /** Of sessions that were read or written here. */
+  /** The origin of each session object that this store has read or written. */
   readonly #origins = new WeakMap<object, Origin>();
 
   constructor(client: Client, { prefix = 'sess:', ttl = DAY_MS }: KvraftSessionOptions = {}) {
@@ -97,7 +98,7 @@ export class KvraftSessionStore extends Store {
     })(callback);
   }
 
-  /** Makes what a request works with of what `get` gave. */
+  /** Builds a request's session object from the result of `get`, and carries its origin over. */
   override createSession(...[request, data]: Parameters<Store['createSession']>): Loaded {
     const origin = this.#origins.get(data);
     const loaded = super.createSession(request, data);

@@ -4,17 +4,17 @@ import { Keyv } from 'keyv';
 import { startTestCluster } from '../testing/index.ts';
 import { KeyvKvraft } from './keyv.ts';
 
-/* Keyv 6 installs without warnings on Node.js 22 only: test/installed has the tests with it. */
+/* The tests with Keyv 6 are in test/installed, because it installs without warnings only on Node.js 22. */
 
 const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client();
 after(() => cluster.close());
 
-test('a new store has no namespace: Keyv 6 would expect it to keep namespaces apart', () => {
+test('a new store has no namespace property, so Keyv 6 separates namespaces itself', () => {
   assert.equal('namespace' in new KeyvKvraft(client), false);
 });
 
-test('Keyv 5 iterates over a namespace when it is asked to make an iterator', async () => {
+test('Keyv 5 iterates over a namespace with a generated iterator', async () => {
   const store = new KeyvKvraft(client);
   const keyv = new Keyv({ store, namespace: 'users' });
   await new Keyv({ store: new KeyvKvraft(client), namespace: 'others' }).set('c', 3);
@@ -29,7 +29,7 @@ test('Keyv 5 iterates over a namespace when it is asked to make an iterator', as
   ]);
 });
 
-test('Keyv writes, reads and deletes as many entries at once as it likes', async () => {
+test('Keyv can write, read and delete more entries than fit in one batch', async () => {
   const keyv = new Keyv({ store: new KeyvKvraft(client), namespace: 'many', throwOnErrors: true });
   const keys = Array.from({ length: 5_000 }, (_, i) => `${i}`);
   await keyv.setMany(keys.map((key) => ({ key, value: Number(key) })));
@@ -38,11 +38,11 @@ test('Keyv writes, reads and deletes as many entries at once as it likes', async
   assert.deepEqual(new Set(await keyv.hasMany(keys)), new Set([false]));
 });
 
-test('what is set for a time that is over is gone, and 0 is no time', async () => {
+test('a negative TTL deletes the key, and a TTL of 0 means no expiry', async () => {
   const keyv = new Keyv({ store: new KeyvKvraft(client), namespace: 'over', throwOnErrors: true });
   const entries = [-1, -0.1, 0].map((ttl, i) => ({ key: `${i}`, value: 'new', ttl }));
   const keys = entries.map(({ key }) => key);
-  // Not through Keyv, which removes what is over when it comes across it.
+  // Read the keys directly, because Keyv deletes expired entries when it reads them.
   const left = async (): Promise<(number | null | undefined)[]> =>
     (await client.getMany(keys.map((key) => `keyv:over:${key}`))).map((entry) => entry?.ttl);
   for (const write of [
@@ -55,17 +55,17 @@ test('what is set for a time that is over is gone, and 0 is no time', async () =
   }
 });
 
-test('Keyv 5 hears whether any of many keys was deleted, Keyv 6 of each', async () => {
+test('deleteMany returns one boolean for Keyv 5, and one per key for Keyv 6', async () => {
   const store = new KeyvKvraft(client);
   for (const [keys, any] of [
     [['a', 'none'], true],
     [['none', 'neither'], false],
   ] as const) {
     await store.set('a', 'x');
-    assert.equal(await new Keyv({ store }).deleteMany([...keys]), false, 'of another namespace');
+    assert.equal(await new Keyv({ store }).deleteMany([...keys]), false, 'the keys are in another namespace');
     assert.equal(await store.deleteMany([...keys]), any);
   }
   await store.set('a', 'x');
-  assert.equal(store.capabilities, undefined, 'asked for by Keyv 6 before anything else');
+  assert.equal(store.capabilities, undefined, 'Keyv 6 reads this property first');
   assert.deepEqual(await store.deleteMany(['a', 'none']), [true, false]);
 });

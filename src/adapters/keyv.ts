@@ -5,30 +5,30 @@ import { readMany, writeMany } from './many.ts';
 import { putFor, writeOne } from './put.ts';
 
 export interface KeyvKvraftOptions {
-  /** Stands before every key, so that `clear` leaves what is not Keyv's alone. Default: `keyv:`. */
+  /** The key prefix, which keeps `clear` from deleting other keys. Default: `keyv:`. */
   readonly prefix?: string;
 }
 
-/** What Keyv asks of the options of a store. */
+/** The options that Keyv expects a store to have. */
 interface StoreOptions {
   readonly dialect: 'kvraft';
   readonly url: string;
 }
 
 /**
- * A store for Keyv 5 and 6: `new Keyv({ store: new KeyvKvraft(client) })`. The client is the caller's, to close, too.
- * Times to live are the cluster's: a key expires on all servers at once, whatever this machine's clock says.
+ * A store for Keyv 5 and 6: `new Keyv({ store: new KeyvKvraft(client) })`. The caller must close the client.
+ * TTLs use the cluster's clock, so a key expires on all servers at once, regardless of this machine's clock.
  *
- * Keyv 5 makes `keyv.iterator` only for stores that it knows by name. For this one it does so when asked:
+ * Keyv 5 creates `keyv.iterator` only for stores that it knows by name. To create it for this store, use
  * `keyv.iterator = keyv.generateIterator((namespace) => store.iterator(namespace))`.
  *
- * Keyv 6 clears a namespace key by key. A store with a `prefix` of its own, without a namespace, is cleared faster.
+ * Keyv 6 clears a namespace key by key. A store with its own `prefix` and no namespace is cleared faster.
  */
 export class KeyvKvraft extends EventEmitter {
   readonly opts: StoreOptions = { dialect: 'kvraft', url: '' };
   /**
-   * Set by Keyv 5, which also puts it before its keys, with a colon between. Not there before: Keyv 6 would leave it to a
-   * store that has this property to keep namespaces apart.
+   * Set by Keyv 5, which also prepends it and a colon to its keys. The property is only declared, because
+   * Keyv 6 expects a store that has it to separate namespaces itself.
    */
   declare namespace?: string | undefined;
   readonly #client: Client;
@@ -59,15 +59,15 @@ export class KeyvKvraft extends EventEmitter {
     return entries.map((entry) => entry !== null);
   }
 
-  /** `ttl` in milliseconds. Below 0 it is over: the key is gone. */
+  /** `ttl` is in milliseconds. A negative `ttl` deletes the key. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
     await writeOne(this.#client, putFor(this.#key(key), textOf(value), ttl));
     return true;
   }
 
   /**
-   * Up to 4,096 entries and 16 MiB all or none. More go in several parts: those before one that fails are written, and
-   * its error says how many.
+   * Atomic for up to 4,096 entries and 16 MiB. Larger calls are split into batches. If one fails, the earlier
+   * batches stay written, and the error says how many entries they contained.
    */
   async setMany(entries: { key: string; value: unknown; ttl?: number }[]): Promise<void> {
     await writeMany(
@@ -80,27 +80,27 @@ export class KeyvKvraft extends EventEmitter {
     return (await this.#client.delete(this.#key(key))).deleted;
   }
 
-  /** Whether any of them was there; for Keyv 6 a list of whether each was. Parts as with `setMany`. */
+  /** Returns whether any key existed or, for Keyv 6, an array with one result per key. Batched like `setMany`. */
   async deleteMany(keys: string[]): Promise<boolean> {
     const deletes = keys.map((key) => ({ op: 'delete', key: this.#key(key) }) as const);
     const versions = await writeMany(this.#client, deletes);
     const deleted = versions.map((version) => version !== null);
-    // Keyv 6 would take one answer for that of every key, and Keyv 5 any list for a yes.
+    // Keyv 6 would apply a single result to every key, and Keyv 5 would treat any array as true.
     return this.#isAskedByKeyv6 ? (deleted as unknown as boolean) : deleted.includes(true);
   }
 
-  /** Keyv 6, and nobody else, looks here for what a store can do. There is nothing to say. */
+  /** Only Keyv 6 reads this property, so the getter serves to detect that version. No capabilities are declared. */
   get capabilities(): undefined {
     this.#isAskedByKeyv6 = true;
     return undefined;
   }
 
-  /** Removes the keys of the namespace. */
+  /** Deletes all keys in the namespace. */
   async clear(): Promise<void> {
     await this.#client.deletePrefix(this.#namespacePrefix(this.namespace));
   }
 
-  /** Keys, without the namespace, and values of one state of the store. */
+  /** Yields the namespace's keys, without the store's prefix, and their values from one consistent snapshot. */
   async *iterator<Value>(namespace?: string): AsyncGenerator<[string, Value | undefined], void> {
     const prefix = this.#namespacePrefix(namespace);
     for await (const entry of this.#client.range({ prefix })) {
@@ -108,7 +108,7 @@ export class KeyvKvraft extends EventEmitter {
     }
   }
 
-  /** The client is not Keyv's to close. */
+  /** Does nothing, because the caller owns the client. */
   disconnect(): Promise<void> {
     return Promise.resolve();
   }
@@ -129,13 +129,13 @@ export class KeyvKvraft extends EventEmitter {
   }
 }
 
-/** Keyv keeps what it stores as text, and reads it by itself. */
+/** Keyv serializes and parses values itself, so the store returns plain text. */
 const valueOf = (entry: Entry | null): string | undefined => entry?.string();
 
 function textOf(value: unknown): string {
   if (typeof value === 'string') return value;
   throw new KvraftError(
     'INVALID_ARGUMENT',
-    'a value reached the store that Keyv did not serialize: leave `serialize` on',
+    'Keyv passed an unserialized value to the store: keep its `serialize` option enabled',
   );
 }

@@ -8,7 +8,7 @@ import { readMany, writeMany } from './many.ts';
 const put = (key: string, value: string): BatchOperation => ({ op: 'put', key, value });
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `key-${i}`);
 
-test('more keys and operations than one call takes go in several, in their order', async () => {
+test('too many keys or operations for one call are split into several calls, in order', async () => {
   const calls: number[] = [];
   const client = {
     batch: async (operations: readonly BatchOperation[]) => {
@@ -31,7 +31,7 @@ test('more keys and operations than one call takes go in several, in their order
   assert.deepEqual(calls, [2_500, 2_500, 2_500, 2_500]);
 });
 
-test('values that are too long together for one call go in several', async () => {
+test('values that together exceed the size limit are split into several calls', async () => {
   const cluster = await startTestCluster({ servers: 1 });
   try {
     const client = await cluster.client();
@@ -51,7 +51,7 @@ test('values that are too long together for one call go in several', async () =>
   }
 });
 
-test('an error behind writes that were done does not say that nothing happened', async () => {
+test('a failure after some batches were written has an unknown outcome', async () => {
   const failing = (callsBefore: number): Client => {
     const batch = async (operations: readonly BatchOperation[]): Promise<unknown> => {
       if (callsBefore-- > 0) return Promise.resolve({ versions: operations.map(() => 1) });
@@ -63,7 +63,7 @@ test('an error behind writes that were done does not say that nothing happened',
   await assert.rejects(writeMany(failing(0), puts), { message: 'the disk is full', outcome: 'not-applied' });
   await assert.rejects(writeMany(failing(1), puts), {
     code: 'NO_SPACE',
-    message: 'the first 4096 of 5000 operations were done, then: the disk is full',
+    message: 'failed after the first 4096 of 5000 operations: the disk is full',
     outcome: 'unknown',
     retryable: true,
   });

@@ -3,10 +3,10 @@ import { limits } from '../base/limits.ts';
 import type { BatchOperation, Client, Entry } from '../client/index.ts';
 import { rpcLimits } from '../protocols/rpc/wire/rpc-limits.ts';
 
-/** Keys and values of one batch; the client takes a little more. */
+/** The maximum size of the keys and values in one batch, slightly below the client's limit. */
 const BATCH_BYTES_MAX = limits.valueBytesCeiling;
 
-/** Entries of any number of keys, in their order. Those that one read can hold are of one state, the next ones of a later one. */
+/** Reads any number of keys, in order. If they do not fit in one request, later keys come from a later snapshot. */
 export async function readMany(client: Client, keys: readonly string[]): Promise<(Entry | null)[]> {
   if (keys.length <= rpcLimits.keysMax) {
     try {
@@ -22,9 +22,9 @@ export async function readMany(client: Client, keys: readonly string[]): Promise
 }
 
 /**
- * Executes any number of operations in their order, and gives what `Client.batch` gives. Those that one batch can hold
- * (4,096, and 16 MiB) happen all or none. Of more, those before the batch that failed have happened: the error says
- * how many, and that its outcome is `unknown`.
+ * Applies any number of operations in order, and returns their versions like `Client.batch`. Up to 4,096
+ * operations and 16 MiB are atomic. Beyond that, the batches before a failed one stay applied: the error says
+ * how many operations they contained, and its outcome is `unknown`.
  */
 export async function writeMany(
   client: Client,
@@ -37,7 +37,7 @@ export async function writeMany(
     } catch (error) {
       if (versions.length === 0 || !(error instanceof KvraftError)) throw error;
       const { code, message, retryable } = error;
-      const done = `the first ${versions.length} of ${operations.length} operations were done, then: ${message}`;
+      const done = `failed after the first ${versions.length} of ${operations.length} operations: ${message}`;
       throw new KvraftError(code, done, { outcome: 'unknown', retryable, cause: error });
     }
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { merge } from './merge.ts';
 
-test('what each changed, added or removed is so in the end', () => {
+test('a merge keeps the fields that either side changed, added or removed', () => {
   const base = { same: 1, a: 1, b: 1, gone: 1, list: [1], deep: { a: 1, b: 1 } };
   const ours = { same: 1, a: 2, b: 1, list: [1, 2], deep: { a: 2, b: 1 }, new: { ours: 1 } };
   const theirs = { same: 1, a: 1, gone: 1, list: [1], deep: { a: 1, b: 2, c: 3 }, new: { theirs: 1 } };

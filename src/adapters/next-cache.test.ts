@@ -8,7 +8,7 @@ const clients = [await cluster.client(), await cluster.client()] as const;
 after(() => cluster.close());
 
 const context = { fs: { readFileSync: () => 'build' }, serverDistDir: '/app/.next/server' };
-/** Two instances of an application. */
+/** The handler classes of two application instances. */
 const Handlers = [createCacheHandler(clients[0]), createCacheHandler(clients[1])] as const;
 const [one, other] = [() => new Handlers[0](context), () => new Handlers[1](context)];
 
@@ -22,7 +22,7 @@ const page = (
 });
 const forever = { cacheControl: { revalidate: false, expire: undefined } } as const;
 
-test('instances share pages of any kind, and none of another build', async () => {
+test('instances share all kinds of pages, but only within one build', async () => {
   const value = {
     ...page('text', 'a'),
     rscData: Buffer.of(0, 255),
@@ -37,10 +37,10 @@ test('instances share pages of any kind, and none of another build', async () =>
   const later = new Handlers[0]({ ...context, fs: { readFileSync: () => 'later' } });
   assert.equal(await later.get('/kinds'), null);
   await one().set('/none', null, forever);
-  assert.equal((await other().get('/none'))?.value, null, 'that a page is missing is cached, too');
+  assert.equal((await other().get('/none'))?.value, null, 'a missing page is cached too');
 });
 
-test('a revalidation on one instance holds on all of them at once, also while a leader is lost', async () => {
+test('a revalidation applies to all instances immediately, even during a leader failure', async () => {
   await one().set('/page', page('old', 'news', 'all'), forever);
   await one().set('/other', page('kept', 'all'), forever);
   cluster.crash(await cluster.leader());
@@ -49,7 +49,7 @@ test('a revalidation on one instance holds on all of them at once, also while a 
   assert.ok(await one().get('/other'));
 });
 
-test('what may be used until it is made anew looks old to Next.js, and is gone at its end', async () => {
+test('a stale entry looks old to Next.js and disappears when it expires', async () => {
   await one().set('/stale', page('old', 'stale'), forever);
   await one().revalidateTag('stale', { expire: 60 });
   const found = await other().get('/stale');
@@ -59,7 +59,7 @@ test('what may be used until it is made anew looks old to Next.js, and is gone a
   assert.equal(await other().get('/stale'), null);
 });
 
-test('what was begun before a revalidation is out of date when it is stored after it', async () => {
+test('a page started before a revalidation is invalid even if it is stored afterwards', async () => {
   const slow = one();
   assert.equal(await slow.get('/slow'), null);
   await other().revalidateTag('slow');
@@ -71,7 +71,7 @@ test('what was begun before a revalidation is out of date when it is stored afte
   assert.ok(await one().get('/slow'));
 });
 
-test('fetch is found by the tags of the path, too, and by later builds', async () => {
+test('fetch results are shared across builds and invalidated by path tags', async () => {
   const value = { kind: 'FETCH', data: { body: 'x' }, revalidate: 60 };
   await one().set('key', value, { fetchCache: true, tags: ['data'] });
   const asked = { kind: 'FETCH', tags: ['data'], softTags: ['_N_T_/blog'] };
@@ -92,9 +92,9 @@ const entryOf = (text: string, ...tags: string[]): Parameters<typeof directives.
 const directives = createUseCacheHandler(clients[0]);
 const elsewhere = createUseCacheHandler(clients[1]);
 
-test('entries of `use cache` are shared, each time as a new stream', async () => {
+test('`use cache` entries are shared, and each read returns a new stream', async () => {
   await directives.refreshTags();
-  // Whoever asks meanwhile waits for it.
+  // A concurrent `get` waits for the pending `set`.
   const setting = directives.set('key', entryOf('text', 'tag'));
   for (const handler of [directives, elsewhere]) {
     const entry = await handler.get('key', []);
@@ -102,7 +102,7 @@ test('entries of `use cache` are shared, each time as a new stream', async () =>
     assert.deepEqual([entry?.tags, entry?.expire, entry?.revalidate], [['tag'], 3_600, 60]);
     await setting;
   }
-  assert.equal(await directives.getExpiration(['tag']), Infinity, 'the tags of the path come with `get`');
+  assert.equal(await directives.getExpiration(['tag']), Infinity, 'Next.js passes the path tags to `get`');
   await elsewhere.updateTags(['tag'], { expire: 60 });
   assert.equal((await directives.get('key', []))?.revalidate, -1);
   await elsewhere.updateTags(['_N_T_/path']);
@@ -110,7 +110,7 @@ test('entries of `use cache` are shared, each time as a new stream', async () =>
   assert.equal(await directives.get('key', ['_N_T_/path']), undefined);
 });
 
-test('an entry of `use cache` that was begun before a revalidation is out of date', async () => {
+test('a `use cache` entry started before a revalidation is invalid', async () => {
   await directives.refreshTags();
   const entry = entryOf('made of old data', 'race');
   await elsewhere.updateTags(['race']);
@@ -119,7 +119,7 @@ test('an entry of `use cache` that was begun before a revalidation is out of dat
   assert.equal(await directives.get('race', []), undefined);
 });
 
-test('what is made after a revalidation stays, also where a server that is behind tells of the store', async () => {
+test('an entry created after a revalidation stays valid even if a lagging server reports the version', async () => {
   const status = async (): Promise<object> => ({ ...(await clients[0].status()), version: 0 });
   const behind = new Proxy(clients[0], {
     get: (client, name) => {
@@ -145,7 +145,7 @@ test('what is made after a revalidation stays, also where a server that is behin
   assert.ok(await directives.get('behind', []));
 });
 
-test('without an answer Next.js makes the page anew, and a revalidation fails', async () => {
+test('if the cluster is unreachable, reads miss and revalidations fail', async () => {
   const errors: Error[] = [];
   let attempts = 0;
   const fail = (): Promise<never> => Promise.reject(new Error(`away ${++attempts}`));
@@ -158,5 +158,5 @@ test('without an answer Next.js makes the page anew, and a revalidation fails', 
   const before = attempts;
   await handler.get('/');
   delete process.env['NEXT_PHASE'];
-  assert.equal(attempts, before, 'a build asks nobody');
+  assert.equal(attempts, before, 'a build does not connect');
 });

@@ -3,13 +3,13 @@ import { nodeClock } from '../base/node-clock.ts';
 import { TaggedEntries, type ClientSource } from './tagged-entries.ts';
 
 export interface NextCacheOptions {
-  /** Stands before every key. Default: `next:`. */
+  /** The key prefix. Default: `next:`. */
   readonly prefix?: string;
-  /** Milliseconds after which an entry is removed unless it is written anew. Default: a week. */
+  /** The TTL of a cache entry in milliseconds, counted from its last write. Default: one week. */
   readonly ttl?: number;
   /**
-   * Told when the cluster gave no answer, or did not take an entry. Next.js then makes anew what it asked for. Without it,
-   * the process warns.
+   * Called when the cluster does not respond or rejects an entry. Next.js then regenerates the content. By
+   * default, the error is emitted as a process warning.
    */
   readonly onError?: (error: Error) => void;
 }
@@ -17,10 +17,10 @@ export interface NextCacheOptions {
 const WEEK_MS = 7 * 24 * 60 * 60 * 1_000;
 const TAGS_HEADER = 'x-next-cache-tags';
 
-/** `next build` runs where no cluster is, and what it makes belongs to the build. */
+/** `next build` may run without a cluster, and its output belongs to the build. */
 const isBuilding = (): boolean => process.env['NEXT_PHASE'] === 'phase-production-build';
 
-/** What both handlers do with a cluster that may be away. */
+/** The setup that both handlers share. `attempt` turns a cluster error into a cache miss. */
 function open(
   client: ClientSource,
   kind: string,
@@ -39,13 +39,13 @@ function open(
   return { entries, attempt };
 }
 
-/** What Next.js tells a `cacheHandler` of itself: a part of it. */
+/** The part of the context that Next.js passes to a `cacheHandler`. */
 interface Context {
   readonly fs?: { readFileSync(path: string, encoding: 'utf8'): string };
   readonly serverDistDir?: string;
 }
 
-/** What is cached, as far as a handler needs to know it. */
+/** The fields of a cached value that the handler needs. */
 interface Value {
   readonly kind?: string;
   readonly headers?: Readonly<Record<string, unknown>> | undefined;
@@ -74,7 +74,7 @@ interface CachedValue {
   readonly cacheControl?: Lifetime;
 }
 
-/** What `cacheHandler` of next.config.js takes. Next.js makes an instance for each request. */
+/** The interface for `cacheHandler` in next.config.js. Next.js creates an instance for each request. */
 export interface NextCacheHandler {
   get(key: string, context?: GetContext): Promise<CachedValue | null>;
   set(key: string, value: Value | null, context?: SetContext): Promise<void>;
@@ -83,8 +83,8 @@ export interface NextCacheHandler {
 }
 
 /**
- * Makes a class for `cacheHandler`, which keeps pages, answers of routes, `fetch` and images. Instances that share a build share its
- * pages; `fetch` is shared with later builds, too.
+ * Creates a class for `cacheHandler`, which caches pages, route responses, `fetch` results and images.
+ * Instances of the same build share pages. `fetch` results are also shared with later builds.
  */
 export function createCacheHandler(
   client: ClientSource,
@@ -93,7 +93,7 @@ export function createCacheHandler(
   const { entries, attempt } = open(client, 'cache', options);
   return class implements NextCacheHandler {
     readonly #build: string;
-    /** The version of the store when the request was begun. */
+    /** The store version at the start of the request. */
     #since: number | null = null;
 
     constructor({ fs, serverDistDir }: Context) {
@@ -108,7 +108,7 @@ export function createCacheHandler(
       if (version !== null) this.#since ??= Math.max(version, entries.seen);
       if (found === null) return null;
       const cached = found.value as CachedValue;
-      // So old that Next.js serves it and makes it anew; its own lifetime might forbid either.
+      // Make the entry look so old that Next.js serves it and regenerates it. Its real lifetime might prevent either.
       return found.isStale
         ? { ...cached, lastModified: 1, cacheControl: { revalidate: 1, expire: undefined } }
         : cached;
@@ -131,7 +131,7 @@ export function createCacheHandler(
       this.#since = null;
     }
 
-    /** Pages name the scripts of their build. */
+    /** Pages are cached per build, because they refer to their build's scripts. */
     #name(key: string, isFetch: boolean): string {
       return isFetch ? key : `${this.#build} ${key}`;
     }
@@ -142,7 +142,7 @@ function buildId(fs: Context['fs'], serverDistDir = ''): string {
   try {
     return fs?.readFileSync(`${serverDistDir}/../BUILD_ID`, 'utf8') ?? '';
   } catch {
-    // The server for development has none.
+    // The development server has no build ID.
     return '';
   }
 }
@@ -152,11 +152,11 @@ function tagsOf(value: Value | null): readonly string[] {
   return typeof tags === 'string' ? tags.split(',') : [];
 }
 
-/** Without durations, entries are gone at once. Without an end, they may be used until they are made anew. */
+/** Without `durations`, entries expire immediately. Without `expire`, they can be served stale until regenerated. */
 const staleMsOf = (durations: { readonly expire?: number } | undefined): number | undefined =>
   durations && (durations.expire ?? Infinity) * 1_000;
 
-/** An entry of `use cache`, as Next.js has it. */
+/** A `use cache` entry, as Next.js defines it. */
 interface UseCacheEntry {
   value: ReadableStream<Uint8Array>;
   tags: string[];
@@ -166,7 +166,7 @@ interface UseCacheEntry {
   revalidate: number;
 }
 
-/** What `cacheHandlers` of next.config.js takes. */
+/** The interface for `cacheHandlers` in next.config.js. */
 export interface NextUseCacheHandler {
   get(cacheKey: string, softTags: string[]): Promise<UseCacheEntry | undefined>;
   set(cacheKey: string, pendingEntry: Promise<UseCacheEntry>): Promise<void>;
@@ -175,20 +175,20 @@ export interface NextUseCacheHandler {
   updateTags(tags: string[], durations?: { expire?: number }): Promise<void>;
 }
 
-/** So many versions of the store are remembered. An entry that was begun before all of them is made once more. */
+/** The number of store versions to remember. An entry that was started before all of them is regenerated once more. */
 const BEGINNINGS_MAX = 10_000;
 
-/** As Next.js tells times: they do not jump as long as the process runs. */
+/** The clock that Next.js uses for timestamps, which never jumps while the process runs. */
 const nowMs = (): number => performance.timeOrigin + nodeClock.monotonicMs();
 
-/** Makes a handler for `cacheHandlers`, which keeps what `use cache` marks. */
+/** Creates a handler for `cacheHandlers`, which stores the results of `use cache`. */
 export function createUseCacheHandler(
   client: ClientSource,
   options: NextCacheOptions = {},
 ): NextUseCacheHandler {
   const { entries, attempt } = open(client, 'use-cache', options);
   const pending = new Map<string, Promise<unknown>>();
-  /** The store's version at times of this process, by which entries say when they were begun. */
+  /** Maps local timestamps to store versions, because an entry records its start only as a timestamp. */
   const beginnings: { readonly atMs: number; readonly version: number }[] = [];
 
   const begin = (version: number): void => {
@@ -221,12 +221,12 @@ export function createUseCacheHandler(
       await storing;
       if (pending.get(cacheKey) === storing) pending.delete(cacheKey);
     },
-    /** Before each request. */
+    /** Next.js calls this before each request. */
     async refreshTags() {
       const version = await attempt(() => entries.version());
       if (version !== null) begin(version);
     },
-    /** Has `get` be told the tags of the path. */
+    /** Returning Infinity makes Next.js pass the path's implicit tags to `get`. */
     getExpiration: () => Promise.resolve(Infinity),
     updateTags: (tags, durations) => entries.revalidate(tags, staleMsOf(durations)),
   };

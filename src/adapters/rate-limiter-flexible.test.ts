@@ -10,7 +10,7 @@ after(() => cluster.close());
 const limiter = async (options = {}): Promise<RateLimiterKvraft> =>
   new RateLimiterKvraft({ storeClient: await cluster.client(), points: 3, duration: 60, ...options });
 
-test('all programs count together, and no point is lost with a leader', async () => {
+test('limiters share their points and lose none in a leader failure', async () => {
   const [one, two] = await Promise.all([limiter(), limiter()]);
   const first = await one.consume('ada');
   assert.deepEqual([first.consumedPoints, first.remainingPoints, first.isFirstInDuration], [1, 2, true]);
@@ -25,7 +25,7 @@ test('all programs count together, and no point is lost with a leader', async ()
   assert.equal((await two.consume('alan')).remainingPoints, 2);
 });
 
-test('points are set, given back, taken away, and blocked', async () => {
+test('set, reward, penalty, blocking and delete work', async () => {
   const limits = await limiter({ keyPrefix: 'other', blockDuration: 600 });
   assert.equal(await limits.get('ada'), null);
   await limits.set('ada', 2, 30);

@@ -2,20 +2,21 @@ import { RateLimiterMemcache, RateLimiterRes, type RateLimiterStoreAbstract } fr
 import type { Client } from '../client/index.ts';
 import { count, countOf, type Count } from './count.ts';
 
-/** What the library has all its stores extend: it exports the type alone. */
+/** The base class of the library's stores. The library exports only its type. */
 const StoreLimiter = Object.getPrototypeOf(RateLimiterMemcache) as typeof RateLimiterStoreAbstract;
 type StoreLimiter = RateLimiterStoreAbstract;
 
 type StoreOptions = ConstructorParameters<typeof RateLimiterStoreAbstract>[0];
 
 export interface RateLimiterKvraftOptions extends StoreOptions {
-  /** Belongs to the caller, to close, too. */
+  /** The kvraft client, which the caller must close. */
   readonly storeClient: Client;
 }
 
 /**
- * A limiter of rate-limiter-flexible that counts in the cluster: `new RateLimiterKvraft({ storeClient: client, points: 5, duration: 1 })`.
- * Points that are given back by `reward` never make the count less than 0.
+ * A rate-limiter-flexible limiter that counts in the cluster:
+ * `new RateLimiterKvraft({ storeClient: client, points: 5, duration: 1 })`.
+ * `reward` never reduces the count below 0.
  */
 export class RateLimiterKvraft extends StoreLimiter {
   readonly #client: Client;
@@ -25,7 +26,7 @@ export class RateLimiterKvraft extends StoreLimiter {
     this.#client = options.storeClient;
   }
 
-  // The library calls these.
+  // The library calls the following methods.
 
   async _upsert(key: string, points: number, durationMs: number, isSet: boolean): Promise<Count> {
     const windowMs = durationMs > 0 ? durationMs : null;

@@ -4,26 +4,27 @@ import { nodeClock } from '../base/node-clock.ts';
 import type { BatchOperation, Client } from '../client/index.ts';
 import { readMany, writeMany } from './many.ts';
 
-/** A client, or what connects one when it is first needed. */
+/** A client, or a function that connects one on first use. */
 export type ClientSource = Client | (() => Promise<Client>);
 
 export interface Found {
   readonly value: unknown;
-  /** Whether it is to be made anew, and may be used until that is done. */
+  /** True if the entry should be regenerated, but can be served until then. */
   readonly isStale: boolean;
 }
 
 interface Stored {
   readonly value: unknown;
   readonly tags: readonly string[];
-  /** The version of the store when the value was begun. */
+  /** The store version when the computation of the value started. */
   readonly since: number;
 }
 
 /**
- * Entries with tags. One whose tag was revalidated after it was begun is out of date, for everybody and at once: a revalidation
- * is a write to a key of the tag, and its version tells what came first. So the clocks of the machines need not agree, and
- * what is still being made from old data is out of date when it is stored.
+ * Cache entries with tags. Revalidating a tag invalidates, for all instances at once, every entry whose
+ * computation started earlier. A revalidation writes a key for the tag, and that key's version establishes
+ * the order. So the machines' clocks need not agree, and a value that is still being computed from old data
+ * is already invalid when it is stored.
  */
 export class TaggedEntries {
   readonly #source: ClientSource;
@@ -38,19 +39,19 @@ export class TaggedEntries {
     this.#ttl = ttl;
   }
 
-  /** The highest version of the store that a read or a revalidation has met. */
+  /** The highest store version that a read has observed. */
   get seen(): number {
     return this.#seen;
   }
 
-  /** The version of the store: entries that are begun from now on know all that was revalidated before. */
+  /** Returns the current store version. Entries started from now on reflect all earlier revalidations. */
   async version(): Promise<number> {
     const { version } = await (await this.#client()).status();
-    // The server that answers may be behind what was read before.
+    // The responding server may lag behind an earlier read.
     return Math.max(version, this.#seen);
   }
 
-  /** Null when there is none that may still be used. `moreTags` count like those that the entry was stored with. */
+  /** Returns null if there is no usable entry. `moreTags` are checked in addition to the entry's stored tags. */
   async read(name: string, moreTags: readonly string[] = []): Promise<Found | null> {
     const client = await this.#client();
     const entry = await client.get(this.#key('entry', name));
@@ -73,16 +74,16 @@ export class TaggedEntries {
     return isExpired ? null : { value, isStale };
   }
 
-  /** `since` is the version of the store when the value was begun. `ttl` may make its life shorter, in milliseconds. */
+  /** `since` is the store version when the computation started. `ttl`, in milliseconds, can shorten the default TTL. */
   async write(name: string, { value, tags, since }: Stored, ttl = Infinity): Promise<void> {
     const client = await this.#client();
     const bytes = serialize({ value, tags, since } satisfies Stored);
     await client.put(this.#key('entry', name), bytes, { ttl: Math.min(this.#ttl, ttl) });
   }
 
-  /** Entries with one of the tags are gone; where `staleMs` is given, they may still be used for so long. */
+  /** Invalidates the entries with any of these tags. With `staleMs`, they can still be served for that long. */
   async revalidate(tags: readonly string[], staleMs?: number): Promise<void> {
-    // They outlive every entry that was begun before them.
+    // Revalidation markers must outlive every entry that was started before them.
     const ttl = 2 * this.#ttl;
     const operations = tags.map((tag): BatchOperation => {
       if (staleMs === undefined) return { op: 'put', key: this.#key('expired', tag), value: '', ttl };
@@ -92,7 +93,7 @@ export class TaggedEntries {
     await writeMany(await this.#client(), operations);
   }
 
-  /** Names and tags may be longer than a key. */
+  /** Hashes the name, because names and tags can exceed the key size limit. */
   #key(kind: string, name: string): string {
     return `${this.#prefix}${kind}:${createHash('sha256').update(name).digest('base64url')}`;
   }
@@ -100,7 +101,7 @@ export class TaggedEntries {
   #client(): Promise<Client> {
     if (typeof this.#source !== 'function') return Promise.resolve(this.#source);
     this.#connecting ??= this.#source().catch((error: unknown) => {
-      // The next one who needs it tries again.
+      // Let the next caller try to connect again.
       this.#connecting = null;
       throw error;
     });

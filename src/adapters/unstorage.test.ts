@@ -7,14 +7,14 @@ const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client();
 after(() => cluster.close());
 
-test('a storage writes and reads as many items at once as it likes', async () => {
+test('the driver writes and reads more items than fit in one batch', async () => {
   const driver = kvraftDriver({ client, base: 'many' });
   const items = Array.from({ length: 5_000 }, (_, i) => ({ key: `${i}`, value: `value ${i}` }));
   await driver.setItems(items);
   assert.deepEqual(await driver.getItems(items), items);
 });
 
-test('an item that is set for a time that is over is gone, and 0 is no time', async () => {
+test('a negative TTL deletes the item, and a TTL of 0 means no expiry', async () => {
   const driver = kvraftDriver({ client, base: 'over', ttl: 60 });
   const set = [
     (ttl: number) => driver.setItem('k', 'new', { ttl }),

@@ -4,25 +4,25 @@ import { readMany, writeMany } from './many.ts';
 import { putFor, writeOne } from './put.ts';
 
 export interface KvraftDriverOptions {
-  /** Belongs to the caller, to close, too. */
+  /** The kvraft client, which the caller must close. */
   readonly client: Client;
-  /** Stands before every key, with a colon between. */
+  /** A prefix for all keys, followed by a colon. */
   readonly base?: string;
-  /** Seconds that a key lives whose `setItem` says nothing; without it, forever. */
+  /** The default TTL in seconds. By default, keys do not expire. */
   readonly ttl?: number;
-  /** Told when a watch cannot go on, and has ended. Without it the error is thrown where nobody can catch it. */
+  /** Called when a watch fails and stops. By default, the error is thrown as an uncaught exception. */
   readonly onWatchError?: (error: Error) => void;
 }
 
-/** What `setItem` takes. */
+/** The options of `setItem`. */
 interface ItemOptions {
-  /** Seconds that the key lives. Below 0 they are over: the key is gone. */
+  /** The TTL in seconds. A negative TTL deletes the key. */
   readonly ttl?: number;
 }
 
 type WatchCallback = (event: 'update' | 'remove', key: string) => unknown;
 
-/** The functions of a driver for unstorage, as `createStorage({ driver })` takes it. */
+/** An unstorage driver, for `createStorage({ driver })`. */
 export interface KvraftDriver {
   readonly name: 'kvraft';
   readonly flags: { readonly ttl: true };
@@ -34,8 +34,8 @@ export interface KvraftDriver {
   getItemRaw(key: string): Promise<Uint8Array | null>;
   setItem(key: string, value: string, options?: ItemOptions): Promise<void>;
   /**
-   * Up to 4,096 items and 16 MiB all or none. More go in several parts: those before one that fails are written, and its
-   * error says how many.
+   * Atomic for up to 4,096 items and 16 MiB. Larger calls are split into batches. If one fails, the earlier
+   * batches stay written, and the error says how many items they contained.
    */
   setItems(
     items: { key: string; value: string; options?: ItemOptions }[],
@@ -44,21 +44,21 @@ export interface KvraftDriver {
   setItemRaw(key: string, value: unknown, options?: ItemOptions): Promise<void>;
   removeItem(key: string): Promise<void>;
   getMeta(key: string): Promise<{ ttl?: number; version: number } | null>;
-  /** Without a base: all of this driver's. */
+  /** Lists the keys under `base`, or all of this driver's keys. */
   getKeys(base?: string): Promise<string[]>;
   clear(base?: string): Promise<void>;
-  /** Ends the watches; the client stays open. */
+  /** Stops all watches. The client stays open. */
   dispose(): Promise<void>;
   watch(callback: WatchCallback): Promise<() => Promise<void>>;
 }
 
-/** Makes a driver for unstorage. Throws `INVALID_ARGUMENT`. */
+/** Creates an unstorage driver. Throws `INVALID_ARGUMENT` if `ttl` is negative. */
 export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
   const { client, base = '' } = options;
   const prefix = base === '' ? '' : `${base.replace(/:+$/, '')}:`;
   const inner = (key: string): string => `${prefix}${key}`;
   if ((options.ttl ?? 0) < 0)
-    throw new KvraftError('INVALID_ARGUMENT', 'with a ttl below 0 no item would stay: leave it out');
+    throw new KvraftError('INVALID_ARGUMENT', 'the default ttl must not be negative: omit it for items that never expire');
   const put = (key: string, value: string | Uint8Array, own?: ItemOptions): ReturnType<typeof putFor> =>
     putFor(inner(key), value, (own?.ttl ?? options.ttl ?? 0) * 1_000);
   const watches = new Set<AbortController>();
@@ -107,7 +107,7 @@ export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
       const watch = client.watch({ prefix, signal: stopped.signal });
       const tell = async (): Promise<void> => {
         for await (const event of watch) {
-          // A flush removes everything, and names no key.
+          // A flush removes all keys, so its event has no key.
           const key = event.type === 'flush' ? '' : event.key.slice(prefix.length);
           callback(event.type === 'put' ? 'update' : 'remove', key);
         }
@@ -141,5 +141,5 @@ function metaOf(entry: Entry | null): { ttl?: number; version: number } | null {
 function rawBytes(value: unknown): string | Uint8Array {
   if (typeof value === 'string' || value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
-  throw new KvraftError('INVALID_ARGUMENT', 'a raw value is bytes or a text');
+  throw new KvraftError('INVALID_ARGUMENT', 'a raw value must be a string, a Uint8Array or an ArrayBuffer');
 }

@@ -23,7 +23,7 @@ import { optionNames } from './option-names.ts';
 import type { Bytes, CallOptions } from './options.ts';
 import type { Sender } from './sender.ts';
 
-/** Changes users and roles, and tells of them. */
+/** Implements `client.access`: manages users, roles and tokens. */
 export class AccessManager implements Access {
   readonly #sender: Sender;
 
@@ -48,7 +48,7 @@ export class AccessManager implements Access {
   async setUser(name: string, options: UserOptions = {}): Promise<void> {
     checkOptions(options, optionNames.user);
     const { password, roles, ifAbsent, ifPresent } = options;
-    if (ifAbsent === true && ifPresent === true) throw invalid('give either ifAbsent or ifPresent');
+    if (ifAbsent === true && ifPresent === true) throw invalid('ifAbsent and ifPresent cannot be used together');
     const change = {
       action: 'set-user',
       user: checkedName(name, 'user'),
@@ -59,11 +59,11 @@ export class AccessManager implements Access {
       }),
     } as const;
     const missing = [
-      ...(ifPresent === true ? [`there is no user ${quoted(name)}`] : []),
-      ...(roles === undefined ? [] : [`not all of these roles are there: ${roles.join(', ')}`]),
+      ...(ifPresent === true ? [`unknown user: ${quoted(name)}`] : []),
+      ...(roles === undefined ? [] : [`${roles.length === 1 ? 'unknown role' : 'at least one unknown role'}: ${roles.join(', ')}`]),
     ];
     await this.#change(change, options, {
-      exists: new KvraftError('EXISTS', `user ${quoted(name)} is there already`),
+      exists: new KvraftError('EXISTS', `user ${quoted(name)} already exists`),
       'not-found': new KvraftError('NOT_FOUND', missing.join(', or ')),
       'not-applied': lockedOut(),
     });
@@ -72,7 +72,7 @@ export class AccessManager implements Access {
   async removeUser(name: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
     await this.#change({ action: 'remove-user', user: checkedName(name, 'user') }, options, {
-      'not-found': new KvraftError('NOT_FOUND', `there is no user ${quoted(name)}`),
+      'not-found': new KvraftError('NOT_FOUND', `unknown user: ${quoted(name)}`),
       'not-applied': lockedOut(),
     });
   }
@@ -87,7 +87,7 @@ export class AccessManager implements Access {
   async removeRole(name: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
     await this.#change({ action: 'remove-role', role: checkedRole(name) }, options, {
-      'not-found': new KvraftError('NOT_FOUND', `there is no role ${quoted(name)}`),
+      'not-found': new KvraftError('NOT_FOUND', `unknown role: ${quoted(name)}`),
       'not-applied': lockedOut(),
     });
   }
@@ -97,7 +97,7 @@ export class AccessManager implements Access {
     const { id, hash, text } = makeToken();
     const change = { user: checkedName(user, 'user'), token: id, hash, ttlMs: ttlMs(options.ttl) };
     await this.#change({ action: 'add-token', ...change }, options, {
-      'not-found': new KvraftError('NOT_FOUND', `there is no user ${quoted(user)}`),
+      'not-found': new KvraftError('NOT_FOUND', `unknown user: ${quoted(user)}`),
     });
     return { id, token: text };
   }
@@ -105,9 +105,9 @@ export class AccessManager implements Access {
   async removeToken(id: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
     if (typeof id !== 'string' || !/^[0-9a-z]{1,32}$/.test(id))
-      throw invalid('a token is removed by its id, as `list` gives it: digits and small letters');
+      throw invalid('invalid token ID: expected the digits and lowercase letters that `list` returns');
     await this.#change({ action: 'remove-token', token: id }, options, {
-      'not-found': new KvraftError('NOT_FOUND', `there is no token ${quoted(id)}`),
+      'not-found': new KvraftError('NOT_FOUND', `unknown token: ${quoted(id)}`),
     });
   }
 
@@ -130,36 +130,36 @@ const quoted = (name: unknown): string => JSON.stringify(name);
 
 const lockedOut = (): KvraftError =>
   invalid(
-    'nobody could manage users any more: first give somebody a role that may manage everything, as admin does',
+    'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
   );
 
 function checkedName(name: unknown, what: string): string {
   if (isAccessName(name)) return name;
   throw invalid(
-    `${quoted(name)} is no name for a ${what}: it has up to ${limits.nameCharsMax} characters, without colons, control characters, and spaces around it`,
+    `invalid ${what} name ${quoted(name)}: use up to ${limits.nameCharsMax} characters, with no colons, control characters, or leading or trailing spaces`,
   );
 }
 
 function checkedRole(name: unknown): string {
-  if (name === 'admin') throw invalid('the role admin may do everything, and stays as it is');
+  if (name === 'admin') throw invalid('the admin role is built in and cannot be changed or removed');
   return checkedName(name, 'role');
 }
 
 function checkedPassword(password: unknown): string {
   if (typeof password === 'string' && /^[^\p{Cc}]+$/u.test(password)) return password;
   throw invalid(
-    'a password is a string without control characters, and not an empty one; null stands for none',
+    'a password must be a non-empty string without control characters, or null for no password',
   );
 }
 
 function listOf<T>(list: readonly T[], what: string): readonly T[] {
   if (Array.isArray(list)) return list as readonly T[];
-  throw invalid(`${what} is a list`);
+  throw invalid(`${what} must be an array`);
 }
 
 function grantsOf({ read = [], write = [], manage = [] }: Grants) {
   const prefixes = (given: readonly Bytes[], what: string): string[] =>
-    listOf(given, what).map((prefix) => bytesText(prefix, 'the beginning of keys'));
+    listOf(given, what).map((prefix) => bytesText(prefix, 'a prefix'));
   return {
     read: prefixes(read, 'read'),
     write: prefixes(write, 'write'),

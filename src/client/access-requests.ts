@@ -4,10 +4,10 @@ import { capacityError, excessOf, tooNew, type AccessChange } from '../protocols
 import type { CallOptions } from './options.ts';
 import type { Sender } from './sender.ts';
 
-/** Why a change was not made, by what the servers say of it. */
+/** The error to throw for each result status that rejects a change. */
 export type Reasons = { readonly [S in OpResult['status']]?: KvraftError };
 
-/** Has the servers change what stands beside the keys: users, roles and quotas. */
+/** Sends a change to users, roles or quotas, and throws if it is rejected. */
 export async function changeAccess(
   sender: Sender,
   change: AccessChange,
@@ -24,10 +24,10 @@ export async function changeAccess(
   });
   if (status === 'ok') return;
   if (status === 'too-large') throw capacityError(change);
-  throw reasons[status] ?? new KvraftError('INTERNAL', `the servers refused with ${status}`);
+  throw reasons[status] ?? new KvraftError('INTERNAL', `the server rejected the change with status ${status}`);
 }
 
-/** All that the servers tell of that, page by page. */
+/** Lists users, roles and quotas, page by page. */
 export async function* accessPages(sender: Sender, options: CallOptions): AsyncGenerator<AccessPage, void> {
   for (let after: string | null = ''; after !== null;) {
     const page = await pageFrom(sender, after, options);
@@ -40,7 +40,7 @@ async function pageFrom(sender: Sender, after: string, options: CallOptions): Pr
   try {
     return await sender.ask({ type: 'access', after }, parseReply.access, options);
   } catch (error) {
-    // A server of the first release does not know the question.
+    // A release 1 server does not know this request type.
     const isOld = error instanceof KvraftError && error.code === 'INVALID_ARGUMENT';
     throw (isOld && tooNew([{ op: 'access', change: null }], 1)) || error;
   }

@@ -1,43 +1,49 @@
-/** Who may do what in the cluster: users, their roles, and tokens that stand for them. */
+/** The public types for access control: users, roles and tokens. */
 import type { Bytes, CallOptions } from './options.ts';
 
-/** What a role may do to keys that begin so; an empty beginning stands for all keys. */
+/** A role's permissions, as lists of key prefixes. The empty prefix matches all keys. */
 export interface Grants {
   readonly read?: readonly Bytes[];
-  /** They may be read, too. */
+  /** Prefixes that the role can write. Includes permission to read them. */
   readonly write?: readonly Bytes[];
-  /** Settings of these keys, beside writing them. With an empty beginning: everything, users and roles among it. */
+  /**
+   * Prefixes whose keys and settings the role can change. The empty prefix grants everything, including user
+   * and role management.
+   */
   readonly manage?: readonly Bytes[];
 }
 
 export interface UserOptions extends CallOptions {
-  /** `null`: none, so that the user comes by a token or a certificate. The servers never see it, only a hash. */
+  /**
+   * The new password, or `null` for a user who authenticates by token or certificate. Only a hash is sent to
+   * the servers.
+   */
   readonly password?: string | null;
-  /** All that the user has from now on: `admin`, which may do everything, or others that were made before. */
+  /** Replaces the user's roles. Each must be an existing role or the built-in `admin`, which has all permissions. */
   readonly roles?: readonly string[];
-  /** Only if there is no such user. */
+  /** Fail if the user already exists. */
   readonly ifAbsent?: true;
-  /** Only if there is one. */
+  /** Fail if the user does not exist. */
   readonly ifPresent?: true;
 }
 
 export interface RoleOptions extends CallOptions, Grants {}
 
 export interface TokenOptions extends CallOptions {
-  /** Milliseconds after which the token ends. Without it, it does not. */
+  /** The token's lifetime in milliseconds. By default, the token does not expire. */
   readonly ttl?: number;
 }
 
 export interface NewToken {
-  /** By it the token is listed and removed. */
+  /** Identifies the token in `list` and `removeToken`. */
   readonly id: string;
-  /** What `connect` takes. Nobody can tell it again: the cluster keeps a hash. */
+  /** The secret to pass to `connect`. It cannot be retrieved later, because the cluster stores only its hash. */
   readonly token: string;
 }
 
 export interface TokenInfo {
   readonly id: string;
-  /** Milliseconds that are left; `null`: it does not end. */
+  /** The remaining lifetime in milliseconds, or `null` if the token does not expire. */
   readonly ttl: number | null;
 }
 
@@ -50,11 +56,11 @@ export interface UserInfo {
 
 export interface RoleInfo extends Required<Grants> {
   readonly name: string;
-  /** Ranges of keys, where the role has any: clients of etcd grant them. `setRole` takes them away. */
+  /** Key ranges granted through the etcd API, if any. `setRole` removes them. */
   readonly ranges?: readonly RangeInfo[];
 }
 
-/** What a role may do to the keys from `start` up to `end`, which is not one of them; `null`: up to the last key. */
+/** A permission on the keys from `start` (inclusive) to `end` (exclusive). An `end` of `null` means no upper bound. */
 export interface RangeInfo {
   readonly right: 'read' | 'write' | 'both';
   readonly start: Bytes;
@@ -63,38 +69,41 @@ export interface RangeInfo {
 
 export interface UnnamedClients {
   readonly address: string;
-  /** Since the server began. */
+  /** The number of connections since the server started. */
   readonly connections: number;
 }
 
 export interface AccessInfo {
-  /** Whether everybody is asked who he is. */
+  /** Whether authentication is required. */
   readonly isOn: boolean;
-  /** Whom the cluster takes this client for; `null`: for nobody. */
+  /** The user that this client is authenticated as, or `null` if it is anonymous. */
   readonly user: string | null;
   readonly users: readonly UserInfo[];
   readonly roles: readonly RoleInfo[];
-  /** Who came to the server at hand without a name while nobody was asked for it. */
+  /** The clients that connected to the responding server without credentials while authentication was disabled. */
   readonly unnamed: readonly UnnamedClients[];
 }
 
-/** Users, roles and tokens of the cluster. As long as it is not enabled, everybody may do everything, this included. */
+/**
+ * Manages users, roles and tokens. Until authentication is enabled, every client has all permissions,
+ * including these calls.
+ */
 export interface Access {
-  /** All of them for who may manage everything; for others what is their own. */
+  /** Lists all users and roles for an administrator, and only their own for other users. */
   list(options?: CallOptions): Promise<AccessInfo>;
-  /** Makes a user, or gives one that is there another password or other roles; what is left out stays. */
+  /** Creates a user, or changes an existing user's password or roles. Omitted options stay unchanged. */
   setUser(name: string, options?: UserOptions): Promise<void>;
-  /** The user's tokens end with it. */
+  /** Removes a user and revokes the user's tokens. */
   removeUser(name: string, options?: CallOptions): Promise<void>;
-  /** Makes a role, or gives one that is there other rights: those that are given, and no more. */
+  /** Creates a role, or replaces all permissions of an existing role. */
   setRole(name: string, grants: RoleOptions): Promise<void>;
-  /** Users who have it lose it. */
+  /** Removes a role and revokes it from all users. */
   removeRole(name: string, options?: CallOptions): Promise<void>;
-  /** Makes a token, which stands for the user as the password does. */
+  /** Creates a token that authenticates as the user, in place of a password. */
   createToken(user: string, options?: TokenOptions): Promise<NewToken>;
   removeToken(id: string, options?: CallOptions): Promise<void>;
-  /** From now on everybody is asked who he is. Takes a client that has said so itself, as an administrator. */
+  /** Requires all clients to authenticate. The calling client must itself be authenticated as an administrator. */
   enable(options?: CallOptions): Promise<void>;
-  /** From now on everybody may do everything. */
+  /** Disables authentication, giving every client all permissions. */
   disable(options?: CallOptions): Promise<void>;
 }

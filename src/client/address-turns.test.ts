@@ -9,7 +9,7 @@ import { AddressTurns } from './address-turns.ts';
 import { openClient } from './open-client.ts';
 import { tcpDial } from './tcp-dial.ts';
 
-/** The places of one name. */
+/** The addresses that one host name resolves to. */
 const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
 const answer = hosts.map((address) => ({ address, family: 4 }));
 
@@ -45,11 +45,11 @@ async function listen(
 }
 
 for (const [what, greet] of [
-  ['says nothing', () => undefined],
+  ['never responds', () => undefined],
   ['closes the connection', (socket: Socket) => void socket.end()],
-  ['refuses this client', (socket: Socket) => void socket.write(refusal)],
+  ['rejects the client', (socket: Socket) => void socket.write(refusal)],
 ] as const) {
-  test(`a server of a name that ${what} does not keep a client from the others`, async (t) => {
+  test(`the client tries a host's other addresses if the first server ${what}`, async (t) => {
     const port = await listen(t, '127.0.0.3', 0, (socket) => void socket.write(welcome));
     await listen(t, '127.0.0.1', port, greet);
     const dial = tcpDial(null, (_name, _options, done) => process.nextTick(done, null, answer));
@@ -64,7 +64,7 @@ for (const [what, greet] of [
   });
 }
 
-test('where all servers of a name refuse a client, it is told so at once', async (t) => {
+test('connect fails immediately if every address of a host rejects the client', async (t) => {
   const port = await listen(t, '127.0.0.3', 0, (socket) => void socket.write(refusal));
   for (const host of hosts.slice(0, 2)) await listen(t, host, port, (socket) => void socket.write(refusal));
   const dial = tcpDial(null, (_name, _options, done) => process.nextTick(done, null, answer));
@@ -72,7 +72,7 @@ test('where all servers of a name refuse a client, it is told so at once', async
   await assert.rejects(connecting, { code: 'WRONG_CLUSTER' });
 });
 
-test('addresses that were not tried come first, in the order of the name server, then those of long ago', () => {
+test('untried addresses come first in DNS order, followed by the least recently tried', () => {
   const turns = new AddressTurns((_name, _options, done) => done(null, answer));
   const order = (): string => {
     let given = '';
@@ -90,5 +90,5 @@ test('addresses that were not tried come first, in the order of the name server,
   turns.tried('kv', hosts[1]!);
   assert.equal(turns.hasOthers('kv'), false);
   assert.equal(order(), '123');
-  assert.equal(turns.hasOthers('127.0.0.1'), false, 'an address is not looked up');
+  assert.equal(turns.hasOthers('127.0.0.1'), false, 'an IP address is not looked up');
 });

@@ -3,16 +3,16 @@ import type { HostLookup } from '../base/host-lookup.ts';
 
 type Lookup = HostLookup['lookup'];
 
-/** Of one host. */
+/** The resolved addresses of one host. */
 interface Addresses {
   known: readonly string[];
-  /** In the order in which they were last tried. */
+  /** Ordered from least to most recently tried. */
   readonly tried: Set<string>;
 }
 
 /**
- * Has the addresses of a host take turns. Of a name that stands for several servers, the first one may take connections and say
- * nothing, or nothing that helps: the next attempt begins with the others.
+ * Rotates through the addresses of a host. If a name resolves to several servers, the first may accept
+ * connections but never give a useful response, so the next attempt starts with the other addresses.
  */
 export class AddressTurns {
   readonly #resolve: Lookup;
@@ -22,7 +22,7 @@ export class AddressTurns {
     this.#resolve = resolve;
   }
 
-  /** The option of this name of `connect` of `node:net`. */
+  /** The `lookup` option for `net.connect`. */
   readonly lookup: Lookup = (host, options, done) => {
     this.#resolve(host, { ...options, all: true }, (error, answer) => {
       if (error !== null || typeof answer === 'string') return done(error, answer);
@@ -33,14 +33,14 @@ export class AddressTurns {
     });
   };
 
-  /** A connection to this address of the host is being made. */
+  /** Records a connection attempt to one of the host's addresses. */
   tried(host: string, address: string): void {
     const tried = this.#hosts.get(host)?.tried;
     tried?.delete(address);
     tried?.add(address);
   }
 
-  /** An attempt has ended. Tells whether there are addresses left that were not tried; if not, all may be tried again. */
+  /** Called after an attempt. Returns true if untried addresses remain; otherwise starts a new rotation. */
   hasOthers(host: string): boolean {
     const addresses = this.#hosts.get(host);
     if (addresses === undefined) return false;
@@ -50,7 +50,7 @@ export class AddressTurns {
     return false;
   }
 
-  /** Those that were not tried come first, then the one that was tried longest ago. */
+  /** Sorts untried addresses first, followed by the least recently tried. */
   #inTurn(host: string, answer: readonly LookupAddress[]): LookupAddress[] {
     const tried = this.#hosts.get(host)?.tried ?? new Set();
     this.#hosts.set(host, { known: answer.map(({ address }) => address), tried });

@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
 
-/** Where a server takes clients. */
+/** The host and port on which a server accepts clients. */
 export interface ServerAddress {
   readonly host: string;
   readonly port: number;
@@ -9,12 +9,12 @@ export interface ServerAddress {
 export const addressText = ({ host, port }: ServerAddress): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 
-/** Reads `host:port`, `[v6]:port`, `http://host:port/` or an address; throws `INVALID_ARGUMENT`. */
+/** Parses `host:port`, `[v6]:port`, `http://host:port/` or a `ServerAddress`. Throws `INVALID_ARGUMENT`. */
 export function parseAddress(given: unknown): ServerAddress {
   const [host, port] = typeof given === 'string' ? splitText(given) : splitObject(given);
   if (host === '' || !Number.isInteger(port) || port < 1 || port > 65_535) {
     const text = typeof given === 'string' ? JSON.stringify(given) : String(given);
-    const message = `${text} is no address of a server: say host:port, as localhost:8000`;
+    const message = `invalid server address ${text}: expected host:port, such as localhost:8000`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
   return { host, port };

@@ -1,7 +1,7 @@
 import type { Prng } from '../base/prng.ts';
 import { timings } from './timings.ts';
 
-/** The pause after so many failures in a row, in milliseconds; random, so that clients do not come in step. */
+/** The delay in milliseconds after consecutive failures, with jitter so that clients do not retry in lockstep. */
 export function backoffMs(failures: number, prng: Prng): number {
   const { backoffMsMin, backoffMsMax } = timings;
   const longest = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures - 1, 16));

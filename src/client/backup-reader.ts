@@ -10,21 +10,21 @@ import type { ClientCore } from './core.ts';
 import type { Link } from './link.ts';
 import type { CallOutcome } from './pending-call.ts';
 
-/** Blocks that are asked for before they are wanted, so that neither side waits for the other. */
+/** The number of blocks to prefetch, so that neither side waits for the other. */
 const AHEAD = 4;
 
-/** Null: there are no more. */
+/** The value is null after the last block. */
 export type BlockOutcome = CallOutcome<Uint8Array | null>;
 
-/** A block that was asked for: it has come, or somebody waits for it, or neither. */
+/** A requested block, with its outcome if it has arrived, or the callback that is waiting for it. */
 interface Asked {
   outcome: BlockOutcome | null;
   done: ((outcome: BlockOutcome) => void) | null;
 }
 
 /**
- * Reads a backup from the server that a client is connected to. It holds the state for that, so no other one can go on with it.
- * Callbacks are called once, and not within the call that took them unless the answer is there.
+ * Reads a backup from the connected server. That server pins the snapshot, so the backup cannot resume
+ * elsewhere. Each callback is called once, and asynchronously unless the block has already arrived.
  */
 export class BackupReader {
   readonly #core: ClientCore;
@@ -33,14 +33,14 @@ export class BackupReader {
   readonly #asked: Asked[] = [];
   #held: { readonly link: Link; readonly backup: number } | null = null;
 
-  /** `timeoutMs`: how long each answer may take. */
+  /** `timeoutMs` applies to each response. */
   constructor(core: ClientCore, clock: Clock, timeoutMs: number) {
     this.#core = core;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Begins, with all that was acknowledged before; with `stale`, with what the server has. */
+  /** Starts a backup that includes all acknowledged writes or, with `stale`, the server's local state. */
   open(stale: boolean, done: (outcome: CallOutcome<RpcBackup>) => void): void {
     const { link } = this.#core;
     if (link !== null && (link.welcome.features & feature.backups) === 0)
@@ -55,7 +55,7 @@ export class BackupReader {
     });
   }
 
-  /** The next block, once the one before was given out. */
+  /** Gets the next block. Call this only after the previous block has been delivered. */
   next(done: (outcome: BlockOutcome) => void): void {
     const [asked] = this.#asked;
     if (asked === undefined) return done({ ok: true, value: null });
@@ -63,7 +63,7 @@ export class BackupReader {
     else this.#giveOut(asked.outcome, done);
   }
 
-  /** Lets go of the state. */
+  /** Releases the snapshot on the server. */
   close(): void {
     const held = this.#held;
     if (held === null) return;
@@ -83,12 +83,12 @@ export class BackupReader {
     });
   }
 
-  /** Answers come in the order of their requests. */
+  /** Delivers the first block in the queue. Responses arrive in request order. */
   #giveOut(outcome: BlockOutcome, done: (outcome: BlockOutcome) => void): void {
     this.#asked.shift();
     if (outcome.ok && outcome.value !== null) this.#askNext();
     else {
-      // What was asked for behind the end says nothing.
+      // Discard the requests that were prefetched past the end.
       this.#asked.length = 0;
       this.close();
     }
@@ -104,5 +104,5 @@ export class BackupReader {
 const tooOld = ({ server }: Link): KvraftError =>
   new KvraftError(
     'UNSUPPORTED_VERSION',
-    `server ${addressText(server.address)} runs a version of kvraft that makes no backups: run 0.2.0 or newer there`,
+    `server ${addressText(server.address)} does not support backups: upgrade it to kvraft 0.2.0 or later`,
   );

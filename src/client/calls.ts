@@ -12,26 +12,26 @@ export interface CallsOptions {
   readonly clock: Clock;
   readonly prng: Prng;
   readonly link: () => Link | null;
-  /** A server would not answer now: it is asked again. */
+  /** Called when a server returns a retryable error, before the request is retried. */
   readonly onRefusal: (error: KvraftError) => void;
 }
 
-/** A request that changes nothing, and how its reply is read. */
+/** A read-only request and the parser for its reply. */
 export interface CallRequest<T> {
   readonly request: RpcRequest;
   readonly parse: (fields: Fields) => T;
-  /** On the monotonic clock; Infinity: never. */
+  /** The deadline on the monotonic clock, or Infinity for none. */
   readonly deadlineMs: number;
-  /** Whether the request waits for something to happen: it moves to the connection that takes over. */
+  /** True for a long poll, which moves to the new connection when the client switches servers. */
   readonly waits: boolean;
-  /** The only connection on which the request means anything; null: any. */
+  /** The connection that the request is bound to, or null if any connection will do. */
   readonly only: Link | null;
 }
 
-/** `link` is the connection that the reply came on. */
+/** `link` is the connection on which the reply arrived. */
 export type CallDone<T> = (outcome: CallOutcome<T>, link: Link | null) => void;
 
-/** Requests that change nothing: asked again, elsewhere if need be, until they are answered. */
+/** Sends read-only requests and retries them, on another server if necessary, until they get a response. */
 export class Calls {
   readonly #options: CallsOptions;
   readonly #calls = new Set<Call<unknown>>();
@@ -40,7 +40,7 @@ export class Calls {
     this.#options = options;
   }
 
-  /** `done` is called once, not inside this call. */
+  /** Starts a call. `done` is called once, asynchronously. */
   start<T>(request: CallRequest<T>, done: CallDone<T>): PendingCall {
     const call = new Call(this.#options, request, (outcome, link) => {
       this.#calls.delete(call as Call<unknown>);
@@ -51,7 +51,7 @@ export class Calls {
     return call;
   }
 
-  /** There is another connection. */
+  /** Called when a new connection becomes the current one. */
   linked(): void {
     for (const call of this.#calls) call.linked();
   }
@@ -126,7 +126,7 @@ class Call<T> implements PendingCall {
 
   #lost(): void {
     if (this.#request.only === null) return this.send();
-    const message = 'the connection to the server that holds the state was lost: begin anew';
+    const message = 'lost the connection to the server that holds the snapshot: start again';
     const error = new KvraftError('SNAPSHOT_EXPIRED', message, { retryable: true });
     this.#settle({ ok: false, error }, null);
   }

@@ -29,70 +29,70 @@ import type {
 } from './options.ts';
 
 export interface WriteResult {
-  /** The key's version from this write on. */
+  /** The key's new version. */
   readonly version: number;
 }
 
 export interface IncrementResult extends WriteResult {
-  /** The number that the key has now. A counter has 64 bits, which a `number` cannot hold exactly. */
+  /** The counter's new value. It is a `bigint` because counters have 64 bits. */
   readonly value: bigint;
 }
 
 export interface GetsetResult extends WriteResult {
-  /** What the key had before; `null` if it was not there. */
+  /** The key's previous value, or `null` if the key did not exist. */
   readonly previous: StoredValue | null;
 }
 
-/** A change of a key, as `Client.history` tells it. */
+/** A change to a key, as returned by `Client.history`. */
 export interface KeyChange {
-  /** The version that the store got by it. */
+  /** The store version that this change created. */
   readonly version: number;
   readonly type: 'put' | 'delete' | 'expire' | 'flush';
-  /** How long ago it was made, by the cluster's clock, in milliseconds. */
+  /** The age of the change in milliseconds, by the cluster's clock. */
   readonly ago: number;
-  /** What the key had from then on; `null` if it was gone. */
+  /** The value after the change, or `null` if the key was removed. */
   readonly value: StoredValue | null;
-  /** What it had before; `null` if it was not there. */
+  /** The value before the change, or `null` if the key did not exist. */
   readonly previous: StoredValue | null;
 }
 
 export interface PutHashResult extends WriteResult {
-  /** The value that the key had before; empty if it was not there. */
+  /** The key's previous value. Empty if the key did not exist. */
   readonly previous: Uint8Array;
 }
 
 export interface DeleteResult {
-  /** Whether the key was there. */
+  /** Whether the key existed. */
   readonly deleted: boolean;
 }
 
 export interface DeletePrefixResult {
-  /** How many keys were there. */
+  /** The number of keys deleted. */
   readonly deleted: number;
 }
 
 export interface BatchResult {
-  /** For each operation the version that it gave its key; `null` where it changed nothing (`check`, an absent key). */
+  /** The new version for each operation, or `null` if it changed nothing (a `check`, or deleting a missing key). */
   readonly versions: readonly (number | null)[];
 }
 
-/** A change of a key: its new entry, or that it is gone. */
+/** A change reported by a watch: a key was written or removed. */
 export type WatchEvent =
   | ({
       readonly type: 'put';
-      /** Where the watch was asked for it: what the key had before; `null` if it was not there. */
+      /** The previous value, or `null` if the key did not exist. Present only with the `previous` option. */
       readonly previous?: StoredValue | null;
     } & Entry)
   | {
-      /** `expire`: by its time to live or with its lease. */
+      /** `expire` means that the key's TTL ran out or its lease ended. */
       readonly type: 'delete' | 'expire';
       readonly key: string;
       readonly keyBytes: Uint8Array;
       readonly version: number;
-      /** Where the watch was asked for it: what the key had before; `null` if it was not there. */
+      /** The previous value, or `null` if the key did not exist. Present only with the `previous` option. */
       readonly previous?: StoredValue | null;
     }
-  /** All keys are gone at once, of whatever prefix. */
+  /** All keys were removed at once, regardless of prefix. */
   | {
       readonly type: 'flush';
       readonly key?: undefined;
@@ -101,28 +101,35 @@ export type WatchEvent =
     };
 
 /**
- * Changes in the order of their versions, each once, over reconnections, leader changes and restarts. Iterate it
- * once. Ends with `COMPACTED` when the servers no longer have the changes that come next: read the keys anew and
- * watch from there; so it does when the cluster has not come to `fromVersion` yet. Ends with `OVERLOADED` when the client has 1,024 others: each costs the servers something with every
- * change, so let listeners share one, or open another client. Who waits for a lock or an election counts, too.
+ * A stream of changes, delivered exactly once and in version order across reconnections, leader changes and
+ * restarts. A watch can be iterated only once.
+ *
+ * The iteration fails with `COMPACTED` if the servers no longer have the next changes, or if `fromVersion` is
+ * in the future. In that case, read the keys again and watch from the version of that read.
+ *
+ * It fails with `OVERLOADED` if the client already has 1,024 watches, counting calls that wait for a lock or
+ * an election. Each watch adds work to every write, so share one among several listeners, or open another
+ * client.
  */
 export interface Watch extends AsyncIterable<WatchEvent>, AsyncDisposable {
-  /** Resolves with the first version of interest: every change from it on will be seen. */
+  /** Resolves with the watch's start version. Every change from that version on will be delivered. */
   readonly started: Promise<number>;
 }
 
 /**
- * Entries of one state of the whole store, or their keys alone, in the order of the keys. Iterate it once. The server holds that state
- * for at most 60 s from the first step on, then the iteration ends with `SNAPSHOT_EXPIRED`; so it does when that
- * server is lost. With `at`, nobody has to hold it: the iteration goes on as long as the cluster remembers.
+ * Entries or keys from a consistent snapshot of the store, in key order. A range can be iterated only once.
+ *
+ * The server keeps the snapshot for at most 60 s after the first read. After that, or if the server becomes
+ * unreachable, the iteration fails with `SNAPSHOT_EXPIRED`. A range with `at` needs no snapshot, and
+ * continues until that version is compacted.
  */
 export interface Range<Item = Entry> extends AsyncIterable<Item>, AsyncDisposable {
   /**
-   * The store's version as of that state: `watch({ fromVersion: version + 1 })` goes on from it without a gap. Who asks
-   * for it begins the range, and is to iterate or dispose of it.
+   * The store version of the snapshot. `watch({ fromVersion: version + 1 })` continues from it without a gap.
+   * Reading this property opens the range, so you must then iterate or dispose of it.
    */
   readonly version: Promise<number>;
-  /** Whether there may be further keys, which the client's user may not read; known once it was iterated. */
+  /** Whether the range may have omitted keys that the user has no permission to read. Valid after the iteration. */
   readonly isPartial: boolean;
 }
 
@@ -133,116 +140,119 @@ export interface ClusterServer extends ServerAddress {
 
 export interface ClusterStatus {
   readonly clusterId: string;
-  /** The server that answered. What follows is as it sees it. */
+  /** The server that responded. The other fields reflect its view of the cluster. */
   readonly serverId: number;
-  /** `null` while none is known. */
+  /** The leader's ID, or `null` if no leader is known. */
   readonly leaderId: number | null;
   readonly term: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
-  /** Of the last change of any key. */
+  /** The version of the most recent change to any key. */
   readonly version: number;
   readonly keys: number;
-  /** Of the whole state: servers with the same `lastApplied` have the same. */
+  /** A hash of the entire state. Servers with the same `lastApplied` have the same hash. */
   readonly stateHash: string;
   readonly servers: readonly ClusterServer[];
 }
 
 /**
- * A connected client. All calls share one connection and one session; any number may be under way at once. A call
- * that was made after another one was answered takes effect after it; of calls under way at once any may be first.
+ * A connected client. All calls share one connection and one session, and any number can be in flight. A call
+ * that starts after another has completed takes effect after it. Concurrent calls can take effect in any
+ * order.
  *
- * **A promise that resolves says that it happened, exactly once.** All others reject with a `KvraftError`:
+ * **If a call resolves, it took effect exactly once.** Otherwise, it rejects with a `KvraftError`:
  *
  * | code | outcome | when |
  * |---|---|---|
- * | `VERSION_MISMATCH` | `not-applied` | the key has another version (`error.version`) |
- * | `EXISTS` | `not-applied` | `ifAbsent`, and the key is there with `error.version` |
- * | `NOT_FOUND` | `not-applied` | a version was asked for, and the key is not there |
- * | `NOT_A_NUMBER` | `not-applied` | what is to be incremented is no whole number from 0 to 2^64 − 1 |
- * | `FENCED` | `not-applied` | the lock was released, lost, or is somebody else's now |
+ * | `VERSION_MISMATCH` | `not-applied` | the key has a different version (`error.version`) |
+ * | `EXISTS` | `not-applied` | `ifAbsent` was set, and the key exists with `error.version` |
+ * | `NOT_FOUND` | `not-applied` | the call requires a version, and the key does not exist |
+ * | `NOT_A_NUMBER` | `not-applied` | the value to increment is not an integer from 0 to 2^64 − 1 |
+ * | `FENCED` | `not-applied` | the lock was released or lost, or another client holds it |
  * | `LEASE_LOST` | `not-applied` | the lease of a put has ended |
- * | `LOCK_LOST` | `unknown` | the function that `lock` ran has come to its end, but the lock was lost before |
- * | `TOO_LARGE` | `not-applied` | the key, the value, or what an `append` would leave, is over the servers' limit, or a batch appends to more than 32 MiB of long values |
- * | `QUOTA_EXCEEDED` | `not-applied` | a quota leaves no more room for the key or its value; deletes and smaller values always go |
- * | `INVALID_ARGUMENT` | `not-applied` | the call itself is wrong |
- * | `UNAUTHENTICATED` | `not-applied` | the cluster asks everybody who he is, and does not take what the client shows, or the client shows nothing |
- * | `PERMISSION_DENIED` | `not-applied` | the user may not do this |
- * | `UNSUPPORTED_VERSION` | `not-applied` | the call comes with a newer version than the cluster stands at: finish its upgrade |
- * | `TIMEOUT`, `ABORTED`, `CLOSED` | `unknown` once a write was sent | the call took too long; was aborted; the client was closed |
- * | `WRONG_CLUSTER` | `unknown` once a write was sent | another cluster has taken the place of this one, as after a restore: connect anew |
- * | `RESTORING` | `not-applied` | only a part of a backup was restored until the call's time was over |
- * | `SESSION_EXPIRED` | `unknown` | the client was cut off for so long that the cluster forgot what it had asked for |
- * | `NO_SPACE` | `not-applied` | the leader's disk took no changes until the call's time was over; the message says why |
- * | `OVERLOADED` | `not-applied` | the servers had no room until the call's time was over, or the client has too many watches |
+ * | `LOCK_LOST` | `unknown` | the function passed to `lock` completed, but the lock was lost before then |
+ * | `TOO_LARGE` | `not-applied` | the key, the value or the result of an `append` exceeds the servers' limit, or a batch appends to more than 32 MiB of large values |
+ * | `QUOTA_EXCEEDED` | `not-applied` | the write would exceed a quota; deletes and writes that shrink a value are always allowed |
+ * | `INVALID_ARGUMENT` | `not-applied` | an argument or option is invalid |
+ * | `UNAUTHENTICATED` | `not-applied` | authentication is required, and the credentials are missing or invalid |
+ * | `PERMISSION_DENIED` | `not-applied` | the user lacks the required permission |
+ * | `UNSUPPORTED_VERSION` | `not-applied` | the call requires a newer cluster version; finish the upgrade |
+ * | `TIMEOUT`, `ABORTED`, `CLOSED` | `unknown` once a write was sent | the call timed out or was aborted, or the client was closed |
+ * | `WRONG_CLUSTER` | `unknown` once a write was sent | the cluster has been replaced, for example by a restore; create a new client |
+ * | `RESTORING` | `not-applied` | a restore was still incomplete when the call timed out |
+ * | `SESSION_EXPIRED` | `unknown` | the client was disconnected for so long that its session expired |
+ * | `NO_SPACE` | `not-applied` | the leader's disk accepted no writes before the call timed out; the message gives the reason |
+ * | `OVERLOADED` | `not-applied` | the servers stayed overloaded until the call timed out, or the client has too many watches |
  */
 export interface Client extends EventEmitter<ClientEvents>, AsyncDisposable {
-  /** Of the cluster that it is connected to. */
+  /** The ID of the cluster that the client is connected to. */
   readonly clusterId: string;
-  /** Gives the key a value. Its former time to live and lease are gone. */
+  /** Sets a key's value, replacing any previous TTL or lease. */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<WriteResult>;
-  /** Lengthens the value and keeps its time to live; a key that is not there gets it as its value. */
+  /** Appends to a value, creating the key if needed. The key keeps its TTL. */
   append(key: Bytes, value: Bytes, options?: WriteOptions): Promise<WriteResult>;
-  /** Replaces the value if the key has this version. */
+  /** Compare-and-swap: replaces the value only if the key has this version. */
   cas(key: Bytes, version: number, value: Bytes, options?: CasOptions): Promise<WriteResult>;
-  /** Removes the key; one that is not there counts as removed, unless a version was asked for. */
+  /** Deletes a key. Deleting a missing key succeeds, unless `ifVersion` is set. */
   delete(key: Bytes, options?: DeleteOptions): Promise<DeleteResult>;
   /**
-   * Deletes all keys that begin so, each by itself, however many there are; an empty prefix stands for all keys. Of those that are
-   * written meanwhile some may stay. `timeout` is that of each step. If it fails, some may be deleted: call it again.
+   * Deletes all keys with this prefix. The empty prefix matches all keys. The deletion is not atomic: keys
+   * written concurrently may remain, and a failed call may have deleted some keys, so call it again.
+   * `timeout` applies to each step.
    */
   deletePrefix(prefix: Bytes, options?: WriteOptions): Promise<DeletePrefixResult>;
   /**
-   * Adds to the number that the key holds, in decimal, or takes away from it where `by` is below 0; `by` is 1 if left out. A key
-   * that is not there counts as 0 and is made. The number stops at 0, and begins at 0 again above 2^64 − 1. Its time to live stays.
+   * Adds `by` (default: 1) to a decimal counter. A negative `by` decrements it. A missing key is created as
+   * if it held 0. The counter stops at 0 and wraps around above 2^64 − 1. The key keeps its TTL.
    */
   increment(key: Bytes, by?: number, options?: IncrementOptions): Promise<IncrementResult>;
-  /** Gives the key a value, as `put` does, and tells the one that it had. */
+  /** Sets a key's value, like `put`, and returns the previous value. */
   getset(key: Bytes, value: Bytes, options?: WriteOptions): Promise<GetsetResult>;
   /**
-   * Reads the key, and has it expire after so many milliseconds from now on; `null`: never. It keeps its version, and watches see
-   * nothing. Resolves with `null` if the key is not there.
+   * Reads a key and sets its TTL in milliseconds. A `ttl` of `null` removes the expiry. The key keeps its
+   * version, and watches are not notified. Resolves with `null` if the key does not exist.
    */
   touch(key: Bytes, ttl: number | null, options?: WriteOptions): Promise<Entry | null>;
-  /** All operations as one, or none: rejects with the code of the first that cannot be (`error.index`). */
+  /** Applies operations atomically. If one fails, none is applied, and `error.index` identifies the first failure. */
   batch(operations: readonly BatchOperation[], options?: WriteOptions): Promise<BatchResult>;
-  /** The entry, `null` if the key is not there. */
+  /** Reads a key. Resolves with `null` if the key does not exist. */
   get(key: Bytes, options?: ReadOptions): Promise<Entry | null>;
-  /** All of one state, in the order of the keys asked for. */
+  /** Reads several keys from one consistent snapshot. The results are in the order of `keys`. */
   getMany(keys: readonly Bytes[], options?: ReadOptions): Promise<(Entry | null)[]>;
-  /** Entries by prefix, or from a key to another one. */
+  /** Lists the entries with a prefix, or between two keys. */
   range(options?: RangeOptions): Range;
-  /** The same without the values, which stay where they are. */
+  /** Lists keys like `range`, but without transferring their values. */
   keys(options?: RangeOptions): Range<KeyEntry>;
-  /** The last changes of a key, the newest first, as far back as the cluster remembers. */
+  /** Returns a key's recent changes, newest first, as far back as the cluster's history goes. */
   history(key: Bytes, options?: HistoryOptions): Promise<KeyChange[]>;
-  /** Changes of keys as they happen. */
+  /** Streams changes to keys as they happen. */
   watch(options?: WatchOptions): Watch;
   /**
-   * A map of all entries whose keys begin so, which follows them until it is disposed of, aborted, or the client is closed. Resolves
-   * when it has them all. `timeout` is that of each step.
+   * Returns an in-memory map of all entries with this prefix, which stays up to date until it is disposed of
+   * or aborted, or the client is closed. Resolves once the initial entries are loaded. `timeout` applies to
+   * each step.
    */
   live(prefix: Bytes, options?: CallOptions): Promise<LiveMap>;
-  /** Makes a lease, and keeps it alive. */
+  /** Creates a lease and keeps it alive. */
   lease(options?: LeaseOptions): Promise<Lease>;
   /**
-   * Waits until the lock is this client's, runs the function, and gives the lock back; resolves with what the function
-   * gave. The name is a key, which is there as long as the lock is held.
+   * Acquires a lock, runs the function, and releases the lock. Resolves with the function's result. `name` is
+   * a key that exists while the lock is held.
    */
   lock<T>(name: Bytes, options: LockOptions, run: (lock: HeldLock) => T | Promise<T>): Promise<T>;
-  /** An election under a name, which is a key, as a lock's is. */
+  /** Returns a handle for a leader election. As with a lock, `name` is a key. */
   election(name: Bytes, options?: ElectionOptions): Election;
   /**
-   * Makes the value the decimal text of the 32-bit FNV-1a hash of the old value followed by the given one. So a value tells whether any
-   * of the calls before was lost or done twice.
+   * Replaces the value with the 32-bit FNV-1a hash, in decimal, of the old value followed by `value`. The
+   * result reveals whether any earlier call was lost or applied twice.
    */
   putHash(key: Bytes, value: Bytes, options?: WriteOptions): Promise<PutHashResult>;
-  /** Users, roles and tokens. */
+  /** Manages users, roles and tokens. */
   readonly access: Access;
-  /** How much may be under which prefixes of keys. */
+  /** Manages the quotas on key prefixes. */
   readonly quotas: Quotas;
-  /** How the cluster is doing, as the server at hand sees it. */
+  /** Returns the cluster's status as seen by the connected server. */
   status(options?: CallOptions): Promise<ClusterStatus>;
-  /** Ends the session and the connection. Calls under way reject with `CLOSED`. Idempotent. */
+  /** Closes the session and the connection. Calls in flight reject with `CLOSED`. Idempotent. */
   close(): Promise<void>;
 }

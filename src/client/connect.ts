@@ -11,23 +11,28 @@ import type { ConnectOptions } from './options.ts';
 import { tcpDial } from './tcp-dial.ts';
 
 /**
- * Connects to a cluster. Resolves once a server has answered. Rejects with `INVALID_ARGUMENT`; with `UNREACHABLE` when
- * none answers within `connectTimeout`; at once with `WRONG_CLUSTER`, `UNSUPPORTED_VERSION` or `PROTOCOL` when what
- * answers at all addresses is another cluster, another version, or no kvraft at all, and with `UNREACHABLE` when it has no
- * certificate that is trusted; with `INVALID_CONFIG` when the files of `tls` cannot be used; with `ABORTED`.
+ * Connects to a cluster, and resolves once a server has responded. Rejects with:
+ *
+ * - `INVALID_ARGUMENT` if an option is invalid.
+ * - `INVALID_CONFIG` if the files in `tls` cannot be used.
+ * - `UNREACHABLE` if no server responds within `connectTimeout`, or immediately if none has a trusted
+ *   certificate.
+ * - `WRONG_CLUSTER`, `UNSUPPORTED_VERSION` or `PROTOCOL`, immediately, if every address leads to another
+ *   cluster, an incompatible version, or something other than kvraft.
+ * - `ABORTED` if `signal` is aborted.
  */
 export async function connect(options: ConnectOptions): Promise<Client> {
   const prng = createPrng(randomInt(2 ** 48 - 1));
-  // What else is wrong with the options is said by `openClient`.
+  // `openClient` validates the other options.
   const tls = await openTls(tlsFiles((options as Partial<ConnectOptions> | undefined)?.tls));
   return openClient(options, { clock: nodeClock, prng, dial: tcpDial(tls) });
 }
 
-/** Checked for those who do not write TypeScript: a misspelt name would leave the connection without what it is for. */
+/** Validates `tls` for JavaScript callers, because a misspelled option would silently weaken the connection. */
 function tlsFiles(tls: unknown): TlsFiles | null {
   if (tls === undefined) return null;
   checkNames(tls, optionNames.tls);
   const files = tls as TlsFiles;
   if (Object.values(files).every((file) => typeof file === 'string')) return files;
-  throw invalid('tls is { ca, cert, key }, each the path of a file in PEM');
+  throw invalid('tls must be { ca, cert, key }, where each is the path of a PEM file');
 }

@@ -13,38 +13,39 @@ import { timings } from './timings.ts';
 export interface ConnectorOptions {
   readonly servers: readonly ServerAddress[];
   readonly learnServers: boolean;
-  /** Empty: of whichever cluster answers first. */
+  /** The expected cluster ID. If empty, the first cluster that responds is accepted. */
   readonly clusterId: string;
   readonly credentials: BringCredentials | null;
   readonly clock: Clock;
   readonly prng: Prng;
   readonly dial: Dial;
   readonly tell: Tell;
-  /** There is a connection that requests are to go to from now on. */
+  /** Called when a new connection becomes the current one. */
   readonly onLink: (link: Link) => void;
-  /** No server that is known will ever take this client, each for the reason in `ServerList`. */
+  /** Called when every known server has permanently rejected this client. `ServerList` has the reasons. */
   readonly onRefused: () => void;
 }
 
 /**
- * Keeps one connection: to the leader if it is known where that is, else to any server. Stays with the connection it
- * has as long as that answers and its server knows a leader; looks for a better one meanwhile.
+ * Maintains one connection: to the leader if its address is known, otherwise to any server. The current
+ * connection is kept as long as its server responds and knows a leader, while the connector looks for a
+ * better one.
  */
 export class Connector implements LinkHandler {
   readonly servers: ServerList;
   readonly #options: ConnectorOptions;
   readonly #links = new Set<Link>();
   #clusterId: string;
-  /** What servers take, as one of them has said. */
+  /** The size limits that the last server reported. */
   keyBytesMax = Infinity;
   valueBytesMax = Infinity;
-  /** Where requests go. */
+  /** The current connection, on which requests are sent. */
   link: Link | null = null;
-  /** The connection that is being made. */
+  /** The connection being established. */
   #candidate: Link | null = null;
   #retryTimer: Timer | null = null;
   #tickTimer: Timer | null = null;
-  /** Why a server did not let the client in, whom the others know no better; null: it did, or was not asked. */
+  /** The last authentication failure, which any other server would repeat. Null if there was none. */
   #rejection: FinalError | null = null;
   #isClosed = false;
 
@@ -55,12 +56,12 @@ export class Connector implements LinkHandler {
     this.servers = new ServerList(servers, { prng, learns, onLeader: (id) => tell('leader', id) });
   }
 
-  /** Empty before the first server has answered. */
+  /** Empty until the first server has responded. */
   get clusterId(): string {
     return this.#clusterId;
   }
 
-  /** Why no server will serve this client any more, as far as that can be known; null while there is hope. */
+  /** The permanent error that makes the cluster unusable for this client, or null while a retry can succeed. */
   get loss(): FinalError | null {
     return this.link === null ? (this.#rejection ?? this.servers.loss) : null;
   }
@@ -81,14 +82,14 @@ export class Connector implements LinkHandler {
     for (const link of this.#links) link.close(error);
   }
 
-  /** The current server refused a request because it does not lead. */
+  /** Tries to connect to the leader, because the current server is not the leader. */
   seekLeader(): void {
     const { leader } = this.servers;
     if (this.#candidate !== null || leader === null || leader.id === this.link?.welcome.serverId) return;
     if (leader.retryAtMs <= this.#nowMs()) this.#dial(leader);
   }
 
-  // What links tell.
+  // LinkHandler callbacks.
 
   welcomed(link: Link, welcome: RpcWelcome): void {
     if (this.#isClosed) return;
@@ -100,7 +101,7 @@ export class Connector implements LinkHandler {
     this.#candidate = null;
     if (this.#isBetter(serverId, leaderId)) return this.#adopt(link);
     if (leaderId === null) {
-      const message = 'this server knows no leader either';
+      const message = 'this server has no leader either';
       this.servers.failed(
         link.server,
         new KvraftError('UNREACHABLE', message, { retryable: true }),
@@ -139,7 +140,7 @@ export class Connector implements LinkHandler {
     else this.#connectLater(timings.refusedMs);
   }
 
-  /** Any server is better than none, one that knows a leader than one that does not, and the leader than any. */
+  /** In order of preference: the leader, a server that knows the leader, any server. */
   #isBetter(serverId: number, leaderId: number | null): boolean {
     if (this.link === null) return true;
     return this.link.leaderlessTicks > 0 ? leaderId !== null : leaderId === serverId;
@@ -153,7 +154,7 @@ export class Connector implements LinkHandler {
     this.#options.onLink(link);
     if (former !== null && former.leaderlessTicks > 0) former.close(leaderless());
     else former?.retire();
-    // Once after each time without a connection: servers that contradict each other must not have it go to and fro.
+    // Seek the leader only once per outage, so that servers that disagree cannot bounce the client between them.
     if (former === null) this.seekLeader();
   }
 
@@ -162,7 +163,7 @@ export class Connector implements LinkHandler {
     return true;
   }
 
-  /** Connects to the next server, now or when one may be tried again. */
+  /** Connects to the next server, immediately or after its backoff. */
   readonly #connect = (): void => {
     if (this.#isClosed || this.#candidate !== null) return;
     this.#retryTimer?.cancel();
@@ -203,12 +204,12 @@ export class Connector implements LinkHandler {
   }
 }
 
-/** What one server says of a user, it has from all of them. */
+/** An authentication failure applies to the whole cluster, because all servers share the same users. */
 const isRejection = (error: KvraftError): error is FinalError =>
   !error.retryable && error.code === 'UNAUTHENTICATED';
 
-/** What a server was asked that knows no leader cannot be answered there: it is asked again elsewhere. */
+/** Closes the connection to a leaderless server, so that its pending requests are retried on another one. */
 const leaderless = (): KvraftError =>
-  new KvraftError('UNREACHABLE', 'a server that knows no leader was left for another one', {
+  new KvraftError('UNREACHABLE', 'switched away from a server that has no leader', {
     retryable: true,
   });

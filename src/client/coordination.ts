@@ -1,62 +1,70 @@
-/** What the client offers on top of keys: leases, locks, elections. Times are in milliseconds. */
+/** The public types for leases, locks and elections. Times are in milliseconds. */
 import type { Entry } from './entry.ts';
 import type { Bytes, CallOptions, Fence, ReadOptions } from './options.ts';
 
-/** What time is good for that is renewed again and again while this process lives and reaches the cluster. */
+/** Options for anything that the client keeps alive while this process runs and can reach the cluster. */
 interface Renewed {
   /**
-   * Milliseconds after which the cluster ends it that it has not heard from this client, by its own time. Default:
-   * 10,000. The client itself stops counting on it a little earlier.
+   * Milliseconds without a keep-alive after which the cluster lets the lease or lock expire, by the cluster's
+   * clock. Default: 10,000. The client treats it as lost slightly earlier.
    */
   readonly ttl?: number;
 }
 
 export interface LeaseOptions extends CallOptions, Renewed {}
 
-/** Waiting has no end unless `timeout` gives it one. */
+/** Without `timeout`, the client waits for the lock indefinitely. */
 export interface LockOptions extends CallOptions, Renewed {}
 
 export interface ElectionOptions extends Renewed {}
 
 interface Held {
   /**
-   * Aborts as soon as it is lost, or may be: when the client could not renew it in time by this process's monotonic
-   * clock. A process that was paused runs for a moment before it learns of it: only writes under a `fence` are safe.
+   * Aborts as soon as the lease or lock is lost, or may be lost because the client could not renew it in time
+   * by its monotonic clock. A paused process runs briefly before it notices, so only writes with a `fence`
+   * are safe.
    */
   readonly signal: AbortSignal;
-  /** By the clock, whatever the signal says yet. */
+  /** Whether the lease or lock is still held. Checks the clock, so it can turn false before `signal` aborts. */
   readonly isHeld: boolean;
 }
 
-/** Keys that were put with a lease go when it ends. It is kept alive until it is revoked or the client is closed. */
+/**
+ * Keys attached to a lease are deleted when it ends. The client keeps the lease alive until it is revoked or
+ * the client is closed.
+ */
 export interface Lease extends Held, AsyncDisposable {
   readonly id: number;
   /**
-   * Ends the lease, and with it its keys, also when the client could not keep it alive. Rejects if it is not known to have ended
-   * within the client's `timeout`: call it again, or wait for its time to be over. Idempotent.
+   * Ends the lease and deletes its keys, even if the client has failed to keep it alive. Rejects if the
+   * cluster does not confirm this within the client's `timeout`; call it again, or let the lease expire.
+   * Idempotent.
    */
   revoke(): Promise<void>;
 }
 
 /** A lock that this client holds. */
 export interface HeldLock extends Held {
-  /** Grows with every acquisition of this lock. */
+  /** A number that increases each time this lock is acquired. */
   readonly fencingToken: number;
-  /** For `fence` of writes: they are refused with `FENCED` as soon as the lock is released, lost or somebody else's. */
+  /**
+   * Pass this as the `fence` option of writes. They fail with `FENCED` once the lock is released, lost or
+   * held by another client.
+   */
   readonly fence: Fence;
 }
 
 export interface Leadership extends HeldLock, AsyncDisposable {
-  /** Makes room for another one. Rejects as `Lease.revoke` does. Idempotent. */
+  /** Gives up the leadership so that another candidate can win. Rejects like `Lease.revoke`. Idempotent. */
   resign(): Promise<void>;
 }
 
-/** One leader at a time under a name, which is a key: it holds what the leader says of itself. */
+/** An election with at most one leader at a time. Its name is a key that holds the leader's value. */
 export interface Election {
-  /** Resolves when this client leads. `value` is what others see of the leader. */
+  /** Resolves when this client becomes the leader. Other clients see `value` in the leader's entry. */
   campaign(value?: Bytes, options?: CallOptions): Promise<Leadership>;
-  /** The leader's entry, `null` if nobody leads. */
+  /** Returns the leader's entry, or `null` if there is no leader. */
   leader(options?: ReadOptions): Promise<Entry | null>;
-  /** The leader as it is, then every change: `null` while nobody leads. Changes in quick succession all come. */
+  /** Yields the current leader's entry and then every change, even in quick succession. `null` means no leader. */
   observe(options?: { readonly signal?: AbortSignal }): AsyncIterable<Entry | null>;
 }

@@ -11,17 +11,17 @@ import { Script, type ScriptedCall } from './script.test-support.ts';
 const SEEDS = process.env['KVRAFT_TEST_FULL'] === undefined ? 60 : 2_000;
 const STEPS = 60;
 
-/** Two clients append tokens to one key, and a third one watches, while everything that can happen does. */
+/** Two clients append tokens to one key and a third watches it, while random faults are injected. */
 class Chaos {
   readonly cluster: FakeCluster;
   readonly #prng: Prng;
   readonly #scripts: Script[];
   readonly #tokens: { readonly token: string; readonly call: ScriptedCall; readonly after: string | null }[] =
     [];
-  /** The last token of each client that was answered before the next call was made. */
+  /** Each client's last token that was acknowledged before its next call started. */
   readonly #last: (string | null)[] = [null, null];
 
-  /** Versions of the changes that the watch was told of, in that order. */
+  /** The versions that the watch received, in order. */
   readonly seen: number[] = [];
 
   constructor(seed: number) {
@@ -45,7 +45,7 @@ class Chaos {
     for (const script of this.#scripts) script.settle();
   }
 
-  /** Tokens in the order in which they took effect. */
+  /** Returns the tokens in the order in which they were applied. */
   stored(): string[] {
     const value = this.cluster.machine.get('k')?.value ?? new Uint8Array();
     return Buffer.from(value).toString().split(';').slice(0, -1);
@@ -60,7 +60,7 @@ class Chaos {
       if (error === null) assert.equal(times, 1, `${where}: ${token} was acknowledged`);
       else if (error.outcome === 'not-applied')
         assert.equal(times, 0, `${where}: ${token}: ${error.message}`);
-      else assert(times <= 1, `${where}: ${token} is there ${times} times`);
+      else assert(times <= 1, `${where}: ${token} is stored ${times} times`);
       if (after === null || times === 0) continue;
       assert(
         stored.indexOf(after) < stored.indexOf(token),
@@ -105,7 +105,7 @@ class Chaos {
     else this.#repair(server);
   }
 
-  /** Others register, and are never heard of again. */
+  /** Registers sessions for other clients that then disappear. */
   #comeAndGo(clients: number): void {
     const { machine, nowMs } = this.cluster;
     const command = encodeCommand({ command: 'register', sparedMs: 0 });
@@ -152,7 +152,7 @@ class Chaos {
   }
 }
 
-/** What a call may be told when time, its caller and the servers' refusals are all that is against it. */
+/** The errors that timeouts, aborts and the injected server errors can cause. */
 const expectedCodes: ReadonlySet<string> = new Set([
   'ABORTED',
   'TIMEOUT',
@@ -167,15 +167,15 @@ function refusal(prng: Prng): KvraftError {
   const code =
     (['NO_SPACE', 'OVERLOADED', 'NOT_LEADER', 'STOPPED', 'TIMEOUT'] as const)[prng.below(5)] ?? 'INTERNAL';
   const outcome = code === 'TIMEOUT' ? 'unknown' : 'not-applied';
-  return new KvraftError(code, 'as drawn', { retryable: true, outcome });
+  return new KvraftError(code, 'injected error', { retryable: true, outcome });
 }
 
-test(`whatever happens, a call is answered once and says the truth: ${SEEDS} runs`, () => {
+test(`under random faults, each call completes once with a correct outcome (${SEEDS} runs)`, () => {
   let acknowledged = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
     const chaos = new Chaos(seed);
     chaos.run();
-    // Copies that are still under way must have no effect any more.
+    // Duplicates that are still in flight must have no effect.
     chaos.cluster.scheduler.runFor(60_000);
     chaos.check(chaos.stored(), `seed ${seed}`);
     const changes = Array.from({ length: chaos.cluster.machine.version }, (_, i) => i + 1);

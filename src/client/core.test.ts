@@ -10,7 +10,7 @@ import type { FakePipe } from './fake-pipe.test-support.ts';
 import { Script, ScriptedCall } from './script.test-support.ts';
 import { sleepyClock } from './sleepy-clock.test-support.ts';
 
-/** Runs a conversation and gives back what the store holds at its end. */
+/** Runs three appends and a read, and returns the final value. */
 function converse(cluster: FakeCluster, core: ClientCore): string {
   const script = new Script(cluster, core);
   const first = script.append('k', 'a');
@@ -23,7 +23,7 @@ function converse(cluster: FakeCluster, core: ClientCore): string {
   return read.value ?? '';
 }
 
-test('a connection that is cut behind any byte, either way, costs no call and doubles none', () => {
+test('cutting the connection at any byte in either direction neither loses nor duplicates a call', () => {
   const sizes = new FakeCluster(1);
   const pipes: FakePipe[] = [];
   sizes.onPipe = (pipe) => pipes.push(pipe);
@@ -33,7 +33,7 @@ test('a connection that is cut behind any byte, either way, costs no call and do
   script.close();
   const toServer = Math.max(...pipes.map(({ toServerBytes }) => toServerBytes));
   const toClient = Math.max(...pipes.map(({ toClientBytes }) => toClientBytes));
-  assert(toServer > 100 && toClient > 100, `${toServer} and ${toClient} bytes were said`);
+  assert(toServer > 100 && toClient > 100, `${toServer} and ${toClient} bytes were sent`);
   for (const [way, bytes] of [
     ['toServerBytesMax', toServer],
     ['toClientBytesMax', toClient],
@@ -49,7 +49,7 @@ test('a connection that is cut behind any byte, either way, costs no call and do
   }
 });
 
-test('calls with one turn between them share a number, and go in their order', () => {
+test('calls from one event-loop iteration share a batch and keep their order', () => {
   const cluster = new FakeCluster(2);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -64,7 +64,7 @@ test('calls with one turn between them share a number, and go in their order', (
   assert.equal(read.value, '0123456789');
 });
 
-/** A client, and the key `k` with 400 characters, of which a log entry has room for two appends. */
+/** Sets up a client and a 400-character key `k`, so that only two appends to it fit in one log entry. */
 function withLongValue(seed: number): { cluster: FakeCluster; core: ClientCore; script: Script } {
   const cluster = new FakeCluster(seed, 3, { longValueBytes: 100, rewrittenBytesMax: 1_000 });
   const core = cluster.connected();
@@ -74,7 +74,7 @@ function withLongValue(seed: number): { cluster: FakeCluster; core: ClientCore; 
   return { cluster, core, script };
 }
 
-test('appends to a long value that one log entry has no room for go on in the next ones, in their order', () => {
+test('appends to a large value that do not fit in one log entry continue in order in the next entries', () => {
   const { script } = withLongValue(2);
   for (let i = 0; i < 10; i++) script.append('k', String(i));
   script.settle();
@@ -83,14 +83,14 @@ test('appends to a long value that one log entry has no room for go on in the ne
   assert.equal(read.value?.slice(400), '0123456789');
 });
 
-test('appends to a long value that wait for the next log entries are not overtaken, whatever else is answered meanwhile', () => {
+test('deferred appends to a large value are not overtaken when other calls complete', () => {
   for (let seed = 0; seed < 10; seed++) {
     const { cluster, script } = withLongValue(seed);
     const letters = 'abcdefghijklmnopqrstuvwxyz'.split('');
     for (const letter of letters.slice(0, 10)) script.append('k', letter);
     cluster.scheduler.runFor(5);
     script.append('other', 'x');
-    // The first answers are there.
+    // Let the first replies arrive.
     cluster.scheduler.runFor(30);
     for (const letter of letters.slice(10)) {
       script.append('k', letter);
@@ -103,7 +103,7 @@ test('appends to a long value that wait for the next log entries are not overtak
   }
 });
 
-test('a lease is kept alive while appends to long values wait', () => {
+test('a lease keep-alive overtakes deferred appends to large values', () => {
   const { cluster, core, script } = withLongValue(2);
   const appends = Array.from({ length: 200 }, () => script.append('k', '.'));
   cluster.scheduler.runFor(50);
@@ -117,12 +117,12 @@ test('a lease is kept alive while appends to long values wait', () => {
   script.settle();
 });
 
-test('what waits while the client is cut off is bounded; what ended does not count, and leases come before it', () => {
+test('the offline write queue is bounded, and neither aborted calls nor lease operations are held against the limit', () => {
   const cluster = new FakeCluster(2);
   const core = cluster.connected();
   for (const server of cluster.servers) server.crash();
   cluster.scheduler.runFor(10);
-  // There is room for one of it.
+  // Only one value of this size fits in the queue.
   const value = Buffer.alloc(256 * 1024 * 1024 - 150);
   const write = (op: Op): ScriptedCall =>
     new ScriptedCall().start((call) =>
@@ -141,7 +141,7 @@ test('what waits while the client is cut off is bounded; what ended does not cou
   assert.deepEqual([waiting.answers, keepAlive.answers], [0, 0]);
 });
 
-test('who watches in more places than one client may is told so', () => {
+test('a watch beyond the per-client limit fails with OVERLOADED', () => {
   const cluster = new FakeCluster(2);
   const core = cluster.connected();
   const request = { type: 'watch', prefix: '', from: 1 } as const;
@@ -155,7 +155,7 @@ test('who watches in more places than one client may is told so', () => {
   assert(watches.every(({ answers }) => answers === 0));
 });
 
-test('a server that freezes is left, and what it was asked is done once', () => {
+test('the client leaves a frozen server, and its pending write is applied once', () => {
   const cluster = new FakeCluster(3);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -168,13 +168,13 @@ test('a server that freezes is left, and what it was asked is done once', () => 
   const call = script.append('k', 'b');
   script.settle();
   assert.equal(call.error, null);
-  assert(cluster.nowMs - startMs < 4_000, `found out after ${cluster.nowMs - startMs} ms`);
+  assert(cluster.nowMs - startMs < 4_000, `detected after ${cluster.nowMs - startMs} ms`);
   const read = script.get('k');
   script.settle();
   assert.equal(read.value, 'ab');
 });
 
-test('a server that is cut off from the others is left for one that knows a leader', () => {
+test('the client switches from an isolated server to one that has a leader', () => {
   const cluster = new FakeCluster(4);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -190,7 +190,7 @@ test('a server that is cut off from the others is left for one that knows a lead
   assert(cluster.nowMs - startMs < 3_000, `left after ${cluster.nowMs - startMs} ms`);
 });
 
-test('the leader is found: from a server that names it, and from one that refuses because it does not lead', () => {
+test('the client finds the leader from the handshake and after a NOT_LEADER error', () => {
   const cluster = new FakeCluster(5);
   cluster.leaderId = 2;
   const core = cluster.connected();
@@ -212,7 +212,7 @@ test('the leader is found: from a server that names it, and from one that refuse
   );
 });
 
-test('servers are learned from the one that was named, unless that is not wanted', () => {
+test('the client discovers other servers unless learnServers is false', () => {
   for (const learnServers of [true, false]) {
     const cluster = new FakeCluster(6);
     const [address] = cluster.addresses;
@@ -228,7 +228,7 @@ test('servers are learned from the one that was named, unless that is not wanted
   }
 });
 
-test('nobody is hammered: a cluster that is down for a minute is asked about once a second a server', () => {
+test('during a one-minute outage, the client dials each server less than once a second', () => {
   const cluster = new FakeCluster(7);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -242,7 +242,7 @@ test('nobody is hammered: a cluster that is down for a minute is asked about onc
   assert.equal(call.error, null);
 });
 
-test('a cluster that is full is asked ever less often, and the call says so in the end', () => {
+test('the client backs off from a full cluster and finally reports NO_SPACE', () => {
   const cluster = new FakeCluster(8);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -259,7 +259,7 @@ test('a cluster that is full is asked ever less often, and the call says so in t
   assert(asked > 5 && asked < 40, `asked ${asked} times`);
 });
 
-test('a write that was sent is unknown once it is given up; one that was not surely did not happen', () => {
+test('an abandoned write has the outcome unknown if it was sent, and not-applied otherwise', () => {
   const cluster = new FakeCluster(9);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -280,13 +280,13 @@ test('a write that was sent is unknown once it is given up; one that was not sur
   assert.match(unsent.error?.cause instanceof Error ? unsent.error.cause.message : '', /connection refused/);
 });
 
-test('a number that was given up is left behind: no late copy of it is executed', () => {
+test('a late copy of an abandoned write is not applied', () => {
   const cluster = new FakeCluster(10);
   const core = cluster.connected();
   const script = new Script(cluster, core);
   script.append('k', 'a');
   script.settle();
-  // The first copy is held up in a server that is cut off; the call is given up, and another one is answered.
+  // An isolated server holds the first write. That call times out, and a later one succeeds.
   const holder = cluster.servers.find(({ pipes }) => pipes.size > 0);
   assert(holder !== undefined);
   holder.isIsolated = true;
@@ -306,7 +306,7 @@ test('a number that was given up is left behind: no late copy of it is executed'
   assert.equal(read.value, 'ab');
 });
 
-test('a session that expired while nothing was under way is replaced without a word', () => {
+test('a session that expired while idle is replaced transparently', () => {
   const cluster = new FakeCluster(11, 3, { sessionTtlMs: 10_000 });
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -324,7 +324,7 @@ test('a session that expired while nothing was under way is replaced without a w
   assert.equal(read.value, 'ab');
 });
 
-test('a session lives while its client does nothing', () => {
+test('an idle client keeps its session alive', () => {
   const cluster = new FakeCluster(12, 3, { sessionTtlMs: 10_000 });
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -336,17 +336,17 @@ test('a session lives while its client does nothing', () => {
     assert.equal(cluster.machine.sessionCount, 1);
   }
   script.close();
-  assert.equal(cluster.machine.sessionCount, 0, 'a client that goes ends its session');
+  assert.equal(cluster.machine.sessionCount, 0, 'closing the client ends its session');
 });
 
-test('a write whose session expired before it was answered is unknown, and is never executed again', () => {
+test('a write whose session expires before the reply has an unknown outcome and is not applied again', () => {
   const cluster = new FakeCluster(13, 3, { sessionTtlMs: 10_000 });
   const { clock, sleep } = sleepyClock(cluster);
   const core = cluster.connected({ clock });
   const script = new Script(cluster, core);
   script.append('k', 'a');
   script.settle();
-  // Executed, but the client is cut off before it hears of it, until the session has expired.
+  // The write is applied, but the client is cut off before the reply and until its session has expired.
   const before = cluster.applied;
   const call = script.append('k', 'b', 120_000);
   cluster.scheduler.runUntil(() => cluster.applied > before, cluster.nowMs + 1_000);
@@ -365,7 +365,7 @@ test('a write whose session expired before it was answered is unknown, and is ne
   assert.equal(read.value, 'abc');
 });
 
-test('the first write after a long sleep has an exact outcome, though its session and its connection are gone', () => {
+test('the first write after a long suspension succeeds although the session and the connection are gone', () => {
   const cluster = new FakeCluster(16, 3, { sessionTtlMs: 10_000 });
   const { clock, sleep } = sleepyClock(cluster);
   const script = new Script(cluster, cluster.connected({ clock }));
@@ -385,7 +385,7 @@ test('the first write after a long sleep has an exact outcome, though its sessio
   assert.equal(read.value, 'ab');
 });
 
-test('clients that end without closing leave room for others, and those that live go on', () => {
+test('sessions of vanished clients are evicted for new ones, and active clients keep working', () => {
   const cluster = new FakeCluster(15, 3, { sessionsMax: 4, sessionTtlMs: 1_000 });
   const living = new Script(cluster, cluster.connected());
   living.append('k', 'a');
@@ -407,7 +407,7 @@ test('clients that end without closing leave room for others, and those that liv
   assert.equal(read.value, `a${'xxxxb'.repeat(4)}`);
 });
 
-test('closing ends what is under way, once', () => {
+test('closing the client fails each call in flight exactly once', () => {
   const cluster = new FakeCluster(14);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -422,7 +422,7 @@ test('closing ends what is under way, once', () => {
   assert(cluster.servers.every(({ pipes }) => pipes.size === 0));
 });
 
-test('connecting says why it cannot', () => {
+test('a connection failure reports its reason', () => {
   const failure = (change: (cluster: FakeCluster) => void, clusterId = ''): KvraftError | null => {
     const cluster = new FakeCluster(15);
     change(cluster);
@@ -436,12 +436,12 @@ test('connecting says why it cannot', () => {
   };
   const down = failure((cluster) => cluster.servers.forEach((server) => server.crash()));
   assert.equal(down?.code, 'UNREACHABLE');
-  assert.match(down.message, /fake:8000 cannot be reached: connection refused/);
+  assert.match(down.message, /fake:8000 is unreachable: connection refused/);
   const unfounded = failure((cluster) => (cluster.clusterId = ''));
   assert.equal(unfounded?.code, 'UNREACHABLE');
   assert.match(unfounded.message, /has not been founded yet/);
   const frozen = failure((cluster) => cluster.servers.forEach((server) => (server.isFrozen = true)));
-  assert.match(frozen?.message ?? '', /did not introduce itself/);
+  assert.match(frozen?.message ?? '', /did not complete the handshake/);
   assert.equal(
     failure(() => undefined, CLUSTER_ID),
     null,

@@ -16,7 +16,7 @@ import { Session } from './session.ts';
 import { timings } from './timings.ts';
 import { opBytes, type WriteDone, type WriteRequest } from './write-call.ts';
 
-/** The world as a client sees it: real in production, simulated in tests. */
+/** The client's clock, randomness and network, which are real in production and simulated in tests. */
 export interface ClientEnvironment {
   readonly clock: Clock;
   readonly prng: Prng;
@@ -26,17 +26,17 @@ export interface ClientEnvironment {
 export interface CoreOptions extends ClientEnvironment {
   readonly servers: readonly ServerAddress[];
   readonly learnServers: boolean;
-  /** Empty: whichever answers first. */
+  /** The expected cluster ID. If empty, the first cluster that responds is accepted. */
   readonly clusterId: string;
   readonly connectTimeoutMs: number;
-  /** What the client shows to servers; null: nothing. */
+  /** The source of the client's credentials, or null for an anonymous client. */
   readonly credentials: BringCredentials | null;
   readonly tell: Tell;
 }
 
 /**
- * A client without promises: one connection, one session, calls with callbacks. Nothing is called back inside a method
- * but what ends a call, and each callback is called once.
+ * The callback-based core of the client, with one connection and one session. Each callback is called once.
+ * Only methods that end a call invoke callbacks synchronously.
  */
 export class ClientCore {
   readonly #options: CoreOptions;
@@ -78,7 +78,7 @@ export class ClientCore {
     return this.#connector.clusterId;
   }
 
-  /** The connection that is used now. */
+  /** The current connection. */
   get link(): Link | null {
     return this.#connector.link;
   }
@@ -88,8 +88,9 @@ export class ClientCore {
   }
 
   /**
-   * Connects. `done` is given null once a server has answered, else why none did: `UNREACHABLE` when the time is over,
-   * at once what they say if no server takes this client at all. Then the core is to be closed.
+   * Connects. `done` receives null once a server has responded, `UNREACHABLE` after the timeout, or the
+   * servers' error as soon as all of them have rejected this client. After an error, the caller must close
+   * the core.
    */
   start(done: (error: KvraftError | null) => void): void {
     const { clock, connectTimeoutMs } = this.#options;
@@ -98,7 +99,10 @@ export class ClientCore {
     this.#connector.start();
   }
 
-  /** Throws `TOO_LARGE` for what no server would take. Called once connected. The servers say themselves what they bring back. */
+  /**
+   * Throws `TOO_LARGE` for operations that every server would reject. Requires a connection. For writes that
+   * restore earlier data, the configured limits are left to the server.
+   */
   checkSizes(ops: readonly Op[], bringsBack = false): void {
     const { keyBytesMax, valueBytesMax } = bringsBack ? unlimited : this.#connector;
     let bytes = 0;
@@ -107,14 +111,14 @@ export class ClientCore {
       const valueBytes = 'value' in op ? op.value.length : 0;
       bytes += opBytes(op);
       if (keyBytes > limits.keyBytesCeiling && (bringsBack || op.op === 'delete'))
-        throw tooLarge('a key', keyBytes, `no server stores more than ${limits.keyBytesCeiling}`);
+        throw tooLarge('a key', keyBytes, `the maximum key size is ${limits.keyBytesCeiling}`);
       if (keyBytes > keyBytesMax && op.op !== 'delete')
-        throw tooLarge('a key', keyBytes, `keyBytesMax of the servers is ${keyBytesMax}`);
+        throw tooLarge('a key', keyBytes, `the servers' keyBytesMax is ${keyBytesMax}`);
       if (valueBytes > valueBytesMax)
-        throw tooLarge('a value', valueBytes, `valueBytesMax of the servers is ${valueBytesMax}`);
+        throw tooLarge('a value', valueBytes, `the servers' valueBytesMax is ${valueBytesMax}`);
     }
     if (bytes > rpcLimits.readBytesMax)
-      throw tooLarge('a batch', bytes, `at most ${rpcLimits.readBytesMax} go at once`);
+      throw tooLarge('a batch', bytes, `the limit is ${rpcLimits.readBytesMax}`);
   }
 
   write(request: WriteRequest, done: WriteDone): PendingCall {
@@ -133,19 +137,19 @@ export class ClientCore {
     return this.#track(call);
   }
 
-  /** Calls back when the client is closed, unless the function that it returns was called before. */
+  /** Registers a callback for when the client is closed. Returns a function that unregisters it. */
   onClose(callback: () => void): () => void {
     this.#closeListeners.add(callback);
     return () => void this.#closeListeners.delete(callback);
   }
 
-  /** Ends all calls with `CLOSED`, the session and the connection, and calls back when they are gone. */
+  /** Fails all calls with `CLOSED`, closes the session and the connection, and then calls `done`. */
   close(done: () => void): void {
     const { clock } = this.#options;
     if (this.#isClosed) return clock.defer(done);
     this.#isClosed = true;
     this.#deadlineTimer?.cancel();
-    this.#connected(new KvraftError('CLOSED', 'the client was closed before it was connected'));
+    this.#connected(new KvraftError('CLOSED', 'the client was closed before it connected'));
     for (const callback of this.#closeListeners) callback();
     for (const call of this.#pending) call.end('CLOSED');
     let isOver = false;
@@ -170,7 +174,7 @@ export class ClientCore {
     return call;
   }
 
-  /** One timer for all calls: a deadline is kept to within a tick, and a call that nobody will ever answer ends as soon. */
+  /** One timer serves all calls. Within a tick, it ends calls that are past their deadline or can never succeed. */
   readonly #endOverdue = (): void => {
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -198,16 +202,16 @@ export class ClientCore {
     done(error);
   }
 
-  /** Why calls are not answered, as far as that can be seen from here. */
+  /** Returns the likely reason why calls get no response, if the client knows one. */
   #obstacle(): KvraftError | undefined {
     const { link } = this.#connector;
     if (link === null) return this.#unreachable();
     if (link.leaderlessTicks === 0) return undefined;
-    const message = `server ${addressText(link.server.address)} knows no leader: does a majority of the servers run?`;
+    const message = `server ${addressText(link.server.address)} has no leader: check that a majority of the servers is running`;
     return new KvraftError('NOT_LEADER', message, { retryable: true });
   }
 
-  /** Why there is no connection, server by server. */
+  /** Builds an error that lists why the connection to each server failed. */
   #unreachable(): KvraftError {
     const { rejection } = this.#connector;
     if (rejection !== null) return rejection;
@@ -216,8 +220,8 @@ export class ClientCore {
     if (first !== undefined && errors.every(({ code }) => code === first.code) && !first.retryable)
       return first;
     const reasons = errors.map(({ message }) => message).join('; ');
-    const why = reasons || 'none has answered yet';
-    const message = `no server can be used: ${why}; check the addresses, and that a majority of the servers runs`;
+    const why = reasons || 'no server has responded yet';
+    const message = `cannot connect to any server: ${why}; check the addresses, and that a majority of the servers is running`;
     return new KvraftError('UNREACHABLE', message, { retryable: true, cause: first });
   }
 }

@@ -6,7 +6,7 @@ import type { ConnectOptions } from './options.ts';
 const brought = (options: Partial<ConnectOptions>): Promise<Credentials | Error> =>
   new Promise((resolve) => credentialsOf(options)?.(resolve));
 
-test('a client shows what it is given, without the end of the line that files end with', async () => {
+test('credentials are passed on unchanged, except for a trailing newline', async () => {
   assert.equal(credentialsOf({}), null);
   const ada = { user: 'ada', password: ' a word ' };
   assert.deepEqual(await brought(ada), ada);
@@ -16,7 +16,7 @@ test('a client shows what it is given, without the end of the line that files en
   });
 });
 
-test('what is no user with a password, and no token, is refused with what is', async () => {
+test('malformed credentials and a failing credentials function are reported as errors', async () => {
   const wrong: Partial<Record<keyof ConnectOptions, unknown>>[] = [
     { user: 'ada' },
     { password: 'x' },
@@ -33,8 +33,8 @@ test('what is no user with a password, and no token, is refused with what is', a
     const error = await brought({ credentials });
     assert.ok(
       error instanceof Error && 'retryable' in error && error.retryable === true,
-      'it is asked again',
+      'the error is retryable',
     );
-    assert.match(error.message, /the function credentials failed: /);
+    assert.match(error.message, /the credentials function failed: /);
   }
 });

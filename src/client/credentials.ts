@@ -5,12 +5,12 @@ import type { ConnectOptions } from './options.ts';
 
 export type { Credentials } from '../protocols/rpc/wire/rpc-requests.ts';
 
-/** Calls back with what servers are to be shown, or why that is not to be had now. Asked anew whenever the client logs in. */
+/** Calls back with the credentials, or with the reason why they are unavailable. Called for every login. */
 export type BringCredentials = (done: (credentials: Credentials | KvraftError) => void) => void;
 
 const forms = [new Set(['user', 'password']), new Set(['token'])];
 
-/** From the options of `connect`; null: the client has none. Throws `INVALID_ARGUMENT`. */
+/** Gets the credentials from the options of `connect`, or null if there are none. Throws `INVALID_ARGUMENT`. */
 export function credentialsOf({
   user,
   password,
@@ -28,10 +28,10 @@ export function credentialsOf({
     const checked = checkedCredentials(given);
     return (done) => done(checked);
   }
-  if (isNamed) throw invalid('credentials brings user and password, or a token: leave them out beside it');
+  if (isNamed) throw invalid('credentials cannot be combined with user, password or token');
   if (typeof credentials !== 'function')
     throw invalid(
-      'credentials is a function that gives { user, password } or { token }, or a promise of them',
+      'credentials must be a function that returns { user, password } or { token }, or a promise of either',
     );
   return (done) => {
     void brought(credentials).then(done);
@@ -42,7 +42,7 @@ async function brought(bring: () => unknown): Promise<Credentials | KvraftError>
   try {
     return checkedCredentials(await bring());
   } catch (cause) {
-    const message = `the function credentials failed: ${messageOf(cause)}`;
+    const message = `the credentials function failed: ${messageOf(cause)}`;
     return new KvraftError('UNAUTHENTICATED', message, { retryable: true, cause });
   }
 }
@@ -52,14 +52,14 @@ function checkedCredentials(given: unknown): Credentials {
   const form = forms.find((form) => [...form].every((name) => names.has(name)));
   if (form === undefined)
     throw invalid(
-      'a user comes with a password, or instead of both there is a token: { user, password } or { token }',
+      'incomplete credentials: provide either { user, password } or { token }',
     );
   checkNames(given, form);
   for (const [name, value] of Object.entries(given as object))
-    if (typeof value !== 'string' || value === '') throw invalid(`${name} is a string, and not an empty one`);
+    if (typeof value !== 'string' || value === '') throw invalid(`${name} must be a non-empty string`);
   const { user, password = '', token } = given as { user: string; password?: string; token?: string };
   return token === undefined ? { user, password: line(password) } : { token: line(token) };
 }
 
-/** Files that hold a secret mostly end with the end of a line, which is no part of it. */
+/** Strips the trailing newline that secrets read from files usually have. */
 const line = (text: string): string => text.replace(/\r?\n$/, '');

@@ -7,7 +7,7 @@ import { deletePrefix } from './delete-prefix.ts';
 import type { Client, RangeOptions } from './index.ts';
 import type { Bytes } from './options.ts';
 
-test('all keys with a prefix are deleted, and no server holds a state of them meanwhile', async () => {
+test('deletePrefix deletes all matching keys and has no range open while deleting', async () => {
   const cluster = await startTestCluster({ servers: 1 });
   try {
     const client = await cluster.client();
@@ -37,7 +37,7 @@ test('all keys with a prefix are deleted, and no server holds a state of them me
   }
 });
 
-test('it fails when all its deletes have ended: none is done after that', async () => {
+test('deletePrefix reports a failure only after all its deletes have settled', async () => {
   const ended: string[] = [];
   const client = {
     async *keys() {
@@ -50,7 +50,7 @@ test('it fails when all its deletes have ended: none is done after that', async 
       return { deleted: true };
     },
   } as unknown as Client;
-  const message = '2 keys were deleted, then: the disk is full';
+  const message = 'failed after deleting 2 keys: the disk is full';
   await assert.rejects(deletePrefix(client, ''), { message, outcome: 'unknown', retryable: true });
   assert.deepEqual(ended, ['b', 'c']);
 });

@@ -4,13 +4,13 @@ import type { Client, DeletePrefixResult, DeleteResult } from './client.ts';
 import { bytesOf, bytesText } from './input.ts';
 import type { Bytes, WriteOptions } from './options.ts';
 
-/** Keys that are listed, and then deleted. */
+/** The number of keys listed and deleted in each step. */
 const KEYS_MAX = 500;
 
 /**
- * Deletes all keys that begin so, each by itself: as one, the deletes of many long values would stall the servers. The keys are
- * listed part by part: as long as a range is read, its server has to hold the state that it shows, and it would give up when much
- * is deleted.
+ * Deletes the keys with a prefix one by one, because deleting many large values in one command would stall
+ * the servers. Each step lists keys with a new range, because a server drops a range's snapshot when too much
+ * is deleted while it is open.
  */
 export async function deletePrefix(
   client: Pick<Client, 'keys' | 'delete'>,
@@ -31,7 +31,8 @@ export async function deletePrefix(
       const listed = client.keys({ ...call, start, ...end, limit: KEYS_MAX });
       for await (const { keyBytes } of listed) keys.push(keyBytes);
       if (listed.isPartial) throw partial();
-      // None is deleted any more when this has failed, so that it removes nothing that the caller writes after that.
+      // Wait for all deletes before reporting a failure, so that none can remove a key that the caller writes
+      // afterwards.
       const outcomes = await Promise.allSettled(keys.map((key) => client.delete(key, options)));
       deleted += outcomes.filter(isDeleted).length;
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
@@ -40,14 +41,14 @@ export async function deletePrefix(
   } catch (error) {
     if (deleted === 0 || !(error instanceof KvraftError)) throw error;
     const { code, retryable } = error;
-    const message = `${deleted} keys were deleted, then: ${error.message}`;
+    const message = `failed after deleting ${deleted} keys: ${error.message}`;
     throw new KvraftError(code, message, { outcome: 'unknown', retryable, cause: error });
   }
   return { deleted };
 }
 
 const partial = (): KvraftError =>
-  new KvraftError('PERMISSION_DENIED', 'there may be keys that begin so and that this user may not read');
+  new KvraftError('PERMISSION_DENIED', 'this prefix may include keys that the user has no permission to read');
 
 const isDeleted = (outcome: PromiseSettledResult<DeleteResult>): boolean =>
   outcome.status === 'fulfilled' && outcome.value.deleted;

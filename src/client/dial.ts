@@ -1,25 +1,25 @@
 import type { ServerAddress } from './address.ts';
 
-/** What a stream tells its owner. Never called inside `dial` or a method of the stream. */
+/** A stream's event callbacks. They are never called synchronously from `dial` or a method of the stream. */
 export interface StreamHandler {
-  /** The connection stands. Nothing is received before. */
+  /** Called when the connection is established, before any data is received. */
   opened(): void;
-  /** The next bytes; the buffer is the handler's from now on. */
+  /** Called with received bytes. The handler takes ownership of the buffer. */
   received(chunk: Buffer): void;
   /**
-   * The connection is gone, or could not be made; the last call. `error` is null if the server ended it. `hasOthers`: the host has
-   * addresses that were not tried yet, and the next attempt begins with them.
+   * The last callback: the connection has closed or could not be established. `error` is null if the server
+   * closed it. `hasOthers` is true if the host has untried addresses, which the next attempt will use first.
    */
   closed(error: Error | null, hasOthers?: boolean): void;
 }
 
-/** A connection to a server, of bytes in both directions. */
+/** A bidirectional byte stream to a server. */
 export interface ClientStream {
-  /** Bytes that are written before the connection stands are sent once it does. */
+  /** Bytes written before the connection is established are buffered. */
   write(bytes: Uint8Array): void;
-  /** Gives the connection up at once; `closed` follows. */
+  /** Closes the connection immediately. The `closed` callback follows. */
   close(): void;
 }
 
-/** Starts to connect. Does not throw: what fails is told by `closed`. */
+/** Starts connecting. Failures are reported through `closed`, never thrown. */
 export type Dial = (address: ServerAddress, handler: StreamHandler) => ClientStream;

@@ -15,7 +15,7 @@ abstract class ReadableValue {
   }
 }
 
-/** A value with a copy of what a frame holds. */
+/** A stored value, copied out of the reply frame. */
 export class ValueView extends ReadableValue implements StoredValue {
   readonly value: Uint8Array;
   readonly flags: number;
@@ -27,7 +27,7 @@ export class ValueView extends ReadableValue implements StoredValue {
   }
 }
 
-/** An entry with copies of what a frame holds. */
+/** An entry, copied out of the reply frame. */
 export class EntryView extends ReadableValue implements Entry {
   readonly key: string;
   readonly value: Uint8Array;
@@ -51,7 +51,7 @@ export class EntryView extends ReadableValue implements Entry {
   }
 }
 
-/** What a frame says of a key beside its value. */
+/** Builds a key's metadata from a reply record. */
 export const keyEntryOf = (key: string, { version, ttlMs, flags }: RpcRecord): KeyEntry => ({
   key: textOf(key),
   get keyBytes() {
@@ -62,7 +62,7 @@ export const keyEntryOf = (key: string, { version, ttlMs, flags }: RpcRecord): K
   flags,
 });
 
-/** The same as a change that a watch saw. */
+/** An entry that is also a watch's `put` event. */
 export class PutEventView extends EntryView {
   readonly type = 'put';
 }

@@ -1,28 +1,28 @@
-/** A value as it was stored. */
+/** A stored value. */
 export interface StoredValue {
-  /** The caller's own copy. */
+  /** The value's bytes. This is a copy that the caller can modify. */
   readonly value: Uint8Array;
-  /** 32 bits that memcached clients keep with a value; 0 where nobody gave it any. */
+  /** The 32-bit flags that memcached clients store with a value. 0 if not set. */
   readonly flags: number;
-  /** The value as text. */
+  /** Decodes the value as UTF-8. */
   string(): string;
-  /** The value as JSON. Throws a `SyntaxError` if it is none. The type is the caller's word. */
-  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- a cast where it is read best
+  /** Parses the value as JSON. Throws a `SyntaxError` if it is invalid. The type `T` is not checked. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the type parameter is a more readable cast
   json<T = unknown>(): T;
 }
 
-/** A key as a read found it, without its value. `key` is UTF-8, `keyBytes` the bytes themselves. */
+/** A key and its metadata, without the value. `key` is decoded as UTF-8, and `keyBytes` has the raw bytes. */
 export interface KeyEntry {
   readonly key: string;
   readonly keyBytes: Uint8Array;
-  /** Grows with every change of any key, and is never used twice. */
+  /** The version of the key's last change. Versions come from a store-wide counter and are never reused. */
   readonly version: number;
   /**
-   * Milliseconds that were left when the entry was read, at least 1; `null` if the key does not expire. Of a key with a
-   * lease: what was left of the lease, which its holder keeps alive.
+   * The remaining TTL in milliseconds (at least 1) at the time of the read, or `null` if the key does not
+   * expire. For a key with a lease, this is the remaining time of the lease, which its holder keeps renewing.
    */
   readonly ttl: number | null;
-  /** 32 bits that memcached clients keep with a value. */
+  /** The 32-bit flags that memcached clients store with a value. */
   readonly flags: number;
 }
 

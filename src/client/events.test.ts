@@ -7,7 +7,7 @@ import type { ConnectedServer, KvraftError } from './index.ts';
 const cluster = await startTestCluster({ servers: 3 });
 after(() => cluster.close());
 
-test('a client tells of its connections and of leaders, and its logger hears the same', async () => {
+test('a client emits and logs connection and leader events', async () => {
   const lines: string[] = [];
   const connected: ConnectedServer[] = [];
   const log = (fields: { readonly server?: ConnectedServer }, message: string): void => {
@@ -30,13 +30,13 @@ test('a client tells of its connections and of leaders, and its logger hears the
 
   const leader = await cluster.leader();
   cluster.crash(leader);
-  // It hears who leads while it has something to do.
+  // The client learns of a new leader only while it has calls in flight.
   while (leaders.at(-1) !== (await cluster.leader())) await db.put('key', 'other');
-  for (const line of ['connected', 'disconnected', 'the leader has changed'])
+  for (const line of ['connected', 'disconnected', 'leader changed'])
     assert.ok(lines.includes(line), line);
 });
 
-test('what is no logger is refused', async () => {
+test('an invalid logger is rejected', async () => {
   const logger = { log: () => undefined } as never;
-  await assert.rejects(cluster.client({ logger }), { code: 'INVALID_ARGUMENT', message: /^logger has/ });
+  await assert.rejects(cluster.client({ logger }), { code: 'INVALID_ARGUMENT', message: /^logger must have/ });
 });

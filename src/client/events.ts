@@ -8,24 +8,26 @@ export interface ConnectedServer extends ServerAddress {
   readonly id: number;
 }
 
-/** What a client tells of itself, beside the outcome of its calls. */
+/** The events that a client emits about its connection. */
 export interface ClientEvents {
-  /** Calls go to this server from now on. */
+  /** The client has connected, and now sends its calls to this server. */
   connect: [server: ConnectedServer];
-  /** The connection is lost. Calls wait for the next one, which the client looks for. */
+  /** The connection was lost. Calls wait while the client reconnects. */
   disconnect: [error: KvraftError];
-  /** Another server leads, or none that is known (null). A client hears of it while calls or watches are under way. */
+  /**
+   * The leader has changed, or is unknown (`null`). The client notices this only while calls or watches are in flight.
+   */
   leader: [id: number | null];
-  /** A server could not be reached, or would not do what it was asked for now: the client tries again. */
+  /** A server was unreachable or returned a temporary error, and the client is retrying. */
   retry: [error: KvraftError];
 }
 
-/** Tells of an event; nobody is called inside this call. */
+/** Emits a client event. Listeners run asynchronously. */
 export type Tell = <Name extends keyof ClientEvents>(name: Name, ...what: ClientEvents[Name]) => void;
 
 export function logEvents(client: EventEmitter<ClientEvents>, logger: Logger): void {
   client.on('connect', (server) => logger.info({ server }, 'connected'));
   client.on('disconnect', ({ message }) => logger.warn({ reason: message }, 'disconnected'));
-  client.on('leader', (leaderId) => logger.info({ leaderId }, 'the leader has changed'));
-  client.on('retry', ({ code, message }) => logger.debug({ code, reason: message }, 'trying again'));
+  client.on('leader', (leaderId) => logger.info({ leaderId }, 'leader changed'));
+  client.on('retry', ({ code, message }) => logger.debug({ code, reason: message }, 'retrying'));
 }

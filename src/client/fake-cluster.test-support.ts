@@ -28,8 +28,8 @@ const FIRST_PORT = 8_000;
 const REQUEST_TIMEOUT_MS = 5_000;
 
 /**
- * Servers that share one state machine, as if consensus took no more than some time, and a network of pipes to them:
- * everything a client can meet, without the machinery behind it.
+ * Servers that share one state machine, with consensus reduced to a delay, behind a fake network. This
+ * produces every condition that a client can encounter without running Raft.
  */
 export class FakeCluster {
   readonly scheduler = new Scheduler();
@@ -37,24 +37,24 @@ export class FakeCluster {
   readonly prng: Prng;
   readonly machine: KvStateMachine;
   readonly servers: FakeServer[];
-  /** Where they are, as they say themselves. */
+  /** The addresses that the servers advertise. */
   readonly places: RpcServerAddress[];
-  /** How long a command takes to be committed, at most. */
+  /** The maximum commit latency. */
   commitMsMax = 20;
   leaderId: number | null = 0;
   clusterId = CLUSTER_ID;
-  /** Every attempt to connect, by port. */
+  /** The port of every connection attempt. */
   readonly dials: number[] = [];
-  /** Called with each new pipe, to do it harm. */
+  /** Called with each new pipe, so that a test can inject faults. */
   onPipe: (pipe: FakePipe) => void = () => undefined;
-  /** Commands that were applied, copies included. */
+  /** The number of commands applied, including duplicates. */
   applied = 0;
 
   constructor(seed: number, size = 3, options: Partial<KvOptions> = {}) {
     this.prng = createPrng(seed);
     this.machine = new KvStateMachine(new MemoryStorage(), options);
     this.places = Array.from({ length: size }, (_, id) => ({ id, host: 'fake', port: FIRST_PORT + id }));
-    // Each server takes over the callbacks of the state machine, which they share here.
+    // Each server overwrites the shared state machine's callbacks, so collect them and call them all.
     const { machine } = this;
     const callbacks: Pick<KvStateMachine, 'onChange' | 'onKeyChange'>[] = [];
     this.servers = this.places.map(({ id }) => {
@@ -84,7 +84,7 @@ export class FakeCluster {
     return server;
   }
 
-  /** A client that was not started. */
+  /** Creates a client without starting it. */
   core(options: Partial<CoreOptions> = {}): ClientCore {
     return new ClientCore({
       clock: this.process.clock,
@@ -100,13 +100,13 @@ export class FakeCluster {
     });
   }
 
-  /** A client that is connected. */
+  /** Creates a client and waits until it is connected. */
   connected(options: Partial<CoreOptions> = {}): ClientCore {
     const core = this.core(options);
     let answer: KvraftError | null | undefined;
     core.start((error) => (answer = error));
     this.scheduler.runUntil(() => answer !== undefined, this.nowMs + 60_000);
-    if (answer !== null) throw answer ?? new Error('start was never answered');
+    if (answer !== null) throw answer ?? new Error('start never called back');
     return core;
   }
 
@@ -123,18 +123,18 @@ export class FakeCluster {
   }
 }
 
-/** One of the servers: the real RPC service over a replicator that pretends. */
+/** One server: the real RPC service on top of a fake replicator. */
 export class FakeServer implements Replicator<Reply>, StateHolder {
   readonly id: number;
   readonly pipes = new Set<FakePipe>();
   isUp = true;
-  /** Cut off from the others: it knows no leader, and what it is asked stays undone. */
+  /** An isolated server knows no leader and cannot complete requests. */
   isIsolated = false;
-  /** Takes what comes and answers nothing. */
+  /** A frozen server accepts data but never responds. */
   isFrozen = false;
-  /** Null: the cluster's. */
+  /** Overrides the cluster's ID unless null. */
   clusterId: string | null = null;
-  /** What it says to everything that it is to propose. */
+  /** If set, every proposal fails with this error. */
   refusal: KvraftError | null = null;
   readonly #cluster: FakeCluster;
   readonly #service: RpcService;
@@ -163,14 +163,14 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
     for (const pipe of this.pipes) pipe.break();
   }
 
-  /** Comes back with other data, as what it is from now on. */
+  /** Restarts the server as a member of another cluster, as after a restore. */
   restore(clusterId: string): void {
     this.crash();
     this.clusterId = clusterId;
     this.isUp = true;
   }
 
-  /** Goes on at another address, of which all servers know. */
+  /** Restarts the server at a new address, which all servers know. */
   move(): void {
     this.crash();
     const { places } = this.#cluster;
@@ -178,12 +178,12 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
     this.isUp = true;
   }
 
-  /** Says to clients that are connected where all servers are. */
+  /** Announces the servers' addresses to connected clients. */
   tellPlaces(): void {
     this.#service.serversChanged();
   }
 
-  /** The leader is lost: what it was asked may be committed all the same, and is asked again. */
+  /** Accepts a client connection. */
   accept(handler: StreamHandler): FakePipe {
     const { scheduler, prng } = this.#cluster;
     const pipe = new FakePipe({ scheduler, prng, handler, onEnd: () => this.pipes.delete(pipe) });
@@ -240,7 +240,7 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
   }
 
   holdState(_stale: boolean, _deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
-    const error = new KvraftError('INTERNAL', 'nothing here is on a disk');
+    const error = new KvraftError('INTERNAL', 'the fake cluster does not support backups');
     this.#cluster.scheduler.schedule(1, () => done({ ok: false, error }));
   }
 

@@ -18,17 +18,17 @@ interface FakePipeOptions {
 
 const LATENCY_MS_MAX = 3;
 
-/** A connection that can be cut behind any byte, in either direction, and delivers in pieces. */
+/** A connection that delivers data in random chunks and can be cut at any byte in either direction. */
 export class FakePipe implements ClientStream {
   readonly #options: FakePipeOptions;
   #server: ServerSide | null = null;
   #isOver = false;
-  /** Bytes that get through before the connection is cut. */
+  /** The number of bytes delivered before the connection is cut. */
   toServerBytesMax = Infinity;
   toClientBytesMax = Infinity;
   toServerBytes = 0;
   toClientBytes = 0;
-  /** When what was sent last arrives: order is kept. */
+  /** The arrival time of the last chunk, which keeps chunks in order. */
   #toServerMs = 0;
   #toClientMs = 0;
   readonly serverEnd: ConnectionStream;
@@ -60,7 +60,7 @@ export class FakePipe implements ClientStream {
     this.#options.scheduler.schedule(0, () => this.#end(null));
   }
 
-  /** Both ends lose the connection. */
+  /** Resets the connection at both ends. */
   break(): void {
     this.#options.scheduler.schedule(0, () => this.#end(new Error('connection reset')));
   }

@@ -10,20 +10,20 @@ import type { CallOutcome, PendingCall } from './pending-call.ts';
 import { promised } from './sender.ts';
 
 const DEFAULT_TTL_MS = 10_000;
-/** Below, a lease would spend its time on the way to the servers. */
+/** A shorter lease would spend most of its lifetime in transit to the servers. */
 const TTL_MS_MIN = 100;
 
-/** Of a lease; throws `INVALID_ARGUMENT`. */
+/** Validates a lease's TTL and applies the default and the minimum. Throws `INVALID_ARGUMENT`. */
 export function leaseTtlMs(ttl: unknown): number {
   return Math.max(TTL_MS_MIN, ttlMs(ttl ?? DEFAULT_TTL_MS));
 }
 
-/** On the monotonic clock; Infinity without a timeout. */
+/** Returns a call's deadline on the monotonic clock, or Infinity if it has no timeout. */
 export function deadlineOf({ clock }: ClientParts, { timeout }: CallOptions): number {
   return timeout === undefined ? Infinity : clock.monotonicMs() + timeoutMs(timeout, 'timeout');
 }
 
-/** What gives something back: once, and after a failure once more when it is asked for again. */
+/** Makes a release function idempotent: it runs once, but can be retried after a failure. */
 function ending(
   { core, clock, timeoutMs }: ClientParts,
   end: (deadlineMs: number, done: (outcome: CallOutcome<unknown>) => void) => PendingCall,
@@ -40,7 +40,7 @@ function ending(
   return () => (ended ??= run());
 }
 
-/** A lease that is kept alive. */
+/** A lease that the client keeps alive. */
 export class HeldLease implements Lease {
   readonly #keeper: LeaseKeeper;
   readonly #lost = new AbortController();
@@ -66,7 +66,7 @@ export class HeldLease implements Lease {
         deadlineMs,
         end: (code, cause) => {
           lease.#keeper.abandon();
-          done({ ok: false, error: new KvraftError(code, 'no lease was granted', { cause }) });
+          done({ ok: false, error: new KvraftError(code, 'the lease was not granted', { cause }) });
         },
       };
     });
@@ -96,7 +96,7 @@ export class HeldLease implements Lease {
 
 export interface HoldOptions {
   readonly name: Bytes;
-  /** The name as it is sent. */
+  /** The lock's name in wire format. */
   readonly key: string;
   readonly value: Uint8Array;
   readonly ttlMs: number;
@@ -104,14 +104,14 @@ export interface HoldOptions {
   readonly signal: AbortSignal | undefined;
 }
 
-/** A lock that was acquired and is kept. */
+/** A lock that has been acquired and is being kept alive. */
 export class HeldKey implements Leadership {
-  /** Why it was lost; null while it was not. */
+  /** The reason why the lock was lost, or null. */
   lost: KvraftError | null = null;
   readonly #keeper: LockKeeper;
   readonly #name: Bytes;
   readonly #ended = new AbortController();
-  /** The caller's signal may be that of the whole program: nothing hangs on it once the lock is gone. */
+  /** Removes the listener from the caller's signal, which may outlive the lock by far. */
   readonly #forgetSignal: () => void;
   readonly #release: () => Promise<void>;
 
@@ -122,7 +122,7 @@ export class HeldKey implements Leadership {
     this.#forgetSignal = onAbort(signal, () => this.#ended.abort(signal?.reason));
   }
 
-  /** Waits until the lock is this client's. The signal ends the waiting, and after that aborts the held signal, too. */
+  /** Waits for the lock. The caller's signal cancels the wait, and later also aborts the lock's own signal. */
   static async acquire(parts: ClientParts, options: HoldOptions): Promise<HeldKey> {
     const held = new HeldKey(parts, options);
     try {

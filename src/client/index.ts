@@ -1,4 +1,4 @@
-/** The typed client of a kvraft cluster. */
+/** The TypeScript client for a kvraft cluster. */
 export { KvraftError, type ErrorCode, type Outcome } from '../base/errors.ts';
 
 export type * from './access.ts';

@@ -1,4 +1,4 @@
-/** What applications pass in, checked and brought into the form that is sent. All throw `INVALID_ARGUMENT`. */
+/** Validates arguments and converts them to wire format. All functions throw `INVALID_ARGUMENT`. */
 import { KvraftError } from '../base/errors.ts';
 import type { Fence, Op } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { Bytes, BatchOperation } from './options.ts';
@@ -9,116 +9,116 @@ export const invalid = (message: string): KvraftError => new KvraftError('INVALI
 // eslint-disable-next-line no-control-regex
 const ascii = /^[\0-\x7f]*$/;
 
-/** Halves of characters, which UTF-8 cannot say: different texts would become the same bytes. */
+/** Matches unpaired surrogates, which UTF-8 cannot encode: different strings would map to the same bytes. */
 const half = /\p{Surrogate}/u;
 
-/** The bytes as a string of one character each. */
+/** Converts a string or byte array to a latin1 string with one character per byte. */
 export function bytesText(bytes: unknown, what: string): string {
   if (bytes instanceof Uint8Array) return viewOf(bytes).toString('latin1');
-  if (typeof bytes !== 'string') throw invalid(`${what} is a string or a Uint8Array, not ${describe(bytes)}`);
+  if (typeof bytes !== 'string') throw invalid(`${what} must be a string or a Uint8Array, not ${describe(bytes)}`);
   if (ascii.test(bytes)) return bytes;
-  if (half.test(bytes)) throw invalid(`${what} holds half a character: ${JSON.stringify(bytes)}`);
+  if (half.test(bytes)) throw invalid(`${what} contains an unpaired surrogate: ${JSON.stringify(bytes)}`);
   return Buffer.from(bytes, 'utf8').toString('latin1');
 }
 
-/** A key as it is sent. */
+/** Validates a key and converts it to wire format. */
 export function keyText(key: unknown): string {
   const text = bytesText(key, 'a key');
-  if (text === '') throw invalid('a key has at least one byte');
+  if (text === '') throw invalid('a key must not be empty');
   return text;
 }
 
-/** A copy: the caller may go on using his. */
+/** Returns a copy of the value, so that the caller can reuse the buffer. */
 export function valueBytes(value: unknown, what = 'a value'): Uint8Array {
   const bytes = givenBytes(value, what);
   return bytes === value ? Buffer.from(bytes) : bytes;
 }
 
-/** The caller's own bytes, or those of his string. */
+/** Returns the caller's byte array without copying it, or the UTF-8 encoding of a string. */
 export function givenBytes(given: unknown, what: string): Uint8Array {
   if (typeof given === 'string') return Buffer.from(given, 'utf8');
   if (given instanceof Uint8Array) return given;
-  throw invalid(`${what} is a string or a Uint8Array, not ${describe(given)}: JSON.stringify it, perhaps`);
+  throw invalid(`${what} must be a string or a Uint8Array, not ${describe(given)}: serialize it first, for example with JSON.stringify`);
 }
 
-/** Milliseconds to live as they are sent, 0 for a key that stays. */
+/** Converts a TTL to wire format: whole milliseconds, or 0 for no expiry. */
 export function ttlMs(ttl: unknown): number {
   if (ttl === undefined) return 0;
   if (typeof ttl === 'number' && ttl > 0 && ttl <= Number.MAX_SAFE_INTEGER) return Math.ceil(ttl);
-  throw invalid(`a ttl is a number of milliseconds above 0, not ${describe(ttl)}`);
+  throw invalid(`ttl must be a positive number of milliseconds, not ${describe(ttl)}`);
 }
 
-/** The same where a key that is to stay is not left to chance: `null` says so. */
+/** Like `ttlMs`, but the TTL is required, and no expiry must be requested explicitly with `null`. */
 export function lastingTtlMs(ttl: unknown): number {
-  if (ttl === undefined) throw invalid('a ttl is missing: milliseconds, or null for a key that is to stay');
+  if (ttl === undefined) throw invalid('ttl is required: pass milliseconds, or null for no expiry');
   return ttl === null ? 0 : ttlMs(ttl);
 }
 
-/** Flags of a value as they are sent. */
+/** Validates a value's flags, which default to 0. */
 export function flagBits(flags: unknown): number {
   if (flags === undefined) return 0;
   if (typeof flags === 'number' && flags >>> 0 === flags) return flags;
-  throw invalid(`flags are a whole number of 32 bits, not ${describe(flags)}`);
+  throw invalid(`flags must be an unsigned 32-bit integer, not ${describe(flags)}`);
 }
 
-/** Of a lease as `Client.lease` gives it. */
+/** Returns the ID of a lease from `Client.lease`. */
 export function leaseId(lease: unknown): number {
   const id = typeof lease === 'object' && lease !== null ? (lease as { id?: unknown }).id : undefined;
   if (Number.isSafeInteger(id) && (id as number) > 0) return id as number;
-  throw invalid(`a lease is what client.lease() gave, not ${describe(lease)}`);
+  throw invalid(`lease must be an object returned by client.lease(), not ${describe(lease)}`);
 }
 
 export function versionNumber(version: unknown, what: string): number {
   if (Number.isSafeInteger(version) && (version as number) > 0) return version as number;
-  throw invalid(`${what} is a version that the store has given, not ${describe(version)}`);
+  throw invalid(`${what} must be a version returned by the store, not ${describe(version)}`);
 }
 
 export function positiveInteger(value: unknown, what: string): number {
   if (Number.isSafeInteger(value) && (value as number) > 0) return value as number;
-  throw invalid(`${what} is a whole number above 0, not ${describe(value)}`);
+  throw invalid(`${what} must be a positive integer, not ${describe(value)}`);
 }
 
-/** Milliseconds that a call may take. `Infinity` is allowed. */
+/** Validates a timeout in milliseconds. `Infinity` is allowed. */
 export function timeoutMs(timeout: unknown, what: string): number {
   if (typeof timeout === 'number' && timeout > 0) return timeout;
-  throw invalid(`${what} is a number of milliseconds above 0, not ${describe(timeout)}`);
+  throw invalid(`${what} must be a positive number of milliseconds, not ${describe(timeout)}`);
 }
 
 export function fenceOf(fence: unknown): Fence | null {
   if (fence === undefined) return null;
-  if (typeof fence !== 'object' || fence === null) throw invalid('a fence is { lock, token }');
+  if (typeof fence !== 'object' || fence === null) throw invalid('fence must be { lock, token }');
   const { lock, token } = fence as { lock?: unknown; token?: unknown };
-  return { lock: keyText(lock), token: versionNumber(token, 'the token of a fence') };
+  return { lock: keyText(lock), token: versionNumber(token, 'fence.token') };
 }
 
-/** Refuses options under names that nobody knows: a misspelt one would be ignored otherwise. */
+/** Rejects unknown options, because a misspelled option would otherwise be silently ignored. */
 export function checkNames(options: unknown, names: ReadonlySet<string>): void {
   if (typeof options !== 'object' || options === null)
-    throw invalid(`options are an object, not ${describe(options)}`);
+    throw invalid(`options must be an object, not ${describe(options)}`);
   for (const name of Object.keys(options)) {
-    if (!names.has(name)) throw invalid(`there is no option ${name} here, only ${[...names].join(', ')}`);
+    if (!names.has(name)) throw invalid(`unknown option ${name}; valid options are ${[...names].join(', ')}`);
   }
 }
 
-/** Of a call: `names` are those of all options that it knows. */
+/** Validates a call's `signal`, and its option names against `names`. */
 export function checkOptions(options: unknown, names: ReadonlySet<string>): void {
   checkNames(options, names);
   const { signal } = options as { signal?: unknown };
   if (signal === undefined || isSignal(signal)) return;
-  throw invalid(`signal is an AbortSignal, as an AbortController has it, not ${describe(signal)}`);
+  throw invalid(`signal must be an AbortSignal, not ${describe(signal)}`);
 }
 
-/** By what is used of it: there are others than this realm's. */
+/** Checks the shape instead of using `instanceof`, because a signal can come from another realm. */
 const isSignal = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value;
 
-/** The bytes that a string of `bytesText` stands for, as text. */
+/** Decodes the result of `bytesText` as UTF-8. */
 export const textOf = (key: string): string =>
   ascii.test(key) ? key : Buffer.from(key, 'latin1').toString('utf8');
 
 export const bytesOf = (key: string): Uint8Array => Uint8Array.from(Buffer.from(key, 'latin1'));
 
-/** Text where it is text: given back, it is the same again. */
+/** Returns a string if the bytes are valid UTF-8, and a byte array otherwise, so that the result round-trips. */
 export function shownBytes(bytes: string): Bytes {
   const text = textOf(bytes);
   return Buffer.from(text, 'utf8').toString('latin1') === bytes ? text : bytesOf(bytes);
@@ -150,7 +150,7 @@ interface PutFields extends LifetimeFields {
 
 export function putOp(key: Bytes, value: Bytes, fields: PutFields): Op {
   const { ifVersion, ifAbsent } = fields;
-  if (ifAbsent !== undefined && typeof ifAbsent !== 'boolean') throw invalid('ifAbsent is true or left out');
+  if (ifAbsent !== undefined && typeof ifAbsent !== 'boolean') throw invalid('ifAbsent must be true or omitted');
   if (ifVersion === undefined) {
     return {
       op: 'set',
@@ -161,7 +161,7 @@ export function putOp(key: Bytes, value: Bytes, fields: PutFields): Op {
       when: ifAbsent === true ? 'absent' : 'always',
     };
   }
-  if (ifAbsent === true) throw invalid('a put goes by ifVersion or by ifAbsent, not by both');
+  if (ifAbsent === true) throw invalid('ifVersion and ifAbsent cannot be used together');
   return casOp(key, ifVersion, value, fields);
 }
 
@@ -191,9 +191,9 @@ const stepNames = {
 } as const satisfies Record<BatchOperation['op'], ReadonlySet<string>>;
 
 export function batchOps(operations: readonly BatchOperation[]): Op[] {
-  if (!Array.isArray(operations)) throw invalid('a batch is an array of operations');
+  if (!Array.isArray(operations)) throw invalid('a batch must be an array of operations');
   if (operations.length > rpcLimits.opsMax) {
-    throw invalid(`a batch has at most ${rpcLimits.opsMax} operations, not ${operations.length}`);
+    throw invalid(`a batch can have at most ${rpcLimits.opsMax} operations, not ${operations.length}`);
   }
   return (operations as readonly BatchOperation[]).map((step, at) => {
     try {
@@ -205,9 +205,9 @@ export function batchOps(operations: readonly BatchOperation[]): Op[] {
 }
 
 function stepOp(step: BatchOperation): Op {
-  if (typeof step !== 'object' || step === null) throw invalid('an operation is an object');
+  if (typeof step !== 'object' || step === null) throw invalid('an operation must be an object');
   const name: string = step.op;
-  if (!Object.hasOwn(stepNames, name)) throw invalid(`there is no operation ${name}`);
+  if (!Object.hasOwn(stepNames, name)) throw invalid(`unknown operation: ${name}`);
   checkNames(step, stepNames[step.op]);
   switch (step.op) {
     case 'put':

@@ -9,7 +9,7 @@ import { refusalOf } from '../wire/op-failures.ts';
 interface Bench {
   readonly cluster: FakeCluster;
   readonly db: Client;
-  /** Lets the cluster answer. */
+  /** Runs the simulation until the call completes. */
   readonly done: <T>(call: Promise<T>) => Promise<T>;
 }
 
@@ -18,7 +18,7 @@ async function open(release = 2): Promise<Bench> {
   const { scheduler, process, prng, dial, machine } = cluster;
   machine.upgrade(release, 0);
   const done = async <T>(call: Promise<T>): Promise<T> => {
-    // Awaited below.
+    // Avoid an unhandled rejection. The caller awaits the returned promise.
     call.catch(() => undefined);
     scheduler.runFor(1_000);
     return call;
@@ -29,7 +29,7 @@ async function open(release = 2): Promise<Bench> {
   return { cluster, db, done };
 }
 
-test('a counter makes a missing key, stops at 0, begins at 0 again behind its end, and leaves a text alone', async () => {
+test('increment creates a missing key, stops at 0, wraps around at 2^64, and rejects a non-numeric value', async () => {
   const { db, done } = await open();
   const count = async (by?: number): Promise<bigint> => (await done(db.increment('n', by))).value;
   assert.equal(await count(), 1n);
@@ -46,7 +46,7 @@ test('a counter makes a missing key, stops at 0, begins at 0 again behind its en
     await assert.rejects(db.increment('n', by as number), { code: 'INVALID_ARGUMENT' }, String(by));
 });
 
-test('a counter goes a while after it was made, however often it counts', async () => {
+test('incrementing an existing counter does not extend its TTL', async () => {
   const { db, done } = await open();
   const count = async (): Promise<bigint> => (await done(db.increment('n', 1, { ttl: 3_500 }))).value;
   assert.deepEqual([await count(), await count(), await count()], [1n, 2n, 3n]);
@@ -54,7 +54,7 @@ test('a counter goes a while after it was made, however often it counts', async 
   await assert.rejects(db.increment('n', 1, { ttl: 0 }), { code: 'INVALID_ARGUMENT' });
 });
 
-test('a touch reads the entry, gives it another time, and says when there is none', async () => {
+test('touch returns the entry with its new TTL, or null for a missing key', async () => {
   const { db, done } = await open();
   assert.equal(await done(db.touch('k', 5_000)), null);
   const { version } = await done(db.put('k', 'v', { flags: 7 }));
@@ -66,12 +66,12 @@ test('a touch reads the entry, gives it another time, and says when there is non
   assert.ok(((await done(db.get('k')))?.ttl ?? 0) > 0);
   assert.equal((await done(db.touch('k', null)))?.ttl, null);
   assert.equal((await done(db.get('k')))?.ttl, null);
-  // Left out, it would have the key stay for ever.
+  // The TTL is required, so that omitting it cannot remove the expiry by accident.
   for (const ttl of [undefined, 0, '5s'])
     await assert.rejects(db.touch('k', ttl as number), { code: 'INVALID_ARGUMENT' }, String(ttl));
 });
 
-test('a getset tells the value that the key had, an empty one too', async () => {
+test('getset returns the previous value, even if it is empty', async () => {
   const { db, done } = await open();
   assert.equal((await done(db.getset('k', ''))).previous, null);
   assert.equal((await done(db.getset('k', '{"a":1}'))).previous?.string(), '');
@@ -81,7 +81,7 @@ test('a getset tells the value that the key had, an empty one too', async () => 
   assert.deepEqual([entry?.string(), entry?.version], ['new', version]);
 });
 
-test('what the cluster does not know yet fails alone, and says what to do', async () => {
+test('an operation that needs a newer cluster version fails alone, with upgrade instructions', async () => {
   const { cluster, db, done } = await open(1);
   const calls = [db.put('a', '1'), db.getset('a', '2'), db.put('b', '1')] as const;
   for (const call of calls) call.catch(() => undefined);
@@ -91,7 +91,7 @@ test('what the cluster does not know yet fails alone, and says what to do', asyn
   await assert.rejects(calls[1], refusal);
   cluster.machine.upgrade(2, 0);
   assert.equal((await done(db.getset('a', '2'))).previous?.string(), '1');
-  // A server of the first release only says that this is nothing.
+  // A release 1 server reports only that the operation is unknown.
   const none = new KvraftError('INVALID_ARGUMENT', 'an operation that is none');
   assert.equal(refusalOf([{ op: 'getset', key: 'a', value: Buffer.from('2') }], none).code, refusal.code);
   assert.equal(refusalOf([{ op: 'touch', key: 'a', ttlMs: 1 }], none), none);

@@ -85,7 +85,7 @@ const changeOf = ({ version, type, agoMs, record, previous }: RpcKeyChange): Key
   previous: previous && new ValueView(previous.value, previous.flags),
 });
 
-/** The calls of a connected core as promises. */
+/** The promise-based client, built on a connected `ClientCore`. */
 export class KvClient extends EventEmitter<ClientEvents> implements Client {
   readonly #parts: ClientParts;
   readonly #sender: Sender;
@@ -101,13 +101,15 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
     this.quotas = new QuotaManager(this.#sender);
   }
 
-  /** What the calls of a client are made of, for commands that say more to servers than programs do. */
+  /** Returns a client's internals, for CLI commands that need requests outside the public API. */
   static partsOf(client: Client): ClientParts {
-    if (!(client instanceof KvClient)) throw invalid('this is no client that connect() gave');
+    if (!(client instanceof KvClient)) throw invalid('expected a client returned by connect()');
     return client.#parts;
   }
 
-  /** The same client for writes that bring back what a store had: its keys and values may be longer than new ones. */
+  /**
+   * Returns a view of the client for restoring earlier data, which may exceed the current key and value size limits.
+   */
   static bringingBack(client: Client): Client {
     return new KvClient({ ...KvClient.partsOf(client), bringsBack: true });
   }
@@ -187,7 +189,7 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
   }
 
   async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<(Entry | null)[]> {
-    if (!Array.isArray(keys)) throw invalid('getMany takes an array of keys');
+    if (!Array.isArray(keys)) throw invalid('getMany requires an array of keys');
     return keys.length === 0 ? [] : this.#read(keys, options);
   }
 
@@ -208,7 +210,7 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
     while (found.length < wanted) {
       const changesMax = Math.min(wanted - found.length, rpcLimits.historyChangesMax);
       const request = { type: 'history', key: keyText(key), before, changesMax } as const;
-      // Of long values an answer has only the first changes, so only one without any says that there are no more.
+      // A reply with large values can be truncated, so only an empty reply marks the end.
       const changes = await this.#sender.ask(request, parseReply.history, options);
       const last = changes.at(-1);
       if (last === undefined) break;
@@ -275,7 +277,7 @@ export class KvClient extends EventEmitter<ClientEvents> implements Client {
     if (records.length !== texts.length) {
       throw new KvraftError(
         'PROTOCOL',
-        `a server answered ${texts.length} keys with ${records.length} records`,
+        `the server returned ${records.length} records for ${texts.length} keys`,
       );
     }
     return texts.map((key, i) => {

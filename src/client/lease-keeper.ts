@@ -7,29 +7,29 @@ import { failureOf } from '../wire/op-failures.ts';
 import type { ClientCore } from './core.ts';
 import type { CallOutcome, PendingCall } from './pending-call.ts';
 
-/** The part of a lease's time after which the client no longer counts on it: clocks do not run equally fast. */
+/** The fraction of the TTL for which the client trusts a lease. The margin allows for clock drift. */
 const TRUSTED_SHARE = 0.9;
-/** Parts of the trusted time after which the lease is kept alive: two attempts may fail. */
+/** The keep-alive interval as a fraction of the trusted time, which leaves time for two attempts to fail. */
 const KEEP_ALIVE_SHARE = 1 / 3;
 
 export interface LeaseKeeperOptions {
   readonly core: ClientCore;
   readonly clock: Clock;
   readonly ttlMs: number;
-  /** Called once, when the lease has ended or may have, unless `revoke` or `abandon` was called before. */
+  /** Called once when the lease has or may have ended, unless `revoke` or `abandon` was called first. */
   readonly onLost: (error: KvraftError) => void;
 }
 
 /**
- * Gets a lease and keeps it alive. The cluster ends a lease by its own time, which runs no faster than real time; so
- * the lease lasts at least its time to live from the moment at which the client asked for it, or asked to keep it
- * alive. The client counts on nine tenths of that, by its own clocks, and on nothing else: it needs no answer to know
- * that the lease may be lost.
+ * Acquires a lease and keeps it alive. The cluster expires leases by its log time, which runs no faster than
+ * real time, so a lease lasts at least its TTL from the moment the client sent the grant or keep-alive. The
+ * client relies on only 90% of that, measured by its own clocks, so it needs no response to know that the
+ * lease may be lost.
  */
 export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
   #id = 0;
-  /** Since the lease was asked for, or asked to be kept alive, and was alive after that. */
+  /** Measures the time since the last successful grant or keep-alive was sent. */
   #confirmed: Stopwatch;
   #state: 'new' | 'granting' | 'held' | 'over' = 'new';
   #call: PendingCall | null = null;
@@ -42,22 +42,22 @@ export class LeaseKeeper {
     this.#confirmed = new Stopwatch(options.clock);
   }
 
-  /** 0 before it is granted. */
+  /** 0 until the lease is granted. */
   get id(): number {
     return this.#id;
   }
 
-  /** Whether the lease has surely not ended. Also true to the moment after a pause of this process, or of the machine. */
+  /** True if the lease has definitely not expired. Accurate even right after the process or machine was paused. */
   get isHeld(): boolean {
     return this.#state === 'held' && this.#leftMs > 0;
   }
 
-  /** How long the lease will surely not end. */
+  /** The time for which the lease is still guaranteed. */
   get #leftMs(): number {
     return this.#options.ttlMs * TRUSTED_SHARE - this.#confirmed.elapsedMs;
   }
 
-  /** Asks for the lease until it is granted; `done` is called once, unless `abandon` is called before. */
+  /** Requests the lease, with retries. `done` is called once, unless `abandon` is called first. */
   grant(deadlineMs: number, done: (error: KvraftError | null) => void): void {
     this.#state = 'granting';
     const op = { op: 'lease-grant', ttlMs: this.#options.ttlMs } as const;
@@ -73,45 +73,45 @@ export class LeaseKeeper {
       this.#forgetCore = this.#options.core.onClose(() => this.#lose('the client was closed'));
       this.#trust(asked);
       if (this.#state === 'held') done(null);
-      else done(lost('its grant came too late'));
+      else done(lost('the grant arrived too late'));
     });
   }
 
   /**
-   * Ends a lease that was granted, and with it its keys; `done` is told whether that is known. Also one that was lost: the
-   * cluster's time stands still while the cluster is down, and its leases last as much longer.
+   * Revokes a granted lease and deletes its keys. This is useful even for a lost lease: log time stops while
+   * the cluster is down, so the lease may still exist.
    */
   revoke(deadlineMs: number, done: (outcome: CallOutcome<unknown>) => void): PendingCall {
     this.#end();
     return this.#write({ op: 'lease-revoke', lease: this.#id }, deadlineMs, done);
   }
 
-  /** Keeps it alive no longer; it ends by itself. */
+  /** Stops renewing the lease and lets it expire. */
   abandon(): void {
     this.#end();
   }
 
   #keepAlive(): void {
     const leftMs = this.#leftMs;
-    if (leftMs <= 0) return this.#lose('this process or its machine stood still for too long');
+    if (leftMs <= 0) return this.#lose('this process or machine was paused for too long');
     const deadlineMs = this.#options.clock.monotonicMs() + leftMs;
     this.#write({ op: 'lease-keep-alive', lease: this.#id }, deadlineMs, (outcome, asked) => {
       if (this.#state !== 'held') return;
-      // There may be time for another attempt; if not, the other timer says so.
+      // Try again. If there is not enough time left, the loss timer fires first.
       if (!outcome.ok) this.#schedule();
       else if (outcome.value.status === 'ok') this.#trust(asked);
-      else this.#lose('the cluster has ended it');
+      else this.#lose('the cluster expired or revoked it');
     });
   }
 
-  /** The lease was alive at some moment after this began to run. */
+  /** Records that the lease was alive at some point after `confirmed` started. */
   #trust(confirmed: Stopwatch): void {
     this.#confirmed = confirmed;
     this.#lossTimer?.cancel();
     const leftMs = this.#leftMs;
-    if (leftMs <= 0) return this.#lose('it was not heard of in time');
+    if (leftMs <= 0) return this.#lose('the confirmation arrived too late');
     this.#lossTimer = this.#options.clock.setTimer(leftMs, () =>
-      this.#lose('it could not be kept alive in time'),
+      this.#lose('it could not be renewed in time'),
     );
     this.#schedule();
   }
@@ -161,7 +161,7 @@ export class LeaseKeeper {
 type LeaseOp = Extract<Op, { op: 'lease-grant' | 'lease-keep-alive' | 'lease-revoke' }>;
 type LeaseOutcome = CallOutcome<OpResult>;
 
-const lost = (reason: string): KvraftError => new KvraftError('LEASE_LOST', `the lease is lost: ${reason}`);
+const lost = (reason: string): KvraftError => new KvraftError('LEASE_LOST', `the lease was lost: ${reason}`);
 
 const noResult = (): KvraftError =>
-  new KvraftError('INTERNAL', 'a write without a result', { outcome: 'unknown' });
+  new KvraftError('INTERNAL', 'the server returned no result for a write', { outcome: 'unknown' });

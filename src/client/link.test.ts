@@ -9,7 +9,7 @@ import type { BringCredentials } from './credentials.ts';
 import type { StreamHandler } from './dial.ts';
 import { Link } from './link.ts';
 
-/** A link, the stream that it was given, and what it has told and written. */
+/** A link under test, with its stream, the events it reported and the bytes it wrote. */
 class Opened {
   readonly told: string[] = [];
   readonly written: Uint8Array[] = [];
@@ -51,15 +51,15 @@ const welcome = (features: number, leaderId: number | null = 0): Buffer => {
   return encodeWelcome({ features, ...server, keyBytesMax: 250, valueBytesMax: 1_000 });
 };
 
-test('a host with several addresses that cannot be reached gives the reason of each', () => {
+test('the error for an unreachable host includes the reason for each of its addresses', () => {
   const { link, stream, told } = new Opened();
   const faults = ['connect ETIMEDOUT 192.0.2.1:8000', 'connect ENETUNREACH 2001:db8::1:8000'];
   stream?.closed(new AggregateError(faults.map((fault) => new Error(fault))));
-  assert.deepEqual(told, [`server far:8000 cannot be reached: ${faults.join(', ')}`]);
+  assert.deepEqual(told, [`server far:8000 is unreachable: ${faults.join(', ')}`]);
   assert.ok(link.isIdle);
 });
 
-test('a server is asked for what it knows: one of the first release for keys with their values', async () => {
+test('keysOnly is omitted from range requests to a release 1 server', async () => {
   const range = { type: 'range', stale: false, start: '', end: null, reverse: false, entriesMax: 9 } as const;
   for (const features of [0, allFeatures]) {
     const { link, stream, written } = new Opened();
@@ -70,7 +70,7 @@ test('a server is asked for what it knows: one of the first release for keys wit
   }
 });
 
-test('a server is told first who the client is, if it wants to know', async () => {
+test('the link logs in before it is ready, if the server supports login', async () => {
   const token = { token: 'kvraft_1_x' };
   const old = new Opened((done) => done(token));
   old.stream?.received(welcome(0));
@@ -85,16 +85,16 @@ test('a server is told first who the client is, if it wants to know', async () =
   assert.deepEqual(told, ['welcome']);
 });
 
-test('a connection on which the login goes nowhere is given up, and says why', () => {
+test('a stalled login closes the connection with the reason', () => {
   for (const [bring, why] of [
-    [(done) => done({ token: 'kvraft_1_x' }), /knows no leader/],
-    [() => undefined, /the function credentials gives no answer/],
+    [(done) => done({ token: 'kvraft_1_x' }), /has no leader/],
+    [() => undefined, /the credentials function timed out/],
   ] satisfies [BringCredentials, RegExp][]) {
     const { link, stream, told } = new Opened(bring);
     stream?.received(welcome(allFeatures, null));
     for (let tick = 0; tick < 200 && told.length === 0; tick++) {
       link.tick();
-      // To the question who leads.
+      // Reply to the ping, without a leader.
       stream?.received(encodeReply.ping(tick + 2, null));
     }
     assert.match(told.join(), why);

@@ -29,13 +29,13 @@ import { timings } from './timings.ts';
 import { VitalSigns } from './vital-signs.ts';
 
 export interface LinkHandler {
-  /** The server is there for this client, and knows who it is, where there is something to show. */
+  /** Called when the handshake has completed, including the login if the client has credentials. */
   welcomed(link: Link, welcome: RpcWelcome): void;
-  /** Called once, before the requests that were under way are told. */
+  /** Called once, before the requests in flight are failed. */
   closed(link: Link, error: KvraftError): void;
-  /** A reply named the server that leads. */
+  /** Called when a reply names the leader. */
   leaderHint(leaderId: number): void;
-  /** The server says where all of them are now. */
+  /** Called when the server announces new addresses for the cluster's members. */
   serversChanged(link: Link, servers: readonly RpcServerAddress[]): void;
 }
 
@@ -44,14 +44,14 @@ export interface LinkOptions {
   readonly dial: Dial;
   readonly clock: Clock;
   readonly clusterId: string;
-  /** Null: the client is nobody, or who its certificate says. */
+  /** Null if the client is anonymous or authenticates with its certificate. */
   readonly credentials: BringCredentials | null;
   readonly handler: LinkHandler;
 }
 
 const knownCodes: ReadonlySet<string> = new Set(errorCodes);
 
-/** One connection to one server: introduces itself, sends requests, and tells each what became of it. */
+/** One connection to one server. Performs the handshake, sends requests and dispatches replies. */
 export class Link {
   readonly server: KnownServer;
   readonly #options: LinkOptions;
@@ -64,12 +64,12 @@ export class Link {
   #sendIsDue = false;
   #error: KvraftError | null = null;
   #isClosed = false;
-  /** Ranges that live on this connection. */
+  /** The number of ranges and backups that depend on this connection. */
   #holds = 0;
   #isRetiring = false;
-  /** Null where the client has nothing to show, or the server does not want to know. */
+  /** Null if the client has no credentials or the server does not support login. */
   #login: Login | null = null;
-  /** Since the server has introduced itself. */
+  /** Null until the server's welcome message has arrived. */
   #vitalSigns: VitalSigns | null = null;
   #ticks = 0;
   readonly #openedMs: number;
@@ -88,13 +88,13 @@ export class Link {
     this.#stream.write(encodeHello({ version: RPC_VERSION, features: allClientFeatures, clusterId }));
   }
 
-  /** What the server said of itself. Only once it did. */
+  /** The server's welcome message. Available only after the handshake. */
   get welcome(): RpcWelcome {
-    assert(this.#welcome !== null, 'the server has introduced itself');
+    assert(this.#welcome !== null, 'the handshake has completed');
     return this.#welcome;
   }
 
-  /** How long the server has known no leader, in ticks. */
+  /** How long the server has had no leader, in ticks. */
   get leaderlessTicks(): number {
     return this.#vitalSigns?.leaderlessTicks ?? 0;
   }
@@ -107,7 +107,7 @@ export class Link {
     return this.#pending.count === 0;
   }
 
-  /** Sends a request; `done` is called once, not inside this call. Returns what `cancel` takes. */
+  /** Sends a request and returns its ID for `cancel`. `done` is called once, asynchronously. */
   send<T>(request: RpcRequest, parse: (fields: Fields) => T, done: (reply: LinkReply<T>) => void): number {
     if (this.#isClosed) {
       this.#options.clock.defer(() => done({ kind: 'lost' }));
@@ -131,21 +131,21 @@ export class Link {
     return id;
   }
 
-  /** The server does not know the client any more: it is told anew, and may be asked again. */
+  /** If the server no longer accepts the client's login, logs in again and makes the error retryable. */
   #refused(error: KvraftError): LinkReply<never> {
     if (error.code !== 'UNAUTHENTICATED' || this.#login === null) return { kind: 'error', error };
     this.#login.begin(() => undefined);
     return { kind: 'error', error: retryable(error) };
   }
 
-  /** Nobody waits for the reply any more. */
+  /** Cancels a request and discards its reply. */
   cancel(id: number): void {
     if (!this.#pending.remove(id) || this.#isClosed) return;
     this.#write(encodeRequest(id, { type: 'cancel' }));
     this.#closeIfRetired();
   }
 
-  /** Keeps a connection that is replaced from being closed. */
+  /** Keeps the connection open, even after it is retired, until `release` is called. */
   hold(): void {
     this.#holds++;
   }
@@ -155,32 +155,32 @@ export class Link {
     this.#closeIfRetired();
   }
 
-  /** Another connection has taken over: this one goes as soon as nothing needs it. */
+  /** Closes the connection once it is no longer in use, because another one has replaced it. */
   retire(): void {
     this.#isRetiring = true;
     this.#closeIfRetired();
   }
 
-  /** Gives the connection up; `closed` follows, in a later turn. */
+  /** Closes the connection. The `closed` callback follows in a later event-loop iteration. */
   close(error: KvraftError): void {
     this.#error ??= error;
     this.#stream.close();
   }
 
-  /** Housekeeping, every `tickMs`. */
+  /** Checks timeouts and liveness. Called every `tickMs`. */
   tick(): void {
     if (this.#isClosed || this.#error !== null) return;
     if (this.#vitalSigns === null) {
-      if (++this.#ticks > timings.welcomeTicksMax) this.#giveUp('did not introduce itself in time');
+      if (++this.#ticks > timings.welcomeTicksMax) this.#giveUp('did not complete the handshake in time');
       return;
     }
     const diagnosis = this.#vitalSigns.tick(this.#pending);
     if (diagnosis === 'ask') this.#ping();
-    else if (diagnosis === 'dead') this.#giveUp('does not answer');
+    else if (diagnosis === 'dead') this.#giveUp('is not responding');
     this.#login?.tick(this.leaderlessTicks);
   }
 
-  /** Asks who leads; it is told by `leaderlessTicks`. */
+  /** Sends a ping. The reply names the leader and updates `leaderlessTicks`. */
   #ping(): void {
     const read = (fields: Fields) => {
       const leaderId = parseReply.ping(fields);
@@ -202,7 +202,7 @@ export class Link {
     this.#options.clock.defer(this.#sendWaiting);
   }
 
-  /** What one turn has to say leaves as one piece. */
+  /** Sends all frames from one event-loop iteration in a single write. */
   readonly #sendWaiting = (): void => {
     this.#sendIsDue = false;
     const frames = this.#unsent;
@@ -216,11 +216,11 @@ export class Link {
     if (this.#error !== null) return;
     if (this.#vitalSigns !== null) this.#vitalSigns.silentTicks = 0;
     if (this.#welcome === null && isTextRefusal(chunk)) {
-      this.#fail('OVERLOADED', 'has as many connections as it may', true);
+      this.#fail('OVERLOADED', 'has reached its connection limit', true);
       return;
     }
     if (this.#welcome === null && chunk.toString('latin1').startsWith('HTTP/'))
-      return this.#fail('PROTOCOL', 'speaks HTTP there: name its ClientPort or RpcPort', false);
+      return this.#fail('PROTOCOL', 'responded with HTTP: use its ClientPort or RpcPort instead', false);
     this.#decoder.push(chunk);
     const fault = decoded(() => {
       for (let payload = this.#decoder.next(); payload !== null; payload = this.#decoder.next()) {
@@ -230,7 +230,7 @@ export class Link {
       }
       return null;
     });
-    if (fault !== null) this.#fail('PROTOCOL', `does not speak this protocol: ${fault.message}`, false);
+    if (fault !== null) this.#fail('PROTOCOL', `does not speak the kvraft protocol: ${fault.message}`, false);
     else this.#closeIfRetired();
   }
 
@@ -239,14 +239,14 @@ export class Link {
     if (answer.kind === 'refusal') {
       const { code, message, retryable } = answer.refusal;
       this.close(
-        new KvraftError(known(code), `${this.#name} refuses this client: ${message}`, { retryable }),
+        new KvraftError(known(code), `${this.#name} rejected the connection: ${message}`, { retryable }),
       );
     } else if (answer.kind === 'other-version') {
-      const versions = `it speaks version ${answer.version} of the protocol, this client ${RPC_VERSION}`;
-      this.#fail('UNSUPPORTED_VERSION', `cannot be talked to: ${versions}`, false);
+      const versions = `it uses protocol version ${answer.version}, but this client uses ${RPC_VERSION}`;
+      this.#fail('UNSUPPORTED_VERSION', `is incompatible: ${versions}`, false);
     } else if (this.#options.clusterId !== '' && answer.welcome.clusterId !== this.#options.clusterId) {
       const { clusterId } = answer.welcome;
-      const message = `is of another cluster: ${clusterId}, not ${this.#options.clusterId}`;
+      const message = `belongs to another cluster: ${clusterId} instead of ${this.#options.clusterId}`;
       this.#fail('WRONG_CLUSTER', message, false);
     } else {
       const { welcome } = answer;
@@ -273,12 +273,12 @@ export class Link {
     const reply = decodeReply(payload);
     const pending = this.#pending.get(reply.id);
     if (reply.id === 0 && reply.error !== null) {
-      // Not about a request: the connection's last words.
+      // An error with ID 0 concerns the whole connection, which the server is about to close.
       return this.close(this.#errorOf(reply.error));
     }
     if (reply.id === 0 && reply.error === null)
       return this.#options.handler.serversChanged(this, parseReply.servers(reply.fields));
-    // Of a request that was cancelled: nobody wants to know.
+    // Ignore the reply to a cancelled request.
     if (pending === undefined) return;
     if (reply.error === null) {
       const settle = pending.read(reply.fields);
@@ -301,8 +301,8 @@ export class Link {
   get #farewell(): string {
     if (this.#welcome !== null) return 'closed the connection';
     return (
-      'closed the connection without a word: it is full, or the port is a LogPort, which is for servers alone, or it ' +
-      'speaks TLS, for which a client needs the option tls, and a command --ca'
+      'closed the connection without responding: it may be at its connection limit, this may be its peer port (LogPort), or it ' +
+      'may require TLS (use the tls option, or --ca on the command line)'
     );
   }
 
@@ -316,19 +316,19 @@ export class Link {
 
   #closeIfRetired(): void {
     if (!this.#isRetiring || this.#holds > 0 || !this.isIdle || this.#error !== null) return;
-    this.close(new KvraftError('CLOSED', `${this.#name} is not needed any more`));
+    this.close(new KvraftError('CLOSED', `the connection to ${this.#name} is no longer needed`));
   }
 
   #closed(cause: Error | null, hasOthers: boolean): void {
     this.#isClosed = true;
     const error = this.#error ?? this.#lossOf(cause);
-    // What refuses this client at one address of a host may be another server than that at the next one.
+    // The host's other addresses may lead to other servers, so a rejection is not final until all have been tried.
     this.#options.handler.closed(this, hasOthers && !error.retryable ? retryable(error) : error);
     for (const pending of this.#pending.takeAll()) pending.fail({ kind: 'lost' });
   }
 
   #lossOf(cause: Error | null): KvraftError {
-    const reason = cause === null ? this.#farewell : `cannot be reached: ${messageOf(cause)}`;
+    const reason = cause === null ? this.#farewell : `is unreachable: ${messageOf(cause)}`;
     const options = { retryable: tlsFault(cause) === null, ...(cause === null ? {} : { cause }) };
     return new KvraftError('UNREACHABLE', `${this.#name} ${reason}`, options);
   }
@@ -337,8 +337,8 @@ export class Link {
 const retryable = ({ code, message, outcome, cause }: KvraftError): KvraftError =>
   new KvraftError(code, message, { retryable: true, outcome, cause });
 
-/** A code that this client does not know is a newer server's. */
+/** Maps error codes from newer servers, which this client does not know, to `INTERNAL`. */
 const known = (code: string): ErrorCode => (knownCodes.has(code) ? (code as ErrorCode) : 'INTERNAL');
 
-/** What a port that serves a text protocol, too, says to everybody when it has no room. */
+/** Detects the text error that a port shared with the text protocol sends when it is at its connection limit. */
 const isTextRefusal = (chunk: Buffer): boolean => chunk.toString('latin1').startsWith('ERR_INTERNAL');

@@ -13,7 +13,7 @@ const db = await cluster.client();
 const texts = (live: LiveMap): Record<string, string> =>
   Object.fromEntries([...live].map(([key, entry]) => [key, entry.string()]));
 
-/** Notes each change, and resolves when the map is as it should be. */
+/** Records the map's changes. `until` resolves once the map has reached a version. */
 function follow(live: LiveMap): { seen: string[]; until: (version: number) => Promise<void> } {
   const seen: string[] = [];
   live.on('change', ({ type, key, entry, former }) => {
@@ -26,7 +26,7 @@ function follow(live: LiveMap): { seen: string[]; until: (version: number) => Pr
   return { seen, until };
 }
 
-test('a live map has the keys that there are, and follows each change', async () => {
+test('a live map loads the existing keys and follows every change', async () => {
   await db.put('user:1', 'Ada');
   await db.put('other', 'x');
   await using users = await db.live('user:');
@@ -44,7 +44,7 @@ test('a live map has the keys that there are, and follows each change', async ()
   assert.deepEqual(each, ['Alan', 'user:2', true]);
 });
 
-test('keys that are the same text, and other bytes, are two', async () => {
+test('binary keys that decode to the same text stay distinct', async () => {
   const keys = [0xfe, 0xff].map((byte) => Buffer.from([0x62, byte]));
   for (const key of keys) await db.put(key, 'x');
   await using live = await db.live('b');
@@ -52,7 +52,7 @@ test('keys that are the same text, and other bytes, are two', async () => {
   for (const key of keys) assert.deepEqual(live.get(key)?.keyBytes, new Uint8Array(key));
 });
 
-test('a live map outlives the loss of servers, and reads its keys anew when it was outrun', async () => {
+test('a live map reloads its keys after compaction and survives a leader failure', async () => {
   await db.batch(['a', 'b', 'c'].map((name) => ({ op: 'put', key: `late:${name}`, value: '1' })));
   let outrun = (): void => undefined;
   const gap = new Promise<void>((resolve) => (outrun = resolve));
@@ -86,7 +86,7 @@ test('a live map outlives the loss of servers, and reads its keys anew when it w
   assert.equal(live.get('late:c')?.string(), '3');
 });
 
-test('a map that cannot go on says so, and one that is not wanted any more ends in silence', async () => {
+test('a live map emits an error when it fails, but not when it is disposed of, closed or aborted', async () => {
   const lost = new KvraftError('WRONG_CLUSTER', 'another cluster');
   const failing: Pick<Client, 'range' | 'watch'> = {
     range: (options) => db.range(options),

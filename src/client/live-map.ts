@@ -9,26 +9,26 @@ import type { Bytes, CallOptions } from './options.ts';
 type Reading = Pick<Client, 'range' | 'watch'>;
 type Condition = (error: KvraftError) => boolean;
 
-/** The state that was read, or the changes that come next, are gone at the servers. */
+/** True if the servers no longer have the snapshot being read or the next changes. */
 const isOutrun: Condition = ({ code }) => code === 'COMPACTED' || code === 'SNAPSHOT_EXPIRED';
 
 const isPassing: Condition = (error) => isOutrun(error) || error.retryable;
 
-/** The application wanted it. */
+/** True if the application closed the client or aborted the map. */
 const isEnd: Condition = ({ code }) => code === 'CLOSED' || code === 'ABORTED';
 
 const is = (error: unknown, condition: Condition): boolean =>
   error instanceof KvraftError && condition(error);
 
-/** Reads all keys, watches them from there on, and reads them anew whenever it was outrun. */
+/** Implements `LiveMap`: reads all keys, watches them from that version, and reloads after falling too far behind. */
 export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
   readonly #client: Reading;
   readonly #prefix: Bytes;
   readonly #options: CallOptions;
-  /** By the bytes of their keys. */
+  /** Indexed by the key's raw bytes. */
   readonly #entries = new Map<string, Entry>();
   #version = 0;
-  /** What is read now. */
+  /** The range or watch that is currently open. */
   #source: AsyncDisposable | null = null;
   #isEnded = false;
 
@@ -39,7 +39,7 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
     this.#options = options;
   }
 
-  /** Resolves when all keys were read. */
+  /** Resolves once all keys are loaded. */
   static async open(client: Reading, prefix: Bytes, options: CallOptions): Promise<FollowedKeys> {
     const keys = new FollowedKeys(client, prefix, options);
     await keys.#readAll(isOutrun);
@@ -118,7 +118,7 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
     for await (const event of watch) this.#apply(event);
   }
 
-  /** Reads all keys, as often as it takes where a failure is one of these. */
+  /** Reads all keys, retrying after errors that match `mayFail`. */
   async #readAll(mayFail: Condition): Promise<void> {
     while (!this.#isEnded) {
       try {
@@ -135,7 +135,7 @@ export class FollowedKeys extends EventEmitter<LiveEvents> implements LiveMap {
     const version = await range.version;
     const entries = new Map<string, Entry>();
     for await (const entry of range) entries.set(bytesText(entry.keyBytes, 'a key'), entry);
-    // A range that was disposed of ends early.
+    // Disposing of the map ends the range early, so the entries may be incomplete.
     if (this.#isEnded) return;
     this.#version = version;
     for (const key of this.#entries.keys()) if (!entries.has(key)) this.#remove(key);

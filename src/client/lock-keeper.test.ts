@@ -11,7 +11,7 @@ import { sleepyClock } from './sleepy-clock.test-support.ts';
 
 const LOCK = 'lock';
 
-/** A client that wants the lock, and what it was told. */
+/** A client that competes for the lock, with its results. */
 class Contender {
   readonly keeper: LockKeeper;
   outcome: CallOutcome<number> | null = null;
@@ -50,11 +50,11 @@ class Contender {
 
   #run(done: () => boolean): void {
     const { scheduler } = this.#cluster;
-    assert(scheduler.runUntil(done, scheduler.nowMs + 60_000), 'an answer came');
+    assert(scheduler.runUntil(done, scheduler.nowMs + 60_000), 'the call completed');
   }
 }
 
-/** A client of servers that do not know `turn`. */
+/** Simulates a client of old servers, which do not know the `turn` request. */
 function ofOldServers(cluster: FakeCluster): ClientCore {
   const core = cluster.connected();
   const call = core.call.bind(core);
@@ -69,9 +69,9 @@ function ofOldServers(cluster: FakeCluster): ClientCore {
 
 for (const [servers, coreOf] of [
   ['', (cluster: FakeCluster) => cluster.connected()],
-  [' of servers that tell everybody', ofOldServers],
+  [' on servers without a wait queue', ofOldServers],
 ] as const)
-  test(`who waits for a lock${servers} that was taken long ago writes hardly anything, and gets it when it is free`, () => {
+  test(`a waiter for a long-held lock${servers} does not poll with writes, and gets the lock when it is released`, () => {
     const cluster = new FakeCluster(1, 3, { changeLogBytesMax: 1_000 });
     const holder = new Contender(cluster);
     holder.acquire();
@@ -87,7 +87,7 @@ for (const [servers, coreOf] of [
     next.acquire();
   });
 
-test('the end of a lock has one of those who wait for it write, not all', () => {
+test('releasing a lock wakes only one waiter', () => {
   const cluster = new FakeCluster(6, 1);
   const holder = new Contender(cluster);
   holder.acquire();
@@ -100,7 +100,7 @@ test('the end of a lock has one of those who wait for it write, not all', () => 
   assert(cluster.applied - before < 10, `${cluster.applied - before} commands`);
 });
 
-test('who is cut off while he waits for a lock waits on, under another lease', () => {
+test('a waiter whose lease expires in an outage keeps waiting with a new lease', () => {
   const cluster = new FakeCluster(2);
   const holder = new Contender(cluster);
   holder.acquire();
@@ -114,7 +114,7 @@ test('who is cut off while he waits for a lock waits on, under another lease', (
   next.acquire();
 });
 
-test('whoever stood still for too long learns that he lost the lock when he gives it back, if not before', () => {
+test('a holder that was paused beyond its TTL gets LOCK_LOST by the time it releases the lock', () => {
   for (const [pauseMs, code] of [
     [500, undefined],
     [2_000, 'LOCK_LOST'],
@@ -123,14 +123,14 @@ test('whoever stood still for too long learns that he lost the lock when he give
     const holder = new Contender(cluster, 1_000);
     holder.acquire();
     cluster.process.pause(pauseMs);
-    // No timer has had its turn.
+    // Stop just before the pause ends, so that no timer has fired.
     cluster.scheduler.runFor(pauseMs - 1);
     holder.release();
     assert.equal(holder.lost?.code, code);
   }
 });
 
-test('a lock is not held any more when its machine wakes after a long sleep', () => {
+test('a lock is no longer held when its machine resumes from a long suspension', () => {
   const cluster = new FakeCluster(4);
   const { clock, sleep } = sleepyClock(cluster);
   const holder = new Contender(cluster, 10_000, clock);
@@ -142,17 +142,18 @@ test('a lock is not held any more when its machine wakes after a long sleep', ()
   assert.equal(holder.lost?.code, 'LOCK_LOST');
 });
 
-test('who learns late that he made the key, his lease doubtful at that moment, gets the lock all the same', () => {
+test('a client acquires the lock even if the reply arrives when its lease may have expired', () => {
   const cluster = new FakeCluster(5);
   const { scheduler } = cluster;
   const { clock, sleep } = sleepyClock(cluster);
   const ttlMs = 1_000;
   const next = new Contender(cluster, ttlMs, clock);
-  // The session is open, and the lease granted.
+  // Run until the session is open and the lease is granted.
   scheduler.runUntil(() => cluster.applied === 2, ttlMs);
   cluster.leaderId = null;
   scheduler.runFor(0.5 * ttlMs);
-  // The machine wakes when the key has just been made and the lease kept alive: both answers are read before any timer.
+  // The machine resumes just after the key was created and the lease renewed, so both replies are read before
+  // any timer fires.
   sleep(0.5 * ttlMs);
   scheduler.runFor(0.4 * ttlMs);
   cluster.leaderId = 0;

@@ -9,23 +9,24 @@ import { endError, type CallOutcome, type EndCode, type PendingCall } from './pe
 export interface LockKeeperOptions {
   readonly core: ClientCore;
   readonly clock: Clock;
-  /** The key that is the lock; bytes, one per character. */
+  /** The lock's key, with one character per byte. */
   readonly key: string;
-  /** What the key holds while the lock is held: for people, and for those who watch an election. */
+  /** The key's value while the lock is held, which operators and election observers can read. */
   readonly value: Uint8Array;
   readonly ttlMs: number;
-  /** On the monotonic clock; Infinity: it waits for the lock as long as it takes. */
+  /** The deadline on the monotonic clock, or Infinity to wait for the lock indefinitely. */
   readonly deadlineMs: number;
-  /** Called once if the lock, once acquired, is lost or may be; by `release`, too, if only that finds it out. */
+  /** Called once if an acquired lock is or may be lost, even if this is only discovered by `release`. */
   readonly onLost: (error: KvraftError) => void;
 }
 
 /**
- * Acquires a lock, keeps it, and gives it back. The lock is held by whoever made its key, which hangs on his lease;
- * the version that the key got is the fencing token. Who comes too late waits until the key is gone.
+ * Acquires, keeps and releases a lock. The client that creates the lock's key holds the lock. The key is
+ * attached to that client's lease, and its version is the fencing token. Other clients wait until the key is
+ * deleted.
  *
- * A call that ends without an answer may have made the key all the same. That does no harm: it hangs on the lease,
- * which is not kept alive any more.
+ * A call that ends without a response may still have created the key. That is harmless, because the key
+ * expires with the lease, which is no longer renewed.
  */
 export class LockKeeper implements PendingCall {
   readonly #options: LockKeeperOptions;
@@ -35,7 +36,7 @@ export class LockKeeper implements PendingCall {
   readonly #waiting: LockWait;
   #state: 'acquiring' | 'held' | 'over' = 'acquiring';
   #token = 0;
-  /** Of the lease that the key hangs on. */
+  /** The lease that the lock's key is attached to. */
   #leaseId = 0;
 
   constructor(options: LockKeeperOptions) {
@@ -47,7 +48,7 @@ export class LockKeeper implements PendingCall {
     return this.#options.deadlineMs;
   }
 
-  /** Whether the lock was surely not lost yet. */
+  /** True if the lock is definitely still held. */
   get isHeld(): boolean {
     return this.#state === 'held' && this.#lease?.isHeld === true;
   }
@@ -56,22 +57,19 @@ export class LockKeeper implements PendingCall {
     return this.#token;
   }
 
-  /** Starts to acquire the lock; `done` is given its token, or why it was not got. It is not called inside this call. */
+  /** Starts acquiring the lock. `done` is called asynchronously with the fencing token or an error. */
   acquire(done: (outcome: CallOutcome<number>) => void): PendingCall {
     this.#done = done;
     this.#begin();
     return this;
   }
 
-  /** Gives up acquiring. */
+  /** Stops trying to acquire the lock. */
   end(code: EndCode, cause?: unknown): void {
     this.#fail(endError(code, false, cause));
   }
 
-  /**
-   * Gives a lock back that was acquired; `done` is told whether that is known. Also one that was lost, for the reason that
-   * `LeaseKeeper.revoke` has.
-   */
+  /** Releases an acquired lock. This is useful even for a lost lock, for the reason given at `LeaseKeeper.revoke`. */
   release(deadlineMs: number, done: (outcome: CallOutcome<unknown>) => void): PendingCall {
     const { core, key, onLost } = this.#options;
     const { isHeld } = this;
@@ -85,10 +83,11 @@ export class LockKeeper implements PendingCall {
     return core.write({ ops, atomic: false, fence: null, deadlineMs }, (outcome) => {
       const results = outcome.ok ? outcome.value : [];
       const [deleted, revoked] = results;
-      // If the lease was still there, somebody removed the key. If not, or nobody knows, it may have ended only after this call.
+      // If the lease still existed, another client removed the key. Otherwise, the lease may have ended only
+      // after this call began.
       const wasTaken = revoked?.status === 'ok';
       if (!wasLost && deleted?.status !== 'deleted' && (wasTaken || !isHeld))
-        onLost(lockLost('its time was over, or its key gone'));
+        onLost(lockLost('it expired, or its key was deleted'));
       done(outcome);
     });
   }
@@ -105,7 +104,7 @@ export class LockKeeper implements PendingCall {
     });
   }
 
-  /** Makes the key, unless it is there. */
+  /** Tries to create the lock's key. */
   #take(lease: LeaseKeeper): void {
     const { core, key, value } = this.#options;
     const op = { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent', lease: lease.id } as const;
@@ -135,27 +134,28 @@ export class LockKeeper implements PendingCall {
   }
 
   /**
-   * The key was made, but the answer came when the lease might have ended. Another answer may have shown since that it
-   * is alive, and the key, too; whether it always was, nobody knows.
+   * Starts over when the key was created but the response arrived after the lease might have expired. Even if
+   * a later response shows that the lease is alive, the client cannot be sure that it held the lock
+   * throughout.
    */
   #retry(lease: LeaseKeeper): void {
     this.#drop(lease);
     this.#begin();
   }
 
-  /** Frees what hangs on a lease that is not needed, as far as that can be done soon. */
+  /** Makes a brief attempt to revoke an unneeded lease and free its keys. */
   #drop(lease: LeaseKeeper): void {
     if (lease.id === 0) return lease.abandon();
     lease.revoke(this.#options.clock.monotonicMs() + REVOKE_MS_MAX, () => undefined);
   }
 
-  /** Waits for the end of the key, which has this version, then tries again. */
+  /** Waits until the key, which has this version, is deleted, and then tries again. */
   #wait(lease: LeaseKeeper, version: number): void {
     this.#waiting.start(version, (error) => {
       if (this.#lease !== lease || this.#state !== 'acquiring') return;
       this.#call = null;
       if (error === null) return this.#take(lease);
-      // With an obstacle in the way nobody knows whether it is still held.
+      // If the timeout has another cause, such as a lost connection, the lock may not be held at all.
       const isHeld = error.code === 'TIMEOUT' && error.cause === undefined;
       this.#fail(isHeld ? stillHeld(error) : error);
     });
@@ -164,7 +164,7 @@ export class LockKeeper implements PendingCall {
   #leaseLost(lease: LeaseKeeper, error: KvraftError): void {
     if (this.#lease !== lease || this.#state === 'over') return;
     const wasHeld = this.#state === 'held';
-    // Before its call ends: that is not the end of acquiring.
+    // Clear the lease before ending its call, so that the call's failure does not end the acquisition.
     this.#lease = null;
     this.#endCall();
     if (wasHeld) {
@@ -189,15 +189,15 @@ export class LockKeeper implements PendingCall {
   }
 }
 
-/** How long the client tries to end a lease that it does not need; after that, time does it. */
+/** How long the client tries to revoke an unneeded lease before leaving it to expire. */
 const REVOKE_MS_MAX = 5_000;
 
-/** What its holder had done before, or does still, nobody knows here. */
+/** The outcome is unknown, because the client cannot know what the holder did or is still doing. */
 const lockLost = (reason: string): KvraftError =>
-  new KvraftError('LOCK_LOST', `the lock may be lost: ${reason}`, { outcome: 'unknown' });
+  new KvraftError('LOCK_LOST', `the lock may have been lost: ${reason}`, { outcome: 'unknown' });
 
 const stillHeld = (cause: KvraftError): KvraftError =>
-  new KvraftError('TIMEOUT', 'the lock was not free in time', { retryable: true, cause });
+  new KvraftError('TIMEOUT', 'timed out waiting for the lock', { retryable: true, cause });
 
 const unexpected = (status: string): KvraftError =>
-  new KvraftError('INTERNAL', `the lock was refused: ${status}`, { outcome: 'unknown' });
+  new KvraftError('INTERNAL', `the lock request failed: ${status}`, { outcome: 'unknown' });

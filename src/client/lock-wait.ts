@@ -5,7 +5,7 @@ import type { CallRequest } from './calls.ts';
 import type { ClientCore } from './core.ts';
 import type { CallOutcome, PendingCall } from './pending-call.ts';
 
-/** Why the wait ended without an event; null: it is worth trying to get the lock. */
+/** Receives the error that ended the wait, or null if the caller should try to acquire the lock. */
 type WaitDone = (error: KvraftError | null) => void;
 
 /** Waits until a lock may be free. */
@@ -14,10 +14,10 @@ export class LockWait {
   readonly #key: string;
   readonly #deadlineMs: number;
   readonly #onCall: (call: PendingCall) => void;
-  /** The first version that no change had yet when a watch was last answered. */
+  /** The version at which the last watch response left off. */
   #next = 0;
 
-  /** `onCall` is given each call that is made, so that it can be ended: then nothing more is heard of the wait. */
+  /** `onCall` receives each call, so that the owner can end it to cancel the wait. */
   constructor(
     {
       core,
@@ -32,23 +32,23 @@ export class LockWait {
     this.#onCall = onCall;
   }
 
-  /** For who found the lock held, under a key of this version. A server tells those who wait at it one after the other. */
+  /** Waits for a lock whose key has this version. The server wakes its waiters one at a time. */
   start(version: number, done: WaitDone): void {
     this.#call({ type: 'turn', key: this.#key }, parseReply.done, (outcome) => {
       if (outcome.ok) done(null);
-      // Servers of 0.1 know no turns, and tell everybody.
+      // kvraft 0.1 servers have no wait queue, so fall back to a watch, which wakes all waiters.
       else if (outcome.error.code === 'INVALID_ARGUMENT')
         this.#watch(Math.max(version + 1, this.#next), done);
       else done(outcome.error);
     });
   }
 
-  /** Waits for the end of the key from a version on. From 0 on is from now on, and answered at once. */
+  /** Watches for the key's deletion, starting at version `from`. Version 0 means now, and returns immediately. */
   #watch(from: number, done: WaitDone): void {
     const key = this.#key;
     this.#call<RpcWatchPage>({ type: 'watch', prefix: key, from }, parseReply.watch, (outcome) => {
       if (!outcome.ok) {
-        // Too much has changed since to know what became of the key: look, and wait for what comes after that.
+        // The changes have been compacted, so get the current version and then try the lock again.
         return outcome.error.code === 'COMPACTED' ? this.#watch(0, done) : done(outcome.error);
       }
       const { events, next } = outcome.value;

@@ -7,10 +7,10 @@ import { startTestCluster } from '../testing/index.ts';
 const cluster = await startTestCluster({ servers: 1 });
 after(() => cluster.close());
 
-/** Long enough to be left after an outage in which it was lost. */
+/** Long enough that the lease still exists on the server after the outage in which the client loses it. */
 const TTL_MS = 1_500;
 
-/** Runs it while the cluster is down. */
+/** Runs a function while the cluster is down. */
 async function duringOutage(run: () => Promise<unknown>): Promise<void> {
   cluster.crash(0);
   try {
@@ -23,7 +23,7 @@ async function duringOutage(run: () => Promise<unknown>): Promise<void> {
 const lost = ({ signal }: { readonly signal: AbortSignal }): Promise<unknown> =>
   signal.aborted ? Promise.resolve() : once(signal, 'abort');
 
-test('a lock that somebody removed does not count as held to the end', async () => {
+test('lock() rejects with LOCK_LOST if the lock’s key was deleted', async () => {
   const db = await cluster.client();
   assert.equal(await db.lock('lock', {}, () => 'done'), 'done');
   await assert.rejects(
@@ -32,7 +32,7 @@ test('a lock that somebody removed does not count as held to the end', async () 
   );
 });
 
-test('a client that is closed counts on its leases and locks no longer, and stops waiting for others', async () => {
+test('closing a client marks its leases and locks as lost, and ends its lock waits', async () => {
   const [one, two] = await Promise.all([cluster.client(), cluster.client()]);
   const lease = await one.lease();
   const leadership = await one.election('leader').campaign();
@@ -48,17 +48,17 @@ test('a client that is closed counts on its leases and locks no longer, and stop
   await Promise.all([closed, waiting]);
 });
 
-test('what was lost in an outage is given back after it: the cluster, whose time stood still, holds it for longer', async () => {
+test('leases and locks lost during an outage can still be released afterwards', async () => {
   const db = await cluster.client();
   const lease = await db.lease({ ttl: TTL_MS });
-  await db.put('hangs on it', 'x', { lease });
+  await db.put('attached key', 'x', { lease });
   const leadership = await db.election('leader', { ttl: TTL_MS }).campaign('me');
   await duringOutage(() => Promise.all([lost(lease), lost(leadership)]));
   await Promise.all([lease.revoke(), leadership.resign()]);
-  assert.deepEqual(await db.getMany(['hangs on it', 'leader']), [null, null]);
+  assert.deepEqual(await db.getMany(['attached key', 'leader']), [null, null]);
 });
 
-test('whoever cannot give back what he holds is told so, and may try again', async () => {
+test('a failed release is reported and can be retried', async () => {
   const db = await cluster.client({ timeout: 200 });
   const lease = await db.lease();
   const leadership = await db.election('leader').campaign('me');
@@ -66,7 +66,7 @@ test('whoever cannot give back what he holds is told so, and may try again', asy
   const locked = db.lock('lock', {}, () => {
     cluster.crash(0);
   });
-  await assert.rejects(locked, { code: 'TIMEOUT', outcome: 'unknown', message: /^what ran under the lock/ });
+  await assert.rejects(locked, { code: 'TIMEOUT', outcome: 'unknown', message: /^the function completed, but the lock/ });
   for (const each of release) await assert.rejects(each(), { code: 'TIMEOUT' });
   cluster.restart(0);
   await db.put('up', 'again', { timeout: 10_000 });
@@ -77,7 +77,7 @@ test('whoever cannot give back what he holds is told so, and may try again', asy
   await assert.rejects(late.revoke(), { code: 'CLOSED' });
 });
 
-test('the failure of what ran under a lock is what its caller hears of', async () => {
+test('the locked function’s error takes precedence over a failed release', async () => {
   const db = await cluster.client({ timeout: 200 });
   const failing = db.lock('other lock', {}, () => {
     cluster.crash(0);

@@ -11,8 +11,9 @@ import type { ClientParts } from './parts.ts';
 const NOTHING = new Uint8Array(0);
 
 /**
- * Runs the function while this client holds the lock, and gives the lock back. Though the function came to its end, it rejects with
- * `LOCK_LOST` when the lock was lost meanwhile, and with the reason when nobody knows whether it was given back.
+ * Runs a function while holding a lock, and then releases the lock. Even if the function succeeds, this
+ * rejects with `LOCK_LOST` if the lock was lost meanwhile, or with the release error if the release is
+ * unconfirmed.
  */
 export async function withLock<T>(
   parts: ClientParts,
@@ -21,13 +22,13 @@ export async function withLock<T>(
   run: (lock: HeldLock) => T | Promise<T>,
 ): Promise<T> {
   checkOptions(options, optionNames.lock);
-  if (typeof run !== 'function') throw invalid('a lock takes the function that is run while it is held');
+  if (typeof run !== 'function') throw invalid('lock() requires a function to run while the lock is held');
   const held = await hold(parts, name, NOTHING, leaseTtlMs(options.ttl), options);
   let result: T;
   try {
     result = await run(held);
   } catch (error) {
-    // That the function failed says more than what may become of the lock.
+    // The function's error is more important than a failure to release the lock.
     await held.resign().catch(() => undefined);
     throw error;
   }
@@ -37,14 +38,14 @@ export async function withLock<T>(
   return result;
 }
 
-/** Gives the lock back; resolves with what to tell if that failed. */
+/** Releases the lock. Resolves with the error to report if that fails. */
 async function releaseFailure(held: HeldKey): Promise<KvraftError | null> {
   try {
     await held.resign();
     return null;
   } catch (cause) {
     if (!(cause instanceof KvraftError)) throw cause;
-    const message = `what ran under the lock has ended, but the lock may be held until its time is over: ${cause.message}`;
+    const message = `the function completed, but the lock could not be released and may be held until it expires: ${cause.message}`;
     return new KvraftError(cause.code, message, { outcome: 'unknown', cause });
   }
 }
@@ -63,7 +64,7 @@ function hold(
   return parts.traced(['lock'], () => HeldKey.acquire(parts, wanted));
 }
 
-/** An election is a lock whose key says who holds it. */
+/** An election is a lock whose value identifies the holder. */
 export class KeyElection implements Election {
   readonly #parts: ClientParts;
   readonly #client: Pick<Client, 'get' | 'watch'>;
@@ -112,7 +113,7 @@ export class KeyElection implements Election {
         }
         return;
       } catch (error) {
-        // It fell behind too far to be told of every change: begin anew, with what is there now.
+        // The watch fell too far behind, so start again from the current leader.
         if (!(error instanceof KvraftError && error.code === 'COMPACTED')) throw error;
       } finally {
         await watch[Symbol.asyncDispose]();

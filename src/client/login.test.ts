@@ -12,7 +12,7 @@ import { Script, type ScriptedCall } from './script.test-support.ts';
 
 const ada = { user: 'ada', password: 'secret' };
 
-/** A cluster that has a user, who may do everything. */
+/** A cluster with one user, who is an administrator. */
 class Guarded extends FakeCluster {
   readonly access = new AccessScript(this.machine);
   readonly told: string[] = [];
@@ -27,7 +27,7 @@ class Guarded extends FakeCluster {
     this.access.change({ action: 'set-user', user: 'ada', roles: ['admin'], password: known(password) });
   }
 
-  /** A client that shows what it is given whenever it has to. */
+  /** Connects a client that calls `bring` for every login. */
   clientWith(bring: () => Credentials | KvraftError): ClientCore {
     return this.connected({
       credentials: (done) => done(bring()),
@@ -37,7 +37,7 @@ class Guarded extends FakeCluster {
     });
   }
 
-  /** Runs a call to its end, and tells how long it took. */
+  /** Runs a call to completion and returns it with its duration. */
   run(core: ClientCore, start: (script: Script) => ScriptedCall): { call: ScriptedCall; ms: number } {
     const script = new Script(this, core);
     const beganMs = this.nowMs;
@@ -49,7 +49,7 @@ class Guarded extends FakeCluster {
 
 const append = (script: Script): ScriptedCall => script.append('k', 'x');
 
-test('a client with a password or a token is let in, and one without is told to bring some', () => {
+test('a password or a token authenticates a client, and an anonymous client gets UNAUTHENTICATED', () => {
   const cluster = new Guarded();
   const { id: token, hash, text } = makeToken();
   cluster.access.change({ action: 'add-token', user: 'ada', token, hash, ttlMs: 0 });
@@ -62,12 +62,12 @@ test('a client with a password or a token is let in, and one without is told to 
   }
   const { call, ms } = cluster.run(cluster.connected(), append);
   assert.equal(call.error?.code, 'UNAUTHENTICATED');
-  assert.ok(ms < 1_000, 'at once, and not when the call has waited for long enough');
+  assert.ok(ms < 1_000, 'the call fails without waiting for its timeout');
   assert.equal(call.error.outcome, 'not-applied');
   assert.ok(!call.error.retryable);
 });
 
-test('whoever shows what is wrong is told at once, by one server', () => {
+test('wrong credentials fail immediately, without trying other servers', () => {
   for (const isOn of [true, false]) {
     const cluster = new Guarded({ isOn });
     for (const wrong of [{ ...ada, password: 'wrong' }, { token: makeToken().text }]) {
@@ -80,7 +80,7 @@ test('whoever shows what is wrong is told at once, by one server', () => {
   }
 });
 
-test('a client that has shown who it is goes on over the switch, with the session of before', () => {
+test('a logged-in client keeps its session when authentication is enabled', () => {
   const cluster = new Guarded({ isOn: false });
   const core = cluster.clientWith(() => ada);
   assert.equal(cluster.run(core, append).call.error, null);
@@ -93,7 +93,7 @@ test('a client that has shown who it is goes on over the switch, with the sessio
   assert.deepEqual(cluster.told, []);
 });
 
-test('a client goes on with what it is given, where the servers do not take any more what it had', () => {
+test('a client logs in again with new credentials when the old ones are rejected', () => {
   const cluster = new Guarded();
   let { password } = ada;
   const core = cluster.clientWith(() => ({ ...ada, password }));
@@ -109,7 +109,7 @@ test('a client goes on with what it is given, where the servers do not take any 
   assert.equal(cluster.dials.length, dials, 'on the same connection');
 });
 
-test('calls fail at once where the password was changed, and the client tells why, until it is right again', () => {
+test('after a password change, calls fail immediately until the credentials are valid again', () => {
   const cluster = new Guarded();
   const core = cluster.clientWith(() => ada);
   assert.equal(cluster.run(core, append).call.error, null);
@@ -123,13 +123,13 @@ test('calls fail at once where the password was changed, and the client tells wh
   assert.ok(cluster.told.includes('disconnect UNAUTHENTICATED'), cluster.told.join());
   const dials = cluster.dials.length;
   cluster.scheduler.runFor(60_000);
-  assert.ok(cluster.dials.length - dials <= 6, 'servers are not asked again and again');
+  assert.ok(cluster.dials.length - dials <= 6, 'the client backs off between login attempts');
   cluster.setPassword('secret');
   cluster.scheduler.runFor(11_000);
   assert.equal(cluster.run(core, append).call.error, null);
 });
 
-test('a client shows who it is to each server that it comes to', () => {
+test('a client logs in to every server that it connects to', () => {
   const cluster = new Guarded();
   const core = cluster.clientWith(() => ada);
   for (const { id } of cluster.servers.slice(0, 2)) {
@@ -140,7 +140,7 @@ test('a client shows who it is to each server that it comes to', () => {
   assert.equal(cluster.run(core, append).call.error, null);
 });
 
-test('where the program has nothing to show for now, the client asks it again', () => {
+test('the client retries when the credentials function fails', () => {
   const cluster = new Guarded();
   const missing = new KvraftError('UNAUTHENTICATED', 'the file is not there', { retryable: true });
   let asked = 0;
@@ -148,7 +148,7 @@ test('where the program has nothing to show for now, the client asks it again', 
   assert.equal(cluster.run(core, append).call.error, null);
 });
 
-test('a watch goes on when the client shows something else, and ends when it cannot', () => {
+test('a watch survives a password change only if the client has the new password', () => {
   for (const canRenew of [true, false]) {
     const cluster = new Guarded();
     let { password } = ada;

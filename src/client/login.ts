@@ -5,19 +5,19 @@ import type { BringCredentials } from './credentials.ts';
 import type { PendingRequest } from './pending-requests.ts';
 import { timings } from './timings.ts';
 
-/** What a login needs of its connection. */
+/** The connection operations that a login needs. */
 export interface LoginHost {
   ask(request: LoginRequest, pending: Omit<PendingRequest, 'bytes'>): void;
-  /** There is no use for a connection to a server that does not let the client in. */
+  /** Closes the connection, which is useless after a failed login. */
   close(error: KvraftError): void;
   giveUp(what: string): void;
 }
 
-/** Tells a server who the client is: when a connection begins, and again once the server does not take any more what it was shown. */
+/** Authenticates a connection when it opens, and again whenever the server stops accepting the credentials. */
 export class Login {
   readonly #bring: BringCredentials;
   readonly #host: LoginHost;
-  #state: 'idle' | 'waits for the program' | 'waits for the server' = 'idle';
+  #state: 'idle' | 'awaiting-credentials' | 'awaiting-server' = 'idle';
   #ticks = 0;
 
   constructor(bring: BringCredentials, host: LoginHost) {
@@ -25,14 +25,14 @@ export class Login {
     this.#host = host;
   }
 
-  /** Calls back once the server has let the client in, unless that is under way already. */
+  /** Logs in and calls `done` on success. Does nothing if a login is already in progress. */
   begin(done: () => void): void {
     if (this.#state !== 'idle') return;
-    this.#state = 'waits for the program';
+    this.#state = 'awaiting-credentials';
     this.#ticks = 0;
     this.#bring((credentials) => {
       if (credentials instanceof KvraftError) return this.#host.close(credentials);
-      this.#state = 'waits for the server';
+      this.#state = 'awaiting-server';
       const request = { type: 'login', ...credentials } as const;
       this.#host.ask(request, {
         isUrgent: true,
@@ -50,11 +50,11 @@ export class Login {
     });
   }
 
-  /** Housekeeping, every `tickMs`; the server has known no leader for so many of them. */
+  /** Checks the login's timeouts. Called every `tickMs`, with the number of ticks that the server has had no leader. */
   tick(leaderlessTicks: number): void {
-    if (this.#state === 'waits for the server' && leaderlessTicks > timings.leaderlessTicksMax)
-      this.#host.giveUp('knows no leader, which it has to ask who this client is');
-    if (this.#state === 'waits for the program' && ++this.#ticks > timings.credentialsTicksMax)
-      this.#host.giveUp('was not told who this client is: the function credentials gives no answer');
+    if (this.#state === 'awaiting-server' && leaderlessTicks > timings.leaderlessTicksMax)
+      this.#host.giveUp('cannot authenticate this client because it has no leader');
+    if (this.#state === 'awaiting-credentials' && ++this.#ticks > timings.credentialsTicksMax)
+      this.#host.giveUp('was not sent any credentials: the credentials function timed out');
   }
 }

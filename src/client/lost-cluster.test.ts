@@ -13,7 +13,7 @@ const watch = (core: ClientCore): ScriptedCall => {
   return new ScriptedCall().start((call) => core.call(options, (outcome) => call.answered(outcome)));
 };
 
-test('all that is asked of a cluster ends when another one has taken its place, and so does what is asked later', () => {
+test('pending and later calls fail with WRONG_CLUSTER after the cluster is replaced', () => {
   const cluster = new FakeCluster(1);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -37,10 +37,10 @@ test('all that is asked of a cluster ends when another one has taken its place, 
     assert.deepEqual([call.error?.code, call.error?.outcome], ['WRONG_CLUSTER', outcome]);
     assert.equal(call.error?.retryable, false);
   }
-  assert(cluster.nowMs < 2_000, `told after ${cluster.nowMs} ms`);
+  assert(cluster.nowMs < 2_000, `failed after ${cluster.nowMs} ms`);
 });
 
-test('a cluster that is back after another one was in its place serves its clients again', () => {
+test('a client recovers when its original cluster returns', () => {
   const cluster = new FakeCluster(2);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -54,7 +54,7 @@ test('a cluster that is back after another one was in its place serves its clien
   assert.equal(call.error, null);
 });
 
-test('a cluster counts as replaced once a majority of its servers belongs to another one, and nobody is left of it', () => {
+test('a cluster counts as replaced once a majority belongs to another cluster and the rest is down', () => {
   for (const replaced of [1, 2]) {
     const cluster = new FakeCluster(3);
     const core = cluster.connected();
@@ -67,7 +67,7 @@ test('a cluster counts as replaced once a majority of its servers belongs to ano
     cluster.scheduler.runFor(5_000);
     assert.equal(watching.error?.code, replaced === 1 ? undefined : 'WRONG_CLUSTER');
     if (replaced === 2) continue;
-    // The majority is back: it was an outage.
+    // The majority returns, so this was only an outage.
     cluster.leaderId = 1;
     for (const server of cluster.servers.slice(1)) server.isUp = true;
     const call = script.append('k', 'a');
@@ -76,14 +76,14 @@ test('a cluster counts as replaced once a majority of its servers belongs to ano
   }
 });
 
-test('a client that was given all addresses follows the servers when each of them moves, one after the other', () => {
+test('a client follows servers that move one after another, unless learnServers is false', () => {
   for (const learnServers of [true, false]) {
     const cluster = new FakeCluster(4);
     const core = cluster.connected({ learnServers });
     const script = new Script(cluster, core);
     for (const server of cluster.servers) {
       server.move();
-      // As the others restart to read where it is.
+      // Drop all connections, as if the other servers had restarted to load the new address.
       for (const { pipes } of cluster.servers) for (const pipe of pipes) pipe.break();
       cluster.scheduler.runFor(5_000);
     }
@@ -93,7 +93,7 @@ test('a client that was given all addresses follows the servers when each of the
   }
 });
 
-test('a client that stays connected to one server hears where the others have gone', () => {
+test('a client that stays connected to one server learns the new addresses of the others', () => {
   const cluster = new FakeCluster(4);
   const core = cluster.connected();
   const script = new Script(cluster, core);
@@ -103,7 +103,7 @@ test('a client that stays connected to one server hears where the others have go
     leader?.tellPlaces();
     cluster.scheduler.runFor(1_000);
   }
-  assert.equal(leader?.pipes.size, 1, 'it had no reason to connect again');
+  assert.equal(leader?.pipes.size, 1, 'the client has not reconnected');
   leader.crash();
   cluster.leaderId = others[0]?.id ?? null;
   const call = script.append('k', 'a', 5_000);

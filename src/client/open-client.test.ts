@@ -4,7 +4,7 @@ import type { Client } from './client.ts';
 import { FakeCluster } from './fake-cluster.test-support.ts';
 import { openClient } from './open-client.ts';
 
-test('whoever gives clients out knows of each until it is closed', async () => {
+test('openClient tracks a client in the given set until it is closed', async () => {
   const { scheduler, process, prng, dial } = new FakeCluster(1);
   const clients = new Set<Client>();
   const opening = openClient({ servers: 'fake:8000' }, { clock: process.clock, prng, dial }, clients);

@@ -15,8 +15,8 @@ import { traced } from './spans.ts';
 const DEFAULT_TIMEOUT_MS = 10_000;
 
 /**
- * `connect`, in a world of its own: with this time, chance and network. The client stands in `clients` from its first
- * attempt to connect until it is closed.
+ * `connect` with an injected clock, random generator and network. The client is in `clients` from its first
+ * connection attempt until it is closed.
  */
 export async function openClient(
   options: ConnectOptions,
@@ -48,7 +48,7 @@ export async function openClient(
 }
 
 async function connected(core: ClientCore, client: Client, signal: AbortSignal | undefined): Promise<void> {
-  // Later, too, an abort closes the client.
+  // The signal also closes the client if it is aborted after connecting.
   core.onClose(onAbort(signal, () => void client.close()));
   const error = await new Promise<KvraftError | null>((resolve) => {
     core.start(resolve);
@@ -57,7 +57,7 @@ async function connected(core: ClientCore, client: Client, signal: AbortSignal |
   if (error === null) return;
   await client.close();
   throw signal?.aborted === true
-    ? new KvraftError('ABORTED', 'connecting was aborted', { cause: signal.reason })
+    ? new KvraftError('ABORTED', 'the connection attempt was aborted', { cause: signal.reason })
     : error;
 }
 
@@ -68,18 +68,18 @@ function addressesOf(servers: unknown): ServerAddress[] {
       ? servers.split(',')
       : [];
   if (given.length === 0)
-    throw invalid('servers names where to find the cluster: host:port of one server or more');
+    throw invalid('servers is required: provide the host:port of at least one server');
   return given.map(parseAddress);
 }
 
 function loggerOf(logger: Logger): Logger {
   const { debug, info, warn } = logger as Partial<Logger>;
   if ([debug, info, warn].every((each) => typeof each === 'function')) return logger;
-  throw invalid('logger has the functions debug, info, warn and error, as one of pino does');
+  throw invalid('logger must have pino-style debug, info, warn and error methods');
 }
 
 function clusterIdOf(clusterId: unknown): string {
   if (clusterId === undefined) return '';
   if (typeof clusterId === 'string' && /^[0-9a-f]{32}$/.test(clusterId)) return clusterId;
-  throw invalid('a cluster id is 32 hexadecimal digits, as `kvraft status --json` shows it');
+  throw invalid('clusterId must be 32 hexadecimal digits, as shown by `kvraft status --json`');
 }

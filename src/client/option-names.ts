@@ -1,4 +1,4 @@
-/** The options that each call knows: see `options.ts`. */
+/** The valid option names for each call (see `options.ts`). */
 import type { TlsFiles } from '../tls/tls-files.ts';
 import type { QuotaOptions } from './quotas.ts';
 import type { RoleOptions, TokenOptions, UserOptions } from './access.ts';
@@ -19,7 +19,7 @@ import type {
 
 type NameOf<T> = T extends unknown ? keyof T : never;
 
-/** All names, checked both ways: one that is missing here does not compile. */
+/** Builds the set of a type's property names. A missing or extra name is a compile error. */
 export const names = <T>(all: Record<NameOf<T>, true>): ReadonlySet<string> => new Set(Object.keys(all));
 
 const call = { signal: true, timeout: true } as const;

@@ -3,110 +3,113 @@ import type { Credentials } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { TlsFiles } from '../tls/tls-files.ts';
 import type { ServerAddress } from './address.ts';
 
-/** A string stands for its bytes in UTF-8. */
+/** A key or value. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
 
-/** What `connect` takes. Times are in milliseconds. */
+/** The options of `connect`. Times are in milliseconds. */
 export interface ConnectOptions {
   /**
-   * Where to find the cluster: `host:port` of one server or of several, as a list or with commas between them. The
-   * others are learned from it. The port is a server's `RpcPort` or its `ClientPort`.
+   * The `host:port` of one or more servers, as an array or a comma-separated string. The client discovers the
+   * other servers from these. The port is a server's `RpcPort` or `ClientPort`.
    */
   readonly servers: string | readonly (string | ServerAddress)[];
-  /** Aborting it before `connect` resolves gives up; aborting it later closes the client. */
+  /** Aborting cancels the connection attempt, or closes the client if it is already connected. */
   readonly signal?: AbortSignal;
-  /** Only talk to servers of this cluster. Without it, to the cluster that the first server belongs to. */
+  /** Connect only to the cluster with this ID. Default: the cluster of the first server that responds. */
   readonly clusterId?: string;
-  /** How long `connect` looks for a server that answers. Default: 10,000. */
+  /** How long `connect` tries to reach a server. Default: 10,000. */
   readonly connectTimeout?: number;
-  /** How long a call may take, retries included, unless it says otherwise. Default: 10,000. */
+  /** The default timeout for calls, including retries. Default: 10,000. */
   readonly timeout?: number;
   /**
-   * Whether to use servers that are not in `servers` but that these name. Off where the addresses that the servers
-   * know of each other do not lead there from here. Default: true.
+   * Whether to use discovered servers that are not in `servers`. Turn this off if the addresses that the
+   * servers advertise are unreachable from the client. Default: true.
    */
   readonly learnServers?: boolean;
   /**
-   * For servers that speak TLS: paths of files in PEM. `{}` where their certificates are of a CA that Node.js
-   * knows; `cert` and `key` where clients must show one, too.
+   * Enables TLS, with the paths of PEM files. Use `{}` if Node.js already trusts the servers' CA. Set `cert`
+   * and `key` if the servers require a client certificate.
    */
   readonly tls?: TlsFiles;
-  /** Who this program is, where the cluster has users: a user and the password. They go to the servers as they are: use TLS. */
+  /** The user to authenticate as, together with `password`. Both are sent as they are, so use TLS. */
   readonly user?: string;
   readonly password?: string;
-  /** Instead of both: a token, as `kvraft token create` prints one. */
+  /** A token from `kvraft token create`, as an alternative to `user` and `password`. */
   readonly token?: string;
   /**
-   * Instead of all three, for programs that run for long: is called whenever the client connects, and whenever the servers do not
-   * take any more what it gave before.
+   * An alternative to `user`, `password` and `token` for credentials that rotate. Called on every connection,
+   * and whenever the servers reject the previous credentials.
    */
   readonly credentials?: () => Credentials | Promise<Credentials>;
-  /** Any logger in the manner of pino: it is told of connections, leaders and attempts that are made again. */
+  /** A pino-compatible logger for connections, leader changes and retries. */
   readonly logger?: Logger;
 }
 
-/** What every call takes. */
+/** The options that every call accepts. */
 export interface CallOptions {
-  /** Aborting it rejects the call with `ABORTED`. A write that was sent already may still happen (`unknown`). */
+  /**
+   * Aborting rejects the call with `ABORTED`. A write that has already been sent may still be applied
+   * (outcome `unknown`).
+   */
   readonly signal?: AbortSignal;
-  /** How long the call may take, retries included, in milliseconds. */
+  /** The call's timeout in milliseconds, including retries. */
   readonly timeout?: number;
 }
 
 export interface ReadOptions extends CallOptions {
   /**
-   * `linearizable` (the default): sees every write that was acknowledged before the call. `stale`: what the server at
-   * hand has, without asking the others.
+   * `linearizable` (the default) sees every write acknowledged before the call. `stale` reads the connected
+   * server's local state without contacting the others.
    */
   readonly consistency?: 'linearizable' | 'stale';
-  /** What was there earlier, as far back as the cluster remembers: at a version, or so many milliseconds ago. Without it, what is there now. */
+  /** Reads the state at an earlier version or time, which must still be in the history. Default: the current state. */
   readonly at?: Moment;
 }
 
-/** A version that the store has given, or a time before now by the cluster's clock, in milliseconds. */
+/** A point in the past: a store version, or a number of milliseconds ago by the cluster's clock. */
 export type Moment = number | { readonly ago: number };
 
 export interface HistoryOptions extends CallOptions {
-  /** Changes at most; 100 if left out. */
+  /** The maximum number of changes. Default: 100. */
   readonly limit?: number;
-  /** Only changes with lower versions than this one. */
+  /** Return only changes with versions below this one. */
   readonly beforeVersion?: number;
 }
 
-/** A write under a fence is refused with `FENCED` unless the lock is still held under this token. */
+/** A write with a fence fails with `FENCED` unless the lock is still held with this fencing token. */
 export interface Fence {
   readonly lock: Bytes;
   readonly token: number;
 }
 
 export interface WriteOptions extends CallOptions {
-  /** Only while a lock is held: see `HeldLock.fence`. */
+  /** Apply the write only while a lock is held. See `HeldLock.fence`. */
   readonly fence?: Fence;
 }
 
-/** What a `put` may depend on: that the key has this version, or that it is not there. Not both. */
+/** The condition of a `put`: either `ifVersion` or `ifAbsent`, but not both. */
 export type PutCondition =
   | {
-      /** Only if the key has this version. */
+      /** Write only if the key has this version. */
       readonly ifVersion: number;
       readonly ifAbsent?: never;
     }
   | {
-      /** Only if the key is not there. */
+      /** Write only if the key does not exist. */
       readonly ifAbsent: true;
       readonly ifVersion?: never;
     }
   | { readonly ifVersion?: never; readonly ifAbsent?: never };
 
 interface Lifetime {
-  /** Milliseconds from now on after which the key expires, by the cluster's own time. Without it, it stays. */
+  /** The key's time to live in milliseconds, by the cluster's clock. By default, the key does not expire. */
   readonly ttl?: number;
-  /** The key goes when this lease ends, see `Client.lease`. */
+  /** Attaches the key to a lease, so that it is deleted when the lease ends. See `Client.lease`. */
   readonly lease?: { readonly id: number };
 }
 
 interface Flags {
-  /** 32 bits that memcached clients keep with a value; 0 if left out. */
+  /** The 32-bit flags that memcached clients store with a value. Default: 0. */
   readonly flags?: number;
 }
 
@@ -115,58 +118,61 @@ export type PutOptions = WriteOptions & Lifetime & Flags & PutCondition;
 export interface CasOptions extends WriteOptions, Lifetime {}
 
 export interface DeleteOptions extends WriteOptions {
-  /** Only if the key has this version. */
+  /** Delete only if the key has this version. */
   readonly ifVersion?: number;
 }
 
 export interface IncrementOptions extends WriteOptions {
-  /** Milliseconds after which a key expires that this call makes. One that is there keeps its own time. */
+  /** The TTL in milliseconds if this call creates the key. An existing key keeps its TTL. */
   readonly ttl?: number;
 }
 
-/** Keys by prefix, or from `start` on to before `end`, in the order of their bytes. Without any, all keys. */
+/** Selects keys by `prefix`, or from `start` up to `end`, in byte order. Default: all keys. */
 export type RangeSelection =
   | {
-      /** Only keys that begin so. */
+      /** Selects the keys with this prefix. */
       readonly prefix: Bytes;
       readonly start?: never;
       readonly end?: never;
     }
   | {
       readonly prefix?: never;
-      /** The first key, if it is there. */
+      /** The lower bound (inclusive). */
       readonly start?: Bytes;
-      /** The first key behind the last one. */
+      /** The upper bound (exclusive). */
       readonly end?: Bytes;
     };
 
 export type RangeOptions = RangeSelection & {
-  /** Entries at most. */
+  /** The maximum number of entries. */
   readonly limit?: number;
-  /** From the last key to the first. */
+  /** Iterate in descending key order. */
   readonly reverse?: boolean;
-  /** As in `ReadOptions`. */
+  /** See `ReadOptions`. */
   readonly consistency?: 'linearizable' | 'stale';
-  /** As in `ReadOptions`. */
+  /** See `ReadOptions`. */
   readonly at?: Moment;
-  /** Aborting it ends the iteration with `ABORTED`. */
+  /** Aborting ends the iteration with `ABORTED`. */
   readonly signal?: AbortSignal;
-  /** How long each step may take, in milliseconds. */
+  /** The timeout for each page, in milliseconds. */
   readonly timeout?: number;
 };
 
 export interface WatchOptions {
-  /** Only keys that begin so. Without it, all. */
+  /** Watch only the keys with this prefix. Default: all keys. */
   readonly prefix?: Bytes;
-  /** The first version of interest. Without it, changes from now on: see `Watch.started`. */
+  /** The first version to deliver. By default, the watch starts with the next change (see `Watch.started`). */
   readonly fromVersion?: number;
-  /** Whether each change of a key tells what the key had before: see `WatchEvent`. Works once the cluster's upgrade is finished. */
+  /** Include the key's previous value in each `WatchEvent`. Available once the cluster's upgrade is finished. */
   readonly previous?: boolean;
-  /** Aborting it ends the iteration with `ABORTED`. */
+  /** Aborting ends the iteration with `ABORTED`. */
   readonly signal?: AbortSignal;
 }
 
-/** A step of a batch. `check` changes nothing: it is a condition on a key, `null` for "not there". */
+/**
+ * An operation in a batch. `check` changes nothing: it requires the key to have `version`, or not to exist if
+ * that is `null`.
+ */
 export type BatchOperation =
   | ({ readonly op: 'put'; readonly key: Bytes; readonly value: Bytes } & Lifetime & Flags & PutCondition)
   | { readonly op: 'append'; readonly key: Bytes; readonly value: Bytes }

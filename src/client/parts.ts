@@ -2,13 +2,13 @@ import type { Clock } from '../base/clock.ts';
 import type { ClientCore } from './core.ts';
 import type { Traced } from './spans.ts';
 
-/** What all calls of a client are made with. */
+/** The dependencies that all of a client's calls share. */
 export interface ClientParts {
   readonly core: ClientCore;
   readonly clock: Clock;
-  /** How long a call may take that does not say. */
+  /** The default timeout for calls. */
   readonly timeoutMs: number;
   readonly traced: Traced;
-  /** Whether its writes bring back what a store had, which may be longer than what is new. */
+  /** True if writes restore earlier data, which may exceed the current size limits. */
   readonly bringsBack?: boolean;
 }

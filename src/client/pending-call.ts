@@ -1,33 +1,35 @@
 import { KvraftError } from '../base/errors.ts';
 
-/** How a call ended. */
+/** The result or error of a call. */
 export type CallOutcome<T> =
   { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: KvraftError };
 
-/** Why no server will ever answer. */
+/** The errors after which no server will ever serve this client. */
 export type FinalCode = 'WRONG_CLUSTER' | 'UNSUPPORTED_VERSION' | 'UNAUTHENTICATED';
 
-/** Why a call ends before it is answered. */
+/** The reasons for ending a call before it has a response. */
 export type EndCode = 'ABORTED' | 'TIMEOUT' | 'CLOSED' | FinalCode;
 
-/** A call that was made and is not answered. Its owner tells it of its end once. */
+/** A call that is waiting for a response. Its callback is called exactly once. */
 export interface PendingCall {
-  /** On the monotonic clock; Infinity: never. */
+  /** The deadline on the monotonic clock, or Infinity for none. */
   readonly deadlineMs: number;
-  /** Ends the call before it is answered: it was aborted, or took too long, or the client was closed. */
+  /** Ends the call without a response, because it was aborted or timed out, or the client was closed. */
   end(code: EndCode, cause?: unknown): void;
 }
 
-/** What a call is told that ends before it is answered. `unknown`: it was sent, and may have happened. */
+/**
+ * Builds the error for a call that ends without a response. `unknown` is true if a write was sent and may be applied.
+ */
 export function endError(code: EndCode, unknown: boolean, cause: unknown): KvraftError {
-  const happened = unknown ? 'whether the write happened, or still will, is unknown' : 'nothing was changed';
+  const happened = unknown ? 'the write may or may not be applied' : 'nothing was changed';
   const what = {
     ABORTED: 'the call was aborted',
-    TIMEOUT: 'the call took too long',
+    TIMEOUT: 'the call timed out',
     CLOSED: 'the client was closed',
-    WRONG_CLUSTER: 'another cluster has taken the place of this one, as after a restore, so connect anew',
-    UNSUPPORTED_VERSION: 'the servers do not speak with clients of this release any more',
-    UNAUTHENTICATED: 'the servers do not take what this client shows them',
+    WRONG_CLUSTER: 'the cluster has been replaced, for example by a restore, so create a new client',
+    UNSUPPORTED_VERSION: 'the servers no longer support this client version',
+    UNAUTHENTICATED: 'the servers rejected the credentials',
   };
   const why = cause instanceof KvraftError ? ` (${cause.message})` : '';
   const message = `${what[code]}: ${happened}${why}`;

@@ -1,24 +1,24 @@
 import type { KvraftError } from '../base/errors.ts';
 import type { Fields } from '../base/fields.ts';
 
-/** How a request ended on one connection. `lost`: the connection did, and nobody knows what became of the request. */
+/** The result of a request on one connection. `lost` means that the connection closed and the outcome is unknown. */
 export type LinkReply<T> =
   | { readonly kind: 'ok'; readonly value: T }
   | { readonly kind: 'error'; readonly error: KvraftError }
   | { readonly kind: 'lost' };
 
-/** A request on one connection whose reply has not come. */
+/** A request that is waiting for its reply on one connection. */
 export interface PendingRequest {
-  /** Of its frame. */
+  /** The size of the request's frame. */
   readonly bytes: number;
-  /** Whether the reply is awaited soon: that to a watch comes when there is something to tell. */
+  /** True if a prompt reply is expected. A watch gets its reply only when something changes. */
   readonly isUrgent: boolean;
-  /** Reads the reply and gives back what is to be done with it. Throws `PROTOCOL`. */
+  /** Parses the reply and returns a function that delivers it. Throws `PROTOCOL`. */
   read(fields: Fields): () => void;
   fail(reply: LinkReply<never>): void;
 }
 
-/** The requests that are under way on one connection, by their ids. */
+/** The requests in flight on one connection, indexed by ID. */
 export class PendingRequests {
   readonly #requests = new Map<number, PendingRequest>();
   #bytes = 0;
@@ -28,7 +28,7 @@ export class PendingRequests {
     return this.#requests.size;
   }
 
-  /** Of all frames. */
+  /** The total size of the requests' frames. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -47,7 +47,7 @@ export class PendingRequests {
     if (request.isUrgent) this.#urgent++;
   }
 
-  /** Whether it was there. */
+  /** Returns true if the request was pending. */
   remove(id: number): boolean {
     const request = this.#requests.get(id);
     if (request === undefined) return false;
@@ -57,7 +57,7 @@ export class PendingRequests {
     return true;
   }
 
-  /** Takes all out. */
+  /** Removes and returns all requests. */
   takeAll(): PendingRequest[] {
     const all = [...this.#requests.values()];
     this.#requests.clear();

@@ -9,7 +9,7 @@ import type { Sender } from './sender.ts';
 
 const LIMITS = ['keys', 'bytes', 'requests'] as const;
 
-/** Changes quotas, and tells of them. */
+/** Implements `client.quotas`. */
 export class QuotaManager implements Quotas {
   readonly #sender: Sender;
 
@@ -29,10 +29,10 @@ export class QuotaManager implements Quotas {
     const limits = LIMITS.flatMap((what) => {
       const limit = options[what];
       if (limit === undefined) return [];
-      if (!Number.isSafeInteger(limit) || limit < 0) throw invalid(`${what} is a whole number from 0 on`);
+      if (!Number.isSafeInteger(limit) || limit < 0) throw invalid(`${what} must be a non-negative integer`);
       return [[what, limit] as const];
     });
-    if (limits.length === 0) throw invalid('a quota limits keys, bytes or requests, or several of them');
+    if (limits.length === 0) throw invalid('a quota must set at least one of keys, bytes and requests');
     const change = { action: 'set-quota', prefix: prefixOf(prefix), ...Object.fromEntries(limits) } as const;
     await changeAccess(this.#sender, change, options, {});
   }
@@ -40,12 +40,12 @@ export class QuotaManager implements Quotas {
   async remove(prefix: Bytes, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
     await changeAccess(this.#sender, { action: 'remove-quota', prefix: prefixOf(prefix) }, options, {
-      'not-found': new KvraftError('NOT_FOUND', 'these keys have no quota of their own'),
+      'not-found': new KvraftError('NOT_FOUND', 'no quota is set for this prefix'),
     });
   }
 }
 
-const prefixOf = (prefix: Bytes): string => bytesText(prefix, 'the beginning of keys');
+const prefixOf = (prefix: Bytes): string => bytesText(prefix, 'a prefix');
 
 const infoOf = ({ prefix, limits, used, isCounted }: AccessPage['quotas'][number]): QuotaInfo => ({
   prefix: shownBytes(prefix),

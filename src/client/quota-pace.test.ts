@@ -12,7 +12,7 @@ function pacedCluster(): FakeCluster {
   return cluster;
 }
 
-test('past so many requests a second a client gets slower, and does everything once', () => {
+test('a client over its request quota slows down and applies every write once', () => {
   const cluster = pacedCluster();
   const script = new Script(cluster, cluster.connected());
   const beganMs = cluster.nowMs;
@@ -26,7 +26,7 @@ test('past so many requests a second a client gets slower, and does everything o
   assert.equal(value, Array.from({ length: 40 }, (_, i) => `${i};`).join(''));
 });
 
-test('calls for other keys do not wait for those', () => {
+test('rate-limited calls do not delay calls for other keys', () => {
   const cluster = pacedCluster();
   const core = cluster.connected();
   const flood = new Script(cluster, core);
@@ -43,7 +43,7 @@ test('calls for other keys do not wait for those', () => {
   assert.equal(cluster.machine.get(KEY)?.value.length, 90);
 });
 
-test('a call whose time is over by then is told of the quota', () => {
+test('a rate-limited call that times out reports the quota', () => {
   const cluster = pacedCluster();
   const script = new Script(cluster, cluster.connected());
   const calls = Array.from({ length: 40 }, () => {

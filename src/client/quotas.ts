@@ -1,18 +1,18 @@
-/** How much may be under which prefixes of keys, so that one user of a cluster leaves room for the others. */
+/** The public types for quotas, which limit key prefixes so that one tenant cannot crowd out the others. */
 import type { Bytes, CallOptions } from './options.ts';
 
-/** What is left out is not limited. */
+/** The limits of a quota. Omitted limits are unlimited. */
 export interface QuotaOptions extends CallOptions {
   readonly keys?: number;
-  /** Of the keys and their values. */
+  /** The maximum total size of keys and values. */
   readonly bytes?: number;
-  /** Reads and writes of keys in a second, at each server. */
+  /** The maximum number of key reads and writes per second, per server. */
   readonly requests?: number;
 }
 
 export interface QuotaUse {
   readonly used: number;
-  /** `null`: as many as there is room for. */
+  /** The limit, or `null` if there is none. */
   readonly max: number | null;
 }
 
@@ -20,19 +20,19 @@ export interface QuotaInfo {
   readonly prefix: Bytes;
   readonly keys: QuotaUse;
   readonly bytes: QuotaUse;
-  /** In a second, at each server; `null`: any number. */
+  /** The limit on requests per second, per server, or `null` if there is none. */
   readonly requests: number | null;
-  /** `false`: the cluster still counts keys that were there before the quota. */
+  /** `false` while the cluster is still counting the keys that existed before the quota was set. */
   readonly isCounted: boolean;
 }
 
-/** The quotas of the cluster. Those of a prefix and of its own prefixes hold together. */
+/** Manages quotas. A key is subject to the quotas of all its prefixes. */
 export interface Quotas {
-  /** All of them for who may manage everything; for others those of keys that they may read. */
+  /** Lists all quotas for an administrator. Other users see the quotas on keys that they can read. */
   list(options?: CallOptions): Promise<QuotaInfo[]>;
   /**
-   * Gives the keys that begin so a quota, instead of the one that they have; an empty prefix stands for all keys. What is stored
-   * already stays.
+   * Sets or replaces the quota for a prefix. The empty prefix matches all keys. Existing data is kept, even
+   * if it exceeds the quota.
    */
   set(prefix: Bytes, options: QuotaOptions): Promise<void>;
   remove(prefix: Bytes, options?: CallOptions): Promise<void>;

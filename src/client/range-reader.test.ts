@@ -6,7 +6,7 @@ import { FakeCluster } from './fake-cluster.test-support.ts';
 import { RangeReader } from './range-reader.ts';
 import { untraced } from './spans.ts';
 
-test('a range goes on over pages that are empty, to all entries behind them', async () => {
+test('a range continues past empty pages', async () => {
   const cluster = new FakeCluster(1);
   const core = cluster.connected();
   const writer = new Client(cluster.machine, cluster.nowMs + 1);
@@ -39,7 +39,7 @@ test('a range goes on over pages that are empty, to all entries behind them', as
   }
 });
 
-test('a range of an earlier state goes on at another server when its own is lost', async () => {
+test('a range at a past version resumes on another server when its server crashes', async () => {
   const cluster = new FakeCluster(2);
   cluster.machine.upgrade(2, 0);
   const core = cluster.connected();

@@ -12,7 +12,7 @@ export interface RangeReaderOptions {
   readonly start: string;
   readonly end: string | null;
   readonly reverse: boolean;
-  /** Entries at most. */
+  /** The maximum number of entries. */
   readonly limit: number;
   readonly stale: boolean;
   readonly keysOnly: boolean;
@@ -22,21 +22,21 @@ export interface RangeReaderOptions {
 }
 
 /**
- * Reads a range page by page, from a state that one server holds for it. An earlier state needs nobody who holds it: if that server is lost,
- * the range goes on at another one.
+ * Reads a range page by page from a snapshot that one server holds. A range at a past version does not depend
+ * on that snapshot, so it resumes on another server if the first one fails.
  */
 export class RangeReader<Item> implements Range<Item> {
   readonly #parts: Pick<ClientParts, 'core' | 'clock' | 'traced'>;
   readonly #options: RangeReaderOptions;
-  /** Makes of an entry what the caller gets. */
+  /** Converts a wire entry to the item that the caller receives. */
   readonly #itemOf: (entry: RpcRangeEntry) => Item;
   readonly #items: AsyncGenerator<Item>;
   #first: Promise<RpcRangePage> | null = null;
   #pending: PendingCall | null = null;
-  /** The connection on which the state is held, and its number there; 0 when there are no more pages. */
+  /** The connection that holds the snapshot, and the range's ID on it. Null when there are no more pages. */
   #held: { readonly link: Link; readonly range: number } | null = null;
   #left: number;
-  /** Of the last entry that came; null: none has. */
+  /** The last key received, or null before the first. */
   #lastKey: string | null = null;
   #isEnded = false;
   #isPartial = false;
@@ -98,7 +98,7 @@ export class RangeReader<Item> implements Range<Item> {
   }
 
   async #next(): Promise<RpcRangePage> {
-    if (this.#held === null) throw new Error('there is no further page');
+    if (this.#held === null) throw new Error('the range has no more pages');
     const { link, range } = this.#held;
     try {
       return await this.#ask({ type: 'range-next', range, entriesMax: this.#entriesMax }, link);
@@ -109,7 +109,7 @@ export class RangeReader<Item> implements Range<Item> {
     }
   }
 
-  /** Has any server go on behind what was read of an earlier state. */
+  /** Resumes a range at a past version, on any server, after the last key received. */
   async #goOn(): Promise<RpcRangePage> {
     this.#release();
     const { start, end, reverse } = this.#options;
@@ -146,7 +146,7 @@ export class RangeReader<Item> implements Range<Item> {
     return page;
   }
 
-  /** Takes note of where the next page is to be had, in the turn in which the connection says so. */
+  /** Records where the next page comes from. Runs synchronously with the reply, before the connection can be closed. */
   #hold(link: Link | null, { range, entries, isPartial = false }: RpcRangePage): void {
     this.#isPartial ||= isPartial;
     this.#left -= entries.length;

@@ -5,43 +5,45 @@ import type { RestoreRequest } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { ClientCore } from './core.ts';
 import type { CallOutcome } from './pending-call.ts';
 
-/** A block that has overtaken another one is sent again after so long. */
+/** The delay before resending a block that arrived out of order. */
 const AGAIN_MS = 5;
 
 /**
- * What lies between the versions of a backup and those that a restored cluster gives out: room for all that was written after the
- * backup. A trillion, and a thousand for each millisecond since then, so that a second restore of the same backup begins above what was
- * written after the first.
+ * The gap between a backup's versions and those of the restored cluster, which must cover everything written
+ * after the backup. It is about a trillion plus a thousand per millisecond since the backup, so that a second
+ * restore of the same backup starts above the versions written after the first.
  */
 const MARGIN = 2 ** 40;
 const MARGIN_PER_MS = 1_000;
 
-/** The version above which a cluster goes on that has this backup. Times are wall time. */
+/** Returns the version above which a restored cluster continues. Both times are wall-clock times. */
 export function versionAfter(version: number, takenAtMs: number, nowMs: number): number {
   const next = version + MARGIN + MARGIN_PER_MS * Math.max(0, Math.ceil(nowMs - takenAtMs));
   if (next <= Number.MAX_SAFE_INTEGER - MARGIN) return next;
   throw new KvraftError(
     'INVALID_ARGUMENT',
-    `no versions are left above those of the backup, ${version}: load its keys with kvraft export and load`,
+    `no version numbers are left above the backup's version ${version}: copy its keys with kvraft export and kvraft load`,
   );
 }
 
-/** Whether a cluster that stands at a version may give out one that came after a backup of another cluster, which was taken at `backupVersion`. */
+/**
+ * True if a cluster at `version` could reuse a version that another cluster issued after its backup at `backupVersion`.
+ */
 export const mayRepeat = (version: number, backupVersion: number): boolean =>
   version < backupVersion + MARGIN;
 
-/** What a restore has to know of the backup before its first block. */
+/** The backup's metadata, which a restore needs before the first block. */
 export interface RestoredBackup {
-  /** 32 hexadecimal digits. */
+  /** The backup's ID, as 32 hexadecimal digits. */
   readonly id: string;
-  /** New versions go on above this one: see `versionAfter`. */
+  /** The restored cluster issues versions above this one. See `versionAfter`. */
   readonly version: number;
   readonly logTimeMs: number;
 }
 
 /**
- * Fills an empty cluster with a backup, block by block. Each step may be asked for again, by the same or another client, which goes on
- * where the last one stopped. Callbacks are called once.
+ * Restores a backup into an empty cluster, block by block. Every step is idempotent, so this or another
+ * client can resume an interrupted restore. Each callback is called once.
  */
 export class Restorer {
   readonly #core: ClientCore;
@@ -49,7 +51,7 @@ export class Restorer {
   readonly #timeoutMs: number;
   readonly #backup: RestoredBackup;
 
-  /** `timeoutMs`: how long each step may take. */
+  /** `timeoutMs` applies to each step. */
   constructor(core: ClientCore, clock: Clock, timeoutMs: number, backup: RestoredBackup) {
     this.#core = core;
     this.#clock = clock;
@@ -57,13 +59,13 @@ export class Restorer {
     this.#backup = backup;
   }
 
-  /** Tells with which block to go on. `attempt` is drawn at random. */
+  /** Starts or resumes the restore, and reports the next block to send. `attempt` is a random number. */
   begin(attempt: number, done: (outcome: CallOutcome<RpcRestore>) => void): void {
     const { id: backup, version, logTimeMs } = this.#backup;
     this.#ask({ type: 'restore-begin', backup, attempt, version, logTimeMs }, done);
   }
 
-  /** Several blocks may be under way at once. `done`: the cluster has it, and all before. */
+  /** Sends a block; several can be in flight. Success means that the cluster has this block and all earlier ones. */
   send(number: number, block: Uint8Array, done: (outcome: CallOutcome<null>) => void): void {
     this.#ask({ type: 'restore-block', backup: this.#backup.id, number, block }, (outcome) => {
       if (!outcome.ok) return done(outcome);
@@ -73,7 +75,7 @@ export class Restorer {
     });
   }
 
-  /** There were so many blocks: from now on the cluster serves. */
+  /** Completes the restore after `blocks` blocks, so that the cluster starts serving requests. */
   end(blocks: number, done: (outcome: CallOutcome<null>) => void): void {
     this.#ask({ type: 'restore-end', backup: this.#backup.id, blocks }, (outcome) => {
       if (!outcome.ok) return done(outcome);
@@ -89,4 +91,4 @@ export class Restorer {
 }
 
 const givenUp = (): KvraftError =>
-  new KvraftError('NOT_FOUND', 'somebody else has given this restore up: what it had brought is removed');
+  new KvraftError('NOT_FOUND', 'another client aborted this restore, and the data restored so far was removed');

@@ -4,14 +4,14 @@ import type { ClientCore } from './core.ts';
 import type { FakeCluster } from './fake-cluster.test-support.ts';
 import type { CallOutcome, PendingCall } from './pending-call.ts';
 
-/** A call, and what became of it. */
+/** A call and its result. */
 export class ScriptedCall {
-  /** How often it was answered: once, in the end. */
+  /** How often the call has completed, which must end up as 1. */
   answers = 0;
   error: KvraftError | null = null;
-  /** Whose it is, where there are several clients. */
+  /** The index of the client that made the call. */
   client = 0;
-  /** What a read found. */
+  /** The value that a read returned. */
   value: string | null = null;
   #pending: PendingCall | null = null;
 
@@ -30,7 +30,7 @@ export class ScriptedCall {
   }
 }
 
-/** Makes calls of a core, and lets time pass until they are answered. */
+/** Makes calls on a client core and runs the simulation until they complete. */
 export class Script {
   readonly #cluster: FakeCluster;
   readonly #core: ClientCore;
@@ -71,14 +71,14 @@ export class Script {
     this.#cluster.scheduler.runFor(10);
   }
 
-  /** Until every call is answered. */
+  /** Runs the simulation until every call has completed. */
   settle(): void {
     this.#run(() => this.#calls.every(({ answers }) => answers > 0));
   }
 
   #run(done: () => boolean): void {
     const { scheduler } = this.#cluster;
-    if (!scheduler.runUntil(done, scheduler.nowMs + 300_000)) throw new Error('a call was never answered');
+    if (!scheduler.runUntil(done, scheduler.nowMs + 300_000)) throw new Error('a call never completed');
   }
 
   #deadlineMs(timeoutMs: number): number {
@@ -92,7 +92,7 @@ export class Script {
   }
 }
 
-/** A write is answered with the status of its operation. */
+/** Throws if the write completed with a status other than `ok`. */
 function failed(outcome: CallOutcome<readonly OpResult[]>): CallOutcome<unknown> {
   if (outcome.ok && outcome.value[0]?.status !== 'ok') throw new Error(`status ${outcome.value[0]?.status}`);
   return outcome;

@@ -1,4 +1,4 @@
-/** Which keys and changes a call is about, from what applications pass in. All throw `INVALID_ARGUMENT`. */
+/** Validates the options that select keys and changes. All functions throw `INVALID_ARGUMENT`. */
 import { type Past, prefixEnd } from '../protocols/rpc/wire/rpc-requests.ts';
 import { bytesText, invalid, positiveInteger, versionNumber } from './input.ts';
 import type { RangeOptions, ReadOptions, WatchOptions } from './options.ts';
@@ -6,33 +6,33 @@ import type { RangeOptions, ReadOptions, WatchOptions } from './options.ts';
 export function isStale(consistency: ReadOptions['consistency']): boolean {
   if (consistency === undefined || consistency === 'linearizable') return false;
   if (consistency === 'stale') return true;
-  throw invalid(`consistency is 'linearizable' or 'stale', not ${String(consistency)}`);
+  throw invalid(`consistency must be 'linearizable' or 'stale', not ${String(consistency)}`);
 }
 
-/** What a request says of an earlier state; nothing where the present one is meant. */
+/** Converts the `at` option to a request's `past` field, which is absent for the current state. */
 export function pastOf(at: unknown): { readonly past?: Past } {
   if (at === undefined) return {};
   if (typeof at !== 'object') return { past: { version: versionNumber(at, 'at') } };
   const ago = at === null ? undefined : (at as { readonly ago?: unknown }).ago;
   if (typeof ago !== 'number' || !Number.isSafeInteger(Math.round(ago)) || ago < 0)
-    throw invalid('at is a version, or { ago } in milliseconds');
+    throw invalid('at must be a version, or { ago } in milliseconds');
   return { past: { agoMs: Math.round(ago) } };
 }
 
 interface RangeBounds {
   readonly start: string;
-  /** Null: no end. */
+  /** Null if the range has no upper bound. */
   readonly end: string | null;
   readonly reverse: boolean;
   readonly limit: number;
 }
 
 export function rangeBounds({ prefix, start, end, reverse = false, limit }: RangeOptions): RangeBounds {
-  if (typeof reverse !== 'boolean') throw invalid('reverse is true or false');
+  if (typeof reverse !== 'boolean') throw invalid('reverse must be a boolean');
   const entries = limit === undefined ? Infinity : positiveInteger(limit, 'limit');
   if (prefix !== undefined) {
     if (start !== undefined || end !== undefined)
-      throw invalid('a range goes by prefix, or from start to end');
+      throw invalid('prefix cannot be combined with start or end');
     const text = bytesText(prefix, 'prefix');
     return { start: text, end: prefixEnd(text), reverse, limit: entries };
   }
@@ -46,13 +46,13 @@ export function rangeBounds({ prefix, start, end, reverse = false, limit }: Rang
 
 interface WatchStart {
   readonly prefix: string;
-  /** 0: from now on. */
+  /** The first version to deliver, or 0 to start with the next change. */
   readonly from: number;
   readonly previous: boolean;
 }
 
 export function watchStart({ prefix, fromVersion, previous = false }: WatchOptions): WatchStart {
-  if (typeof previous !== 'boolean') throw invalid('previous is true or false');
+  if (typeof previous !== 'boolean') throw invalid('previous must be a boolean');
   return {
     prefix: prefix === undefined ? '' : bytesText(prefix, 'prefix'),
     from: fromVersion === undefined ? 0 : versionNumber(fromVersion, 'fromVersion'),

@@ -11,7 +11,7 @@ import { onAbort } from '../base/on-abort.ts';
 import type { ClientCore } from './core.ts';
 import { endError, type CallOutcome, type PendingCall } from './pending-call.ts';
 
-/** Makes a call of the core a promise that a signal can abort. */
+/** Wraps a core call in a promise that a signal can abort. */
 export function promised<T>(
   core: ClientCore,
   signal: AbortSignal | undefined,
@@ -30,7 +30,7 @@ export function promised<T>(
   });
 }
 
-/** Sends operations and requests as the options of their calls say, and throws unless they were done. */
+/** Sends operations and requests with a call's options, and throws if they fail. */
 export class Sender {
   readonly #parts: ClientParts;
 
@@ -47,12 +47,12 @@ export class Sender {
     });
   }
 
-  /** The same, where the caller says himself what the result means. */
+  /** Like `write`, but leaves the result's status to the caller. */
   perform(op: Op, options: WriteOptions): Promise<OpResult> {
     return this.#parts.traced([op.op], () => this.#writeOne(op, options));
   }
 
-  /** All of them as one. */
+  /** Applies the operations atomically. */
   batch(ops: readonly Op[], options: WriteOptions): Promise<BatchResult> {
     const names = ops.map(({ op }) => op);
     return this.#parts.traced(names, async () => {
@@ -67,7 +67,7 @@ export class Sender {
     });
   }
 
-  /** A request that changes nothing. */
+  /** Sends a read-only request. */
   ask<T>(request: RpcRequest, parse: (fields: Fields) => T, options: CallOptions): Promise<T> {
     const { core, traced } = this.#parts;
     const deadlineMs = this.deadlineMs(options);
@@ -78,7 +78,7 @@ export class Sender {
     );
   }
 
-  /** Of a call that begins now, on the monotonic clock. */
+  /** Returns the deadline, on the monotonic clock, of a call that starts now. */
   deadlineMs(options: CallOptions): number {
     return this.#parts.clock.monotonicMs() + this.timeoutMs(options);
   }
@@ -90,7 +90,7 @@ export class Sender {
   async #writeOne(op: Op, options: WriteOptions): Promise<OpResult> {
     const [result] = await this.#write([op], false, options);
     if (result !== undefined) return result;
-    throw new KvraftError('INTERNAL', 'a write without a result', { outcome: 'unknown' });
+    throw new KvraftError('INTERNAL', 'the server returned no result for a write', { outcome: 'unknown' });
   }
 
   #write(ops: readonly Op[], atomic: boolean, options: WriteOptions): Promise<readonly OpResult[]> {

@@ -6,28 +6,28 @@ import { backoffMs } from './backoff.ts';
 import type { FinalCode } from './pending-call.ts';
 import { timings } from './timings.ts';
 
-/** A server as the client knows it. */
+/** A server address and the client's connection history for it. */
 export interface KnownServer {
   readonly address: ServerAddress;
-  /** Of the server that is there, as it said itself or as others say; null: nobody has. */
+  /** The ID of the server at this address, as reported by any server. Null if unknown. */
   id: number | null;
-  /** Named by the application, and so never forgotten. */
+  /** True if the application configured this address, in which case it is never removed. */
   readonly isGiven: boolean;
   failures: number;
-  /** Not to be tried again before. */
+  /** The earliest time for the next connection attempt. */
   retryAtMs: number;
-  /** Why the last attempt failed since the client was last connected; null: there was none. */
+  /** The last connection error since the client was last connected, or null. */
   lastError: KvraftError | null;
 }
 
-/** What a server says of the cluster. */
+/** The cluster's membership and leader, as reported by one server. */
 export interface ClusterView {
   readonly serverId: number;
   readonly leaderId: number | null;
   readonly servers: readonly RpcServerAddress[];
 }
 
-/** Of a server that will never serve this client again. */
+/** An error from a server that will never serve this client again. */
 export type FinalError = KvraftError & { readonly code: FinalCode };
 
 const isFinal = (error: KvraftError): error is FinalError =>
@@ -35,19 +35,19 @@ const isFinal = (error: KvraftError): error is FinalError =>
 
 export interface ServerListOptions {
   readonly prng: Prng;
-  /** Whether servers that others name are used. */
+  /** Whether to use discovered servers. */
   readonly learns: boolean;
-  /** Another server leads, or none that is known. */
+  /** Called when the leader changes or becomes unknown. */
   readonly onLeader: (id: number | null) => void;
 }
 
-/** Which servers there are, and which one is to be tried next. */
+/** Tracks the known servers and chooses which one to try next. */
 export class ServerList {
   readonly #options: ServerListOptions;
   readonly #servers = new Map<string, KnownServer>();
-  /** The server that leads, as was last heard. */
+  /** The last reported leader. */
   #leaderId: number | null = null;
-  /** How many servers the cluster has, as was last heard. */
+  /** The last reported number of servers in the cluster. */
   #size = 0;
 
   constructor(given: readonly ServerAddress[], options: ServerListOptions) {
@@ -69,7 +69,9 @@ export class ServerList {
     this.#options.onLeader(id);
   }
 
-  /** The server that leads, if it is known where it is: where it failed least, as it may have moved. */
+  /**
+   * The leader's address, if known. A moved server can have several, so this picks the one with the fewest failures.
+   */
   get leader(): KnownServer | null {
     let best: KnownServer | null = null;
     for (const server of this.#servers.values()) {
@@ -80,8 +82,8 @@ export class ServerList {
   }
 
   /**
-   * What servers say that will not serve this client any more, where they are so many that the cluster cannot go on without them and
-   * no address is left to try; else null. That is so after the cluster was restored from a backup: it is another one then.
+   * Returns a permanent error if every address has failed and a majority has rejected this client for good,
+   * otherwise null. This happens after a restore from a backup, which creates a new cluster.
    */
   get loss(): FinalError | null {
     const refusals: FinalError[] = [];
@@ -93,19 +95,19 @@ export class ServerList {
     return 2 * refusals.length > Math.min(this.#size, this.#servers.size) ? first : null;
   }
 
-  /** The client is connected to a server, which tells who it is and who else there is. */
+  /** Updates the list from what a connected server reports about itself and the other members. */
   learn(from: KnownServer, { serverId, leaderId, servers }: ClusterView): void {
     this.#size = servers.length;
     if (leaderId !== null) this.leaderId = leaderId;
     const named = new Set(servers.map(addressText));
     for (const [text, server] of this.#servers) {
       server.lastError = null;
-      // Who knows no leader may have left the cluster long ago, and know nobody who is in it now.
+      // Do not trust a leaderless server to remove addresses: it may have left the cluster long ago.
       const isGone = leaderId !== null && !server.isGiven && server !== from && !named.has(text);
       if (isGone) this.#servers.delete(text);
     }
     for (const { id, ...address } of servers) {
-      // An address of a server that was given may be of the time before a move: both are kept.
+      // A configured address may predate a move of its server, so keep both addresses.
       const known = this.#servers.get(addressText(address));
       if (known !== undefined) known.id = id;
       else if (this.#options.learns) this.#add(address, id, false);
@@ -114,8 +116,8 @@ export class ServerList {
   }
 
   /**
-   * The server to try now: the leader first, then the one that failed least, any of those. Otherwise the time at
-   * which there will be one, in milliseconds.
+   * Returns the server to try now: a random one among those with the fewest failures, preferring the leader.
+   * If all are backing off, returns the time in milliseconds at which the first becomes available.
    */
   next(nowMs: number, except: KnownServer | null): KnownServer | number {
     let best: KnownServer[] = [];
@@ -140,7 +142,7 @@ export class ServerList {
     server.lastError = error;
     server.retryAtMs =
       nowMs + (error.retryable ? backoffMs(server.failures, this.#options.prng) : timings.refusedMs);
-    // Unless there is another address of it that was not tried.
+    // Forget the leader, unless it has another address that has not been tried.
     if (server.id === this.#leaderId && this.leader?.lastError !== null) this.leaderId = null;
   }
 

@@ -17,18 +17,18 @@ import {
 import { WriteQueue } from './write-queue.ts';
 import { refusalOf } from '../wire/op-failures.ts';
 
-/** A session that is not used is told that it is needed so often within the time that it lives. */
+/** The number of keep-alives that an idle session sends per TTL. */
 const KEEP_ALIVES = 3;
 
-/** What calls may hold that wait to be sent. */
+/** The maximum total size of the calls waiting to be sent. */
 const WAITING_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface SessionOptions {
   readonly clock: Clock;
   readonly prng: Prng;
-  /** The connection that requests are to go to; null while there is none. */
+  /** Returns the current connection, or null if there is none. */
   readonly link: () => Link | null;
-  /** A server would not do something now: it is asked for it again. */
+  /** Called when a server returns a retryable error, before the request is retried. */
   readonly onRefusal: (error: KvraftError) => void;
 }
 
@@ -38,36 +38,37 @@ interface BatchReply {
 }
 
 /**
- * Executes writes exactly once, by a session in the replicated state (Raft thesis §6.3): what arrives in one turn goes
- * out as one batch under one number, as often as it takes to get an answer, and the servers execute each number once.
- * With each batch goes the lowest number that is not answered, so that the servers may forget the replies below it. A
- * number that is given up is left behind in the same way: no copy of it that is still under way is executed after
- * that.
+ * Applies writes exactly once, using a session in the replicated state (Raft thesis §6.3). The writes from
+ * one event-loop iteration are sent as one batch with a sequence number, and resent until there is a
+ * response. The servers apply each number at most once.
+ *
+ * Each batch also carries the lowest unanswered number, so that the servers can discard the replies below it.
+ * This also fences off abandoned numbers: a copy that is still in flight is not applied afterwards.
  */
 export class Session implements WriteSource {
   readonly #options: SessionOptions;
   readonly #queue = new WriteQueue();
-  /** Sent and not answered, in the order of their numbers; of an earlier session, too, if it expired. */
+  /** The batches in flight, in sequence order. May include batches from an expired session. */
   readonly #batches = new Set<WriteBatch>();
   #window: SessionWindow | null = null;
-  /** Of a new session, or whether there still is one: what waits is not sent before the answer. */
+  /** True while a session is being registered or checked. Queued calls wait for the response. */
   #isAsking = false;
   /**
-   * There are changes of long values that their log entry had no room for: they go on one batch after the other, as what is sent
-   * behind them would overtake them.
+   * True while the servers are deferring writes of large values that did not fit in their log entry. Batches
+   * are then sent one at a time, because later batches would overtake the deferred writes.
    */
   #isDeferred = false;
-  /** Refusals in a row, after which nothing new is sent for a while. */
+  /** The number of consecutive retryable errors, which determines the length of the pause. */
   #refusals = 0;
   #pauseTimer: Timer | null = null;
   #keepAliveTimer: Timer | null = null;
-  /** Since the servers last executed something of this session, about. */
+  /** Measures roughly how long ago the servers last applied a request from this session. */
   #idle: Stopwatch;
   #sendIsDue = false;
-  /** Of calls that are sent again later. */
+  /** The timers of calls that are waiting to be retried. */
   readonly #postponed = new Set<Timer>();
   #isClosed = false;
-  /** Why calls wait: the servers would not take them. */
+  /** The last retryable error, which explains why queued calls are waiting. */
   refusal: KvraftError | null = null;
 
   constructor(options: SessionOptions) {
@@ -75,12 +76,12 @@ export class Session implements WriteSource {
     this.#idle = new Stopwatch(options.clock);
   }
 
-  /** `done` is called once, not inside this call. */
+  /** Queues a write. `done` is called once, asynchronously. */
   write(request: WriteRequest, done: WriteDone): WriteCall {
     const call = new WriteCall(request, this, done);
     const { bytes } = this.#queue;
     if (!call.isPressing && bytes > 0 && bytes + call.bytes > WAITING_BYTES_MAX) {
-      const message = `calls with ${bytes} bytes wait already: await some before making more`;
+      const message = `too many pending writes (${bytes} bytes): await some of them before starting more`;
       const error = new KvraftError('OVERLOADED', message, { retryable: true });
       this.#options.clock.defer(() => call.settle({ ok: false, error }));
       return call;
@@ -90,21 +91,21 @@ export class Session implements WriteSource {
     return call;
   }
 
-  /** There is another connection: what nobody can answer any more is sent again. */
+  /** Called when there is a new connection. Resends the batches whose connection was lost. */
   linked(): void {
     for (const batch of this.#batches)
       if (batch.link === null && batch.retryTimer === null) this.#send(batch);
     this.#scheduleSend();
   }
 
-  /** The call ended before it was answered. */
+  /** Called when a call ends before it has a response. */
   dropped(call: WriteCall): void {
     const { batch } = call;
     if (batch === null) this.#queue.remove(call);
     else if (batch.openCalls === 0) this.#remove(batch);
   }
 
-  /** Ends the session, if there is one, and calls back when that is known or nobody is there to be told. */
+  /** Ends the session, if any. Calls `done` after the reply, or without waiting if there is no connection. */
   close(done: () => void): void {
     this.#isClosed = true;
     this.#pauseTimer?.cancel();
@@ -137,7 +138,7 @@ export class Session implements WriteSource {
     }
   };
 
-  // Batches.
+  // Sending batches.
 
   #send(batch: WriteBatch): void {
     const link = this.#options.link();
@@ -170,11 +171,11 @@ export class Session implements WriteSource {
       case 'session-expired':
         return this.#expired(batch);
       case 'window-full': {
-        const message = 'the cluster keeps too many replies of this session that it has not confirmed';
+        const message = 'this session has too many unacknowledged replies';
         return this.#onError(batch, new KvraftError('OVERLOADED', message, { retryable: true }));
       }
       case 'stale':
-        return this.#fail(batch, new KvraftError('INTERNAL', 'the cluster says that this call was answered'));
+        return this.#fail(batch, new KvraftError('INTERNAL', 'the cluster reports that this call was already completed'));
     }
   }
 
@@ -183,7 +184,8 @@ export class Session implements WriteSource {
     if (!error.retryable) return this.#refused(batch, error);
     if (!batch.mayBeApplied && error.code === 'QUOTA_EXCEEDED') return this.#postpone(batch, error);
     if (!batch.mayBeApplied) {
-      // Nobody has it: its calls are free again, and one that ends before they are sent anew surely did not happen.
+      // No server has applied the batch, so requeue its calls. A call that ends before it is resent was
+      // definitely not applied.
       this.#putBack(batch);
       return this.#pause(error);
     }
@@ -196,7 +198,7 @@ export class Session implements WriteSource {
     });
   }
 
-  /** There were too many requests for some of its keys. Calls for those wait, each by itself, and hold up no others. */
+  /** Handles a rate-limit error. Each affected call backs off separately, so that it does not delay other calls. */
   #postpone(batch: WriteBatch, error: KvraftError): void {
     const [call] = batch.calls;
     if (call === undefined || batch.calls.length > 1) {
@@ -215,7 +217,7 @@ export class Session implements WriteSource {
     this.#postponed.add(timer);
   }
 
-  /** One of the calls may be at fault: each is tried by itself, so that it does not fail the others. */
+  /** Handles a permanent error. One call may be the cause, so each is retried alone to avoid failing the others. */
   #refused(batch: WriteBatch, error: KvraftError): void {
     if (batch.mayBeApplied || batch.calls.length === 1) return this.#fail(batch, refusalOf(batch.ops, error));
     for (const call of batch.calls) call.isAlone = true;
@@ -227,7 +229,7 @@ export class Session implements WriteSource {
     this.#refusals = 0;
     this.refusal = null;
     if (results.length !== batch.ops.length) {
-      return this.#fail(batch, new KvraftError('PROTOCOL', 'a server answered with too few or many results'));
+      return this.#fail(batch, new KvraftError('PROTOCOL', 'the server returned the wrong number of results'));
     }
     this.#remove(batch);
     this.#isDeferred = results.at(-1)?.status === 'deferred' || (this.#isDeferred && this.#queue.goesAgain);
@@ -236,10 +238,10 @@ export class Session implements WriteSource {
       const own = results.slice(at, at + call.request.ops.length);
       at += own.length;
       if (own[0]?.status === 'deferred') {
-        // Not done, and so are those behind it: they go on in their order.
+        // This call and those after it were not applied, so resend them in order.
         this.#queue.putBack(call);
       } else if (batch.calls.length > 1 && own.some(({ status }) => status === 'reply-too-large')) {
-        // Not done, for want of room in the reply that it shares with others.
+        // The call was not applied because its result did not fit in the shared reply.
         call.isAlone = true;
         this.#queue.putBack(call);
       } else call.settle({ ok: true, value: own });
@@ -247,27 +249,28 @@ export class Session implements WriteSource {
   }
 
   /**
-   * This send was not executed, and none will be any more. If there was no other one, the calls go on in another session; else that
-   * one may have been executed while there was a session. No clock can tell: this machine may have slept.
+   * Handles an expired session: this attempt was not applied, and no later one will be. If it was the only
+   * attempt, the calls continue in a new session. Otherwise, an earlier attempt may have been applied before
+   * the session expired. The local clock cannot rule that out, because this machine may have been suspended.
    */
   #expired(batch: WriteBatch): void {
     if (this.#window === batch.window) this.#window = null;
     batch.unsureSends--;
     if (!batch.mayBeApplied) return this.#putBack(batch);
-    const message = 'the client was cut off for so long that the cluster forgot what it had asked for';
+    const message = 'the session expired while the client was disconnected, so the outcome of the write is unknown';
     this.#fail(batch, new KvraftError('SESSION_EXPIRED', message));
   }
 
-  /** The number is left behind, and the calls go under another one. */
+  /** Abandons the batch's sequence number and requeues its calls. */
   #putBack(batch: WriteBatch): void {
     this.#remove(batch);
     for (const call of batch.calls) this.#queue.putBack(call);
   }
 
-  /** Nothing more is known of the batch than before. */
+  /** Fails the batch's calls. Their outcome is unknown if any attempt may have been applied. */
   #fail(batch: WriteBatch, cause: KvraftError): void {
     const outcome = batch.mayBeApplied ? 'unknown' : cause.outcome;
-    // Of what goes alone, the place is one among the operations that the program gave.
+    // Only an atomic batch has a single call, so only there does the index refer to the caller's operations.
     const place = batch.atomic && cause.index !== undefined ? { index: cause.index } : {};
     const error = new KvraftError(cause.code, cause.message, { outcome, cause, ...place });
     this.#remove(batch);
@@ -281,7 +284,7 @@ export class Session implements WriteSource {
     this.#scheduleSend();
   }
 
-  // The session itself.
+  // Managing the session.
 
   #register(): void {
     const link = this.#options.link();
@@ -302,8 +305,8 @@ export class Session implements WriteSource {
   }
 
   /**
-   * This machine slept, or was cut off: the session is gone, perhaps, and so is the connection. No write is to find that out: sent
-   * a second time, it would have an unknown outcome.
+   * Checks the session after a suspension or an outage, when both it and the connection may be gone. A write
+   * must not be the one to find out, because resending it would make its outcome unknown.
    */
   #askWhetherAlive(window: SessionWindow): void {
     this.#isAsking = true;
@@ -324,14 +327,16 @@ export class Session implements WriteSource {
     });
   }
 
-  /** Nobody serves this client, however often it asks. */
+  /** Fails all queued calls after a permanent error. */
   #failWaiting(error: KvraftError): void {
     const calls: WriteCall[] = [];
     while (!this.#queue.isEmpty) calls.push(...this.#queue.take());
     for (const call of calls) call.settle({ ok: false, error });
   }
 
-  /** The servers take nothing now: nothing new is sent for a while. */
+  /**
+   * Handles an error that affects all calls: pauses sending if it is retryable, and otherwise fails the queued calls.
+   */
   #pause(error: KvraftError): void {
     if (!error.retryable) return this.#failWaiting(error);
     this.#options.onRefusal(error);

@@ -6,7 +6,7 @@ import { startTestCluster } from '../testing/index.ts';
 const cluster = await startTestCluster({ servers: 1 });
 after(() => cluster.close());
 
-test('a controller in the place of its signal is refused before anything is sent', async () => {
+test('passing an AbortController as the signal is rejected before anything is sent', async () => {
   const db = await cluster.client();
   const signal = new AbortController() as unknown as AbortSignal;
   const { version } = await db.status();
@@ -22,7 +22,7 @@ test('a controller in the place of its signal is refused before anything is sent
     () => db.range({ signal }),
     () => db.watch({ signal }),
     () => db.lease({ signal }),
-    () => db.lock('key', { signal }, () => assert.fail('it is not acquired')),
+    () => db.lock('key', { signal }, () => assert.fail('the lock must not be acquired')),
     () => db.election('key').campaign('me', { signal }),
     () => db.election('key').leader({ signal }),
     () => db.election('key').observe({ signal })[Symbol.asyncIterator]().next(),
@@ -32,14 +32,14 @@ test('a controller in the place of its signal is refused before anything is sent
   for (const call of calls) {
     await assert.rejects(
       async () => call(),
-      { code: 'INVALID_ARGUMENT', message: /^signal is an AbortSignal/ },
+      { code: 'INVALID_ARGUMENT', message: /^signal must be an AbortSignal/ },
       call.toString(),
     );
   }
   assert.equal((await db.status()).version, version, 'nothing was changed');
 });
 
-test('one signal for all that a program does has one listener, and ends it all', async () => {
+test('a signal shared by many calls and clients gets one listener and aborts them all', async () => {
   const shutdown = new AbortController();
   const { signal } = shutdown;
   const db = await cluster.client();
@@ -50,14 +50,14 @@ test('one signal for all that a program does has one listener, and ends it all',
     db.lock('held', { signal }, () => assert.fail('held by another')),
   ]);
   await Promise.all(clients.map((_, i) => db.put(`key-${i}`, 'value', { signal })));
-  // Node warns of more than ten.
+  // Node.js warns about more than ten listeners.
   assert.equal(getEventListeners(signal, 'abort').length, 1);
   shutdown.abort();
   await Promise.all(calls.map((call) => assert.rejects(call, { code: 'ABORTED' })));
   for (const client of clients) await assert.rejects(client.get('key'), { code: 'CLOSED' });
 });
 
-test('a signal that outlives a lock ends it while it is held, and has nothing to do with it later', async () => {
+test('the caller’s signal aborts a lock’s signal only while the lock is held', async () => {
   const db = await cluster.client();
   const shutdown = new AbortController();
   const { signal } = shutdown;

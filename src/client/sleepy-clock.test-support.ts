@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { FakeCluster } from './fake-cluster.test-support.ts';
 
-/** The clock of a machine that sleeps for a while: its monotonic time stands still then, and its timers wait. */
+/** The clock of a machine that can be suspended. While it is, monotonic time stops and timers do not fire. */
 export function sleepyClock(cluster: FakeCluster): {
   readonly clock: Clock;
   readonly sleep: (ms: number) => void;

@@ -18,8 +18,8 @@ after(async () => {
   trace.disable();
 });
 
-test('each call is a span with the attributes of databases, and none tells a key or a value', async () => {
-  // Other tests of this process make calls, too.
+test('each call creates a span with database attributes and without keys or values', async () => {
+  // Discard the spans from other tests in this process.
   exporter.reset();
   const db = await cluster.client();
   await db.put('secret key', 'secret value');

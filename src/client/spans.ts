@@ -4,14 +4,14 @@ import { KvraftError } from '../base/errors.ts';
 import { addressText } from './address.ts';
 import type { ClientCore } from './core.ts';
 
-/** Makes a call; `operations` are those of a batch, or the only one. */
+/** Runs a call in a span. `operations` lists the call's operation, or all operations of a batch. */
 export type Traced = <T>(operations: readonly string[], run: () => Promise<T>) => Promise<T>;
 
 export const untraced: Traced = (_operations, run) => run();
 
 /**
- * Makes each call a span where the application has OpenTelemetry, by its conventions for clients of databases. Keys and values stay
- * out of it.
+ * Creates a span for each call if the application has OpenTelemetry installed, following its conventions for
+ * database clients. Spans contain no keys or values.
  */
 export function traced(core: Pick<ClientCore, 'link'>): Traced {
   const api = openTelemetry();
@@ -45,7 +45,7 @@ export function traced(core: Pick<ClientCore, 'link'>): Traced {
   };
 }
 
-/** Not by `import`: bundlers would want it to be there. */
+/** Loads the optional package with `require`, because bundlers would fail on an `import` of a missing package. */
 function openTelemetry(): typeof OpenTelemetry | null {
   try {
     return createRequire(import.meta.url)('@opentelemetry/api') as typeof OpenTelemetry;

@@ -7,11 +7,11 @@ import type { Dial } from './dial.ts';
 const socketOptions = {
   noDelay: true,
   keepAlive: true,
-  /** A server that vanished without a word is found out after about this time, even if nothing is asked of it. */
+  /** TCP keep-alive detects a vanished server after about this time, even on an idle connection. */
   keepAliveInitialDelay: 60_000,
 };
 
-/** Connects over TCP, with TLS where it is given. `lookup` finds the addresses of a host. */
+/** Connects over TCP, or TLS if `tls` is given. `lookup` resolves host names. */
 export function tcpDial(tls: Tls | null, lookup = hostOptions.lookup): Dial {
   const turns = new AddressTurns(lookup);
   return ({ host, port }, handler) => {

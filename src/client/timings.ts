@@ -1,27 +1,27 @@
-/** Times of the client that are nobody's choice, in milliseconds unless they say otherwise. */
+/** The client's fixed timings. Values are in milliseconds unless their name says ticks. */
 export const timings = {
-  /** Housekeeping; what is counted in ticks counts a pause of this process as one. */
+  /** The housekeeping interval. Timeouts are counted in ticks, so that a pause of this process counts as only one. */
   tickMs: 100,
-  /** A server must have welcomed the client so long after the first attempt to connect. */
+  /** The time allowed for connecting and completing the handshake. */
   welcomeTicksMax: 20,
-  /** The program has so long to say what the servers are to be shown. */
+  /** The time allowed for the application's credentials function. */
   credentialsTicksMax: 100,
-  /** With a request under way, so often the server is asked for a sign of life; with watches alone, less often. */
+  /** The ping interval while requests are in flight, and the longer one while there are only watches. */
   pingTicks: 5,
   idlePingTicks: 50,
-  /** Without any sign of life for so long after that, the connection counts as dead. */
+  /** A connection is considered dead if nothing arrives for this long after a ping. */
   silentTicksMax: 15,
-  /** A line that is slower than that is not good enough for the bytes that are under way. */
+  /** The minimum assumed bandwidth, which extends the ping timeout while many bytes are in flight. */
   bytesPerTickMin: 50 * 1024,
-  /** A server that knows no leader for so long is left, if another one knows one. */
+  /** After this long without a leader, the client switches to a server that has one. */
   leaderlessTicksMax: 5,
-  /** Between attempts, growing with failures in a row, each shortened by up to a half at random. */
+  /** The range of the exponential backoff between attempts. Jitter shortens each delay by up to half. */
   backoffMsMin: 50,
   backoffMsMax: 2_000,
-  /** A server that is none of this cluster, or speaks something else, is not asked again for so long. */
+  /** The delay before retrying a server that belongs to another cluster or speaks another protocol. */
   refusedMs: 10_000,
-  /** A connection that stood for this long was a success. */
+  /** A connection that lasted this long counts as successful and resets the backoff. */
   stoodMsMin: 1_000,
-  /** How long `close` waits for the session's end to be acknowledged. */
+  /** How long `close` waits for the server to acknowledge the end of the session. */
   closeMsMax: 1_000,
 } as const;

@@ -1,13 +1,13 @@
 /**
- * What must not compile: each line under an `@ts-expect-error` is an error of the compiler's, or the build fails.
- * Nothing of it runs.
+ * Code that must not compile: the build fails unless each line below an `@ts-expect-error` has a type error.
+ * This function never runs.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Client, type Entry, type ErrorCode, type WatchEvent } from './index.ts';
 
 async function misuse(db: Client, event: WatchEvent, code: ErrorCode): Promise<void> {
-  // @ts-expect-error -- where is the cluster?
+  // @ts-expect-error -- `servers` is required
   await connect({});
   // @ts-expect-error -- not a list of servers
   await connect({ servers: 8000 });
@@ -24,11 +24,11 @@ async function misuse(db: Client, event: WatchEvent, code: ErrorCode): Promise<v
   await db.put('key', 'value', { tll: 5 });
   // @ts-expect-error -- one condition, not two
   await db.put('key', 'value', { ifVersion: 1, ifAbsent: true });
-  // @ts-expect-error -- there is no "if present"
+  // @ts-expect-error -- `ifAbsent` can only be true
   await db.put('key', 'value', { ifAbsent: false });
   // @ts-expect-error -- a time to live is a number
   await db.put('key', 'value', { ttl: '5s' });
-  // @ts-expect-error -- a fence has a token
+  // @ts-expect-error -- a fence requires a token
   await db.put('key', 'value', { fence: { lock: 'lock' } });
   // @ts-expect-error -- appending has no condition
   await db.append('key', 'value', { ifVersion: 1 });
@@ -38,29 +38,29 @@ async function misuse(db: Client, event: WatchEvent, code: ErrorCode): Promise<v
   await db.cas('key', '1', 'value');
   // @ts-expect-error -- a read has no fence
   await db.get('key', { fence: { lock: 'lock', token: 1 } });
-  // @ts-expect-error -- another word for it
+  // @ts-expect-error -- unknown consistency level
   await db.get('key', { consistency: 'strong' });
-  // @ts-expect-error -- one key is for get
+  // @ts-expect-error -- `getMany` takes an array
   await db.getMany('key');
 
-  // @ts-expect-error -- the key may not be there
+  // @ts-expect-error -- the result can be null
   (await db.get('key')).string();
   // @ts-expect-error -- a value is bytes
   const text: string = (await db.get('key'))?.value;
-  // @ts-expect-error -- an entry is not changed in place
+  // @ts-expect-error -- entries are read-only
   ((await db.get('key')) as Entry).version = 1;
 
-  // @ts-expect-error -- by prefix, or from start to end
+  // @ts-expect-error -- `prefix` excludes `start`
   db.range({ prefix: 'a', start: 'b' });
   // @ts-expect-error -- there is no such operation
   await db.batch([{ op: 'get', key: 'key' }]);
-  // @ts-expect-error -- a put has a value
+  // @ts-expect-error -- a put requires a value
   await db.batch([{ op: 'put', key: 'key' }]);
-  // @ts-expect-error -- a check has a version, or null
+  // @ts-expect-error -- a check requires a version or null
   await db.batch([{ op: 'check', key: 'key' }]);
   // @ts-expect-error -- a range is not a promise of entries
   const count: number = db.range().length;
-  // @ts-expect-error -- a key that is gone has no value
+  // @ts-expect-error -- only put events have a value
   event.string();
   // @ts-expect-error -- no such code
   assert(code !== 'OOPS');
@@ -89,7 +89,7 @@ async function use(db: Client, event: WatchEvent): Promise<void> {
   ]);
 }
 
-test('the types hold what they promise: the build has checked it', () => {
+test('the client’s types reject misuse at compile time', () => {
   assert.equal(typeof misuse, 'function');
   assert.equal(typeof use, 'function');
 });

@@ -6,7 +6,7 @@ import { VitalSigns, type UnderWay } from './vital-signs.ts';
 const busy: UnderWay = { urgent: 1, count: 1, bytes: 100 };
 const idle: UnderWay = { urgent: 0, count: 0, bytes: 0 };
 
-test('a server that fails each request soon, for want of a leader, is found out all the same', () => {
+test('a leaderless server is detected even if it fails each request quickly', () => {
   const signs = new VitalSigns(false);
   for (let attempt = 0; attempt < timings.leaderlessTicksMax; attempt++) {
     assert.equal(signs.tick(busy), 'ask');
@@ -16,13 +16,13 @@ test('a server that fails each request soon, for want of a leader, is found out 
   assert.ok(signs.leaderlessTicks > timings.leaderlessTicksMax);
 });
 
-test('while nothing is asked of it, its want of a leader grows no older', () => {
+test('the leaderless count does not grow while the connection is idle', () => {
   const signs = new VitalSigns(false);
   for (let i = 0; i < 100; i++) signs.tick(idle);
   assert.equal(signs.leaderlessTicks, 1);
 });
 
-test('a server that had no leader before a rest is asked, and not left, when it is needed again', () => {
+test('a server that had no leader before an idle period is pinged again instead of abandoned', () => {
   const signs = new VitalSigns(false);
   for (let i = 0; i < 100; i++) signs.tick(idle);
   assert.equal(signs.tick(busy), 'ask');
@@ -32,7 +32,7 @@ test('a server that had no leader before a rest is asked, and not left, when it 
   assert.equal(signs.leaderlessTicks, 0);
 });
 
-test('a leader that it knows again makes good for that', () => {
+test('the leaderless count is reset when the server has a leader again', () => {
   const signs = new VitalSigns(false);
   for (let i = 0; i < 3; i++) signs.tick(busy);
   signs.answered(true);
@@ -40,7 +40,7 @@ test('a leader that it knows again makes good for that', () => {
   assert.equal(signs.leaderlessTicks, 0);
 });
 
-test('a server from which nothing comes after it was asked is dead', () => {
+test('a server that stays silent after a ping is considered dead', () => {
   const signs = new VitalSigns(true);
   const diagnoses = Array.from({ length: 60 }, () => signs.tick({ ...busy, bytes: 0 }));
   const asked = diagnoses.indexOf('ask');

@@ -1,24 +1,25 @@
 import { timings } from './timings.ts';
 
-/** What a connection has under way. */
+/** The requests in flight on a connection. */
 export interface UnderWay {
-  /** Requests that are to be answered soon. */
+  /** The number of requests that expect a prompt reply. */
   readonly urgent: number;
-  /** All requests, those that wait for something to happen included. */
+  /** The number of all requests, including long polls. */
   readonly count: number;
-  /** Of their frames. */
+  /** The total size of the requests' frames. */
   readonly bytes: number;
 }
 
-/** What is to be done about a connection. */
+/** The action for a connection: none, send a ping, or close it. */
 export type Diagnosis = 'fine' | 'ask' | 'dead';
 
 /**
- * Whether a server still lives, and knows a leader. It is asked while a request is under way, and counts as dead when
- * nothing at all comes from it after that. All is counted in ticks, so that a pause of this process counts as one.
+ * Tracks whether a server is alive and has a leader. The server is pinged while requests are in flight, and
+ * is considered dead if nothing arrives afterwards. Time is counted in ticks, so that a pause of this process
+ * counts as only one.
  */
 export class VitalSigns {
-  /** Whoever hears anything of the server sets it back. */
+  /** The ticks since data last arrived. The connection resets this to 0 whenever it receives data. */
   silentTicks = 0;
   #ticksSinceAsked = 0;
   #isAsked = false;
@@ -28,12 +29,12 @@ export class VitalSigns {
     this.#leaderlessTicks = knowsLeader ? 0 : 1;
   }
 
-  /** How long the server has known no leader, as far as it was asked. */
+  /** How long the server has had no leader, according to its ping replies. */
   get leaderlessTicks(): number {
     return this.#leaderlessTicks;
   }
 
-  /** The question was answered. */
+  /** Records the reply to a ping. */
   answered(knowsLeader: boolean): void {
     this.#isAsked = false;
     this.#leaderlessTicks = knowsLeader ? 0 : Math.max(1, this.#leaderlessTicks);
@@ -42,13 +43,13 @@ export class VitalSigns {
   tick({ urgent, count, bytes }: UnderWay): Diagnosis {
     const { pingTicks, idlePingTicks, silentTicksMax, bytesPerTickMin } = timings;
     this.silentTicks++;
-    // That it knew no leader stays on record: a server that fails each request soon is idle most of the time.
+    // Keep the leaderless count while idle: a server that fails every request quickly is idle most of the time.
     if (count === 0) return 'fine';
     if (this.#isAsked) {
-      // What was sent needs its time on a slow line, and the question is behind it.
+      // On a slow connection, the ping is queued behind the requests, so allow time for sending them.
       return this.silentTicks > silentTicksMax + bytes / bytesPerTickMin ? 'dead' : 'fine';
     }
-    // The record may be as old as the last request: only what the server says of itself while it is needed adds to it.
+    // The count may date from an old request, so increase it only while fresh pings confirm that there is no leader.
     if (this.#leaderlessTicks > 0) this.#leaderlessTicks++;
     else if (++this.#ticksSinceAsked < (urgent > 0 ? pingTicks : idlePingTicks)) return 'fine';
     this.#ticksSinceAsked = 0;

@@ -10,16 +10,16 @@ import { promised } from './sender.ts';
 
 export interface WatcherOptions {
   readonly prefix: string;
-  /** 0: from now on. */
+  /** The first version to deliver, or 0 to start with the next change. */
   readonly from: number;
-  /** Whether events tell what was there before. */
+  /** Whether events include the previous value. */
   readonly previous: boolean;
   readonly signal: AbortSignal | undefined;
 }
 
 /**
- * Asks for changes page by page, each time from behind the last one that it was told: whichever server answers, none
- * is missed and none is seen twice.
+ * Long-polls for changes, each time starting after the last version received, so that no change is missed or
+ * repeated whichever server responds.
  */
 export class Watcher implements Watch {
   readonly started: Promise<number>;
@@ -28,7 +28,7 @@ export class Watcher implements Watch {
   readonly #signal: AbortSignal | undefined;
   readonly #events: AsyncGenerator<WatchEvent>;
   #from: number;
-  /** What the servers said that may be read: they tell when that is not so any more. */
+  /** The read scope from the last response. The client sends it back so that the server can report lost permissions. */
   #scope = 0;
   #pending: PendingCall | null = null;
   #isEnded = false;
@@ -39,7 +39,7 @@ export class Watcher implements Watch {
     this.#signal = signal;
     this.#from = from;
     this.started = from === 0 ? this.#poll().then(({ next }) => next) : Promise.resolve(from);
-    // Whoever iterates is told of the failure, too.
+    // Avoid an unhandled rejection. The iterator reports the same error.
     this.started.catch(() => undefined);
     this.#events = this.#iterate();
   }
@@ -84,16 +84,16 @@ export class Watcher implements Watch {
     return page;
   }
 
-  /** A server that goes back, or skips, would have events repeated or lost. */
+  /** Checks that versions only move forwards, because otherwise events would be repeated or lost. */
   #faultOf({ next, events }: RpcWatchPage): KvraftError | null {
     let from = this.#from;
     for (const { version } of events) {
-      if (version < from) return new KvraftError('PROTOCOL', `a server told change ${version} again`);
+      if (version < from) return new KvraftError('PROTOCOL', `the server sent version ${version} twice or out of order`);
       from = version + 1;
     }
     return next >= from && next > 0
       ? null
-      : new KvraftError('PROTOCOL', `a server goes on from ${next} again`);
+      : new KvraftError('PROTOCOL', `the server moved the watch back to version ${next}`);
   }
 }
 

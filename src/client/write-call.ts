@@ -5,46 +5,46 @@ import { isUrgent, type Fence, type Op } from '../protocols/rpc/wire/rpc-request
 import { endError, type CallOutcome, type EndCode, type PendingCall } from './pending-call.ts';
 import type { Link } from './link.ts';
 
-/** What a call wants written. Keys and values are the client's own: they are sent again as they are. */
+/** The operations of one write call. The client owns the keys and values, and resends them unchanged. */
 export interface WriteRequest {
   readonly ops: readonly Op[];
-  /** All operations or none. */
+  /** True if the operations must be applied all or none. */
   readonly atomic: boolean;
   readonly fence: Fence | null;
   /** See `BatchRequest`. */
   readonly bringsBack?: boolean | undefined;
-  /** On the monotonic clock. */
+  /** The deadline on the monotonic clock. */
   readonly deadlineMs: number;
 }
 
-/** Where a call waits. */
+/** The session that queues a call. */
 export interface WriteSource {
-  /** Why calls wait that were not sent; null if for nothing in particular. */
+  /** The error that is delaying unsent calls, or null. */
   readonly refusal: KvraftError | null;
-  /** The call ended before it was answered. */
+  /** Called when a call ends before it has a response. */
   dropped(call: WriteCall): void;
 }
 
-/** What an operation takes in a frame beside its key and value, at most. */
+/** The maximum size of an operation in a frame, excluding its key and value. */
 const OP_BYTES = 64;
 
-/** What an operation takes in a frame, at most. */
+/** The maximum size of an operation in a frame. */
 export const opBytes = (op: Op): number =>
   OP_BYTES + ('key' in op ? op.key.length : 0) + ('value' in op ? op.value.length : 0);
 
 export type WriteDone = (outcome: CallOutcome<readonly OpResult[]>) => void;
 
-/** A call that writes: in a queue, then in a batch, then settled. */
+/** A write call, which is first queued, then sent in a batch, and finally settled. */
 export class WriteCall implements PendingCall {
   readonly request: WriteRequest;
   readonly bytes: number;
-  /** A lease ends if it is not kept alive in time, whatever else waits. */
+  /** True for lease operations, which skip the queue because a late keep-alive would lose the lease. */
   readonly isPressing: boolean;
-  /** Shares its batch with no other call. */
+  /** True if the call must not share a batch with other calls. */
   isAlone: boolean;
-  /** The batch that it was sent in; null while it waits. */
+  /** The batch in which the call was sent, or null while it is queued. */
   batch: WriteBatch | null = null;
-  /** How often the servers wanted it later, as there were too many requests for its keys, and what they said. */
+  /** How often the call has been rate-limited, and the last such error. */
   refusals = 0;
   refusal: KvraftError | null = null;
   readonly #done: WriteDone;
@@ -74,7 +74,7 @@ export class WriteCall implements PendingCall {
     const unknown = batch?.mayBeApplied ?? false;
     const refusal = batch === null ? (this.refusal ?? this.#source.refusal) : batch.lastRefusal;
     if (code === 'TIMEOUT' && !unknown && refusal !== null) {
-      // It did get an answer in time, each time the same one: that says more.
+      // The servers did respond in time but kept rejecting the call, so their error is more useful than a timeout.
       const { message, retryable } = refusal;
       this.settle({
         ok: false,
@@ -94,7 +94,7 @@ export class WriteCall implements PendingCall {
   }
 }
 
-/** Calls that share a number of a session. What is sent under the number never changes. */
+/** The calls that share one sequence number. The content sent under a number never changes. */
 export class WriteBatch {
   readonly window: SessionWindow;
   readonly number: number;
@@ -104,18 +104,18 @@ export class WriteBatch {
   readonly fence: Fence | null;
   readonly bringsBack: boolean | undefined;
   readonly bytes: number;
-  /** The connection on which its last send is unanswered. */
+  /** The connection on which the last attempt is still in flight. */
   link: Link | null = null;
   retryTimer: Timer | null = null;
-  /** Sends of which nobody has said that they surely were not executed. */
+  /** The number of attempts that may have been applied. */
   unsureSends = 0;
-  /** Calls that are not settled. */
+  /** The number of calls that are not settled yet. */
   openCalls: number;
   refusals = 0;
-  /** What the servers said when they last would not take it. */
+  /** The last retryable error for this batch. */
   lastRefusal: KvraftError | null = null;
 
-  /** `calls` go together: see `WriteQueue.take`. */
+  /** `calls` must be compatible with each other. See `WriteQueue.take`. */
   constructor(window: SessionWindow, calls: readonly WriteCall[]) {
     this.window = window;
     this.calls = calls;
@@ -135,24 +135,24 @@ export class WriteBatch {
   }
 }
 
-/** Numbers that may be under way at once: far below what the servers keep replies for. */
+/** The maximum span of sequence numbers in flight, far below the number of replies that the servers keep. */
 const DISTANCE_MAX = 1_024;
 const OPS_MAX = 64 * 1024;
 const BYTES_MAX = 8 * 1024 * 1024;
 
-/** What is sent under a number. */
+/** The content of one sequence number. */
 interface Numbered {
   readonly number: number;
   readonly ops: readonly unknown[];
   readonly bytes: number;
 }
 
-/** A session in the replicated state, and which of its numbers are under way. */
+/** A session in the replicated state, and its sequence numbers in flight. */
 export class SessionWindow {
   readonly id: number;
-  /** How long the servers keep the session without use, by the cluster's time. */
+  /** How long the servers keep an idle session, in log time. */
   readonly ttlMs: number;
-  /** Ascending. */
+  /** The sequence numbers in flight, in ascending order. */
   readonly #numbers = new Set<number>();
   #nextNumber = 1;
   #ops = 0;
@@ -172,13 +172,13 @@ export class SessionWindow {
     return this.#nextNumber < this.lowest + DISTANCE_MAX && this.#ops < OPS_MAX && this.#bytes < BYTES_MAX;
   }
 
-  /** The lowest number that is not answered, or the next one to be given. */
+  /** The lowest number in flight, or the next number if none is in flight. */
   get lowest(): number {
     const [first = this.#nextNumber] = this.#numbers;
     return first;
   }
 
-  /** Gives the batch its number. */
+  /** Assigns the next sequence number to a batch. */
   add({ ops, bytes }: Omit<Numbered, 'number'>): number {
     const number = this.#nextNumber++;
     this.#numbers.add(number);
@@ -187,7 +187,7 @@ export class SessionWindow {
     return number;
   }
 
-  /** The batch is answered, or nobody waits for it any more. */
+  /** Removes a batch that has completed or been abandoned. */
   remove({ number, ops, bytes }: Numbered): void {
     if (!this.#numbers.delete(number)) return;
     this.#ops -= ops.length;

@@ -1,22 +1,22 @@
 import { readsBack } from '../protocols/rpc/wire/rpc-requests.ts';
 import type { WriteCall } from './write-call.ts';
 
-/** Operations and bytes of one batch; a single call always fits. */
+/** The limits of one batch. A single call is sent even if it exceeds them. */
 const OPS_MAX = 1_024;
 const BYTES_MAX = 1024 * 1024;
-/** Operations of one batch that read values back. */
+/** The maximum number of operations per batch that return a value. */
 const VALUE_OPS_MAX = 8;
 
-/** Calls that were not sent yet, in their order; those that press come first, then those that were sent in vain. */
+/** The unsent calls, in order: urgent calls first, then retries, then new calls. */
 export class WriteQueue {
   readonly #pressing = new Set<WriteCall>();
   readonly #again = new Set<WriteCall>();
   readonly #waiting = new Set<WriteCall>();
-  /** In the order in which their calls go. */
+  /** The queues in priority order. */
   readonly #queues = [this.#pressing, this.#again, this.#waiting];
   #bytes = 0;
 
-  /** What the calls hold. */
+  /** The total size of the queued calls. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -25,12 +25,12 @@ export class WriteQueue {
     return this.#queues.every(({ size }) => size === 0);
   }
 
-  /** Whether the next calls must not wait for any before them. */
+  /** True if urgent calls are queued, which must not wait for batches in flight. */
   get isPressing(): boolean {
     return this.#pressing.size > 0;
   }
 
-  /** Whether calls wait that were sent in vain. */
+  /** True if retries are queued. */
   get goesAgain(): boolean {
     return this.#again.size > 0;
   }
@@ -39,18 +39,18 @@ export class WriteQueue {
     this.#add(call, this.#waiting);
   }
 
-  /** Puts a call back that surely was not executed, unless it was settled meanwhile. */
+  /** Requeues a call that was definitely not applied, unless it has been settled meanwhile. */
   putBack(call: WriteCall): void {
     call.batch = null;
     if (!call.isSettled) this.#add(call, this.#again);
   }
 
-  /** Takes a call out, wherever it waits. */
+  /** Removes a call from whichever queue it is in. */
   remove(call: WriteCall): void {
     if (this.#queues.some((queue) => queue.delete(call))) this.#bytes -= call.bytes;
   }
 
-  /** The next calls that can go as one batch; empty if none waits. */
+  /** Removes and returns the next calls that fit in one batch. Empty if nothing is queued. */
   take(): WriteCall[] {
     const calls: WriteCall[] = [];
     let ops = 0;

@@ -20,7 +20,7 @@ const codeOf = async (call: Promise<unknown>): Promise<string> => {
 const addressOf = (cluster: ProcessCluster, id: number): string =>
   `127.0.0.1:${cluster.address(id).ClientPort}`;
 
-/** Something that listens and does as it is told with who connects. */
+/** Starts a TCP server that passes each connection to `serve`. */
 async function listen(serve: (socket: Socket) => void): Promise<{ server: Server; address: string }> {
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
@@ -30,7 +30,7 @@ async function listen(serve: (socket: Socket) => void): Promise<{ server: Server
   return { server, address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-test('a client against servers of all kinds', async (t) => {
+test('the client handles bad input and unusual servers', async (t) => {
   const [rpcPort = 0] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ RpcPort: rpcPort }));
   await using other = await ProcessCluster.create(1);
@@ -40,7 +40,7 @@ test('a client against servers of all kinds', async (t) => {
   const address = addressOf(cluster, 0);
   const db: Client = await connect({ servers: address });
 
-  await t.test('the typed client works by ClientPort and by RpcPort, beside the text protocol', async () => {
+  await t.test('the client works on both ClientPort and RpcPort, alongside the text protocol', async () => {
     await using viaRpc = await connect({ servers: `127.0.0.1:${rpcPort}` });
     await viaRpc.put('shared', 'value');
     assert.equal((await db.get('shared'))?.string(), 'value');
@@ -48,11 +48,11 @@ test('a client against servers of all kinds', async (t) => {
     assert.equal(await text.get('shared'), 'value');
     text.close();
     const [server] = (await db.status()).servers;
-    assert.equal(server?.port, rpcPort, 'who learns the servers learns the port for RPC');
+    assert.equal(server?.port, rpcPort, 'discovery reports the RPC port');
   });
 
   await t.test(
-    'oversized keys and values, and invalid options, are refused before they are sent',
+    'oversized keys and values and invalid options are rejected before they are sent',
     async () => {
       const { version: before } = await db.status();
       assert.equal(await codeOf(db.put('k'.repeat(251), 'v')), 'TOO_LARGE not-applied');
@@ -69,7 +69,7 @@ test('a client against servers of all kinds', async (t) => {
     },
   );
 
-  await t.test('an append that would grow a value too large is refused, and changes nothing', async () => {
+  await t.test('an append that would make a value too large is rejected and changes nothing', async () => {
     await db.put('grown', Buffer.alloc(1_048_000, 'x'));
     for (let i = 0; i < 15; i++) await db.append('grown', Buffer.alloc(1_048_576));
     assert.equal(await codeOf(db.append('grown', Buffer.alloc(1_048_576))), 'TOO_LARGE not-applied');
@@ -77,7 +77,7 @@ test('a client against servers of all kinds', async (t) => {
     await db.delete('grown');
   });
 
-  await t.test('values at the limit go through, many at once', async () => {
+  await t.test('many concurrent writes of maximum-size values succeed', async () => {
     const value = Buffer.alloc(1_048_576, 'v');
     await Promise.all(Array.from({ length: 30 }, (_, i) => db.put(`large-${i}`, value)));
     assert.equal(
@@ -90,7 +90,7 @@ test('a client against servers of all kinds', async (t) => {
     await db.batch(Array.from({ length: 30 }, (_, i) => ({ op: 'delete' as const, key: `large-${i}` })));
   });
 
-  await t.test('servers that are none, are unknown, or are of another cluster are told apart', async () => {
+  await t.test('unreachable, foreign, malformed and non-kvraft addresses give different errors', async () => {
     const started = performance.now();
     assert.equal(
       await codeOf(connect({ servers: '127.0.0.1:1', connectTimeout: 300 })),
@@ -105,13 +105,13 @@ test('a client against servers of all kinds', async (t) => {
     const http = await listen((socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
     assert.equal(await codeOf(connect({ servers: http.address })), 'PROTOCOL not-applied');
     http.server.close();
-    assert(performance.now() - started < 9_000, 'none of these waited for its time to be over');
-    // The client keeps to the cluster that it found first.
+    assert(performance.now() - started < 9_000, 'none of these waited for the default timeout');
+    // The client stays with the first cluster that it finds.
     await using both = await connect({ servers: [address, addressOf(other, 0)] });
     assert([db.clusterId, (await other.status(0))?.clusterId].includes(both.clusterId));
   });
 
-  await t.test('whatever is aborted ends at once and says what is known', async () => {
+  await t.test('an aborted call ends immediately with the right outcome', async () => {
     const silent = await listen(() => undefined);
     const early = connect({ servers: silent.address, signal: AbortSignal.timeout(50) });
     assert.equal(await codeOf(early), 'ABORTED not-applied');
@@ -123,7 +123,7 @@ test('a client against servers of all kinds', async (t) => {
     assert.equal(await codeOf(db.put('a', 'v', { signal: AbortSignal.abort() })), 'ABORTED not-applied');
     const during = new AbortController();
     const put = db.put('a', 'v', { signal: during.signal });
-    // Sent with the next turn; the answer takes a write to the disk.
+    // The put is sent in the next event-loop iteration, and its reply has to wait for a disk write.
     setImmediate(() => setImmediate(() => during.abort()));
     assert.match(await codeOf(put), /^(ABORTED unknown|done)$/);
     const lifetime = new AbortController();
@@ -136,14 +136,14 @@ test('a client against servers of all kinds', async (t) => {
     assert.equal(await codeOf(mortal.get('a')), 'CLOSED not-applied');
   });
 
-  await t.test('a server that has no room is left alone for a while, and says so', async () => {
+  await t.test('connecting to a server at its connection limit fails with the reason', async () => {
     const full = await listen((socket) => socket.end('ERR_INTERNAL\r\n'));
     const outcome = connect({ servers: full.address, connectTimeout: 300 });
-    await assert.rejects(outcome, /UNREACHABLE|has as many connections as it may/);
+    await assert.rejects(outcome, /UNREACHABLE|has reached its connection limit/);
     full.server.close();
   });
 
-  await t.test('ranges that are given up, however, leave nothing behind', async () => {
+  await t.test('aborted, disposed and unfinished ranges release their snapshots', async () => {
     await Promise.all(Array.from({ length: 50 }, (_, i) => db.put(`range-${i}`, Buffer.alloc(100_000))));
     for (let i = 0; i < 100; i++) {
       const controller = new AbortController();
@@ -161,7 +161,7 @@ test('a client against servers of all kinds', async (t) => {
     assert.equal(entries, 50);
   });
 
-  await t.test('a hello of an old version is refused with the version that is spoken', async () => {
+  await t.test('a hello with an old protocol version is rejected with the supported version', async () => {
     using socket = await RawSocket.connect(cluster.address(0).ClientPort);
     await socket.send(Buffer.concat([RPC_PREAMBLE, encodeHello({ version: 0, features: 0, clusterId: '' })]));
     socket.socket.end();
@@ -170,7 +170,7 @@ test('a client against servers of all kinds', async (t) => {
   });
 
   await t.test(
-    'connections that are cut behind any number of bytes cost no call and double none',
+    'connections that are cut at various offsets neither lose nor duplicate a call',
     async () => {
       let cutAfter = 0;
       let connections = 0;
@@ -178,7 +178,7 @@ test('a client against servers of all kinds', async (t) => {
       const proxy = await listen((socket) => {
         connections++;
         let left = cutAfter;
-        // Farther and farther, until the whole conversation gets through.
+        // Cut each connection later than the last, until the whole exchange gets through.
         cutAfter += 47;
         void RawSocket.connect(ClientPort).then(({ socket: upstream }) => {
           const relay = (from: Socket, to: Socket): void => {
@@ -208,7 +208,7 @@ test('a client against servers of all kinds', async (t) => {
     },
   );
 
-  await t.test('the server is as it was', async () => {
+  await t.test('the server is still healthy afterwards', async () => {
     await db.close();
     assert.equal((await cluster.status(0))?.role, 'leader');
   });

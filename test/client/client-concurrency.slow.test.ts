@@ -7,7 +7,7 @@ const CALLS = 1_000;
 const CHAINS = 50;
 const CHAIN_LENGTH = 10;
 
-test(`${CALLS} calls at once share one connection, behind others that wait, and each is done once`, async () => {
+test(`${CALLS} concurrent calls share one connection with long polls, and each is applied once`, async () => {
   await using cluster = await ProcessCluster.create(1);
   cluster.startAll();
   await cluster.leader();
@@ -16,7 +16,7 @@ test(`${CALLS} calls at once share one connection, behind others that wait, and 
   await using db = await connect({ servers });
   const ownConnections = async () => ((await cluster.status(0))?.listeners[0]?.connections ?? 0) - 1;
 
-  // These wait until they are told otherwise; nothing may wait for them.
+  // A lock wait and a watch stay pending throughout, and must not block other calls.
   const held = await holder.election('held').campaign('another');
   const stop = new AbortController();
   const waiting = db.lock('held', { signal: stop.signal, timeout: 600_000 }, () =>
@@ -46,7 +46,7 @@ test(`${CALLS} calls at once share one connection, behind others that wait, and 
     }),
   );
   for (let chain = 0; chain < CHAINS; chain++) {
-    assert.equal((await db.get(`chain-${chain}`))?.string(), '0123456789', 'in the order of awaited calls');
+    assert.equal((await db.get(`chain-${chain}`))?.string(), '0123456789', 'awaited calls are applied in order');
   }
 
   assert.equal(await ownConnections(), 1);

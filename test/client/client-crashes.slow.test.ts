@@ -8,7 +8,7 @@ import { ProcessCluster, until } from '../support/processes.ts';
 const LEADER_KILLS = full ? 30 : 6;
 const CLIENTS = 3;
 const WRITERS_EACH = 4;
-/** Longer than any outage that the tests make. */
+/** Longer than any outage that these tests cause. */
 const TIMEOUT_MS = 60_000;
 
 const serversOf = (cluster: ProcessCluster): { host: string; port: number }[] =>
@@ -24,7 +24,7 @@ const progress = async (appenders: Appenders, tokens: number): Promise<void> => 
   await until('tokens are appended', async () => appenders.count >= goal);
 };
 
-/** Takes note of all that a watch tells, until it is stopped. */
+/** Records a watch's events until it is stopped. */
 class Observer {
   readonly events: WatchEvent[] = [];
   readonly #watch;
@@ -49,7 +49,7 @@ class Observer {
   }
 }
 
-test(`each append happens once and in order, and a watch sees each change once, over ${LEADER_KILLS} leader kills`, async () => {
+test(`across ${LEADER_KILLS} leader kills, appends are applied once and in order, and a watch sees each change once`, async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   const clients = await connectAll(cluster, CLIENTS);
@@ -62,7 +62,7 @@ test(`each append happens once and in order, and a watch sees each change once, 
   for (let kill = 0; kill < LEADER_KILLS; kill++) {
     const leader = await cluster.leader();
     await progress(appenders, 30);
-    // Killed with the put under way: it is answered by the next leader.
+    // Kill the leader with the put in flight, so that the next leader completes it.
     const put = second.put('counter', String(kill));
     await cluster.kill('SIGKILL', leader);
     acknowledged.push((await put).version);

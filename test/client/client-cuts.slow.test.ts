@@ -1,4 +1,6 @@
-/** Connections that are cut for good behind any byte: what a client says of its write must be true. */
+/**
+ * Cuts connections permanently at various offsets, and checks that the client reports the write's outcome correctly.
+ */
 import assert from 'node:assert/strict';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
@@ -8,7 +10,7 @@ import { full } from '../support/full.ts';
 import { ProcessCluster } from '../support/processes.ts';
 import { RawSocket } from '../support/raw-socket.ts';
 
-/** More than is said in either direction. */
+/** More bytes than the exchange has in either direction. */
 const CUT_MAX = 180;
 const CUT_EVERY = full ? 1 : 9;
 const AT_ONCE = 20;
@@ -17,7 +19,7 @@ const TOKEN = 'once;';
 
 type Direction = 'to-server' | 'to-client';
 
-/** Lets through so many bytes in one direction, then cuts the connection, and lets nobody connect again. */
+/** Forwards `bytes` bytes in one direction, then cuts the connection and refuses new ones. */
 async function cuttingProxy(port: number, direction: Direction, bytes: number) {
   let isFirst = true;
   const server = createServer((socket) => {
@@ -39,7 +41,7 @@ async function cuttingProxy(port: number, direction: Direction, bytes: number) {
 function relay(from: Socket, to: Socket, bytesMax: number): void {
   let left = bytesMax;
   from.on('data', (chunk) => {
-    // What was let through arrives, whatever comes after it.
+    // Close only after the forwarded bytes have been written, so that they arrive.
     to.write(chunk.subarray(0, left), () => {
       if (left > 0) return;
       from.destroy();
@@ -50,7 +52,7 @@ function relay(from: Socket, to: Socket, bytesMax: number): void {
   from.on('close', () => to.destroy());
 }
 
-/** Connects and appends once; how that ended: `done`, or the outcome of the error. */
+/** Connects and appends once. Returns `done` or the error's outcome. */
 async function appendOnce(address: string, key: string): Promise<string> {
   try {
     const times = { timeout: TIMEOUT_MS, connectTimeout: TIMEOUT_MS };
@@ -61,13 +63,13 @@ async function appendOnce(address: string, key: string): Promise<string> {
     assert(error instanceof KvraftError, String(error));
     const { code, outcome, message } = error;
     assert.match(code, /^(TIMEOUT|UNREACHABLE)$/);
-    const isUnknown = /whether the write happened.* is unknown/;
-    assert.match(message, outcome === 'unknown' ? isUnknown : /nothing was changed|no server can be used/);
+    const isUnknown = /the write may or may not be applied/;
+    assert.match(message, outcome === 'unknown' ? isUnknown : /nothing was changed|cannot connect to any server/);
     return outcome;
   }
 }
 
-test('a connection that is cut for good behind any byte leaves a client that tells the truth of its write', async () => {
+test('the client reports a correct outcome wherever its connection is permanently cut', async () => {
   await using cluster = await ProcessCluster.create(1);
   cluster.startAll();
   await cluster.leader();
@@ -95,17 +97,17 @@ test('a connection that is cut for good behind any byte leaves a client that tel
     seen.add(`${end} "${value}"`);
   }
   const all = [`done "${TOKEN}"`, 'not-applied ""', 'unknown ""', `unknown "${TOKEN}"`];
-  assert.deepEqual([...seen].toSorted(), all, 'all that can be was seen');
+  assert.deepEqual([...seen].toSorted(), all, 'every possible result occurred');
 });
 
-test('a server of another version of the protocol is named with both versions', async () => {
+test('the error for an incompatible server names both protocol versions', async () => {
   const future = createServer((socket) => socket.end(packFrame([2, 7, 'whatever comes then'])));
   await new Promise<void>((resolve) => future.listen(0, '127.0.0.1', resolve));
   const { port } = future.address() as AddressInfo;
   await assert.rejects(connect({ servers: `127.0.0.1:${port}` }), {
     code: 'UNSUPPORTED_VERSION',
     outcome: 'not-applied',
-    message: /speaks version 7 of the protocol, this client 1/,
+    message: /uses protocol version 7, but this client uses 1/,
   });
   future.close();
 });

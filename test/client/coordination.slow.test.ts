@@ -5,7 +5,7 @@ import { ProcessCluster, until } from '../support/processes.ts';
 
 const TTL_MS = 3_000;
 const TIMEOUT_MS = 60_000;
-/** A client that gets no turn on a busy machine for that long loses its lease, and rightly so. */
+/** On a busy machine, a client that gets no CPU for this long correctly loses its lease. */
 const LEASE_MS = 2_500;
 
 const open = (cluster: ProcessCluster): Promise<Client> =>
@@ -20,14 +20,14 @@ const aborted = (signal: AbortSignal): Promise<unknown> =>
     else signal.addEventListener('abort', () => resolve(signal.reason), { once: true });
   });
 
-test('locks, elections and leases hold over a cluster of processes, its leader killed meanwhile', async (t) => {
+test('locks, elections and leases work on a real cluster across leader failures', async (t) => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await using one = await open(cluster);
   await using two = await open(cluster);
 
   await t.test(
-    'one after the other holds a lock, each under a higher token, and the last one alone writes',
+    'a lock has one holder at a time, with increasing tokens, and a released token is fenced',
     async () => {
       const inside: string[] = [];
       const tokens: number[] = [];
@@ -44,19 +44,19 @@ test('locks, elections and leases hold over a cluster of processes, its leader k
       const names = await Promise.all([enter(one, 'a'), enter(two, 'b'), enter(one, 'c')]);
       assert.deepEqual(names, ['a', 'b', 'c']);
       for (let i = 0; i < inside.length; i += 2) {
-        assert.equal(inside[i]?.replace('enters', 'leaves'), inside[i + 1], 'never two inside');
+        assert.equal(inside[i]?.replace('enters', 'leaves'), inside[i + 1], 'holders never overlap');
       }
       assert.deepEqual(
         tokens,
         tokens.toSorted((a, b) => a - b),
       );
-      assert.equal(await one.get('locks/a'), null, 'nobody holds it now');
+      assert.equal(await one.get('locks/a'), null, 'the lock is free');
       const fence = { lock: 'locks/a', token: tokens.at(-1) ?? 0 };
       await assert.rejects(one.put('guarded', 'late', { fence }), { code: 'FENCED', outcome: 'not-applied' });
     },
   );
 
-  await t.test('a lock is kept while the leader is killed', async () => {
+  await t.test('a lock stays held when the leader is killed', async () => {
     await one.lock('locks/a', { ttl: TTL_MS }, async ({ signal, fence }) => {
       const leader = await cluster.leader();
       await cluster.kill('SIGKILL', leader);
@@ -67,7 +67,7 @@ test('locks, elections and leases hold over a cluster of processes, its leader k
   });
 
   await t.test(
-    'who waits gives up after his time, or when he is told to, and a failure frees the lock',
+    'a lock wait can time out or be aborted, and an exception releases the lock',
     async () => {
       const failure = new Error('inside');
       const held = one.lock('locks/a', { ttl: TTL_MS }, async () => {
@@ -84,7 +84,7 @@ test('locks, elections and leases hold over a cluster of processes, its leader k
     },
   );
 
-  await t.test('a lock that somebody takes away is lost, and its holder is told', async () => {
+  await t.test('a lock whose key is deleted fences its holder and ends with LOCK_LOST', async () => {
     const lost = one.lock('locks/a', { ttl: 600 }, async ({ fence, signal }) => {
       await two.delete('locks/a');
       await assert.rejects(one.put('guarded', 'mine', { fence }), { code: 'FENCED' });
@@ -96,7 +96,7 @@ test('locks, elections and leases hold over a cluster of processes, its leader k
     await assert.rejects(lost, { code: 'LOCK_LOST' });
   });
 
-  await t.test('one leads at a time, and everybody sees who', async () => {
+  await t.test('an election has one leader at a time, and observers see each leader', async () => {
     const seen: (string | null)[] = [];
     const stop = new AbortController();
     const observing = (async () => {
@@ -107,28 +107,28 @@ test('locks, elections and leases hold over a cluster of processes, its leader k
     const first = await one.election('leader', { ttl: TTL_MS }).campaign('one');
     const second = two.election('leader', { ttl: TTL_MS }).campaign('two');
     assert.equal((await two.election('leader').leader())?.string(), 'one');
-    // Who begins to observe later never hears of the first.
-    await until('the first was seen', async () => seen.includes('one'));
+    // Wait for the observer, which would miss the first leader if it started later.
+    await until('the observer has seen the first leader', async () => seen.includes('one'));
     await first.resign();
     const leadership = await second;
     assert(leadership.fencingToken > first.fencingToken);
     assert.equal((await one.election('leader').leader())?.string(), 'two');
     await leadership.resign();
-    await until('the end was seen', async () => seen.includes('two') && seen.at(-1) === null);
-    // Who hears too late that he leads, as servers have only just started, makes sure by another term.
+    await until('the observer has seen the last leader resign', async () => seen.includes('two') && seen.at(-1) === null);
+    // Ignore repeats: if a reply is late because the servers have just started, a candidate acquires the key again.
     assert.deepEqual([...new Set(seen.filter((name) => name !== null))], ['one', 'two']);
     stop.abort();
     await assert.rejects(observing, { code: 'ABORTED' });
   });
 
-  await t.test('keys go with their lease, and are there as long as it is kept alive', async () => {
+  await t.test('keys exist while their lease is renewed, and are deleted when it is revoked', async () => {
     const lease = await one.lease({ ttl: LEASE_MS });
     await one.put('here', 'x', { lease });
     await one.batch([{ op: 'put', key: 'there', value: 'x', lease }]);
     const watch = two.watch({ prefix: 'here' });
     await watch.started;
     await new Promise((resolve) => setTimeout(resolve, 1.5 * LEASE_MS));
-    assert.notEqual(await two.get('here'), null, 'kept alive for longer than its time');
+    assert.notEqual(await two.get('here'), null, 'the key outlives the lease’s TTL');
     await lease.revoke();
     assert.deepEqual(await two.getMany(['here', 'there']), [null, null]);
     for await (const event of watch) {

@@ -13,19 +13,19 @@ import { ProcessCluster, until } from '../support/processes.ts';
 
 const BUILD_MS_MAX = 180_000;
 
-/** Gives another number each time: what pages show tells whether they were made anew. */
+/** The data source returns a new number for each request, so a page shows whether it was regenerated. */
 let count = 0;
 const source = createServer((_request, response) => response.end(String(++count))).listen(0, '127.0.0.1');
 await once(source, 'listening');
 after(() => source.close());
 
 test(
-  'two instances of a Next.js application show the same, also while a leader is killed',
+  'two instances of a Next.js application serve the same pages, even while the leader is killed',
   {
     skip: skipWithout(next),
   },
   async (context) => {
-    // Below the checkout, where Next.js looks for packages.
+    // Build inside the checkout, so that Next.js can resolve its packages.
     mkdirSync(join(root, '.build'), { recursive: true });
     const cwd = mkdtempSync(join(root, '.build', 'next-'));
     context.after(() => rmSync(cwd, { recursive: true, force: true }));
@@ -43,7 +43,7 @@ test(
       SOURCE: `http://127.0.0.1:${(source.address() as AddressInfo).port}`,
       NEXT_TELEMETRY_DISABLED: '1',
     };
-    // There is no cluster yet, as where applications are built.
+    // Build before the cluster is started, as in a real deployment.
     const built = await new Program(next, ['build'], { cwd, env }).ended(BUILD_MS_MAX);
     assert.equal(built.code, 0, built.stdout + built.stderr);
     assert.doesNotMatch(built.stderr, /kvraft|UNREACHABLE/);
@@ -53,7 +53,7 @@ test(
     const ports = await freePorts(2);
     using one = new Program(next, ['start', '--port', String(ports[0])], { cwd, env });
     using other = new Program(next, ['start', '--port', String(ports[1])], { cwd, env });
-    await until('both serve', async () => [one, other].every(({ stdout }) => stdout.includes('Ready in')));
+    await until('both instances are ready', async () => [one, other].every(({ stdout }) => stdout.includes('Ready in')));
 
     const ask = async (instance: number, path: string, body?: object): Promise<string> => {
       const options = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
@@ -64,9 +64,9 @@ test(
     };
     const numberOf = async (instance: number, path: string): Promise<number> =>
       Number(/number (\d+)\./.exec(await ask(instance, path))?.[1]);
-    /** What both show, once it is the same: Next.js may revalidate behind its answer. */
+    /** Waits until both instances show the same number, because Next.js may revalidate after responding. */
     const shown = (path: string, after = 0): Promise<number> =>
-      until(`both show the same of ${path}, and newer than ${after}`, async () => {
+      until(`both instances show the same number above ${after} for ${path}`, async () => {
         const number = await numberOf(0, path);
         return number > after && (await numberOf(1, path)) === number && number;
       });
@@ -83,10 +83,10 @@ test(
       await ask(1, '/revalidate', { path });
       await isNewer();
 
-      // Whoever comes first is shown the old page once more.
+      // The first request after this revalidation still gets the stale page.
       await ask(1, '/revalidate', { tag, profile: 'max' });
       assert.equal(await numberOf(0, path), last);
-      await until('it is made anew', async () => (await numberOf(0, path)) > last);
+      await until('the page is regenerated', async () => (await numberOf(0, path)) > last);
       await isNewer();
 
       const leader = await cluster.leader();

@@ -12,7 +12,7 @@ import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';
 import { root } from '../support/root.ts';
 
-test('commands are executed once on all replicas while leaders are killed and come back', async () => {
+test('commands are applied once on all replicas while leaders are killed and restarted', async () => {
   await using cluster = await LedgerCluster.create();
   const places = new Map<string, number>();
   const unknown: string[] = [];
@@ -23,7 +23,7 @@ test('commands are executed once on all replicas while leaders are killed and co
       try {
         places.set(line, await cluster.replica(id).call('propose', line));
       } catch (error) {
-        // Nobody answers for a process that was killed.
+        // A proposal to a killed process has an unknown outcome.
         assert.equal((error as { outcome?: string }).outcome, 'unknown', JSON.stringify(error));
         unknown.push(line);
         await new Promise((resolve) => setTimeout(resolve, 1));
@@ -39,7 +39,7 @@ test('commands are executed once on all replicas while leaders are killed and co
     });
     await cluster.replica(leader.id).kill();
     const written = places.size;
-    await until('the others go on', async () => places.size > written + 20);
+    await until('the other replicas make progress', async () => places.size > written + 20);
     cluster.start(leader.id);
   }
   await until('many lines were written', async () => places.size > 300);
@@ -47,13 +47,13 @@ test('commands are executed once on all replicas while leaders are killed and co
   await Promise.all(workers);
   const lines = await cluster.lines();
   for (const [line, place] of places) assert.equal(lines[place], line);
-  assert.equal(new Set(lines).size, lines.length, 'nothing was executed twice');
+  assert.equal(new Set(lines).size, lines.length, 'no command was applied twice');
   for (const line of lines)
-    assert.ok(places.has(line) || unknown.includes(line), `${line}: proposed by nobody`);
+    assert.ok(places.has(line) || unknown.includes(line), `${line} was never proposed`);
 });
 
 test(
-  'a replica that is far behind, or lost its data, gets the state from the others',
+  'a replica that is far behind or has lost its data receives a snapshot',
   { skip: !full && 'only in the full tests' },
   async () => {
     await using cluster = await LedgerCluster.create({ logBytesMax: 1024 * 1024 });
@@ -64,7 +64,7 @@ test(
     };
     await write(1);
     await cluster.replica(2).kill();
-    // More than the log keeps, however often a snapshot was taken.
+    // Write more than the log retains, regardless of when snapshots are taken.
     await write(100);
     const behind = cluster.start(2);
     assert.equal((await cluster.lines()).length, 101);
@@ -75,14 +75,14 @@ test(
     assert.equal((await cluster.lines()).length, 101);
     assert.equal(await rebuilt.call('restores'), 1);
     await second.call('close');
-    assert.equal(await second.exit, 0, 'a process ends by itself once its replica is closed');
+    assert.equal(await second.exit, 0, 'the process exits once its replica is closed');
     await write(1);
     cluster.start(1);
-    assert.equal((await cluster.lines()).length, 102, 'a rebuilt replica is one of the majority');
+    assert.equal((await cluster.lines()).length, 102, 'the rebuilt replica counts towards the quorum');
   },
 );
 
-test('a replica joins the others, and one that leads is removed', async () => {
+test('a replica can join the cluster, and the leader can be removed', async () => {
   await using cluster = await LedgerCluster.create();
   const { servers } = cluster;
   await cluster.replica(0).call('propose', 'a');
@@ -95,7 +95,7 @@ test('a replica joins the others, and one that leads is removed', async () => {
   cluster.start(3, { servers, rebuild: true });
   const votersAre = (id: number, ids: readonly number[]): Promise<unknown> =>
     until(
-      `${ids.join(', ')} vote`,
+      `the voters are ${ids.join(', ')}`,
       async () => (await cluster.replica(id).call('voters')).join() === ids.join(),
     );
   await votersAre(3, [0, 1, 2, 3]);
@@ -108,7 +108,7 @@ test('a replica joins the others, and one that leads is removed', async () => {
   const removed = cluster.replica(leader.id);
   await removed.call('remove', String(leader.id));
   for (const id of others) await votersAre(id, others);
-  await until('it says so', async () => /it was removed/.test(await removed.call('waiting')));
+  await until('the replica reports its removal', async () => /it was removed/.test(await removed.call('waiting')));
   await removed.kill();
   await cluster.replica(3).call('propose', 'b');
   assert.deepEqual(await cluster.lines(others), ['a', 'b']);
@@ -116,7 +116,7 @@ test('a replica joins the others, and one that leads is removed', async () => {
 });
 
 test(
-  'the example does every job, though a process is killed in the middle of one',
+  'the job queue example completes every job although a worker is killed',
   { skip: !full && 'only in the full tests' },
   async () => {
     let ports: number[];
@@ -133,12 +133,12 @@ test(
     let output = '';
     child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()));
     await once(child, 'close');
-    assert.match(output, /process 2 is killed/);
-    for (let job = 1; job <= 12; job++) assert.match(output, new RegExp(`has done job ${job}\\n`));
+    assert.match(output, /process 2 was killed/);
+    for (let job = 1; job <= 12; job++) assert.match(output, new RegExp(`finished job ${job}\\n`));
   },
 );
 
-test('a process whose replica cannot go on ends, unless it says what it does then', async () => {
+test('a fatal replica error terminates the process unless the application handles it', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   const [port] = await freePorts(1);
   const run = async (onClosed: string): Promise<{ code: number; output: string }> => {
@@ -171,7 +171,7 @@ test('a process whose replica cannot go on ends, unless it says what it does the
   }
 });
 
-test('a replica that cannot be opened leaves nothing at work in its folder, which can be opened again', async () => {
+test('a failed openReplica stops all activity in the data directory, which can then be opened again', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   const [port = 0] = await freePorts(1);
   const stateMachine = { apply: String, snapshot: () => '', restore: () => undefined };
@@ -186,7 +186,7 @@ test('a replica that cannot be opened leaves nothing at work in its folder, whic
     logCreated: false,
     pins: {},
   };
-  // It is written anew when the log is open, and cannot be.
+  // Make the identity file's rewrite fail, which happens after the log is opened.
   const obstacle = join(dataDir, 'identity.json.new');
   writeFileSync(join(dataDir, 'identity.json'), JSON.stringify(identity));
   mkdirSync(obstacle);

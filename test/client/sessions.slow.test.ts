@@ -10,14 +10,14 @@ import { kvraft } from '../support/command.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 import { RawSocket } from '../support/raw-socket.ts';
 
-/** Registers as many sessions as there may be, and more, and goes without a word. */
+/** Requests more sessions than the limit allows, and disconnects without ending them. */
 async function takeAllSessions(port: number): Promise<{ given: number; refused: number }> {
   const wanted = limits.sessionsMax + 2_000;
   using raw = await RawSocket.connect(port);
   const hello = encodeHello({ version: RPC_VERSION, features: 0, clusterId: '' });
   const requests = Array.from({ length: wanted }, (_, id) => encodeRequest(id + 1, { type: 'register' }));
   await raw.send(Buffer.concat([RPC_PREAMBLE, hello, ...requests]));
-  return await until('all are answered', () => {
+  return await until('all requests are answered', () => {
     const decoder = new FrameDecoder(rpcLimits.frameBytesMax);
     decoder.push(Buffer.from(raw.received));
     const payloads: Buffer[] = [];
@@ -29,7 +29,7 @@ async function takeAllSessions(port: number): Promise<{ given: number; refused: 
   });
 }
 
-test('clients that go without closing stop neither a server that starts anew nor other clients', async () => {
+test('abandoned sessions block neither a restarting server nor other clients', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   const leader = await cluster.leader();

@@ -19,7 +19,7 @@ export function textOf(bytes: Uint8Array, isWhole: boolean): string | null {
       stream: !isWhole,
     });
     // Treat control characters other than whitespace and escape as a sign of binary data.
-    // oxlint-disable-next-line no-control-regex -- it is about these
+    // oxlint-disable-next-line no-control-regex -- matching control characters is the purpose
     return /[\u0000-\u0008\u000e-\u001a\u001c-\u001f]/.test(text) ? null : text;
   } catch {
     return null;
