@@ -58,7 +58,10 @@ export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
   const prefix = base === '' ? '' : `${base.replace(/:+$/, '')}:`;
   const inner = (key: string): string => `${prefix}${key}`;
   if ((options.ttl ?? 0) < 0)
-    throw new KvraftError('INVALID_ARGUMENT', 'the default ttl must not be negative: omit it for items that never expire');
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      'the default ttl must not be negative: omit it for items that never expire',
+    );
   const put = (key: string, value: string | Uint8Array, own?: ItemOptions): ReturnType<typeof putFor> =>
     putFor(inner(key), value, (own?.ttl ?? options.ttl ?? 0) * 1_000);
   const watches = new Set<AbortController>();

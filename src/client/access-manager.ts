@@ -48,7 +48,8 @@ export class AccessManager implements Access {
   async setUser(name: string, options: UserOptions = {}): Promise<void> {
     checkOptions(options, optionNames.user);
     const { password, roles, ifAbsent, ifPresent } = options;
-    if (ifAbsent === true && ifPresent === true) throw invalid('ifAbsent and ifPresent cannot be used together');
+    if (ifAbsent === true && ifPresent === true)
+      throw invalid('ifAbsent and ifPresent cannot be used together');
     const change = {
       action: 'set-user',
       user: checkedName(name, 'user'),
@@ -60,7 +61,9 @@ export class AccessManager implements Access {
     } as const;
     const missing = [
       ...(ifPresent === true ? [`unknown user: ${quoted(name)}`] : []),
-      ...(roles === undefined ? [] : [`${roles.length === 1 ? 'unknown role' : 'at least one unknown role'}: ${roles.join(', ')}`]),
+      ...(roles === undefined
+        ? []
+        : [`${roles.length === 1 ? 'unknown role' : 'at least one unknown role'}: ${roles.join(', ')}`]),
     ];
     await this.#change(change, options, {
       exists: new KvraftError('EXISTS', `user ${quoted(name)} already exists`),
@@ -147,9 +150,7 @@ function checkedRole(name: unknown): string {
 
 function checkedPassword(password: unknown): string {
   if (typeof password === 'string' && /^[^\p{Cc}]+$/u.test(password)) return password;
-  throw invalid(
-    'a password must be a non-empty string without control characters, or null for no password',
-  );
+  throw invalid('a password must be a non-empty string without control characters, or null for no password');
 }
 
 function listOf<T>(list: readonly T[], what: string): readonly T[] {

@@ -24,7 +24,9 @@ export async function changeAccess(
   });
   if (status === 'ok') return;
   if (status === 'too-large') throw capacityError(change);
-  throw reasons[status] ?? new KvraftError('INTERNAL', `the server rejected the change with status ${status}`);
+  throw (
+    reasons[status] ?? new KvraftError('INTERNAL', `the server rejected the change with status ${status}`)
+  );
 }
 
 /** Lists users, roles and quotas, page by page. */

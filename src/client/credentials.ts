@@ -51,9 +51,7 @@ function checkedCredentials(given: unknown): Credentials {
   const names = new Set(Object.keys(given ?? {}));
   const form = forms.find((form) => [...form].every((name) => names.has(name)));
   if (form === undefined)
-    throw invalid(
-      'incomplete credentials: provide either { user, password } or { token }',
-    );
+    throw invalid('incomplete credentials: provide either { user, password } or { token }');
   checkNames(given, form);
   for (const [name, value] of Object.entries(given as object))
     if (typeof value !== 'string' || value === '') throw invalid(`${name} must be a non-empty string`);

@@ -48,7 +48,10 @@ export async function deletePrefix(
 }
 
 const partial = (): KvraftError =>
-  new KvraftError('PERMISSION_DENIED', 'this prefix may include keys that the user has no permission to read');
+  new KvraftError(
+    'PERMISSION_DENIED',
+    'this prefix may include keys that the user has no permission to read',
+  );
 
 const isDeleted = (outcome: PromiseSettledResult<DeleteResult>): boolean =>
   outcome.status === 'fulfilled' && outcome.value.deleted;

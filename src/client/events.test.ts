@@ -32,11 +32,13 @@ test('a client emits and logs connection and leader events', async () => {
   cluster.crash(leader);
   // The client learns of a new leader only while it has calls in flight.
   while (leaders.at(-1) !== (await cluster.leader())) await db.put('key', 'other');
-  for (const line of ['connected', 'disconnected', 'leader changed'])
-    assert.ok(lines.includes(line), line);
+  for (const line of ['connected', 'disconnected', 'leader changed']) assert.ok(lines.includes(line), line);
 });
 
 test('an invalid logger is rejected', async () => {
   const logger = { log: () => undefined } as never;
-  await assert.rejects(cluster.client({ logger }), { code: 'INVALID_ARGUMENT', message: /^logger must have/ });
+  await assert.rejects(cluster.client({ logger }), {
+    code: 'INVALID_ARGUMENT',
+    message: /^logger must have/,
+  });
 });

@@ -15,7 +15,8 @@ const half = /\p{Surrogate}/u;
 /** Converts a string or byte array to a latin1 string with one character per byte. */
 export function bytesText(bytes: unknown, what: string): string {
   if (bytes instanceof Uint8Array) return viewOf(bytes).toString('latin1');
-  if (typeof bytes !== 'string') throw invalid(`${what} must be a string or a Uint8Array, not ${describe(bytes)}`);
+  if (typeof bytes !== 'string')
+    throw invalid(`${what} must be a string or a Uint8Array, not ${describe(bytes)}`);
   if (ascii.test(bytes)) return bytes;
   if (half.test(bytes)) throw invalid(`${what} contains an unpaired surrogate: ${JSON.stringify(bytes)}`);
   return Buffer.from(bytes, 'utf8').toString('latin1');
@@ -38,7 +39,9 @@ export function valueBytes(value: unknown, what = 'a value'): Uint8Array {
 export function givenBytes(given: unknown, what: string): Uint8Array {
   if (typeof given === 'string') return Buffer.from(given, 'utf8');
   if (given instanceof Uint8Array) return given;
-  throw invalid(`${what} must be a string or a Uint8Array, not ${describe(given)}: serialize it first, for example with JSON.stringify`);
+  throw invalid(
+    `${what} must be a string or a Uint8Array, not ${describe(given)}: serialize it first, for example with JSON.stringify`,
+  );
 }
 
 /** Converts a TTL to wire format: whole milliseconds, or 0 for no expiry. */
@@ -150,7 +153,8 @@ interface PutFields extends LifetimeFields {
 
 export function putOp(key: Bytes, value: Bytes, fields: PutFields): Op {
   const { ifVersion, ifAbsent } = fields;
-  if (ifAbsent !== undefined && typeof ifAbsent !== 'boolean') throw invalid('ifAbsent must be true or omitted');
+  if (ifAbsent !== undefined && typeof ifAbsent !== 'boolean')
+    throw invalid('ifAbsent must be true or omitted');
   if (ifVersion === undefined) {
     return {
       op: 'set',

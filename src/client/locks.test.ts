@@ -66,7 +66,11 @@ test('a failed release is reported and can be retried', async () => {
   const locked = db.lock('lock', {}, () => {
     cluster.crash(0);
   });
-  await assert.rejects(locked, { code: 'TIMEOUT', outcome: 'unknown', message: /^the function completed, but the lock/ });
+  await assert.rejects(locked, {
+    code: 'TIMEOUT',
+    outcome: 'unknown',
+    message: /^the function completed, but the lock/,
+  });
   for (const each of release) await assert.rejects(each(), { code: 'TIMEOUT' });
   cluster.restart(0);
   await db.put('up', 'again', { timeout: 10_000 });

@@ -67,8 +67,7 @@ function addressesOf(servers: unknown): ServerAddress[] {
     : typeof servers === 'string'
       ? servers.split(',')
       : [];
-  if (given.length === 0)
-    throw invalid('servers is required: provide the host:port of at least one server');
+  if (given.length === 0) throw invalid('servers is required: provide the host:port of at least one server');
   return given.map(parseAddress);
 }
 

@@ -91,4 +91,7 @@ export class Restorer {
 }
 
 const givenUp = (): KvraftError =>
-  new KvraftError('NOT_FOUND', 'another client aborted this restore, and the data restored so far was removed');
+  new KvraftError(
+    'NOT_FOUND',
+    'another client aborted this restore, and the data restored so far was removed',
+  );

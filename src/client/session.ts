@@ -175,7 +175,10 @@ export class Session implements WriteSource {
         return this.#onError(batch, new KvraftError('OVERLOADED', message, { retryable: true }));
       }
       case 'stale':
-        return this.#fail(batch, new KvraftError('INTERNAL', 'the cluster reports that this call was already completed'));
+        return this.#fail(
+          batch,
+          new KvraftError('INTERNAL', 'the cluster reports that this call was already completed'),
+        );
     }
   }
 
@@ -229,7 +232,10 @@ export class Session implements WriteSource {
     this.#refusals = 0;
     this.refusal = null;
     if (results.length !== batch.ops.length) {
-      return this.#fail(batch, new KvraftError('PROTOCOL', 'the server returned the wrong number of results'));
+      return this.#fail(
+        batch,
+        new KvraftError('PROTOCOL', 'the server returned the wrong number of results'),
+      );
     }
     this.#remove(batch);
     this.#isDeferred = results.at(-1)?.status === 'deferred' || (this.#isDeferred && this.#queue.goesAgain);
@@ -257,7 +263,8 @@ export class Session implements WriteSource {
     if (this.#window === batch.window) this.#window = null;
     batch.unsureSends--;
     if (!batch.mayBeApplied) return this.#putBack(batch);
-    const message = 'the session expired while the client was disconnected, so the outcome of the write is unknown';
+    const message =
+      'the session expired while the client was disconnected, so the outcome of the write is unknown';
     this.#fail(batch, new KvraftError('SESSION_EXPIRED', message));
   }
 

@@ -88,7 +88,8 @@ export class Watcher implements Watch {
   #faultOf({ next, events }: RpcWatchPage): KvraftError | null {
     let from = this.#from;
     for (const { version } of events) {
-      if (version < from) return new KvraftError('PROTOCOL', `the server sent version ${version} twice or out of order`);
+      if (version < from)
+        return new KvraftError('PROTOCOL', `the server sent version ${version} twice or out of order`);
       from = version + 1;
     }
     return next >= from && next > 0

@@ -256,13 +256,13 @@ describe('an embedded server', () => {
     const file = join(dataDir, 'a-file');
     writeFileSync(file, '');
     const cases: [object | null, string, RegExp][] = [
-      [null, 'INVALID_ARGUMENT', /options are an object, not null/],
+      [null, 'INVALID_ARGUMENT', /options must be an object, not null/],
       [
         { id: 0, config, datadir: dir },
         'INVALID_ARGUMENT',
-        /there is no option datadir here, only .*dataDir/,
+        /unknown option datadir; valid options are .*dataDir/,
       ],
-      [{ id: 0, config, signal: new AbortController() }, 'INVALID_ARGUMENT', /signal is an AbortSignal/],
+      [{ id: 0, config, signal: new AbortController() }, 'INVALID_ARGUMENT', /signal must be an AbortSignal/],
       [{ id: 0.5, config }, 'INVALID_ARGUMENT', /id: 0.5 is not a valid server id/],
       [{ id: 0 }, 'INVALID_ARGUMENT', /config: must be an object or a file path/],
       [{ id: 0, config: cyclic }, 'INVALID_ARGUMENT', /config: .*circular/],

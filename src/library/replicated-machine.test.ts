@@ -108,7 +108,10 @@ test('state machine bugs that could make replicas diverge are fatal, with a mess
   );
   assert.throws(() => machine.nextDeadlineMs(), /the state machine's nextDeadlineMs threw: a fault/);
   const wrong = machineOf({ snapshot: () => ({}) as string });
-  assert.throws(() => wrong.save(), /a snapshot is a string or a Uint8Array, not a value of type object/);
+  assert.throws(
+    () => wrong.save(),
+    /a snapshot must be a string or a Uint8Array, not a value of type object/,
+  );
 });
 
 test('a library replica and a key-value server reject the stored state of each other', () => {

@@ -103,7 +103,7 @@ test('an embedded server has clients show certificates, and says to others what 
   const status = await kvraft('status', '--config', configFile);
   assert.match(status.stdout, /server 0 is not responding: .* only one end uses TLS/);
   const plain = connect({ servers, connectTimeout: 1_000 });
-  await assert.rejects(plain, { code: 'UNREACHABLE', message: /a client needs the option tls/ });
+  await assert.rejects(plain, { code: 'UNREACHABLE', message: /may require TLS \(use the tls option/ });
 });
 
 test('replicas of a state machine speak TLS with one another', async () => {

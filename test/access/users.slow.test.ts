@@ -107,7 +107,7 @@ test('users are made, asked for their names and kept apart by commands', async (
   await refused(
     { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'another' },
     'user remove ada',
-    /nobody could manage users/,
+    /would leave no administrator/,
   );
   await done({ KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'another' }, 'auth off');
   await done({ KVRAFT_CREDENTIALS: join(folder, 'none') }, 'get other');

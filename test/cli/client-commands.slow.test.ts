@@ -130,8 +130,8 @@ describe('client commands', () => {
       [run('put', 'key', 'other', '--if-absent', '--if-version', '1'), 2, /cannot be used together/],
       [run('put', 'key', 'other', '--ttl', 'soon'), 2, /a duration is a number/],
       [run('put', 'k'.repeat(300), 'value'), 1, /key/],
-      [kvraft('get', 'key', ...unreachable), 4, /cannot be reached/],
-      [kvraft('get', 'key', '--servers', 'nonsense'), 2, /is no address of a server/],
+      [kvraft('get', 'key', ...unreachable), 4, /is unreachable/],
+      [kvraft('get', 'key', '--servers', 'nonsense'), 2, /invalid server address/],
     ];
     for (const [result, code, message] of cases) {
       const { code: actual, stderr } = await result;

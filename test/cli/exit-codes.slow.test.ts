@@ -44,7 +44,7 @@ test('a command reports an unreachable cluster promptly and continues once a ser
   await using cluster = await ProcessCluster.create(1);
   using get = new Command('get', 'key', '--config', cluster.configFile, '--timeout', '60s');
   await until('the command reports the retry', async () =>
-    /^kvraft: retrying for up to 59 s: .* cannot be reached: /.test(get.stderr),
+    /^kvraft: retrying for up to 59 s: .* is unreachable: /.test(get.stderr),
   );
   cluster.startAll();
   assert.equal((await get.ended()).code, 1);

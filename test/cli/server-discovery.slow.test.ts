@@ -40,7 +40,7 @@ test('administrative commands discover the cluster through any of its servers', 
   await cluster.kill('SIGKILL', 0, 1);
   const unreachable = await kvraft('status', '--servers', address);
   assert.deepEqual([unreachable.code, unreachable.stdout], [4, '']);
-  assert.match(unreachable.stderr, /^kvraft: server 127\.0\.0\.1:\d+ cannot be reached: .*\n$/);
+  assert.match(unreachable.stderr, /^kvraft: server 127\.0\.0\.1:\d+ is unreachable: .*\n$/);
 });
 
 test('leader transfer and its released spelling both move the leadership', async () => {

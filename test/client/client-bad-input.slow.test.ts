@@ -169,44 +169,41 @@ test('the client handles bad input and unusual servers', async (t) => {
     assert.match(socket.text, /UNSUPPORTED_VERSION.*version 1 of the protocol, not 0/);
   });
 
-  await t.test(
-    'connections that are cut at various offsets neither lose nor duplicate a call',
-    async () => {
-      let cutAfter = 0;
-      let connections = 0;
-      const { ClientPort } = cluster.address(0);
-      const proxy = await listen((socket) => {
-        connections++;
-        let left = cutAfter;
-        // Cut each connection later than the last, until the whole exchange gets through.
-        cutAfter += 47;
-        void RawSocket.connect(ClientPort).then(({ socket: upstream }) => {
-          const relay = (from: Socket, to: Socket): void => {
-            from.on('data', (chunk) => {
-              to.write(chunk.subarray(0, left));
-              left -= chunk.length;
-              if (left > 0) return;
-              from.destroy();
-              to.end();
-            });
-            from.on('close', () => to.destroy());
-          };
-          relay(socket, upstream);
-          relay(upstream, socket);
-        });
+  await t.test('connections that are cut at various offsets neither lose nor duplicate a call', async () => {
+    let cutAfter = 0;
+    let connections = 0;
+    const { ClientPort } = cluster.address(0);
+    const proxy = await listen((socket) => {
+      connections++;
+      let left = cutAfter;
+      // Cut each connection later than the last, until the whole exchange gets through.
+      cutAfter += 47;
+      void RawSocket.connect(ClientPort).then(({ socket: upstream }) => {
+        const relay = (from: Socket, to: Socket): void => {
+          from.on('data', (chunk) => {
+            to.write(chunk.subarray(0, left));
+            left -= chunk.length;
+            if (left > 0) return;
+            from.destroy();
+            to.end();
+          });
+          from.on('close', () => to.destroy());
+        };
+        relay(socket, upstream);
+        relay(upstream, socket);
       });
-      await using cut = await connect({
-        servers: proxy.address,
-        learnServers: false,
-        timeout: 60_000,
-        connectTimeout: 60_000,
-      });
-      for (let i = 0; i < 10; i++) await cut.append('cut', `${i};`);
-      assert.equal((await db.get('cut'))?.string(), Array.from({ length: 10 }, (_, i) => `${i};`).join(''));
-      assert(connections > 5, `${connections} connections`);
-      proxy.server.close();
-    },
-  );
+    });
+    await using cut = await connect({
+      servers: proxy.address,
+      learnServers: false,
+      timeout: 60_000,
+      connectTimeout: 60_000,
+    });
+    for (let i = 0; i < 10; i++) await cut.append('cut', `${i};`);
+    assert.equal((await db.get('cut'))?.string(), Array.from({ length: 10 }, (_, i) => `${i};`).join(''));
+    assert(connections > 5, `${connections} connections`);
+    proxy.server.close();
+  });
 
   await t.test('the server is still healthy afterwards', async () => {
     await db.close();

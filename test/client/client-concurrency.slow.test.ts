@@ -46,7 +46,11 @@ test(`${CALLS} concurrent calls share one connection with long polls, and each i
     }),
   );
   for (let chain = 0; chain < CHAINS; chain++) {
-    assert.equal((await db.get(`chain-${chain}`))?.string(), '0123456789', 'awaited calls are applied in order');
+    assert.equal(
+      (await db.get(`chain-${chain}`))?.string(),
+      '0123456789',
+      'awaited calls are applied in order',
+    );
   }
 
   assert.equal(await ownConnections(), 1);

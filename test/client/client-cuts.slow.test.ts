@@ -64,7 +64,10 @@ async function appendOnce(address: string, key: string): Promise<string> {
     const { code, outcome, message } = error;
     assert.match(code, /^(TIMEOUT|UNREACHABLE)$/);
     const isUnknown = /the write may or may not be applied/;
-    assert.match(message, outcome === 'unknown' ? isUnknown : /nothing was changed|cannot connect to any server/);
+    assert.match(
+      message,
+      outcome === 'unknown' ? isUnknown : /nothing was changed|cannot connect to any server/,
+    );
     return outcome;
   }
 }

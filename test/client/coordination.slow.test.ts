@@ -66,23 +66,20 @@ test('locks, elections and leases work on a real cluster across leader failures'
     });
   });
 
-  await t.test(
-    'a lock wait can time out or be aborted, and an exception releases the lock',
-    async () => {
-      const failure = new Error('inside');
-      const held = one.lock('locks/a', { ttl: TTL_MS }, async () => {
-        const short = two.lock('locks/a', { timeout: 300 }, () => assert.fail('held by another'));
-        await assert.rejects(short, { code: 'TIMEOUT' });
-        const abort = new AbortController();
-        const waiting = two.lock('locks/a', { signal: abort.signal }, () => assert.fail('held by another'));
-        abort.abort();
-        await assert.rejects(waiting, { code: 'ABORTED' });
-        throw failure;
-      });
-      await assert.rejects(held, failure);
-      assert.equal(await two.lock('locks/a', { ttl: TTL_MS }, () => 'got it'), 'got it');
-    },
-  );
+  await t.test('a lock wait can time out or be aborted, and an exception releases the lock', async () => {
+    const failure = new Error('inside');
+    const held = one.lock('locks/a', { ttl: TTL_MS }, async () => {
+      const short = two.lock('locks/a', { timeout: 300 }, () => assert.fail('held by another'));
+      await assert.rejects(short, { code: 'TIMEOUT' });
+      const abort = new AbortController();
+      const waiting = two.lock('locks/a', { signal: abort.signal }, () => assert.fail('held by another'));
+      abort.abort();
+      await assert.rejects(waiting, { code: 'ABORTED' });
+      throw failure;
+    });
+    await assert.rejects(held, failure);
+    assert.equal(await two.lock('locks/a', { ttl: TTL_MS }, () => 'got it'), 'got it');
+  });
 
   await t.test('a lock whose key is deleted fences its holder and ends with LOCK_LOST', async () => {
     const lost = one.lock('locks/a', { ttl: 600 }, async ({ fence, signal }) => {
@@ -114,7 +111,10 @@ test('locks, elections and leases work on a real cluster across leader failures'
     assert(leadership.fencingToken > first.fencingToken);
     assert.equal((await one.election('leader').leader())?.string(), 'two');
     await leadership.resign();
-    await until('the observer has seen the last leader resign', async () => seen.includes('two') && seen.at(-1) === null);
+    await until(
+      'the observer has seen the last leader resign',
+      async () => seen.includes('two') && seen.at(-1) === null,
+    );
     // Ignore repeats: if a reply is late because the servers have just started, a candidate acquires the key again.
     assert.deepEqual([...new Set(seen.filter((name) => name !== null))], ['one', 'two']);
     stop.abort();

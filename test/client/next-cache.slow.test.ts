@@ -53,7 +53,9 @@ test(
     const ports = await freePorts(2);
     using one = new Program(next, ['start', '--port', String(ports[0])], { cwd, env });
     using other = new Program(next, ['start', '--port', String(ports[1])], { cwd, env });
-    await until('both instances are ready', async () => [one, other].every(({ stdout }) => stdout.includes('Ready in')));
+    await until('both instances are ready', async () =>
+      [one, other].every(({ stdout }) => stdout.includes('Ready in')),
+    );
 
     const ask = async (instance: number, path: string, body?: object): Promise<string> => {
       const options = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };

@@ -108,7 +108,9 @@ test('a replica can join the cluster, and the leader can be removed', async () =
   const removed = cluster.replica(leader.id);
   await removed.call('remove', String(leader.id));
   for (const id of others) await votersAre(id, others);
-  await until('the replica reports its removal', async () => /it was removed/.test(await removed.call('waiting')));
+  await until('the replica reports its removal', async () =>
+    /it was removed/.test(await removed.call('waiting')),
+  );
   await removed.kill();
   await cluster.replica(3).call('propose', 'b');
   assert.deepEqual(await cluster.lines(others), ['a', 'b']);

@@ -203,7 +203,7 @@ test(
     const env = { ...process.env, EXAMPLE_PORTS_FROM: String(Math.min(ports[0] ?? 0, 65_000)) };
     const example = join(import.meta.dirname, '..', '..', 'examples', 'primary-backup.js');
     const { stdout } = await promisify(execFile)(process.execPath, [example], { env, timeout: 120_000 });
-    assert.match(stdout, /the added server leads: view \d+, primary 2/);
+    assert.match(stdout, /the added server took over: view \d+, primary 2/);
     assert.match(stdout, /the diary says one;two;three;four;\n$/);
   },
 );

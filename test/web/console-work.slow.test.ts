@@ -83,7 +83,10 @@ test('earlier values can be restored, and lists show changes by other clients', 
   await page.getByText('History', { exact: true }).click();
   const earlier = page.getByRole('listitem').filter({ hasText: 'the first' });
   await earlier.getByRole('button', { name: 'Restore' }).click();
-  await until('the key has its first value', async () => (await client.get('motd'))?.string() === 'the first');
+  await until(
+    'the key has its first value',
+    async () => (await client.get('motd'))?.string() === 'the first',
+  );
 
   await press(page, 'Delete');
   await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();

@@ -21,7 +21,12 @@ export class Refusal extends Error {
   readonly index: number | undefined;
 
   constructor(status: number, told: Told, version: number | null = null) {
-    const { code = 'INTERNAL', message = `the server responded with status ${status}`, outcome = 'unknown', index } = told;
+    const {
+      code = 'INTERNAL',
+      message = `the server responded with status ${status}`,
+      outcome = 'unknown',
+      index,
+    } = told;
     super(message);
     this.status = status;
     this.code = code;

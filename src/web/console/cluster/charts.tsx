@@ -47,7 +47,9 @@ export function Charts() {
         />
       </div>
       {seen > 0 && !isKnown && (
-        <p class="quiet">The servers have just started collecting metrics. The charts will appear in a few seconds.</p>
+        <p class="quiet">
+          The servers have just started collecting metrics. The charts will appear in a few seconds.
+        </p>
       )}
       <div class="charts">
         {(isKnown ? charts : []).map(([title, series, textOf]) => (

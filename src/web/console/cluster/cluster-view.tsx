@@ -28,7 +28,8 @@ function summary({ leaderId, servers }: ClusterState): string {
     up === servers.length
       ? `all ${servers.length} servers are up`
       : `${up} of ${servers.length} servers are up`;
-  if (servers.length === 1) return leaderId === null ? 'The server is not ready yet' : 'Single-server cluster';
+  if (servers.length === 1)
+    return leaderId === null ? 'The server is not ready yet' : 'Single-server cluster';
   if (leaderId === null) return `No leader, ${all}`;
   return `Server ${leaderId} is the leader, ${all}`;
 }
@@ -107,7 +108,9 @@ export function ClusterView() {
             {summary(state)}
           </h1>
           <p class="quiet">
-            {isOld ? 'This may be out of date. Open another server’s console for the current state.' : sentence(state.bears)}
+            {isOld
+              ? 'This may be out of date. Open another server’s console for the current state.'
+              : sentence(state.bears)}
           </p>
         </div>
         {account.value?.manages === true && (

@@ -184,9 +184,7 @@ function Rows({ list, parent }: { readonly list: KeyList; readonly parent: strin
   }
   if (count === 0) return <Nothing list={list} parent={parent} />;
   const isSearch = fields['anywhere'] === 'true';
-  const more = isSearch
-    ? ` so far (${countText(list.looked.value)} scanned)`
-    : ' so far; scroll for more';
+  const more = isSearch ? ` so far (${countText(list.looked.value)} scanned)` : ' so far; scroll for more';
   return (
     <>
       <RowList

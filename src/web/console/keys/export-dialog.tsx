@@ -90,11 +90,12 @@ export function ExportDialog({ prefix, onClose }: KeysDialogProps) {
             Exports all keys with the prefix <span class="mono">{textOfKey(prefix)}</span>
           </>
         )}
-        {may('read', prefix) ? '' : ' that you have permission to read'}, one per line. To load the file, use Import or{' '}
-        <code>kvraft load</code>.
+        {may('read', prefix) ? '' : ' that you have permission to read'}, one per line. To load the file, use
+        Import or <code>kvraft load</code>.
       </p>
       <p class="quiet">
-        The file may or may not include concurrent writes. For a consistent snapshot, use <code>kvraft export</code> instead.
+        The file may or may not include concurrent writes. For a consistent snapshot, use{' '}
+        <code>kvraft export</code> instead.
       </p>
       {fault !== null && <Notice tone="bad">{textOfError(fault)}</Notice>}
     </Dialog>

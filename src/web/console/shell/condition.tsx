@@ -20,7 +20,8 @@ export function Condition() {
   return (
     <div class="condition">
       <Notice tone="warn">
-        <strong>The cluster has no leader.</strong> Data from {name.toLowerCase()} may be stale, and writes are unavailable.{' '}
+        <strong>The cluster has no leader.</strong> Data from {name.toLowerCase()} may be stale, and writes
+        are unavailable.{' '}
         {place.value.view === 'cluster' ? (
           <LabLink scene="noLeader">See what happens in the lab</LabLink>
         ) : (

@@ -11,20 +11,21 @@ export function StartHint({ ids }: { readonly ids: readonly number[] }) {
   return (
     <div class="start-hint">
       <p>
-        Restart server {named(ids)} on {host ?? 'its machine'}{' '}with the same options as before:
+        Restart server {named(ids)} on {host ?? 'its machine'} with the same options as before:
       </p>
       {ids.map((id) => (
         <Command key={id} text={`kvraft server ${id}`} />
       ))}
       <p>
-        With systemd, run <code>systemctl start kvraft</code>. The server needs its data directory. If the directory is lost,{' '}
+        With systemd, run <code>systemctl start kvraft</code>. The server needs its data directory. If the
+        directory is lost,{' '}
         {isLeaderless.value ? (
           <>
             follow <code>docs/members.md#recover-from-data-loss</code>.
           </>
         ) : (
           <>
-            start the server once with <code>--rebuild</code>{' '}to copy all data from the other servers.
+            start the server once with <code>--rebuild</code> to copy all data from the other servers.
           </>
         )}
       </p>
@@ -36,7 +37,8 @@ export function StartHint({ ids }: { readonly ids: readonly number[] }) {
 export const RebuildHint = ({ id }: { readonly id: number }) => (
   <div class="start-hint">
     <p>
-      The other servers reject server {id} because they do not recognize its data directory. Stop the server. If the original directory still exists, put it back. Otherwise, start the server once with:
+      The other servers reject server {id} because they do not recognize its data directory. Stop the server.
+      If the original directory still exists, put it back. Otherwise, start the server once with:
     </p>
     <Command text={`kvraft server ${id} --rebuild`} />
     <p>The server then copies all data from the other servers, provided that they have a leader.</p>

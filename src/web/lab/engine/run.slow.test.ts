@@ -86,7 +86,11 @@ test('the user can take over a scene at any point', () => {
     deeds: [{ ...deed, atMs: takenOverMs }],
   });
   const before = whole.filter((change) => !('atMs' in change) || change.atMs <= takenOverMs);
-  assert.deepEqual(changes.slice(0, before.length - 20), before.slice(0, -20), 'the run matches the scene up to the takeover');
+  assert.deepEqual(
+    changes.slice(0, before.length - 20),
+    before.slice(0, -20),
+    'the run matches the scene up to the takeover',
+  );
   run.advance(takenOverMs + 500);
   assert.equal(of(changes, 'sentence').length, 3, 'the script has stopped');
   assert.equal(failureOf(changes), null);

@@ -13,9 +13,7 @@ export function Shelf() {
     <main class="shelf">
       <header>
         <h1>Watch Raft in action</h1>
-        <p>
-          These simulated servers run kvraft’s real code in your browser. You can pause, step and rewind.
-        </p>
+        <p>These simulated servers run kvraft’s real code in your browser. You can pause, step and rewind.</p>
       </header>
       <section>
         <h2>Scenes</h2>

@@ -14,14 +14,19 @@ function leaderDies(stage: LabStage): void {
   old.crash();
   stage.run(2);
   stage.tell(`The leader’s process is killed. The followers see their connections close.`, old);
-  stage.until('a server becomes a candidate', () => others.some((server) => nodeOf(server)?.role === 'candidate'));
+  stage.until('a server becomes a candidate', () =>
+    others.some((server) => nodeOf(server)?.role === 'candidate'),
+  );
   const candidate = others.find((server) => nodeOf(server)?.role === 'candidate') as SimServer;
   stage.tell(
     `Server ${candidate.id} starts a new term and requests votes. Each server can vote once per term.`,
     candidate,
   );
   const next = stage.leader(others);
-  stage.tell(`Three of five votes are a majority, even with a server down. Server ${next.id} is the new leader.`, next);
+  stage.tell(
+    `Three of five votes are a majority, even with a server down. Server ${next.id} is the new leader.`,
+    next,
+  );
   const done = stage.put('client A', next, 'x', '1');
   stage.until('the write completes', () => done.ended);
   stage.tell('Clients can write again. The failover took less than a second.', next);
@@ -43,7 +48,9 @@ function splitVote(stage: LabStage): void {
   stage.partition([old], others);
   stage.run(40);
   stage.tell('The leader is cut off. When a follower’s timer expires, it starts an election.', old);
-  stage.until('an election timer expires', () => others.some((server) => nodeOf(server)?.role === 'pre-candidate'));
+  stage.until('an election timer expires', () =>
+    others.some((server) => nodeOf(server)?.role === 'pre-candidate'),
+  );
   const a = others.find((server) => nodeOf(server)?.role === 'pre-candidate') as SimServer;
   const [b, c, d] = stage.others(old, a) as [SimServer, SimServer, SimServer];
   // Force a split vote, which otherwise happens only occasionally: each candidate reaches a different voter first.
@@ -52,7 +59,11 @@ function splitVote(stage: LabStage): void {
   b.run(() => nodeOf(b)?.campaign());
   const asks = (server: SimServer): boolean => nodeOf(server)?.role === 'candidate';
   stage.until('both servers are candidates', () => asks(a) && asks(b));
-  stage.tell(`Servers ${a.id} and ${b.id} become candidates at the same moment. Each votes for itself.`, a, b);
+  stage.tell(
+    `Servers ${a.id} and ${b.id} become candidates at the same moment. Each votes for itself.`,
+    a,
+    b,
+  );
   const term = nodeOf(a)?.term ?? 0;
   const votes = (server: SimServer): number =>
     others.filter((voter) => nodeOf(voter)?.votedFor === server.member && nodeOf(voter)?.term === term)

@@ -28,7 +28,9 @@ function write(stage: LabStage): void {
   );
   stage.until('the write completes', () => first.ended);
   stage.tell('Only now does the leader acknowledge the write to the client.', leader);
-  stage.until('all servers have committed the first write', () => stage.servers.every((server) => commitOf(server) >= index));
+  stage.until('all servers have committed the first write', () =>
+    stage.servers.every((server) => commitOf(server) >= index),
+  );
   const second = stage.put('client B', follower, 'x', '2');
   stage.run(9);
   stage.tell(
@@ -36,7 +38,9 @@ function write(stage: LabStage): void {
     follower,
   );
   stage.until('the forwarded write completes', () => second.ended);
-  stage.until('all servers have committed the second write', () => stage.servers.every((server) => commitOf(server) > index));
+  stage.until('all servers have committed the second write', () =>
+    stage.servers.every((server) => commitOf(server) > index),
+  );
   stage.tell('All five servers now have x = 2.', ...stage.servers);
 }
 
@@ -44,7 +48,10 @@ function write(stage: LabStage): void {
 function cutOff(stage: LabStage): void {
   const old = stage.leader();
   const others = stage.others(old);
-  stage.tell(`Server ${old.id} is the leader. A write is committed once three of the five servers have it.`, old);
+  stage.tell(
+    `Server ${old.id} is the leader. A write is committed once three of the five servers have it.`,
+    old,
+  );
   stage.run(60);
   stage.partition([old], others);
   stage.run(5);
@@ -52,7 +59,10 @@ function cutOff(stage: LabStage): void {
   const index = lastOf(old) + 1;
   stage.until('the leader has the entry', () => lastOf(old) >= index);
   stage.run(10);
-  stage.tell(`Now the leader is cut off. A client writes x = 1 to it, but the entry reaches no other server.`, old);
+  stage.tell(
+    `Now the leader is cut off. A client writes x = 1 to it, but the entry reaches no other server.`,
+    old,
+  );
   stage.until('a server becomes a candidate', () =>
     others.some(({ open }) => open?.replica.node.role === 'candidate'),
   );
