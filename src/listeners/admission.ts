@@ -3,26 +3,26 @@ import { rethrow, unguarded, type Guard, type OnException } from '../base/guard.
 import { limits } from '../base/limits.ts';
 import { PacedWork } from './paced-work.ts';
 
-/** Who is at the other end of a connection, for people. */
+/** Describes the client of a connection, for display. */
 export interface ConnectedClient {
   readonly peer: { readonly address: string };
-  /** Empty as long as nobody knows him. */
+  /** Empty until the client authenticates. */
   readonly user: string;
   readonly protocol: string;
-  /** That the client used last; absent: it has none. */
+  /** The session that the client used last, if any. */
   readonly session?: number;
 }
 
-/** A connection as the server's limits see it. */
+/** The interface through which `Admission` controls a connection. */
 export interface AdmittedConnection {
-  /** Absent or null: nobody has said anything yet. */
+  /** Absent or null until the client has sent something. */
   readonly client?: ConnectedClient | null;
-  /** `Admission.underPressure` has changed. */
+  /** Called when `Admission.underPressure` changes. */
   pressureChanged(): void;
-  /** `Admission.hasRoom` is true again. Called in a turn of its own. */
+  /** Called, deferred, when `Admission.hasCapacity` becomes true again. */
   onCapacity(): void;
   /**
-   * Asks a connection to go that has only waited for its client since `sinceMs`, to send the rest or to take replies.
+   * Closes the connection if it has been waiting since `sinceMs` for its client to finish a request or to read replies.
    */
   shed(sinceMs: number): void;
 }
@@ -31,55 +31,66 @@ export interface AdmissionOptions {
   readonly clock: Clock;
   readonly connectionsMax?: number;
   readonly inFlightBytesMax?: number;
-  /** Clients begin to be refused. */
+  /** Called when the server starts to refuse connections. */
   readonly onFull?: () => void;
-  /** Receives what the guards of the connections catch. Without it, they catch nothing. */
+  /** Receives the exceptions that connection guards catch. If it is absent, they are rethrown. */
   readonly onException?: OnException;
 }
 
-/** So many clients at a time, as a part of `connectionsMax`, are told that there is no room for them; more are just closed. */
+/**
+ * The number of excess connections, as a fraction of `connectionsMax`, that can be waiting for a refusal
+ * message at once. Further ones are closed without a message.
+ */
 export const refusedPart = 1 / 16;
 
 /**
- * How long a connection may wait for a client that neither sends the rest nor reads, while others wait for what it holds. Where others take the place
- * of those that were cut off, half as long each time, so that everybody else does not wait for one after the other.
+ * How long a stalled client (one that neither finishes its request nor reads) can hold memory that other
+ * clients need. The timeout halves each time pressure returns, so that a series of stalled clients cannot
+ * block the others for the full time each.
  */
 const patienceMsMax = 3_000;
 const patienceMsMin = 500;
-/** After so long in which nobody waited, the next time is the first again. */
+/** The stall timeout resets to its maximum after this long without pressure. */
 const calmMs = 60_000;
-/** How often it is looked for such connections: those that came later than others are not to stay for long. */
+/**
+ * The interval between checks for stalled connections. It is short, so that those that stalled later are
+ * closed promptly too.
+ */
 const shedEveryMs = 250;
 
 /**
- * Replies that clients do not take may be so much of what a server holds: so they never keep it from reading requests. Short replies may take
- * a bit more, as somebody who asks for little is not to wait for those who asked for much.
+ * The fraction of the memory limit that unsent replies can use, so that they never stop the server from
+ * reading requests. Small replies have a higher limit, so that they do not wait behind large ones.
  */
 const unsentPart = 1 / 2;
 const unsentWithShortPart = 3 / 4;
-/** What is short, of the same: 64 KiB, as a server is shipped. */
+/** The maximum size of a small reply, as a fraction of the memory limit: 64 KiB by default. */
 const shortPart = 1 / 4_096;
 
-/** To make an answer of so many bytes takes long enough for others to notice. */
+/** Building a reply of this size takes long enough to delay other clients. */
 export const longAnswerBytes = 64 * 1_024;
 
-/** Pressure ends, and there is room again, when this part of the limit is free, so that sockets are not stopped and started all the time. */
+/**
+ * Pressure ends, and capacity returns, only when this fraction of the limit is free. The hysteresis keeps
+ * sockets from being paused and resumed constantly.
+ */
 const freedPart = 1 / 4;
 
 /**
- * The limits that all client connections of one server share. It only counts: a connection that is under way may
- * go over the limit, and then all are told, and stop reading, but for those in the middle of a value, whose whole
- * length has been counted already, so that what was started can be finished. Replies that clients do not take are
- * bounded by making no more of them: not reading is not enough, as a few bytes of a request ask for megabytes.
+ * Enforces the limits that all client connections of a server share. It only does the accounting: a
+ * connection can exceed the memory limit, and then all connections are notified and stop reading. Those in
+ * the middle of a value can finish it, because its full length is already counted. Unsent replies are bounded
+ * separately, by not building more: pausing input is not enough, because a request of a few bytes can ask for
+ * megabytes.
  */
 export class Admission {
-  /** Clients that ask for long answers take turns, and those who ask for short ones go first. */
+  /** Schedules large replies round-robin. Small replies bypass this queue. */
   readonly longAnswers: PacedWork;
   readonly onException: OnException;
   readonly #clock: Clock;
   readonly #connectionsMax: number;
   readonly #inFlightBytesMax: number;
-  /** By connection, in the order in which they came: the number of each, and since when it is there. */
+  /** The sequence number, connect time and guard of each connection, in order of arrival. */
   readonly #connections = new Map<
     AdmittedConnection,
     { readonly number: number; readonly sinceMs: number; readonly guard: Guard }
@@ -90,10 +101,10 @@ export class Admission {
   #refused = 0;
   #bytes = 0;
   #underPressure = false;
-  /** Of the bytes, those of replies that are made and not sent. */
+  /** The part of `#bytes` that consists of unsent replies. */
   #unsentBytes = 0;
   #hasCapacity = true;
-  /** When nobody had to wait any more. */
+  /** When the last period of pressure ended. */
   #relievedMs = -Infinity;
   #patienceMs = patienceMsMax;
   #shedTimer: Timer | null = null;
@@ -115,35 +126,38 @@ export class Admission {
     return this.#connections.size;
   }
 
-  /** All that are connected, in the order in which they came. Times are on the monotonic clock. */
+  /** Lists the connected clients in order of arrival. Times are on the monotonic clock. */
   *clients(): Generator<{ number: number; sinceMs: number; client: ConnectedClient | null }, undefined> {
     for (const [{ client = null }, { number, sinceMs }] of this.#connections)
       yield { number, sinceMs, client };
   }
 
-  /** What all connections together hold: requests that are not answered and replies that are not sent. */
+  /** The total bytes of pending requests and unsent replies on all connections. */
   get inFlightBytes(): number {
     return this.#bytes;
   }
 
-  /** The server holds as much as it may: nothing new is to be read. */
+  /** True if the server is at its memory limit, so connections must not read new requests. */
   get underPressure(): boolean {
     return this.#underPressure;
   }
 
-  /** Replies of any length may be made. If not, only clients that read, or are cut off, change that: requests wait for it. */
+  /**
+   * True if replies of any size can be built. Otherwise requests wait until clients read their replies or are
+   * disconnected.
+   */
   get hasCapacity(): boolean {
     return this.#hasCapacity;
   }
 
-  /** Whether a reply of so many bytes may be made. */
+  /** True if a reply of `bytes` bytes can be built. */
   hasCapacityFor(bytes: number): boolean {
     if (this.#hasCapacity) return true;
     const max = this.#inFlightBytesMax;
     return bytes <= max * shortPart && this.#unsentBytes <= max * unsentWithShortPart;
   }
 
-  /** Whether there is room for one more connection; it counts until `leave`. */
+  /** Admits a connection, which counts toward the limit until `leave`. Returns false if the limit is reached. */
   join(connection: AdmittedConnection, guard = unguarded): boolean {
     if (this.#connections.size >= this.#connectionsMax) {
       if (!this.#isFull) this.#onFull();
@@ -155,12 +169,12 @@ export class Admission {
       sinceMs: this.#clock.monotonicMs(),
       guard,
     });
-    // Else its first bytes would be read all the same, and could begin something long.
+    // Pause the new connection, or its first read could start a large value.
     if (this.#underPressure) connection.pressureChanged();
     return true;
   }
 
-  /** Whether a client without room may stay until it is told so; it counts until `dismiss`. */
+  /** Reserves a slot for sending a refusal to an excess client, until `dismiss`. Returns false if none is free. */
   refuse(): boolean {
     if (this.#refused >= this.#connectionsMax * refusedPart) return false;
     this.#refused++;
@@ -171,13 +185,16 @@ export class Admission {
     this.#refused--;
   }
 
-  /** The connection is gone; what it still holds stays counted until it is released. */
+  /** Removes a closed connection. Its memory stays counted until it is released through `adjust`. */
   leave(connection: AdmittedConnection): void {
     this.#connections.delete(connection);
     if (this.#connections.size <= this.#connectionsMax * (1 - freedPart)) this.#isFull = false;
   }
 
-  /** A connection holds so many bytes more, or less; `unsentBytes` of them are replies that are not sent. */
+  /**
+   * Records a change in a connection's memory use. `unsentBytes` is the part of the change that is due to
+   * unsent replies.
+   */
   adjust(bytes: number, unsentBytes: number): void {
     this.#bytes += bytes;
     this.#unsentBytes += unsentBytes;
@@ -186,7 +203,7 @@ export class Admission {
     this.#updatePatience();
   }
 
-  /** While somebody waits for what others hold, those are cut off that do nothing about it. */
+  /** Runs the timer that disconnects stalled clients for as long as other clients wait for memory. */
   #updatePatience(): void {
     const isNeeded = this.#underPressure || !this.#hasCapacity;
     if (isNeeded === (this.#shedTimer !== null)) return;
@@ -215,7 +232,7 @@ export class Admission {
       this.#hasCapacity = this.#unsentBytes <= unsentBytesMax;
     } else if (this.#unsentBytes <= unsentBytesMax * (1 - freedPart)) {
       this.#hasCapacity = true;
-      // Later: connections that make replies now call this themselves.
+      // Defer the notification, because the caller is a connection that may be in the middle of building replies.
       this.#clock.defer(() => {
         for (const [connection, { guard }] of this.#connections) guard.run(() => connection.onCapacity());
       });

@@ -3,39 +3,39 @@ import type { Peer } from '../service/access/peer.ts';
 import type { AdmittedConnection } from './admission.ts';
 import type { Http1Request } from './http1/http1-request.ts';
 
-/** The two directions of a connection, as its logic sees them. None of these calls back before it returns. */
+/** The transport of a connection, as its protocol logic uses it. No method calls back synchronously. */
 export interface ConnectionStream {
-  /** Absent where nobody knows. */
+  /** Absent if the peer is unknown. */
   readonly peer?: Peer;
-  /** Absent where exceptions are not caught. */
+  /** Absent if exceptions are not caught. */
   readonly guard?: Guard;
-  /** What was written and has not been handed to the network yet. */
+  /** Bytes that were written but not yet handed to the network. */
   readonly unsentBytes: number;
   write(bytes: Uint8Array): void;
-  /** Nothing more is received until `resume`. */
+  /** Stops delivering input until `resume`. */
   pause(): void;
   resume(): void;
-  /** Ends the connection once everything written is sent. Nothing is written after this. */
+  /** Closes the connection after flushing all output. No writes can follow. */
   end(): void;
-  /** Drops the connection at once. */
+  /** Closes the connection immediately. */
   destroy(): void;
 }
 
 /**
- * The logic of one client's connection, without a socket. Its listener has joined it to the admission, and tells it
- * what happens.
+ * The protocol logic of one client connection, independent of sockets. Its listener registers it with
+ * `Admission` and delivers its events.
  */
 export interface ClientConnection extends AdmittedConnection {
-  /** The next piece of the client's input; the buffer is the connection's from now on. */
+  /** Delivers a chunk of input. The connection takes ownership of the buffer. */
   received(chunk: Buffer): void;
-  /** Takes the place of `received`, `ended` and `drained` where the client speaks HTTP/1.1 (`ClientPortOptions.http1`). */
+  /** Replaces `received`, `ended` and `drained` for an HTTP/1.1 client (`ClientPortOptions.http1`). */
   requested?(request: Http1Request): void;
-  /** The client sends nothing more, but may still read. */
+  /** Called when the client has half-closed: it sends nothing more, but may still read. */
   ended(): void;
-  /** Some of what was written has left. Not told of what never counted as unsent. */
+  /** Called when some output was flushed. Not called for bytes that never counted as unsent. */
   drained(): void;
-  /** The connection is no more. */
+  /** Called when the connection has closed. */
   closed(): void;
-  /** The server is about to stop: answers what was received, then ends the connection. */
+  /** Called on shutdown: responds to the requests already received, then closes the connection. */
   stop(): void;
 }

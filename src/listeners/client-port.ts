@@ -2,37 +2,42 @@ import type { ClientConnection, ConnectionStream } from './client-connection.ts'
 import type { Peer } from '../service/access/peer.ts';
 import type { Http1Options } from './http1/http1-server.ts';
 
-/** What a connection is told of by its stream. */
+/** The events that a stream delivers to its connection. */
 export type StreamHandler = Pick<ClientConnection, 'received' | 'requested' | 'ended' | 'drained'>;
 
-/** The connection of a client who has come in. */
+/** The stream of an accepted client. */
 export interface ClientStream extends ConnectionStream {
   readonly peer: Peer;
-  /** Tells the handler of everything from now on, and calls `closed` last. To be called in the turn in which the stream came. */
+  /**
+   * Starts delivering events to `handler`, and calls `closed` last. Must be called in the event-loop
+   * iteration in which the stream was accepted.
+   */
   serve(handler: StreamHandler, closed: () => void): void;
 }
 
-/** Whether a client was admitted. */
+/** Handles a new stream. Returns true if the client was admitted. */
 export type Accept = (stream: ClientStream) => boolean;
 
-/** Where clients connect. */
+/** A port that accepts client connections. */
 export interface ClientPort {
-  /** Where it listens, while it does. */
+  /** The port number, while the port is open. */
   readonly port: number;
-  /** Resolves once clients can connect. Rejects with INVALID_CONFIG if the port cannot be had. */
+  /** Resolves once clients can connect. Rejects with INVALID_CONFIG if the port cannot be bound. */
   open(accept: Accept): Promise<void>;
-  /** Takes no new connections, and calls back when the others have ended. */
+  /** Stops accepting connections, and calls back when the existing ones have closed. */
   close(closed: () => void): void;
 }
 
-/** What a port is opened with. */
 export interface ClientPortOptions {
-  /** 0: any free one. */
+  /** 0 selects any free port. */
   readonly port: number;
-  /** The address or name of this machine to listen at; null: all of them. */
+  /** The local address or host name to bind to, or null for all interfaces. */
   readonly host: string | null;
-  /** What clients who speak TLS may be told that is spoken here. */
+  /** The protocols offered to TLS clients through ALPN. */
   readonly alpn?: readonly string[];
-  /** Clients may speak HTTP/1.1: their streams bring requests then, and of the other methods only `end` and `destroy` count. */
+  /**
+   * Enables HTTP/1.1. The stream of an HTTP client delivers parsed requests, and only its `end` and `destroy`
+   * methods apply.
+   */
   readonly http1?: Http1Options;
 }

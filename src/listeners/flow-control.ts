@@ -3,35 +3,41 @@ import type { Admission } from './admission.ts';
 import type { ConnectionStream } from './client-connection.ts';
 
 export interface FlowLimits {
-  /** Bytes of unanswered requests past which a connection is not read. */
+  /** A connection stops reading when its pending requests exceed this many bytes. */
   readonly inFlightBytesMax: number;
-  /** Bytes of replies that the client has not taken, past which nothing more is read or answered. */
+  /** A connection stops reading and replying when its unsent replies reach this many bytes. */
   readonly unsentBytesMax: number;
 }
 
-/** The part of what is held for a client that it has to send while it is waited for. */
+/** The fraction of its reserved memory that a client must send to count as making progress. */
 const PROGRESS = 1 / 16;
 
-/** What one connection makes the server hold, as its admission counts it, and how long that has been up to its client. */
+/**
+ * Reports one connection's memory use to `Admission`, and tracks how long the connection has been waiting for
+ * its client.
+ */
 export class HeldBytes {
   protected readonly admission: Admission;
   #bytes = 0;
   #unsentBytes = 0;
-  /** Since the client was last said to go on. */
+  /** Bytes received since the client last counted as making progress. */
   #receivedBytes = 0;
-  /** Since when nothing but the client keeps bytes here: it has to send the rest, or to read. Null when it is not waited for. */
+  /**
+   * When the connection started waiting for the client to finish a request or to read replies. Null if it is
+   * not waiting.
+   */
   waitsForClientSinceMs: number | null = null;
 
   constructor(admission: Admission) {
     this.admission = admission;
   }
 
-  /** Of replies, as last counted. */
+  /** The bytes of unsent replies, as last reported. */
   get unsentBytes(): number {
     return this.#unsentBytes;
   }
 
-  /** So many bytes are held now; `unsentBytes` of them are replies that are not sent. */
+  /** Sets the connection's memory use to `bytes`, of which `unsentBytes` are unsent replies. */
   hold(bytes: number, unsentBytes: number): void {
     const change = bytes - this.#bytes;
     const unsentChange = unsentBytes - this.#unsentBytes;
@@ -41,8 +47,8 @@ export class HeldBytes {
   }
 
   /**
-   * The client has sent so much. Returns whether that is enough to say that it goes on: with a byte now and then nobody keeps
-   * the room that a long value takes.
+   * Records received bytes, and returns true if they amount to progress. A trickle of bytes must not let a
+   * client keep the memory reserved for a large value.
    */
   goesOn(bytes: number): boolean {
     if (this.#unsentBytes > 0) return false;
@@ -52,15 +58,15 @@ export class HeldBytes {
     return true;
   }
 
-  /** Whether the connection is one of those that `AdmittedConnection.shed` asks to go. */
+  /** True if `AdmittedConnection.shed` should close this connection. */
   isToGo(sinceMs: number): boolean {
     return this.waitsForClientSinceMs !== null && this.waitsForClientSinceMs <= sinceMs;
   }
 }
 
 /**
- * What one connection holds in memory, and what follows from it: whether its client is read and answered, and whether
- * it is the client's fault that it is held. Its owner says what it holds after whatever may have changed that.
+ * Per-connection flow control. From the connection's memory use, it decides whether to read and reply, and
+ * whether the client is stalled. The owner must call `count` after anything that can change the memory use.
  */
 export class FlowControl extends HeldBytes {
   readonly #stream: ConnectionStream;
@@ -71,7 +77,7 @@ export class FlowControl extends HeldBytes {
   #isGone = false;
   /** A handler has thrown. Nothing counts against the server's limit any more, because it might never be released. */
   #hasFailed = false;
-  /** Of unanswered requests, as last counted. */
+  /** The bytes of pending requests, as last reported. */
   #requestBytes = 0;
   #takesInput = true;
   #isInMiddle = false;
@@ -92,7 +98,7 @@ export class FlowControl extends HeldBytes {
     };
   }
 
-  /** The connection is no more: nothing is written, and nothing is kept for it. */
+  /** True once the connection has closed. Output is then discarded. */
   get isGone(): boolean {
     return this.#isGone;
   }
@@ -101,19 +107,19 @@ export class FlowControl extends HeldBytes {
     this.#isGone = true;
   }
 
-  /** The client has sent or taken what was waited for. */
+  /** Resets the stall timer, because the client has completed a request or read replies. */
   clientActed(): void {
     this.waitsForClientSinceMs = null;
   }
 
-  /** The client has sent so much, if not all of what is waited for. */
+  /** Records the receipt of part of a request. */
   received(bytes: number): void {
     if (this.waitsForClientSinceMs !== null && this.goesOn(bytes)) this.clientActed();
   }
 
   /**
-   * Whether a reply of so many bytes may be made now; `heldBytes` are those that were not given to the stream yet. How long a reply will
-   * be is asked only where that matters.
+   * True if a reply of `replyBytes` can be built now. `heldBytes` are replies not yet written to the stream.
+   * Callers pass the reply's size only if an unlimited reply does not fit.
    */
   hasCapacity(heldBytes: number, replyBytes = Infinity): boolean {
     if (this.#isGone) return true;
@@ -121,7 +127,7 @@ export class FlowControl extends HeldBytes {
     return hasCapacity && this.admission.hasCapacityFor(replyBytes);
   }
 
-  /** Bytes of what the client has started and not finished, of unanswered requests, and of replies held back. */
+  /** Reports the bytes of the incomplete request, of pending requests, and of replies not yet written to the stream. */
   count(startedBytes: number, requestBytes: number, heldBytes: number): void {
     if (this.#hasFailed) return;
     const unsentBytes = this.#isGone ? 0 : this.#stream.unsentBytes + heldBytes;
@@ -132,8 +138,9 @@ export class FlowControl extends HeldBytes {
   }
 
   /**
-   * Reads the client, or not, as the last count says. `takesInput`: whether anything more is wanted at all;
-   * `isInMiddle`: it has begun what is counted in whole, and may finish it while others wait.
+   * Pauses or resumes reading according to the last `count`. `takesInput` is false if no more input is
+   * wanted. `isInMiddle` is true during a value whose full length is already counted, which can be finished
+   * even under pressure.
    */
   regulate(takesInput: boolean, isInMiddle: boolean): void {
     this.#takesInput = takesInput;
@@ -154,7 +161,7 @@ export class FlowControl extends HeldBytes {
     if (this.isToGo(sinceMs)) this.#stream.destroy();
   }
 
-  /** Ends the connection once everything that was written is sent. */
+  /** Closes the connection after flushing all output. */
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

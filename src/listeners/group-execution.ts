@@ -21,23 +21,22 @@ export interface GroupExecutionSetup {
   readonly service: KvService;
   readonly clock: Clock;
   readonly admission: Admission;
-  /** A request is answered with an error when it has waited for so long. */
+  /** A request fails after waiting this long. */
   readonly requestTimeoutMs: number;
 }
 
-/** What the connection does for the execution of its requests. */
+/** The connection's side of request execution. */
 export interface GroupExecutionHost {
-  /** Whether a reply of so many bytes may be made now; without a number, of any length. */
+  /** True if a reply of `replyBytes` (by default, of any size) can be built now. */
   hasCapacity(replyBytes?: number): boolean;
-  /** Requests were answered in a callback of the service: the replies are to be sent, and `run` called. */
+  /** Called after requests were answered in a service callback. The host must send the replies and call `run`. */
   progressed(): void;
-  /** Nothing more is taken from the client. */
+  /** Stops reading from the client. */
   closeInput(): void;
 }
 
 /**
- * Executes the requests of one connection group by group, one at a time: the order of their effects and of their
- * replies is the order in which they came.
+ * Executes a connection's requests one group at a time, so that effects and replies follow the order of the requests.
  */
 export class GroupExecution<Request> implements Planner<Request> {
   readonly #setup: GroupExecutionSetup;
@@ -46,20 +45,20 @@ export class GroupExecution<Request> implements Planner<Request> {
   readonly #host: GroupExecutionHost;
   readonly #principal: Principal;
   #group: RequestGroup<Request> | null = null;
-  /** Of the group. */
+  /** The route of the current group. */
   #route: TextRoute | null = null;
   #waitsForRoute = false;
-  /** How many operations are under way, and up to which request they are. */
+  /** The number of operations in flight, and the index after the last request that they cover. */
   #writes = 0;
   #writesEnd = 0;
-  /** The first request of the group that is not answered. */
+  /** The index of the group's first unanswered request. */
   #next = 0;
-  /** Reads of the group wait for room. */
+  /** True if the group's reads are waiting for reply capacity. */
   #readsWait = false;
   #hadCapacity = true;
   /**
-   * Since when nothing but the cluster keeps what waits here: a request's timeout counts neither while its own client does not
-   * read, nor while those before it are served.
+   * The earliest start of a request's timeout. The timeout covers only waiting for the cluster, not waiting
+   * for the client to read or for earlier requests to complete.
    */
   #waitsSinceMs = 0;
   #clientIsGone = false;
@@ -78,22 +77,22 @@ export class GroupExecution<Request> implements Planner<Request> {
     this.#principal = principal;
   }
 
-  /** Everything that was received is answered. */
+  /** True if all received requests have been answered. */
   get isIdle(): boolean {
     return this.#group === null && this.#queue.isEmpty;
   }
 
-  /** What waited for room can go on: `run` is to be called. */
+  /** True if execution was blocked on capacity and can continue. The host must then call `run`. */
   get hasCapacityAgain(): boolean {
     return !this.#hadCapacity && (this.#readsWait ? this.#hasCapacityForRead() : this.#hasCapacityToBegin());
   }
 
-  /** Nobody hears the replies: writes that were received are still executed, reads are not. */
+  /** Called when the client has disconnected. Writes that were received still execute, but reads are dropped. */
   abandon(): void {
     this.#clientIsGone = true;
   }
 
-  /** Goes on with what waits, if nothing is under way. */
+  /** Starts the next pending work, unless a group is in flight. */
   run(): void {
     if (this.#readsWait && this.#hasCapacityForRead()) {
       this.#readsWait = false;
@@ -110,22 +109,22 @@ export class GroupExecution<Request> implements Planner<Request> {
     return this.#handler.plan(request, this.#route);
   }
 
-  /** As far as that is known. */
+  /** The size of a key's value according to the local state. */
   readonly readBackBytes = (key: string): number => this.#setup.service.valueBytes(key);
 
-  /** For the answer to the next read: a short one may be made where long ones have to wait. */
+  /** True if the next read's reply fits. A small reply can fit while large ones have to wait. */
   #hasCapacityForRead(): boolean {
     return this.#noted(
       this.#clientIsGone || this.#host.hasCapacity() || this.#host.hasCapacity(this.#nextBytes()),
     );
   }
 
-  /** For writes, whose answers are short, and to find out what reads ask for. */
+  /** True if a group can start. Write replies are small, and reads are checked separately once their size is known. */
   #hasCapacityToBegin(): boolean {
     return this.#noted(this.#clientIsGone || this.#host.hasCapacity(0));
   }
 
-  /** Of the value that the next request asks for; more where that is not known. */
+  /** The size of the value that the next request reads, or Infinity if it is unknown. */
   #nextBytes(): number {
     const { requests, plans } = this.#current();
     const request = requests[this.#next];
@@ -140,7 +139,7 @@ export class GroupExecution<Request> implements Planner<Request> {
     return hasCapacity;
   }
 
-  /** Whether a group can be taken now: where it is to be executed is known, or has not become known in time. */
+  /** True if a group can start because its route is known or the wait for a route has timed out. */
   #findRoute(): boolean {
     if (this.#waitsForRoute) return false;
     const { redirects = null } = this.#handler;
@@ -173,7 +172,7 @@ export class GroupExecution<Request> implements Planner<Request> {
     });
   }
 
-  /** Executes the operations of the requests up to `end`, answers these, and goes on with the reads. */
+  /** Executes the operations of the requests up to `end`, answers those requests, and continues with the reads. */
   #write(ops: readonly WriteOp[], end: number): void {
     this.#writes = ops.length;
     this.#writesEnd = end;
@@ -181,7 +180,8 @@ export class GroupExecution<Request> implements Planner<Request> {
     this.#setup.service.write(ops, deadlineMs, this.#onWritten, this.#principal);
   }
 
-  // One callback each for all requests: to make one for every request is a good part of what a short one costs.
+  // The callbacks are shared by all requests, because a closure per request is a significant part of a small
+  // request's cost.
 
   readonly #onWritten = (outcome: WriteOutcome): void => {
     const end = this.#writesEnd;
@@ -192,7 +192,7 @@ export class GroupExecution<Request> implements Planner<Request> {
   };
 
   readonly #onBarrier = (outcome: ReadOutcome): void => {
-    // If others have had a long answer in this turn, whoever wants one waits for his own.
+    // If a large reply was already built in this event-loop iteration, queue this one for a later iteration.
     const { longAnswers } = this.#setup.admission;
     if (!longAnswers.isBusy || !outcome.ok || this.#nextBytes() < longAnswerBytes) this.#onTurn(outcome);
     else
@@ -207,13 +207,13 @@ export class GroupExecution<Request> implements Planner<Request> {
     this.#host.progressed();
   }
 
-  /** The cluster has served the requests up to `end`: what waits behind them waits for the cluster alone from now on. */
+  /** Restarts the timeout of the requests after `end`, now that the earlier ones have completed. */
   #served(end: number): void {
     if (end < this.#current().requests.length || !this.#queue.isEmpty)
       this.#waitsSinceMs = this.#setup.clock.monotonicMs();
   }
 
-  /** The requests up to `end`: writes, and others among them. Returns whether the connection goes on. */
+  /** Answers the writes, and `other` requests between them, up to `end`. Returns false if the connection is closing. */
   #answerWrites(outcome: WriteOutcome, end: number): boolean {
     const { plans } = this.#current();
     for (let write = 0; this.#next < end;) {
@@ -256,11 +256,12 @@ export class GroupExecution<Request> implements Planner<Request> {
     this.#setup.service.read(this.#principal, this.#deadlineMs(this.#current().receivedMs), this.#onBarrier);
   }
 
-  /** As far as there is room: values may be large, and what a few bytes ask for may be many of them. */
+  /** Answers reads while there is reply capacity. A few bytes of requests can ask for many large values. */
   #answerReads(outcome: ReadOutcome): void {
     const { requests, plans } = this.#current();
     if (outcome.ok) this.#served(this.#next + 1);
-    // Who is gone always has room: all that he asked for would be put together in one go, for nobody.
+    // A closed connection always reports capacity, so without this check all its replies would be built at
+    // once and discarded.
     while (this.#next < requests.length && !this.#clientIsGone && this.#hasCapacityForRead()) {
       if (plans[this.#next] === 'other') {
         if (!this.#answerOther()) return;
@@ -278,7 +279,7 @@ export class GroupExecution<Request> implements Planner<Request> {
     this.#startReads();
   }
 
-  /** The operations of the next reads that turn out to be none, in a row. */
+  /** Returns the operations of the next consecutive reads that turn out to require a write. */
   #escalated(view: ReadView): readonly WriteOp[] {
     const { requests, plans } = this.#current();
     let group: OpGroup | null = null;
@@ -304,7 +305,7 @@ export class GroupExecution<Request> implements Planner<Request> {
     return this.#current().requests[this.#next++] as Request;
   }
 
-  /** What the client sent after the request that was answered last is dropped. */
+  /** Drops all requests after the last answered one, and stops reading. */
   #end(): false {
     this.#queue.clear();
     this.#host.closeInput();
@@ -317,13 +318,13 @@ export class GroupExecution<Request> implements Planner<Request> {
     this.#group = null;
   }
 
-  /** Of requests that were received at `receivedMs`. */
+  /** The deadline of requests received at `receivedMs`. */
   #deadlineMs(receivedMs: number): number {
     return Math.max(receivedMs, this.#waitsSinceMs) + this.#setup.requestTimeoutMs;
   }
 
   #current(): RequestGroup<Request> {
-    assert(this.#group !== null, 'a group is under way');
+    assert(this.#group !== null, 'a group is in progress');
     return this.#group;
   }
 }

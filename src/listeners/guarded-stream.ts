@@ -13,7 +13,7 @@ export class GuardedStream implements ClientStream {
     this.guard = new Guard(onException, () => stream.destroy());
   }
 
-  /** Carries the guard to the principals of the connection, and so to the service. */
+  /** Passes the guard to the connection's principals, and through them to the service. */
   get peer(): Peer {
     return { ...this.#stream.peer, guard: this.guard };
   }

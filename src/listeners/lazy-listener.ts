@@ -1,6 +1,6 @@
 import type { Listener } from './listener.ts';
 
-/** A listener whose modules are loaded when it starts: most servers do not need them. */
+/** A listener that loads its modules on start, because most servers do not need them. */
 export class LazyListener implements Listener {
   readonly #load: () => Promise<Listener>;
   #listener: Listener | null = null;

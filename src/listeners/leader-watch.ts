@@ -1,6 +1,6 @@
 import type { Clock } from '../base/clock.ts';
 
-/** Who leads is asked again after this long while somebody waits for it. */
+/** The interval for polling the leader while a request is waiting for one. */
 const askEveryMs = 20;
 
 interface Waiting {
@@ -10,13 +10,13 @@ interface Waiting {
 
 export interface LeaderWatchOptions {
   readonly clock: Clock;
-  /** The configured id of the server that leads; null while none is known. */
+  /** Returns the configured id of the leader, or null if none is known. */
   readonly leader: () => number | null;
-  /** Whether there is no use in waiting for one; absent: there always is. */
+  /** Returns true if waiting for a leader is pointless. If absent, waiting is always worthwhile. */
   readonly isVain?: () => boolean;
 }
 
-/** Who leads, for listeners that do not answer for another server; and a place to wait while that is not known. */
+/** Gives the current leader to listeners that redirect instead of forwarding, and lets them wait until one is known. */
 export class LeaderWatch {
   readonly #options: LeaderWatchOptions;
   #waiting: Waiting[] = [];
@@ -26,12 +26,12 @@ export class LeaderWatch {
     this.#options = options;
   }
 
-  /** The configured id of the server that leads and was heard of lately; null while there is none. */
+  /** The configured id of the leader, or null if no leader was heard from recently. */
   get leader(): number | null {
     return this.#options.leader();
   }
 
-  /** Calls back once a leader is known or will not be, and at the deadline; never inside this call. */
+  /** Calls back asynchronously when a leader is known, waiting becomes pointless, or the deadline passes. */
   wait(deadlineMs: number, done: () => void): void {
     this.#waiting.push({ deadlineMs, done });
     this.#askLater();

@@ -1,14 +1,14 @@
-/** One port on which a server serves its clients, whatever it speaks there. */
+/** A port on which a server serves clients, with any protocol. */
 export interface Listener {
-  /** Connections of this listener. */
+  /** The number of open connections. */
   readonly connections: number;
-  /** Where it listens, once it does. */
+  /** The port number, once the listener has started. */
   readonly port: number;
-  /** Resolves once clients can connect. Rejects with INVALID_CONFIG if the port cannot be had. */
+  /** Resolves once clients can connect. Rejects with INVALID_CONFIG if the port cannot be bound. */
   start(): Promise<void>;
   /**
-   * Takes no new connections and requests, answers the requests that were received, and calls back when all
-   * connections are closed: within a bounded time, whatever clients do.
+   * Stops accepting connections and requests, answers the requests already received, and calls back when all
+   * connections have closed. This takes bounded time, whatever the clients do.
    */
   stop(done: () => void): void;
 }

@@ -1,37 +1,37 @@
 import type { Clock } from '../base/clock.ts';
 
-/** All work together takes so much of one turn of the event loop, or one piece. */
+/** The time budget for all work in one event-loop iteration. At least one chunk always runs. */
 const TURN_MS_MAX = 2;
 
-/** Does a piece, which is short; returns whether there is more to do. */
+/** Runs one short chunk of work. Returns true if there is more to do. */
 export type Work = () => boolean;
 
 /**
- * Does what goes over many keys piece by piece: as one, it would hold up everybody else, and a leader would miss its heartbeats.
- * Those who want something take turns.
+ * Runs long tasks, such as scans of many keys, in chunks and round-robin. Running one at a stretch would
+ * block other clients and make a leader miss its heartbeats.
  */
 export class PacedWork {
   readonly #clock: Clock;
   #waiting: Work[] = [];
-  /** This turn has had its part. */
+  /** True if this event-loop iteration has used its budget. */
   #isDone = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Whether work that is added now has to wait for others. */
+  /** True if work added now has to wait for a later iteration. */
   get isBusy(): boolean {
     return this.#isDone;
   }
 
-  /** Begins at once, unless others were there before. Its pieces must not throw. */
+  /** Adds a task, which starts immediately unless the budget is used up. It must not throw. */
   add(work: Work): void {
     this.#waiting.push(work);
     if (!this.#isDone) this.#turn();
   }
 
-  /** Somebody has done such a piece by himself: this turn has had its part. */
+  /** Marks this iteration's budget as used by work that ran outside the queue. */
   spent(): void {
     if (this.#isDone) return;
     this.#isDone = true;
@@ -53,7 +53,8 @@ export class PacedWork {
       this.#isDone = false;
       if (this.#waiting.length > 0) this.#turn();
     };
-    // Deferred there: clients that are connecting go first, one a turn, and would else wait for a piece of work each.
+    // Defer once more so that new connections go first. One is accepted per iteration, and each would
+    // otherwise wait for a chunk.
     this.#clock.nextTurn(() => this.#clock.defer(next));
   }
 }

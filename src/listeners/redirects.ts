@@ -1,23 +1,23 @@
 import type { LeaderWatch } from './leader-watch.ts';
 
-/** Where a request is executed: by this server, or elsewhere, as the line says that its client is sent. */
+/** Where a request executes: on this server, or on the one named in the redirect line sent to the client. */
 export type TextRoute = 'here' | { readonly redirect: string };
 
 export interface RedirectsOptions {
   readonly watch: LeaderWatch;
   /** This server's configured id. */
   readonly ownId: number;
-  /** What a client is told while the server with this id leads. */
+  /** The redirect line for each possible leader, by server id. */
   readonly lines: ReadonlyMap<number, string>;
 }
 
 /**
- * Decides between answering and redirecting. It is asked when the turn of a request has come; whoever leads by the
- * time it is executed, the answer comes from the log, so a leader that is replaced in between answers nothing wrong.
+ * Decides between executing and redirecting a request when its turn comes. The reply comes from the log
+ * whichever server leads at execution time, so a leader change in between cannot cause a wrong reply.
  */
 export class Redirects {
   readonly #options: RedirectsOptions;
-  /** As in the options: servers may move. */
+  /** The current redirect lines, which are replaced when a server's address changes. */
   lines: ReadonlyMap<number, string>;
 
   constructor(options: RedirectsOptions) {
@@ -31,11 +31,11 @@ export class Redirects {
     const { leader } = watch;
     if (leader === null) return null;
     const redirect = leader === ownId ? undefined : this.lines.get(leader);
-    // A leader that the configuration does not name has no address to send anybody to: then it is forwarded.
+    // A leader that is not in the configuration has no address to redirect to, so forward the request.
     return redirect === undefined ? 'here' : { redirect };
   }
 
-  /** Calls back once `route` may be known, and at the deadline if it is not; never inside this call. */
+  /** Calls back asynchronously when `route` may be known, or at the deadline. */
   whenRouted(deadlineMs: number, done: () => void): void {
     this.#options.watch.wait(deadlineMs, done);
   }

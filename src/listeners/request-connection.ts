@@ -9,13 +9,13 @@ import type { RequestHandler } from './request-handler.ts';
 import { RequestQueue } from './request-queue.ts';
 import type { ListenerOptions } from './socket-listener.ts';
 
-/** What the connections of one listener have in common, whatever they speak. */
+/** The settings that all connections of a listener share, for any protocol. */
 export interface RequestConnectionSetup extends GroupExecutionSetup, FlowLimits {}
 
 export const defaultInFlightBytesMax: number = limits.connectionInFlightBytesMax;
 export const defaultUnsentBytesMax = 1_024 * 1_024;
 
-/** What the listener of a protocol with ordered requests is created with. */
+/** The options of a listener for a protocol with ordered requests. */
 export interface RequestListenerOptions extends ListenerOptions, GroupExecutionSetup {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
@@ -23,35 +23,37 @@ export interface RequestListenerOptions extends ListenerOptions, GroupExecutionS
 
 /** Turns the bytes of one connection into requests. */
 export interface RequestParser<Request> {
-  /** Nothing more will come out: the connection is to be closed. */
+  /** True if the parser will produce no more requests, so the connection must close. */
   readonly closed: boolean;
-  /** The bytes that what was started takes once it is complete. */
+  /** The size that the incomplete request will have once it is complete. */
   readonly announcedBytes: number;
-  /** What was started takes no more than that; a long line may become many requests, which take far more. */
+  /**
+   * True while parsing a value, whose memory is bounded by `announcedBytes`. A long line can expand into many
+   * requests that take far more.
+   */
   readonly isInValue: boolean;
-  /** Appends to `out` the requests that `chunk` completes. The chunk belongs to the parser from now on. */
+  /** Appends the requests that `chunk` completes to `out`. The parser takes ownership of the chunk. */
   parse(chunk: Buffer, out: Request[]): void;
 }
 
-/** A protocol, as one connection speaks it. */
+/** The protocol-specific parts of one connection. */
 export interface Speech<Request> {
   readonly parser: RequestParser<Request>;
-  /** Where the handler puts its answers. */
+  /** The buffer to which the handler writes replies. */
   readonly replies: ReplyBuffer;
   readonly handler: RequestHandler<Request>;
-  /** Who speaks. */
   readonly principal: Principal;
 }
 
-/** What a request takes of the heap, about, besides the bytes that it came in. */
+/** The approximate heap overhead of a request, in addition to its input bytes. */
 const requestOverheadBytes = 128;
 
 /**
- * One client's connection: its input in, requests to the service, replies out, and never more in memory than the
- * limits say. Knows no socket. Its owner has joined it to the admission and tells it what happens.
+ * One client connection: it parses input, passes requests to the service and writes replies, all within the
+ * memory limits. It does not use sockets directly. Its owner registers it with `Admission` and delivers its
+ * events.
  */
 export class RequestConnection<Request> implements ClientConnection, GroupExecutionHost {
-  /** Who speaks. */
   readonly client: Principal;
   readonly #setup: RequestConnectionSetup;
   readonly #stream: ConnectionStream;
@@ -59,7 +61,7 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
   readonly #queue = new RequestQueue<Request>();
   readonly #replies: ReplyBuffer;
   readonly #execution: GroupExecution<Request>;
-  /** Null once nothing more is taken from the client: what was received is answered, then the connection ends. */
+  /** Null once input is closed. The connection then answers the requests already received, and closes. */
   #parser: RequestParser<Request> | null;
 
   constructor(
@@ -76,7 +78,6 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
     this.#execution = new GroupExecution(setup, this.#queue, handler, this, principal);
   }
 
-  /** The next piece of the client's input; the buffer is the connection's from now on. */
   received(chunk: Buffer): void {
     const parser = this.#parser;
     if (parser === null) return;
@@ -93,20 +94,19 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
     this.progressed();
   }
 
-  /** The client sends nothing more, but may still read. A request that it did not finish is none. */
+  /** Handles a half-close. An incomplete request is discarded. */
   ended(): void {
     this.#parser = null;
     this.progressed();
   }
 
-  /** Some of what was written has left. */
   drained(): void {
     if (this.#flow.unsentBytes === 0) return;
     this.#flow.clientActed();
     this.progressed();
   }
 
-  /** The connection is no more. Writes that were received are executed all the same. */
+  /** Handles a disconnect. Writes that were already received still execute. */
   closed(): void {
     this.#flow.gone();
     this.#parser = null;
@@ -114,7 +114,6 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
     this.progressed();
   }
 
-  /** The server is about to stop: answers what was received, then ends the connection. */
   stop(): void {
     this.ended();
   }

@@ -4,31 +4,29 @@ import type { ReadOutcome, ReadView, WriteOp, WriteResult } from '../service/kv-
 import type { Redirects, TextRoute } from './redirects.ts';
 
 /**
- * What is to become of a request: an operation for the store; an answer read under a barrier; for `login`, the client shows who he is;
- * or, for `other`, an answer that takes none of these.
+ * How a request executes: as a write operation, as a read behind a read barrier, as authentication (`login`),
+ * or with none of these (`other`).
  */
 export type Plan = WriteOp | 'read' | 'login' | 'other';
 
 /**
- * `end`: nothing that the client sent after the request is executed, and its connection ends. `again`, of a read: that was a part of the answer;
- * the next one is asked for when there is room for it.
+ * What follows a reply. `end` drops all later requests and closes the connection. `again` means that a read's
+ * reply is partial, and its next part is requested when there is capacity.
  */
 export type AfterAnswer = 'go-on' | 'end' | 'again';
 
 /**
- * A client protocol, as the execution of its requests sees it: what each request asks for, and how it is answered.
- * Answers are made in the order of the requests.
+ * The interface between a client protocol and request execution: it plans each request and formats its reply.
+ * Replies are produced in request order.
  */
 export interface RequestHandler<Request> {
   /** Absent if this server executes all requests itself. */
   readonly redirects?: Redirects | null;
-  /** Asked when the turn of the request has come. The route is null when none became known in time. */
+  /** Called when the request's turn comes. `route` is null if no leader became known in time. */
   plan(request: Request, route: TextRoute | null): Plan;
-  /**
-   * Answers a request by the result of its operation, executed at log time `stampMs`, or by why there is none.
-   */
+  /** Replies with the result of the request's operation, which executed at log time `stampMs`, or with an error. */
   answerWrite(request: Request, result: WriteResult | KvraftError, stampMs: number): AfterAnswer;
-  /** Asked where the request could be answered as a read: the operation that it takes after all, or null. */
+  /** Called before a read is answered. Returns a write operation if the request needs one after all, otherwise null. */
   escalate?(request: Request, view: ReadView): WriteOp | null;
   /** If the view refuses the read, this is called again with the error, so it must read before it writes a reply. */
   answerRead(request: Request, outcome: ReadOutcome): AfterAnswer;
@@ -36,11 +34,11 @@ export interface RequestHandler<Request> {
   keyOf(request: Request): string | null;
   /** Whether a request with the plan `other` requires authentication. */
   needsLogin(request: Request): boolean;
-  /** Of a request to log in. */
+  /** Extracts the credentials from a login request. */
   credentials(request: Request): Credentials;
-  /** Null: the client is who he says from here on. */
+  /** Replies to a login request. `refusal` is null if authentication succeeded. */
   answerLogin(request: Request, refusal: KvraftError | null): AfterAnswer;
-  /** A request that is answered by itself, and needs what the client may not do. */
+  /** Replies to an `other` request that the client is not allowed to make. */
   answerRefused(request: Request, refusal: KvraftError): AfterAnswer;
   answerOther(request: Request, route: TextRoute | null): AfterAnswer;
 }

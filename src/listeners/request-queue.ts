@@ -4,81 +4,82 @@ import { isKeyOp } from '../kv/ops.ts';
 import type { WriteOp } from '../service/kv-service.ts';
 import type { Plan } from './request-handler.ts';
 
-/** The requests that one piece of input completed. */
+/** The requests that one chunk of input completed. */
 interface Batch<Request> {
   readonly requests: readonly Request[];
-  /** Of memory that they hold: their input is freed as a whole. */
+  /** The memory that the requests use. Their input buffer is freed as a whole. */
   readonly bytes: number;
   readonly receivedMs: number;
-  /** The first request that no group has taken yet. */
+  /** The index of the first request that is not in a group yet. */
   next: number;
-  /** What came after it. */
+  /** The next batch in the queue. */
   following: Batch<Request> | null;
 }
 
 /**
- * Requests that are answered together: writes, then reads, with what is neither in its place among them. So one
- * proposal and one read barrier do for all of them, and a read sees the writes before it. A login is a group by itself.
+ * Requests that execute together: writes followed by reads, with `other` requests anywhere among them. One
+ * proposal and one read barrier serve the whole group, and each read sees the writes before it. A login forms
+ * its own group.
  */
 export interface RequestGroup<Request> {
   readonly requests: readonly Request[];
-  /** What becomes of each of them. */
+  /** The plan of each request. */
   readonly plans: readonly Plan[];
   /** The operations among the plans. */
   readonly ops: readonly WriteOp[];
-  /** How many requests, from the first one on, stand before the first read. */
+  /** The index of the first read, or the number of requests if there is none. */
   readonly readsAt: number;
-  /** When the first of them was received; the others soon after. */
+  /** When the first request was received. The others followed within `groupSpanMs`. */
   readonly receivedMs: number;
-  /** What is freed once all are answered. */
+  /** The memory that is released once all requests are answered. */
   readonly bytes: number;
 }
 
-/** A group ends where it would get larger; one request always fits. */
+/** The size limits of a group. A single request always fits. */
 export const groupRequestsMax = 4_096;
 const groupBytesMax = 1_024 * 1_024;
 /**
- * An operation that reads more back begins another group: it may have to wait for the next log entry, and what those before it
- * have found would be out of date by then.
+ * An operation that reads back more than this starts a new group. It may have to wait for the next log entry,
+ * and the results of earlier operations would be out of date by then.
  */
 const readBackBytesMax = 64 * 1_024;
 
-/** The requests of a group share a deadline, and so must not be far apart. */
+/** The requests of a group share a deadline, so they must arrive close together. */
 const groupSpanMs = 1_000;
 
-/** What the group's builder asks of those who know the requests. */
+/** The protocol-specific information needed to build a group. */
 export interface Planner<Request> {
   plan(request: Request): Plan;
-  /** How long the value of the key is that an operation reads back: it is answered in one go. */
+  /** The size of the value that an operation on this key reads back. All replies of a group are built at once. */
   readBackBytes(key: string): number;
 }
 
 const NO_OPS: readonly WriteOp[] = [];
 
-/** The requests of one connection that wait for their turn, in their order. */
+/** The pending requests of one connection, in order. */
 export class RequestQueue<Request> {
-  // Linked: there are thousands of connections, and each mostly has nothing here or one batch.
+  // A linked list, because there are thousands of connections and most have at most one batch.
   #first: Batch<Request> | null = null;
   #last: Batch<Request> | null = null;
   #bytes = 0;
 
-  /** What the requests hold that are not answered, those in a group included. */
+  /** The memory used by unanswered requests, including those in a group. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** No request waits to be taken. */
+  /** True if no request is waiting to join a group. */
   get isEmpty(): boolean {
     return this.#first === null;
   }
 
-  /** When the oldest request that waits was received. */
+  /** When the oldest waiting request was received. */
   get oldestMs(): number {
-    assert(this.#first !== null, 'a request waits');
+    assert(this.#first !== null, 'the queue is not empty');
     return this.#first.receivedMs;
   }
 
-  /** At least one request. */
+  /** `requests` must not be empty. */
   push(requests: readonly Request[], bytes: number, receivedMs: number): void {
     const batch = { requests, bytes, receivedMs, next: 0, following: null };
     if (this.#last === null) this.#first = batch;
@@ -87,7 +88,7 @@ export class RequestQueue<Request> {
     this.#bytes += bytes;
   }
 
-  /** The longest run of requests that may be one group, each with its plan; null if none waits. */
+  /** Takes the longest run of requests that can form one group. Returns null if the queue is empty. */
   takeGroup(planner: Planner<Request>): RequestGroup<Request> | null {
     const first = this.#first;
     if (first === null) return null;
@@ -104,7 +105,7 @@ export class RequestQueue<Request> {
     return group.finish(first.receivedMs, bytes);
   }
 
-  /** One request alone, as of a client that waits for each answer: there is nothing to gather. */
+  /** The fast path for a single request, as sent by a client that does not pipeline. */
   #takeOnly(batch: Batch<Request>, planner: Planner<Request>): RequestGroup<Request> {
     this.#drop(batch);
     const { requests, bytes, receivedMs } = batch;
@@ -113,35 +114,35 @@ export class RequestQueue<Request> {
     return { requests, plans: [plan], ops, readsAt: plan === 'read' ? 0 : 1, receivedMs, bytes };
   }
 
-  /** The requests of the group are answered. */
+  /** Releases the memory of a group whose requests have been answered. */
   release(group: RequestGroup<Request>): void {
     this.#bytes -= group.bytes;
   }
 
-  /** Drops what waits. */
+  /** Drops all waiting requests. */
   clear(): void {
     for (let batch = this.#first; batch !== null; batch = batch.following) this.#bytes -= batch.bytes;
     this.#first = null;
     this.#last = null;
   }
 
-  /** The first one. */
+  /** Removes the first batch. */
   #drop({ following }: Batch<Request>): void {
     this.#first = following;
     if (following === null) this.#last = null;
   }
 }
 
-/** Operations that are written in one go. */
+/** Operations that are submitted in one write. */
 export class OpGroup {
   readonly ops: WriteOp[] = [];
   #bytes = 0;
-  /** What holds for the operations here. */
+  /** True if the operations in this group read values back. */
   #readsBack = false;
-  /** Nothing may stand behind the last one. */
+  /** True if no operation can follow the last one. */
   #isClosed = false;
 
-  /** Takes an operation, unless it must go in another group. */
+  /** Adds an operation. Returns false if it must go in another group. */
   add(op: WriteOp, { readBackBytes }: Pick<Planner<never>, 'readBackBytes'>): boolean {
     const reads = readsBack(op);
     const value = 'value' in op ? op.value.length : 0;
@@ -169,7 +170,7 @@ class GroupBuilder<Request> {
     this.#planner = planner;
   }
 
-  /** Takes the requests from `start` on as far as they fit, and returns where it stopped. */
+  /** Adds requests from index `start` while they fit. Returns the index of the first one not added. */
   addFrom(requests: readonly Request[], start: number): number {
     for (let at = start; at < requests.length; at++) {
       const request = requests[at];
@@ -192,7 +193,7 @@ class GroupBuilder<Request> {
 
   #add(request: Request): boolean {
     if (this.#requests.length === groupRequestsMax) return false;
-    // What comes behind a login may do other things than what came before.
+    // Requests after a login can have different permissions from those before it.
     if (this.#plans[0] === 'login') return false;
     const plan = this.#planner.plan(request);
     if (plan === 'login' && this.#plans.length > 0) return false;

@@ -10,19 +10,19 @@ import { SocketPort } from './socket-port.ts';
 import type { ClientThreads } from './threads/client-threads.ts';
 import type { TlsEntrance } from './tls-acceptor.ts';
 
-/** What the listener of every protocol is created with. */
+/** The options common to the listeners of all protocols. */
 export interface ListenerOptions extends ClientPortOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Shared by all listeners of the server. */
   readonly admission: Admission;
-  /** Null: clients do not speak TLS. */
+  /** Null if clients do not use TLS. */
   readonly tls?: TlsEntrance | null;
-  /** They hold the sockets; null: this thread does. */
+  /** The client threads that hold the sockets, or null if this thread holds them. */
   readonly threads?: ClientThreads | null;
 }
 
-/** A port of the threads for clients, if there are any, or else of this thread. Its streams are guarded. */
+/** Creates a port on the client threads if there are any, and on this thread otherwise. Its streams are guarded. */
 export function clientPort({ threads = null, tls = null, ...options }: ListenerOptions): ClientPort {
   const port = threads === null ? new SocketPort({ ...options, tls }) : threads.port(options);
   const { onException } = options.admission;
@@ -36,27 +36,27 @@ export function clientPort({ threads = null, tls = null, ...options }: ListenerO
 }
 
 export interface SocketListenerOptions extends ListenerOptions {
-  /** Makes the logic of a connection. */
+  /** Creates the protocol logic for a connection. */
   readonly connect: (stream: ClientStream) => ClientConnection;
-  /** What a client is told that the server has no room for; its connection ends with it. */
+  /** The message sent to a client beyond the connection limit before its connection is closed. */
   readonly refusal: Uint8Array;
 }
 
-/** How long connections may take to end when the server stops: a client that neither reads nor closes does not hold it up. */
+/** The grace period for connections on shutdown, so that a client that neither reads nor closes cannot block it. */
 export const stoppingMsMax = 1_000;
 
 const nothing = (): void => undefined;
-/** Of a client whose bytes mean nothing. */
+/** A handler that ignores all input. */
 export const deaf: StreamHandler = { received: nothing, ended: nothing, drained: nothing };
 
-/** Serves clients on one port: decides who is admitted, and leaves what is said to the connections. */
+/** Accepts clients on one port and enforces the connection limit. The connections implement the protocol. */
 export class SocketListener implements Listener {
   readonly #options: SocketListenerOptions;
   readonly #port: ClientPort;
   readonly #connections = new Map<ClientStream, ClientConnection>();
-  /** Connections beyond the limit, which are told so and closed. */
+  /** Connections beyond the limit, which are sent the refusal and closed. */
   readonly #refused = new Set<ClientStream>();
-  /** The port is free, and all sockets are closed. */
+  /** True once the port is released and all sockets are closed. */
   #isClosed = false;
   #onClosed = nothing;
 
@@ -65,25 +65,19 @@ export class SocketListener implements Listener {
     this.#port = clientPort(options);
   }
 
-  /** Connections of this listener. */
   get connections(): number {
     return this.#connections.size;
   }
 
-  /** Where it listens, while it does. */
   get port(): number {
     return this.#port.port;
   }
 
-  /** Resolves once clients can connect. Rejects with INVALID_CONFIG if the port cannot be had. */
   start(): Promise<void> {
     return this.#port.open((stream) => this.#accept(stream));
   }
 
-  /**
-   * Takes no new connections and requests, answers the requests that were received, and calls back when all
-   * connections are closed: `stoppingMsMax` from now at the latest.
-   */
+  /** See `Listener.stop`. Connections that are still open after `stoppingMsMax` are destroyed. */
   stop(done: () => void): void {
     const patience = this.#options.clock.setTimer(stoppingMsMax, () => {
       for (const stream of [...this.#connections.keys(), ...this.#refused]) stream.destroy();

@@ -13,21 +13,21 @@ import type { TlsEntrance } from './tls-acceptor.ts';
 export interface SocketPortOptions extends ClientPortOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Null: clients do not speak TLS. */
+  /** Null if clients do not use TLS. */
   readonly tls: Pick<TlsEntrance, 'createServer'> | null;
-  /** Other threads of this process listen there, too. */
+  /** True if other threads of this process listen on the same port. */
   readonly reusesPort?: boolean;
-  /** Give the sockets of a port that is open already, to take the place of new ones. */
+  /** Functions that return the sockets of an already open port, to use instead of binding new ones. */
   readonly copies?: readonly (() => Promise<Server>)[] | undefined;
 }
 
-/** A client that vanished without a word is found out after about this time. */
+/** TCP keep-alive detects a client that vanished without closing after about this long. */
 const keepAliveDelayMs = 60_000;
 
-/** Connections the kernel holds until they are accepted. */
+/** The number of connections that the kernel queues until they are accepted. */
 const backlog = 1_024;
 
-/** A port of this thread. */
+/** A port whose sockets this thread holds. */
 export class SocketPort implements ClientPort {
   readonly #options: SocketPortOptions;
   readonly #server: Server;
@@ -63,7 +63,7 @@ export class SocketPort implements ClientPort {
     const { clock, logger, tls, http1, port } = this.#options;
     if (http1 !== undefined) this.#http1 = await Http1Server.open(http1);
     this.#server.on(tls === null ? 'connection' : 'secureConnection', (socket: Socket) => {
-      // A client that breaks off is no fault of the server's; `close` follows.
+      // A client that disconnects abruptly is not a server error. `close` follows.
       socket.on('error', () => undefined);
       if (accept(new SocketStream(socket, clock, this.#http1))) acceptedConnection();
     });

@@ -8,18 +8,18 @@ import { SocketStream } from './socket-stream.ts';
 const MIB = 1024 * 1024;
 
 for (const pieceBytes of [32 * MIB, MIB / 16]) {
-  const name = `a client that reads a part of 32 MiB, written in pieces of ${pieceBytes}, shows that it reads, and gets all in order`;
+  const name = `partial reads of 32 MiB written in chunks of ${pieceBytes} are reported as progress, and all data arrives in order`;
   test(name, (t) => readPart(t, pieceBytes));
 }
 
-test('a short reply for which the system has no room is told of when it has left', async (t) => {
+test('a small reply that the kernel cannot accept at once is reported when it is flushed', async (t) => {
   const { client, stream } = await connected(t);
   const reply = Buffer.alloc(1_000, 'a');
   let told = 0;
   stream.onSent = () => told++;
   stream.write(reply);
   await once(client, 'readable');
-  assert.equal(told, 0, 'what left at once is no news');
+  assert.equal(told, 0, 'a write that completes at once is not reported');
   let bytes = reply.length;
   for (; stream.unsentBytes === 0; bytes += reply.length) stream.write(reply);
   const sent = new Promise<number>((resolve) => (stream.onSent = () => resolve(stream.unsentBytes)));
@@ -51,7 +51,7 @@ async function readPart(t: TestContext, pieceBytes: number): Promise<void> {
   stream.write(Buffer.from('next'));
   stream.end();
   const unread = stream.unsentBytes;
-  assert.ok(unread > 8 * MIB, 'the system does not take all of it by itself');
+  assert.ok(unread > 8 * MIB, 'the kernel does not buffer all of the data');
 
   const sent = new Promise<void>((resolve) => {
     stream.onSent = () => {
@@ -64,7 +64,7 @@ async function readPart(t: TestContext, pieceBytes: number): Promise<void> {
     if (chunks.reduce((sum, { length }) => sum + length, 0) > 12 * MIB) client.pause();
   });
   await sent;
-  assert.ok(stream.unsentBytes > 0, 'it was told before all had left');
+  assert.ok(stream.unsentBytes > 0, 'progress is reported before all data is flushed');
   client.removeAllListeners('data');
   client.on('data', (chunk) => chunks.push(chunk)).resume();
   await once(client, 'end');

@@ -6,32 +6,35 @@ import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
 import type { Http1Server } from './http1/http1-server.ts';
 
-/** How long a connection that was ended may take to send its last replies and to be closed by its client, too. */
+/** How long an ended connection waits for the client to close its side. */
 const closingMsMax = 5_000;
 
-/** The socket is not given much more than this at a time: it tells only of all that it has together whether the client takes it. */
+/**
+ * Roughly the most data passed to the socket at a time. It reports a flush only for everything that it has
+ * buffered, so larger writes would hide a client's progress.
+ */
 const PIECE_BYTES = 256 * 1_024;
 
-/** The system takes so little at once nearly always. */
+/** The kernel almost always accepts a write of this size immediately. */
 const SHORT_BYTES_MAX = 1_024;
 
 const NO_BYTES = new Uint8Array(0);
 
-/** A socket as the logic of a connection uses it. */
+/** Adapts a socket to `ClientStream`. */
 export class SocketStream implements ClientStream {
-  /** Some of what was written has left, or never will. */
+  /** Called when some output was flushed or discarded. */
   onSent = (): void => undefined;
   readonly #socket: Socket;
   readonly #clock: Clock;
-  /** What the socket was not given yet; a long reply, and whatever comes behind it. */
+  /** Output not yet passed to the socket: a large reply and everything after it. */
   readonly #waiting = new RingQueue<Uint8Array>();
   #waitingBytes = 0;
   #hasEnded = false;
-  /** With TLS no write is done when the call returns. */
+  /** False with TLS, where writes never complete synchronously. */
   readonly #isPlain: boolean;
-  /** Null: nobody speaks HTTP/1.1 at the port. */
+  /** Null if the port does not serve HTTP/1.1. */
   readonly #http1: Http1Server | null;
-  /** That server reads the socket. */
+  /** True if the HTTP/1.1 server has taken over reading the socket. */
   #isHttp1 = false;
 
   constructor(socket: Socket, clock: Clock, http1: Http1Server | null = null) {
@@ -66,7 +69,7 @@ export class SocketStream implements ClientStream {
       this.#waitingBytes += bytes.length;
       this.#goOn();
     } else if (this.#isPlain && bytes.length <= SHORT_BYTES_MAX && this.#socket.writableLength === 0) {
-      // A callback costs a twentieth of a read, and has nothing to tell of what has left already.
+      // Skip the callback if the write completes at once: it would add about 5% to the cost of a read request.
       this.#socket.write(bytes);
       if (this.#socket.writableLength > 0) this.#socket.write(NO_BYTES, this.#sent);
     } else {
@@ -83,8 +86,8 @@ export class SocketStream implements ClientStream {
   }
 
   /**
-   * Goes on reading, and drops what it reads: a socket that is closed with input unread is reset, and the client
-   * might lose the last replies.
+   * Keeps reading and discards the input. Closing a socket with unread input causes a reset, and the client
+   * could lose the last replies.
    */
   end(): void {
     this.#socket.resume();
@@ -100,7 +103,7 @@ export class SocketStream implements ClientStream {
     this.#socket.on('data', (chunk) => handler.received(chunk));
   }
 
-  /** Reads until the first bytes tell whether the client speaks HTTP/1.1. */
+  /** Reads until the first bytes show whether the client uses HTTP/1.1. */
   #serveEither(handler: StreamHandler, http1: Http1Server, first: Buffer): void {
     const { otherPrefix } = http1;
     if (first.length < otherPrefix.length) {
@@ -120,7 +123,7 @@ export class SocketStream implements ClientStream {
     this.onSent();
   };
 
-  /** Gives the socket more, as long as the network takes it. */
+  /** Passes waiting output to the socket as fast as the network accepts it. */
   #goOn(): void {
     while (!this.#socket.destroyed && this.#socket.writableLength < PIECE_BYTES) {
       const next = this.#waiting.shift();
@@ -142,7 +145,7 @@ export class SocketStream implements ClientStream {
   }
 }
 
-/** Only a certificate that was signed by an authority of the configuration says who somebody is. */
+/** Returns the common name of the client certificate, but only if a configured CA signed it. */
 function certificateName(socket: Socket): string | null {
   if (!('getPeerCertificate' in socket)) return null;
   const tlsSocket = socket as TLSSocket;

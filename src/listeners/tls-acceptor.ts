@@ -11,20 +11,20 @@ export interface TlsEntranceOptions {
   readonly logger: Logger;
   /** Shared by all listeners of the server. */
   readonly admission: Admission;
-  /** Whether clients must show a certificate, too. */
+  /** True if clients must present a certificate. */
   readonly wantsCertificate: boolean;
 }
 
-/** A connection that has not come in yet. */
+/** A connection whose handshake is in progress. */
 export interface Shaking {
   destroy(): void;
 }
 
 const nothing = (): void => undefined;
-/** Of a connection that holds nothing yet. */
+/** Stands in for a connection that holds no memory yet. */
 const idle: AdmittedConnection = { pressureChanged: nothing, onCapacity: nothing, shed: nothing };
 
-/** Where clients come in who speak TLS. From their first byte on they count like those that are served. */
+/** Accepts TLS clients. They count toward the connection limit from the start of the handshake. */
 export class TlsEntrance {
   readonly #tls: Tls;
   readonly #handshakes: Handshakes;
@@ -37,17 +37,17 @@ export class TlsEntrance {
     this.#handshakes = { clock, logger, wantsCertificate, begin: (socket) => this.begin(socket) };
   }
 
-  /** A server whose sockets come by `secureConnection`. */
+  /** Creates a server that emits its sockets as `secureConnection` events. */
   createServer(options: TlsServerOpts): Server {
     return this.#tls.createServer(options, this.#handshakes);
   }
 
-  /** Servers that are being closed do not wait for those who have not come in yet. */
+  /** Aborts all handshakes, so that closing servers do not wait for them. */
   close(): void {
     for (const socket of this.#underWay) socket.destroy();
   }
 
-  /** Takes a place for a handshake until what it gives is called. Null: there is none. */
+  /** Reserves a connection slot for a handshake. Returns a function that releases it, or null if none is free. */
   begin(socket: Shaking): (() => void) | null {
     this.#tls.look();
     const leave = this.#join();
@@ -59,7 +59,10 @@ export class TlsEntrance {
     };
   }
 
-  /** Who finds no room is told so once that can be said, as far as there are places for that. */
+  /**
+   * Beyond the connection limit, uses a refusal slot if one is free, so that the client gets an error after
+   * the handshake.
+   */
   #join(): (() => void) | null {
     const connection = { ...idle };
     if (this.#admission.join(connection)) return () => this.#admission.leave(connection);

@@ -2,18 +2,18 @@ import type { Admission, ConnectedClient } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
 import type { Http1Request } from '../listeners/http1/http1-request.ts';
 
-/** A connection to a port that serves two protocols: the first bytes tell which one the client speaks. */
+/** A connection to a port that serves two protocols. The first bytes identify the client's protocol. */
 export class FirstByteConnection implements ClientConnection {
   readonly #stream: ConnectionStream;
   readonly #admission: Admission;
   readonly #connect: (first: Buffer) => ClientConnection;
   readonly #connectHttp1: (() => ClientConnection) | undefined;
-  /** Null before anything has come. */
+  /** Null until the first bytes arrive. */
   #connection: ClientConnection | null = null;
 
   /**
-   * `connect` makes the logic of the connection, on the same stream, once its first bytes have come; `connectHttp1` does where the
-   * stream brings a request instead.
+   * `connect` creates the protocol's connection on the same stream when the first bytes arrive.
+   * `connectHttp1` is used instead if the stream delivers a parsed HTTP/1 request.
    */
   constructor(
     stream: ConnectionStream,

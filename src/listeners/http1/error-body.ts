@@ -1,6 +1,9 @@
 import type { KvraftError } from '../../base/errors.ts';
 
-/** What a client of HTTP is told of an error: `outcome` says whether the request surely was not executed, `index` which operation of several failed. */
+/**
+ * The JSON body of an HTTP error. `outcome` says whether the request may have been applied, and `index`
+ * identifies the failed operation of a batch.
+ */
 export const errorBody = ({ code, message, outcome, index, version }: KvraftError): Buffer => {
   const place = index === undefined ? {} : { index, version };
   return Buffer.from(`${JSON.stringify({ code, message, outcome, ...place })}\n`);

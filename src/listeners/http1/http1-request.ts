@@ -1,78 +1,78 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { unguarded, type Guard } from '../../base/guard.ts';
 
-/** What a request begins with. */
+/** The request line and headers. */
 export interface HttpHead {
   readonly method: string;
   readonly url: string;
   readonly headers: IncomingHttpHeaders;
 }
 
-/** Is given the body of a request. */
+/** Receives the body of a request. */
 export interface BodyReceiver {
   received(chunk: Buffer): void;
-  /** That was all of it. Not told of a body that breaks off. */
+  /** Called when the body is complete. Not called for a truncated body. */
   ended(): void;
 }
 
-/** With so many `unsentBytes`, an answer that goes on waits for its client. */
+/** A streaming response waits for the client once `unsentBytes` reaches this size. */
 export const FULL_BYTES: number = 64 * 1_024;
 
-/** How long the body of a request is; `Infinity`: its end will tell. */
+/** The length of a request's body, or `Infinity` if it is chunked. */
 export const bodyBytesOf = ({ headers }: HttpHead): number =>
   headers['transfer-encoding'] === undefined ? Number(headers['content-length'] ?? 0) : Infinity;
 
 /**
- * A request by HTTP/1.1 and the way to answer it, whichever thread holds its socket. A connection has one at a time: the next one
- * comes when this one is closed. No method calls back before it returns.
+ * An HTTP/1.1 request and its response, whichever thread holds the socket. A connection delivers its next
+ * request only after the current one has closed. No method calls back synchronously.
  */
 export abstract class Http1Request {
   readonly head: HttpHead;
-  /** Of the connection: all callbacks run through it. */
+  /** The connection's guard, through which all callbacks run. */
   guard: Guard = unguarded;
-  /** Some of what `unsentBytes` counts has left. */
+  /** Called when some of the `unsentBytes` were flushed. */
   onSent = (): void => undefined;
   #isOver = false;
-  /** Null: they were told. */
+  /** Null once the callbacks have been called. */
   #onClosed: (() => void)[] | null = [];
 
   constructor(head: HttpHead) {
     this.head = head;
   }
 
-  /** The answer was given in whole, or the client is gone: nothing more is received or sent. */
+  /** True once the response is complete or the client has disconnected. Nothing more is received or sent. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** Of the answer, what the network has not taken. A short answer that is given at once does not count. */
+  /** Response bytes not yet handed to the network. A small response sent in one call is not counted. */
   abstract get unsentBytes(): number;
 
-  /** Has the body come. What is left of it when the request is over is read and dropped. */
+  /** Starts receiving the body. Any part that remains when the request is over is read and discarded. */
   abstract receive(receiver: BodyReceiver): void;
-  /** May be called before `receive`, too. A few more pieces of the body may come after this. */
+  /** Pauses the body; this is allowed before `receive`. A few more chunks can still arrive. */
   abstract pause(): void;
   abstract resume(): void;
 
   /**
-   * The answer may take any time: a client who has ended his side of the connection, or does so from now on, counts as gone. Otherwise he
-   * is answered first, unless his body has broken off.
+   * Marks the request as long-running: a client that has half-closed, or does so later, counts as
+   * disconnected. By default such a client still gets its response, unless its body is truncated.
    */
   abstract takesLong(): void;
 
-  /** The whole answer. Its body must not change any more. */
+  /** Sends a complete response. The caller must not modify `body` afterwards. */
   abstract answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void;
-  /** Sends the head of an answer that goes on with `write` until `end`, and so takes long. */
+  /** Sends the head of a streaming response, which continues with `write` until `end`. Implies `takesLong`. */
   abstract begin(status: number, fields: OutgoingHttpHeaders): void;
   abstract write(bytes: Uint8Array): void;
   abstract end(): void;
 
-  /** Calls back when the answer has left, or the client is gone. Not if that is so already. */
+  /** Calls back when the response has been flushed or the client disconnects, unless that has already happened. */
   whenClosed(closed: () => void): void {
     this.#onClosed?.push(closed);
   }
 
-  /** For whoever has made the request: the answer has left, or the client is gone. May be called again. */
+  /** Called by the request's creator when the response has been flushed or the client disconnects. Idempotent. */
   closed(): void {
     const waiting = this.#onClosed ?? [];
     this.#onClosed = null;
@@ -80,7 +80,7 @@ export abstract class Http1Request {
     for (const closed of waiting) this.guard.run(closed);
   }
 
-  /** The last of the answer was given. */
+  /** Marks the response as complete. */
   protected answered(): void {
     this.#isOver = true;
   }

@@ -11,7 +11,7 @@ import { clientPort, deaf } from '../socket-listener.ts';
 import { bothWays as test, threadsOfTest } from '../threads/both-ways.test-support.ts';
 import type { Http1Request } from './http1-request.ts';
 
-/** Gives what connects a client to a port whose requests go to `requested`. */
+/** Opens a port whose requests go to `requested`, and returns a function that connects a client. */
 async function open(t: TestContext, requested: (request: Http1Request) => void): Promise<() => Socket> {
   const port = clientPort({
     admission: new Admission({ clock: nodeClock }),
@@ -46,11 +46,11 @@ const bodyOf = (request: Http1Request): Promise<Buffer> =>
     request.receive({ received: (chunk) => chunks.push(chunk), ended: () => resolve(Buffer.concat(chunks)) });
   });
 
-/** No piece of it is like another. */
+/** A buffer in which every 32-bit word is different. */
 const patterned = (length: number): Buffer =>
   Buffer.from(Uint32Array.from({ length: length / 4 }, (_, at) => at).buffer);
 
-test('a body is whole however it was paused and resumed before anybody wanted it', async (t) => {
+test('a body arrives intact after any sequence of pause and resume before receive', async (t) => {
   let onRequest: (request: Http1Request) => void = () => undefined;
   const client = await open(t, (request) => onRequest(request));
   for (const length of [400, 100_000, 1_000_000]) {
@@ -72,10 +72,10 @@ test('a body is whole however it was paused and resumed before anybody wanted it
 });
 
 for (const [what, act] of [
-  ['ends his side', (client: Socket) => client.end()],
-  ['sends noise', (client: Socket) => client.write('\0\r\n\r\n')],
+  ['half-closes', (client: Socket) => client.end()],
+  ['sends malformed input', (client: Socket) => client.write('\0\r\n\r\n')],
 ] as const) {
-  test(`a long answer that has begun arrives in whole at a client who ${what}`, async (t) => {
+  test(`a large response in progress arrives intact at a client that ${what}`, async (t) => {
     const body = patterned(16_000_000);
     const client = (
       await open(t, (request) => request.answer(200, { 'Content-Length': body.length }, body))
@@ -84,11 +84,11 @@ for (const [what, act] of [
     await once(client, 'readable');
     act(client);
     const received = await buffer(client);
-    assert.ok(body.equals(received.subarray(-body.length)), `${received.length} bytes came`);
+    assert.ok(body.equals(received.subarray(-body.length)), `${received.length} bytes were received`);
   });
 }
 
-test('who waits for an answer that takes long is gone when he ends his side, before or after that is known', async (t) => {
+test('a half-close counts as a disconnect for a long-running request, whether it comes before or after takesLong', async (t) => {
   let onRequest: (request: Http1Request) => void = () => undefined;
   const client = await open(t, (request) => onRequest(request));
   for (const endsFirst of [true, false]) {
@@ -108,7 +108,7 @@ test('who waits for an answer that takes long is gone when he ends his side, bef
   }
 });
 
-test('a client who sends all of a long body before he reads gets an early answer, though the connection ends with it', async (t) => {
+test('a client that sends a large body before reading receives an early response, even if the connection then closes', async (t) => {
   const refusal = Buffer.from('too large');
   const client = await open(t, (request) =>
     request.answer(413, { 'Content-Length': refusal.length }, refusal),
@@ -121,7 +121,7 @@ test('a client who sends all of a long body before he reads gets an early answer
   assert.match((await buffer(socket)).toString(), /^HTTP\/1.1 413 [^]*too large$/);
 });
 
-test('a connection that is to end behind an early answer does so, though the body never comes', async (t) => {
+test('a connection closes after an early response, even if the body never arrives', async (t) => {
   const client = await open(t, (request) => request.answer(413, { 'Content-Length': 0 }, Buffer.alloc(0)));
   const socket = client();
   socket.write('PUT / HTTP/1.1\r\nHost: here\r\nConnection: close\r\nContent-Length: 1000000\r\n\r\n');

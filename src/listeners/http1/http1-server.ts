@@ -5,21 +5,21 @@ import { errorBody } from './error-body.ts';
 import type { Http1Request } from './http1-request.ts';
 import { SocketRequest } from './socket-request.ts';
 
-/** How HTTP/1.1 is spoken at a port. */
+/** The HTTP/1.1 settings of a port. */
 export interface Http1Options {
-  /** Clients whose first bytes are these, in Latin-1, speak something else. Absent: all speak HTTP/1.1. */
+  /** Connections that start with these Latin-1 bytes use another protocol. If absent, all use HTTP/1.1. */
   readonly otherPrefix?: string;
-  /** How long a client may take to send a request, a minute unless it is said. */
+  /** How long a client can take to send a request. Defaults to one minute. */
   readonly receiveMsMax?: number | undefined;
 }
 
-/** How long a connection is kept for the next request: longer than load balancers keep theirs, which is a minute, as a rule. */
+/** The keep-alive timeout. It exceeds the idle timeout of load balancers, which is usually one minute. */
 const keepMsMax = 75_000;
 
-/** Requests that a client may send ahead of their answers. Whoever sends more is cut off: each takes some kilobytes. */
+/** The limit on pipelined requests, each of which takes several kilobytes. A client that exceeds it is disconnected. */
 const aheadMax = 64;
 
-/** What Node's parser says of input that is no request, where it is not 400. */
+/** The statuses for Node.js parser errors that are not reported as 400. */
 const inputStatuses: Readonly<Record<string, string>> = {
   HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',
   ERR_HTTP_REQUEST_TIMEOUT: '408 Request Timeout',
@@ -27,18 +27,18 @@ const inputStatuses: Readonly<Record<string, string>> = {
 
 interface Connection {
   readonly requested: (request: Http1Request) => void;
-  /** Those that are not closed; the first one is under way. */
+  /** The open requests. The first one is in progress. */
   readonly requests: SocketRequest[];
-  /** It ends with the last of them. */
+  /** If true, the connection closes after its last request. */
   hasInputEnded: boolean;
 }
 
 /**
- * Node's server for HTTP/1.1, which listens nowhere itself: it is given sockets. The requests of a connection are passed on one after
- * the other, so that they take effect in their order.
+ * Wraps a Node.js HTTP server that does not listen itself but is handed sockets. The requests of a connection
+ * are delivered one at a time, so that they take effect in order.
  */
 export class Http1Server {
-  /** As the options have it; empty: all clients speak HTTP/1.1. */
+  /** See `Http1Options`. Empty if all clients use HTTP/1.1. */
   readonly otherPrefix: Buffer;
   readonly #server: Server;
   readonly #connections = new Map<Socket, Connection>();
@@ -48,11 +48,11 @@ export class Http1Server {
     this.#server = server;
     server.on('request', (request, response) => this.#take(request, response));
     server.on('clientError', (error, socket) => this.#refuse(error, socket as Socket));
-    // It looks for clients that do not send the rest of a request from here on.
+    // This event starts the timer with which Node.js detects incomplete requests.
     server.emit('listening');
   }
 
-  /** Node's server is loaded only where it is wanted: it takes a megabyte. */
+  /** Loads `node:http` on demand, because it takes a megabyte of memory. */
   static async open({ otherPrefix = '', receiveMsMax = 60_000 }: Http1Options): Promise<Http1Server> {
     const { createServer } = await import('node:http');
     const server = createServer({
@@ -61,18 +61,19 @@ export class Http1Server {
       requestTimeout: receiveMsMax,
       connectionsCheckingInterval: receiveMsMax / 10,
     });
-    // Else Node ends its side with the client's, before another thread could answer. It has always had this, and does not document it.
+    // Without this long-standing but undocumented option, Node.js closes its side when the client
+    // half-closes, before another thread can respond.
     Object.assign(server, { httpAllowHalfOpen: true });
     return new Http1Server(server, otherPrefix);
   }
 
-  /** Reads the socket from now on. */
+  /** Starts reading requests from the socket. */
   serve(socket: Socket, requested: (request: Http1Request) => void): void {
     const connection: Connection = { requested, requests: [], hasInputEnded: false };
     const { requests } = connection;
     this.#connections.set(socket, connection);
     socket.once('end', () => endInput(connection));
-    // Before those who hear of the end of the connection.
+    // Close the request before other listeners see the connection close.
     socket.prependOnceListener('close', () => {
       this.#connections.delete(socket);
       requests.splice(0)[0]?.closed();
@@ -80,7 +81,7 @@ export class Http1Server {
     this.#server.emit('connection', socket);
   }
 
-  /** When all its sockets are closed. */
+  /** Must be called after all sockets have closed. */
   close(): void {
     this.#server.close();
   }
@@ -91,7 +92,7 @@ export class Http1Server {
     if (connection === undefined || connection.hasInputEnded) return;
     const { requests, requested } = connection;
     if (requests.length === aheadMax) return void socket.destroy();
-    // What cannot be answered any more is not executed.
+    // Do not execute a request that can no longer be answered.
     const begin = (): void => {
       if (requests[0] !== undefined && socket.writable) requested(requests[0]);
     };
@@ -103,10 +104,10 @@ export class Http1Server {
     if (requests.push(new SocketRequest(incoming, response)) === 1) begin();
   }
 
-  /** Ends a connection whose input is no request, or does not come: once the requests before that are answered. */
+  /** Closes a connection whose input is malformed or timed out, after responding to its earlier requests. */
   #refuse(error: NodeJS.ErrnoException, socket: Socket): void {
     const connection = this.#connections.get(socket);
-    // The client would take what is said here for the answer to a request that may be executed.
+    // The client would mistake an error sent now for the response to a request that may still execute.
     if (connection !== undefined && connection.requests.length > 0) return endInput(connection);
     if (socket.writable) {
       const status = inputStatuses[error.code ?? ''] ?? '400 Bad Request';

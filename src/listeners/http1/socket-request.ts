@@ -2,27 +2,30 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:
 import { RingQueue } from '../../base/ring-queue.ts';
 import { bodyBytesOf, Http1Request, type BodyReceiver } from './http1-request.ts';
 
-/** Node is not given much more than this at a time: it tells only of all that it has together whether the client takes it. */
+/**
+ * Roughly the most data passed to Node.js at a time. Node.js reports a flush only for everything that it has
+ * buffered, so larger writes would hide a client's progress.
+ */
 const PIECE_BYTES = 64 * 1_024;
 
-/** So long a client may be silent who has his answer and still owes a part of his body. */
+/** How long a client that has its response can stay idle before it finishes sending the request body. */
 const SILENT_MS_MAX = 2_000;
 
 /** A request whose socket this thread holds. */
 export class SocketRequest extends Http1Request {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
-  /** Of the answer, what Node was not given yet. */
+  /** Response chunks not yet passed to Node.js. */
   #waiting: RingQueue<Uint8Array> | null = null;
   #waitingBytes = 0;
-  /** What Node was given, and has not sent. */
+  /** Bytes passed to Node.js but not yet flushed. */
   #givenBytes = 0;
-  /** Before, Node's stream is left alone: if it were resumed, what it has read would be lost. */
+  /** The request stream must not be resumed before `receive`, or its buffered data would be lost. */
   #isReceiving = false;
   #isPaused = false;
   #takesLong = false;
   #hasInputEnded = false;
-  /** All of the answer has gone to Node, but for its end, which waits for that of the body. */
+  /** True if the whole response was passed to Node.js, but ending it waits for the end of the request body. */
   #isLingering = false;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
@@ -97,7 +100,7 @@ export class SocketRequest extends Http1Request {
     this.#endIfGone();
   }
 
-  /** Nothing more comes of the connection: the client has ended his side, or has sent what is no request. */
+  /** Called when no more input will arrive, because the client half-closed or sent a malformed request. */
   inputEnded(): void {
     this.#hasInputEnded = true;
     this.#endLingering();
@@ -118,7 +121,7 @@ export class SocketRequest extends Http1Request {
     if (this.#takesLong || (this.#isReceiving && !this.#request.complete)) this.#request.socket.destroySoon();
   }
 
-  /** Gives Node more, as long as the network takes it. */
+  /** Passes waiting chunks to Node.js as fast as the network accepts them. */
   #goOn(): void {
     const response = this.#response;
     while (this.#givenBytes < PIECE_BYTES) {
@@ -127,7 +130,7 @@ export class SocketRequest extends Http1Request {
       this.#waitingBytes -= piece.length;
       this.#givenBytes += piece.length;
       response.write(piece, (error) => {
-        // The connection is about to be closed.
+        // After a write error, the connection is about to close.
         if (error) return;
         this.#givenBytes -= piece.length;
         this.#goOn();
@@ -139,7 +142,10 @@ export class SocketRequest extends Http1Request {
     else response.end();
   }
 
-  /** Drops the rest of the body first: Node may close the connection behind the answer, which with input unread resets it, and the answer is lost. */
+  /**
+   * Discards the rest of the body before ending the response. Node.js may close the connection after the
+   * response, and with unread input that causes a reset, which loses the response.
+   */
   #linger(): void {
     this.#isLingering = true;
     this.#response.flushHeaders();

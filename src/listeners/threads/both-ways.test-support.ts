@@ -9,10 +9,10 @@ import { ClientThreads } from './client-threads.ts';
 import { SocketSlots } from './socket-slots.ts';
 import type { StartThread } from './thread-worker.ts';
 
-/** Whether a thread for clients holds the sockets in the test that runs now. */
+/** True if a client thread holds the sockets in the current test. */
 let isThreaded = false;
 
-/** A test that runs twice: the way that bytes take to a connection makes no difference. */
+/** Runs a test twice, with and without a client thread, because the behavior must be the same. */
 export function bothWays(name: string, run: (t: TestContext) => Promise<void>): void {
   for (const threaded of [false, true]) {
     test(threaded ? `${name}, through a thread` : name, async (t) => {
@@ -22,7 +22,7 @@ export function bothWays(name: string, run: (t: TestContext) => Promise<void>): 
   }
 }
 
-/** Has everything of a thread for clients in the thread of the test, which may set its time. */
+/** Runs a client thread's code in the test's own thread, so that the test can control its clock. */
 export const startLocally =
   (clock: Clock, tls: Tls | null): StartThread =>
   (setup, host) => {
@@ -35,11 +35,11 @@ export const startLocally =
     });
     return {
       wake: () => void setImmediate(() => sockets.woken()),
-      end: () => void setImmediate(() => host.ended('it was told to')),
+      end: () => void setImmediate(() => host.ended('stopped by the test')),
     };
   };
 
-/** For the listener of the test that runs now. */
+/** Returns the client threads, if any, for the current test's listener. */
 export const threadsOfTest = (
   clock: Clock,
   tls: Tls | null = null,

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
 import { PAYLOAD_BYTES_MAX, ringMemory, RingReader, RingWriter } from './byte-ring.ts';
 
-test('records arrive whole and in order, also where the memory ends and where the numbers of places do', () => {
+test('records arrive intact and in order when the memory and the positions wrap around', () => {
   const prng = createPrng(11);
   const memory = ringMemory();
-  // Both ends stand a little before the place where 32 bits run over.
+  // Both ends start just before the 32-bit positions overflow.
   new Int32Array(memory).fill(2 ** 31 - 2 ** 20, 0, 32);
   const [writer, reader] = [new RingWriter(memory), new RingReader(memory)];
   const sent: [number, number, Buffer][] = [];
@@ -20,7 +20,7 @@ test('records arrive whole and in order, also where the memory ends and where th
     while (!writer.write(...record)) {
       full++;
       writer.publish();
-      assert.ok(reader.read(check), 'the writer is to be told of the room');
+      assert.ok(reader.read(check), 'the writer must be woken when space is free');
     }
     sent.push(record);
     if (prng.below(20) === 0) writer.publish();
@@ -40,7 +40,7 @@ test('the reader sees what was published, and is woken only if it sleeps', () =>
   writer.write(1, 1, Buffer.from('a'));
   reader.read(count);
   assert.equal(read, 0);
-  assert.ok(writer.publish(), 'at first it sleeps');
+  assert.ok(writer.publish(), 'the reader starts asleep');
   writer.write(1, 2, Buffer.from('b'));
   assert.ok(!writer.publish());
   reader.read(count);

@@ -1,45 +1,46 @@
 /*
- * A ring of records in memory that two threads share: one writes, one reads, and neither waits for the other.
+ * A lock-free ring buffer of records in shared memory, with one writer thread and one reader thread.
  *
- * The first 256 bytes hold the words of `word`, each in a cache line of its own. Behind them stand the records, each at a multiple
- * of eight bytes, in whole: where one does not fit before the end of the memory, `SKIP` stands in its place, and it begins anew.
+ * The first 256 bytes hold the control words (`word`), each in its own cache line. The records follow,
+ * aligned to eight bytes. A record never wraps: if it does not fit before the end of the memory, `SKIP` is
+ * written and the record starts at the beginning.
  *
  *     length of the payload × 16 + kind   32 bits
  *     connection                          32 bits
- *     payload                             up to the next multiple of eight bytes
+ *     payload                             padded to a multiple of eight bytes
  *
- * Places are counted from the start of the ring on, and run over at 2^32.
+ * Positions count bytes since the ring was created, and wrap around at 2^32.
  */
 import { copyShared } from '../../base/copy-shared.ts';
 
 const word = {
-  /** Up to where there are records to be read. */
+  /** The position up to which records are published. */
   written: 0,
-  /** Up to where they were read: what is before may be written over. */
+  /** The position up to which records have been read. Earlier bytes can be overwritten. */
   read: 16,
-  /** 1: the reader looks for records only when it is woken. */
+  /** 1 if the reader checks for records only when it is woken. */
   readerSleeps: 32,
-  /** 1: the writer has no room, and wants to be woken when there is some. */
+  /** 1 if the writer is out of space and must be woken when some is free. */
   writerWaits: 48,
 } as const;
 
 const CONTROL_BYTES = 256;
 const HEAD_BYTES = 8;
-/** A power of two. */
+/** Must be a power of two. */
 const RING_BYTES = 1_024 * 1_024;
 const MASK = RING_BYTES - 1;
 
-/** A record has no longer payload. */
+/** The maximum payload size of a record. */
 export const PAYLOAD_BYTES_MAX: number = RING_BYTES / 16;
 
-/** So much is kept free where what is written can wait. */
+/** The space that low-priority writes leave free. */
 export const SPARE_BYTES: number = RING_BYTES / 2;
 
 const SKIP = 0;
 
 const sizeOf = (payloadBytes: number): number => HEAD_BYTES + ((payloadBytes + 7) & ~7);
 
-/** Memory for a ring, whose reader is to be woken for the first record. */
+/** Allocates a ring. Its reader starts asleep, so it is woken for the first record. */
 export function ringMemory(): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(CONTROL_BYTES + RING_BYTES);
   new Int32Array(memory)[word.readerSleeps] = 1;
@@ -60,12 +61,12 @@ class RingEnd {
 
 export class RingWriter extends RingEnd {
   #at = Atomics.load(this.control, word.written);
-  /** Up to where the reader was when that was looked at last. */
+  /** The reader's position when it was last checked. */
   #read = Atomics.load(this.control, word.read);
 
   /**
-   * Writes a record, which is read after the next `publish`. False: there is no room, or less than `spareBytes` would be left, and the
-   * reader will say when there is.
+   * Writes a record, which becomes visible at the next `publish`. Returns false if it does not fit or would
+   * leave less than `spareBytes` free. The reader then wakes the writer when it frees space.
    */
   write(kind: number, connection: number, payload: Uint8Array, spareBytes = 0): boolean {
     const size = sizeOf(payload.length);
@@ -84,7 +85,7 @@ export class RingWriter extends RingEnd {
     return true;
   }
 
-  /** Shows the reader what was written. Returns whether it has to be woken. */
+  /** Makes the written records visible to the reader. Returns true if the reader must be woken. */
   publish(): boolean {
     Atomics.store(this.control, word.written, this.#at);
     return Atomics.exchange(this.control, word.readerSleeps, 0) === 1;
@@ -95,7 +96,7 @@ export class RingWriter extends RingEnd {
     this.#read = Atomics.load(this.control, word.read);
     if (this.#free() >= bytes) return true;
     Atomics.store(this.control, word.writerWaits, 1);
-    // The reader may have made room just before it could see that.
+    // The reader may have freed space just before the flag was set.
     this.#read = Atomics.load(this.control, word.read);
     return this.#free() >= bytes;
   }
@@ -105,23 +106,23 @@ export class RingWriter extends RingEnd {
   }
 }
 
-/** Takes a record; the payload is the receiver's own. */
+/** Receives a record. The receiver owns the payload. */
 export type TakeRecord = (kind: number, connection: number, payload: Buffer) => void;
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** Payloads up to this size share pieces of memory, as those of `Buffer.allocUnsafe` do. */
+/** Payloads up to this size share pooled memory, as with `Buffer.allocUnsafe`. */
 const SHORT_BYTES_MAX = 1_024;
 const PIECE_BYTES = 8 * 1_024;
 
 export class RingReader extends RingEnd {
   #at = Atomics.load(this.control, word.read);
-  /** Where short payloads are copied to, and the first word there that is free. */
+  /** The current pool for small payloads, and the index of its first free word. */
   #piece = NO_BYTES;
   #pieceWords = new Int32Array(0);
   #free = 0;
 
-  /** Reads what was published before. Returns whether the writer waits for the room, and has to be woken. */
+  /** Reads all published records. Returns true if the writer is waiting for space and must be woken. */
   read(take: TakeRecord): boolean {
     const end = Atomics.load(this.control, word.written);
     while (this.#at !== end) {
@@ -139,7 +140,7 @@ export class RingReader extends RingEnd {
     return Atomics.exchange(this.control, word.writerWaits, 0) === 1;
   }
 
-  /** Has the writer wake this end for the next record. False: there is one already. */
+  /** Asks the writer to wake this end for the next record. Returns false if a record is already waiting. */
   sleep(): boolean {
     Atomics.store(this.control, word.readerSleeps, 1);
     if (Atomics.load(this.control, word.written) === this.#at) return true;
@@ -155,7 +156,7 @@ export class RingReader extends RingEnd {
     return payload;
   }
 
-  /** Word by word: for a usual request, that takes a fraction of the time of `copy`. */
+  /** Copies word by word, which for a typical request is several times faster than `Buffer.copy`. */
   #copyWords(start: number, length: number): Buffer {
     const count = (length + 3) >> 2;
     if (this.#free + count > this.#pieceWords.length) {

@@ -13,23 +13,23 @@ import {
 } from './records.ts';
 import type { ThreadPipe } from './thread-pipe.ts';
 
-/** One client, as his thread sees him: what he sends becomes records, and records become what he is sent. */
+/** One connection in a client thread. It converts the client's input to records, and records to output. */
 export class ClientSocket implements StreamHandler {
   readonly #number: number;
   readonly #stream: ClientStream;
   readonly #pipe: ThreadPipe;
-  /** Bytes of his were passed on. */
+  /** Called after input was forwarded to the serving thread. */
   readonly #onPassed: () => void;
-  /** Where he speaks HTTP/1.1, his last request: bytes are of that. */
+  /** The latest request of an HTTP/1.1 client. Data records belong to this request. */
   #request: Http1Request | null = null;
-  /** Of the answer to that, the body that comes before its head; null once the head is there. */
+  /** Response body chunks that arrive before the response head. Null once the head has arrived. */
   #body: Buffer[] | null = null;
-  /** Of what was written, what the serving thread does not know to be taken. */
+  /** Written bytes that have not been reported to the serving thread as flushed. */
   #untoldBytes = 0;
-  /** The serving thread wants nothing more for now. */
+  /** True if the serving thread has paused input. */
   #isPaused = false;
   #isHeld = false;
-  /** Nothing that the client says matters any more. */
+  /** True once the connection is closing, so input is ignored. */
   #isEnding = false;
 
   constructor(number: number, stream: ClientStream, pipe: ThreadPipe, onPassed: () => void) {
@@ -39,13 +39,13 @@ export class ClientSocket implements StreamHandler {
     this.#onPassed = onPassed;
   }
 
-  /** Whether he is read, as far as that is up to this thread. */
+  /** Pauses or resumes input on this thread's own behalf, independently of the serving thread. */
   hold(isHeld: boolean): void {
     this.#isHeld = isHeld;
     this.#regulate();
   }
 
-  // Of the client.
+  // Events from the client.
 
   received(chunk: Buffer): void {
     if (this.#isEnding) return;
@@ -81,7 +81,7 @@ export class ClientSocket implements StreamHandler {
     if (bodyBytes > 0 && bodyBytes <= SHORT_BODY_BYTES_MAX) request.receive(this);
   }
 
-  // Of the serving thread.
+  // Records from the serving thread.
 
   told(kind: number, payload: Buffer): void {
     switch (kind) {
@@ -124,10 +124,10 @@ export class ClientSocket implements StreamHandler {
   }
 }
 
-/** Node refuses far shorter ones, unless it was started with `--max-http-header-size`. */
+/** Responds with 431. Node.js rejects much smaller headers itself, unless it runs with `--max-http-header-size`. */
 function refuseHead(request: Http1Request): void {
   const body = errorBody(
-    new KvraftError('TOO_LARGE', `header fields take at most ${PAYLOAD_BYTES_MAX} bytes`),
+    new KvraftError('TOO_LARGE', `the request headers exceed the limit of ${PAYLOAD_BYTES_MAX} bytes`),
   );
   request.answer(431, { 'Content-Type': 'application/json', 'Content-Length': body.length }, body);
 }

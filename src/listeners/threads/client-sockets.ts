@@ -19,26 +19,26 @@ import {
 import type { SocketSlots } from './socket-slots.ts';
 import { ThreadPipe, type PipeMemory } from './thread-pipe.ts';
 
-/** What a thread for clients works with. */
+/** The dependencies of a client thread. */
 export interface ClientSocketsOptions {
   readonly clock: Clock;
   readonly memory: PipeMemory;
   readonly places: SocketSlots;
   /** Wakes the serving thread. */
   readonly wake: () => void;
-  /** Null: clients do not speak TLS. */
+  /** Null if clients do not use TLS. */
   readonly tls: Tls | null;
   readonly wantsCertificate: boolean;
 }
 
 type NumberedPort = readonly [number: number, options: Listen];
 
-/** Past so much that the serving thread has not taken, no client is read. */
+/** All clients are paused while more than this many bytes wait for the serving thread. */
 const HELD_BYTES_MAX = 4 * 1_024 * 1_024;
 
 /**
- * The sockets of a thread for clients: it deals with the network, TLS and HTTP/1.1, and knows nothing of keys. The serving thread gets what
- * clients send, and says what becomes of them.
+ * The sockets of a client thread, which handles the network, TLS and HTTP/1.1 but knows nothing about keys.
+ * The serving thread receives the clients' input and controls their connections.
  */
 export class ClientSockets {
   readonly #options: ClientSocketsOptions;
@@ -46,11 +46,11 @@ export class ClientSockets {
   readonly #ports = new Map<number, SocketPort>();
   readonly #toOpen: NumberedPort[] = [];
   readonly #connections = new Map<number, ClientSocket>();
-  /** What ends them. */
+  /** Functions that abort the handshakes in progress, by number. */
   readonly #handshakes = new Map<number, () => void>();
   #portWork = Promise.resolve();
   #lastNumber = 0;
-  /** No client is read: the serving thread has enough to do. */
+  /** True if all clients are paused because the serving thread is behind. */
   #isHeld = false;
 
   constructor(options: ClientSocketsOptions) {
@@ -59,7 +59,7 @@ export class ClientSockets {
     this.#pipe.onRoom = () => this.#hold(false);
   }
 
-  /** The serving thread has something to say. */
+  /** Called when the serving thread has sent records or freed space. */
   woken(): void {
     this.#pipe.woken();
   }
@@ -72,13 +72,13 @@ export class ClientSockets {
     else if (kind === toClients.destroy) this.#handshakes.get(number)?.();
   }
 
-  /** Ports that come together share the process that copies their sockets. */
+  /** Batches the ports that are requested together, so that one helper process copies all their sockets. */
   #listenSoon(number: number, options: Listen): void {
     if (this.#toOpen.push([number, options]) > 1) return;
     this.#inOrder(() => this.#listenAt(this.#toOpen.splice(0)));
   }
 
-  /** A port is not closed before it is open. */
+  /** Serializes port operations, so that a port is not closed before it is open. */
   #inOrder(work: () => Promise<void> | void): void {
     this.#portWork = this.#portWork.then(work);
   }
@@ -148,7 +148,7 @@ export class ClientSockets {
     for (const socket of this.#connections.values()) socket.hold(isHeld);
   }
 
-  /** Those that are under way count as clients: the serving thread decides whether there is room. */
+  /** Handshakes in progress count as connections, so the serving thread decides whether to admit them. */
   #handshakesWith(): Handshakes {
     const { clock, places, wantsCertificate } = this.#options;
     return {
@@ -167,7 +167,7 @@ export class ClientSockets {
     };
   }
 
-  /** None that is in use: they run over. */
+  /** Returns an unused connection number. The numbers wrap around. */
   #nextNumber(): number {
     do this.#lastNumber = (this.#lastNumber + 1) | 0;
     while (this.#connections.has(this.#lastNumber) || this.#handshakes.has(this.#lastNumber));

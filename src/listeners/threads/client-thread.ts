@@ -6,7 +6,7 @@ import { ClientSockets } from './client-sockets.ts';
 import { SocketSlots } from './socket-slots.ts';
 import { WAKE, type ThreadSetup } from './thread-worker.ts';
 
-/* A thread that deals with the sockets of clients. It ends when it is told to, or when it fails, with all of them. */
+/* The entry point of a client thread. When it is terminated or fails, all its sockets close. */
 
 const port = parentPort;
 assert(port !== null, 'runs as a worker thread');
@@ -17,7 +17,7 @@ const sockets = new ClientSockets({
   memory,
   places: new SocketSlots(places, thread),
   wake: () => port.postMessage(WAKE),
-  // The serving thread reads the same files, and tells the log of them.
+  // The serving thread reads the same files and does the logging for them.
   tls: await openTls(tls),
   wantsCertificate,
 });

@@ -19,7 +19,7 @@ import { startWorker, type StartedThread, type StartThread } from './thread-work
 
 const nothing = (): void => undefined;
 
-/** Says everything back. */
+/** An echo connection. */
 const echo = (stream: ClientStream): ClientConnection => ({
   received: (chunk) => stream.write(chunk),
   ended: () => stream.end(),
@@ -40,9 +40,9 @@ const echoListener = (
 interface Running {
   readonly listener: SocketListener;
   readonly admission: Admission;
-  /** Those that were started, in their order. */
+  /** The threads that were started, in order. */
   readonly started: StartedThread[];
-  /** Resolves when the thread that has this place among them says something. */
+  /** Resolves when the thread with this index sends a message. */
   readonly said: (thread: number) => Promise<void>;
 }
 
@@ -99,14 +99,14 @@ async function isServed(socket: Socket): Promise<boolean> {
   return (await answer) === 'hello';
 }
 
-/** So many that each thread gets some. */
+/** Connects enough clients for each thread to get some. */
 async function manyServed(port: number): Promise<Socket[]> {
   const clients = await Promise.all(Array.from({ length: 200 }, () => client(port)));
   assert.deepEqual(new Set(await Promise.all(clients.map(isServed))), new Set([true]));
   return clients;
 }
 
-test('a thread that dies takes its connections with it, and another takes its place', async (t) => {
+test('a thread that dies closes its connections and is replaced', async (t) => {
   const { listener, admission, started, said } = await start(t, 1);
   const { port } = listener;
   const first = await client(port);
@@ -128,12 +128,12 @@ for (const sharing of ['copy', 'reuse'] as const) {
   const skip = sharing === 'reuse' && portSharing() !== 'reuse' && 'this Node.js has no `reusePort`';
 
   test(
-    `each of several threads serves a port, and goes on when another dies: ${sharing}`,
+    `several threads serve a port, and continue when one dies: ${sharing}`,
     { skip },
     async (t) => {
       const { listener, started, said } = await start(t, 2, { sharing });
       const before = await manyServed(listener.port);
-      // The thread that has opened the port goes first, and then the one that its successor has it from.
+      // First end the thread that opened the port, then the one from which its replacement copied the socket.
       for (const thread of [0, 1]) {
         const clients = thread === 0 ? before : await manyServed(listener.port);
         const listens = said(2 + thread);
@@ -156,7 +156,7 @@ for (const sharing of ['copy', 'reuse'] as const) {
   });
 
   test(
-    `a port that somebody else has is refused, also where threads would share it: ${sharing}`,
+    `a port in use by another server is refused, even if the threads share ports: ${sharing}`,
     { skip },
     async (t) => {
       const { listener } = await start(t, 2, { sharing });
@@ -171,7 +171,7 @@ for (const sharing of ['copy', 'reuse'] as const) {
   );
 }
 
-test('a descriptor that is not of the port any more gives no copy of it', async (t) => {
+test('a descriptor that no longer belongs to the port is not copied', async (t) => {
   const other = new ListeningPort(createServer(), {});
   await new Promise((resolve) => other.open({ port: 0, host: '127.0.0.1' }, resolve));
   t.after(() => other.close(nothing));
@@ -185,7 +185,7 @@ test('a descriptor that is not of the port any more gives no copy of it', async 
   await assert.rejects(copies.copy(descriptor, other.port), /ended with code 1/);
 });
 
-test('no client is lost who connects while threads get their copies of a port', async (t) => {
+test('no client is lost while the threads copy a port', async (t) => {
   const threads = new ClientThreads({ ...common, count: 4, sharing: 'copy' });
   const listeners = [1, 2].map(() => echoListener(threads, 'localhost'));
   for (const listener of listeners) await listener.start();
@@ -202,7 +202,7 @@ test('no client is lost who connects while threads get their copies of a port', 
   await Promise.all([shared, ...[...listeners, ...listeners].map(keepsConnecting)]);
 });
 
-test('a port is served by the thread that has opened it while no process can pass it on', async (t) => {
+test('the thread that opened a port keeps serving it while the helper process fails', async (t) => {
   const warnings: string[] = [];
   const copy = t.mock.method(PortCopies.prototype, 'copy');
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
@@ -225,7 +225,7 @@ test('a port is served by the thread that has opened it while no process can pas
   await copy.mock.calls[1]?.result;
 });
 
-test('a start goes on when a thread dies in the middle of it', async (t) => {
+test('startup continues when a thread dies during it', async (t) => {
   const started: StartedThread[] = [];
   let onReplaced = nothing;
   const startThread: StartThread = (setup, host) => {
@@ -240,7 +240,7 @@ test('a start goes on when a thread dies in the middle of it', async (t) => {
   const replaced = new Promise<void>((resolve) => (onReplaced = resolve));
   started[1]?.end();
   await replaced;
-  // Its successor is asked for the port a second time.
+  // The replacement thread is asked to listen on the port twice.
   await Promise.all([threads.share(), threads.share()]);
   for (const socket of await manyServed(listener.port)) socket.destroy();
 });

@@ -12,43 +12,43 @@ import { ThreadLink } from './thread-link.ts';
 import { startWorker, type StartedThread, type StartThread, type ThreadSetup } from './thread-worker.ts';
 
 export interface ClientThreadsOptions {
-  /** At least one. */
+  /** The number of threads, at least one. */
   readonly count: number;
-  /** How they listen at one port; with `none`, there is one thread. */
+  /** How the threads share a port. With `none`, there is only one thread. */
   readonly sharing: PortSharing;
-  /** Sockets that they may hold together, with those of clients who are only told that there is no room. */
+  /** The limit on sockets for all threads together, including those of clients that are being refused. */
   readonly socketsMax: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Null: clients do not speak TLS. */
+  /** Null if clients do not use TLS. */
   readonly entrance: TlsEntrance | null;
   readonly setup: Pick<ThreadSetup, 'tls' | 'wantsCertificate'>;
-  /** A worker thread of Node's, unless it is said. */
+  /** Defaults to starting a Node.js worker thread. */
   readonly startThread?: StartThread;
 }
 
-/** After so long, a thread that could not listen tries again, or is started anew. */
+/** The delay before a thread that could not listen retries or is restarted. */
 const RETRY_MS = 1_000;
 
 interface RunningThread {
-  /** From 0 on. */
+  /** Zero-based. */
   readonly number: number;
   readonly link: ThreadLink;
   readonly worker: StartedThread;
-  /** It has listened wherever it was to. */
+  /** True if the thread is listening on all ports that it was asked to. */
   hasServed: boolean;
-  /** For the ports that it has left to others. */
+  /** Retries the ports that the thread could not listen on. */
   retry?: Timer;
 }
 
 /**
- * Threads that hold the sockets of clients, so that the serving thread has nothing to do with the network. One that dies takes its
- * connections with it, and another takes its place.
+ * The threads that hold client sockets, which frees the serving thread from network I/O. If a thread dies,
+ * its connections close and a new thread replaces it.
  */
 export class ClientThreads {
   readonly #options: ClientThreadsOptions;
   readonly #threads = new Set<RunningThread>();
-  /** Where they listen, by numbers that the threads know, too. */
+  /** The open ports, by the id that identifies them in records. */
   readonly #ports = new Map<number, { readonly listen: Listen; readonly accept: Accept }>();
   readonly #places: AddressBookSetup;
   /** Timers that replace the threads that ended, by thread number. */
@@ -62,7 +62,7 @@ export class ClientThreads {
     for (let number = 0; number < options.count; number++) this.#start(number);
   }
 
-  /** A port at which one of them listens, until `share` is called. */
+  /** Creates a port. Only one thread listens on it until `share` is called. */
   port(options: ClientPortOptions): ClientPort {
     const number = ++this.#lastPort;
     let port = 0;
@@ -82,12 +82,12 @@ export class ClientThreads {
     };
   }
 
-  /** Has all threads listen at all ports that are open. */
+  /** Makes all threads listen on all open ports. */
   async share(): Promise<void> {
     await Promise.all([...this.#threads].map((thread) => this.#listenEverywhere(thread)));
   }
 
-  /** Ends the threads, and what connections there are. */
+  /** Terminates the threads and their connections. */
   stop(): void {
     this.#isStopping = true;
     for (const timer of this.#restarts.values()) timer.cancel();
@@ -97,7 +97,7 @@ export class ClientThreads {
     }
   }
 
-  /** Resolves with 0 if the port is closed meanwhile. */
+  /** Resolves with the port number, or 0 if the port was closed in the meantime. */
   async #open(
     number: number,
     options: ClientPortOptions,
@@ -111,13 +111,13 @@ export class ClientThreads {
     if (isClosed()) return 0;
     const [first] = this.#threads;
     if (first === undefined)
-      throw new KvraftError('INVALID_CONFIG', 'no thread for clients is running', { retryable: true });
+      throw new KvraftError('INVALID_CONFIG', 'no client thread is running', { retryable: true });
     const asked = { port, host, reusesPort, ...(alpn && { alpn }), ...(http1 && { http1 }) };
     this.#ports.set(number, { listen: asked, accept });
     try {
       const found = await first.link.listen(number, asked);
       if (isClosed()) return 0;
-      // The others listen at the same one.
+      // The other threads must use the port number that was actually bound.
       this.#ports.set(number, { listen: { ...asked, port: found }, accept });
       return found;
     } catch (error) {
@@ -126,7 +126,10 @@ export class ClientThreads {
     }
   }
 
-  /** Rejects if the thread cannot listen at a port, and no other one does. Where others do, it tries again, each time after twice as long. */
+  /**
+   * Rejects if the thread cannot listen on a port that no other thread serves. If another thread serves the
+   * port, retries with exponential backoff.
+   */
   async #listenEverywhere(thread: RunningThread, retryMs = RETRY_MS): Promise<void> {
     const { clock, logger } = this.#options;
     const { link } = thread;
@@ -140,7 +143,7 @@ export class ClientThreads {
       } catch (error) {
         if (this.#descriptorsOf(number) === undefined) throw error;
         if (this.#isStopping || !this.#threads.has(thread)) return;
-        logger.warn({}, `a thread for clients leaves a port to the others for now: ${messageOf(error)}`);
+        logger.warn({}, `a client thread cannot listen on a port that other threads serve, and will retry: ${messageOf(error)}`);
         thread.retry?.cancel();
         thread.retry = clock.setTimer(retryMs, () => void this.#join(thread, 2 * retryMs));
       }
@@ -148,7 +151,7 @@ export class ClientThreads {
     await Promise.all(lacking.map(([number, { listen }]) => listenAt(number, listen)));
   }
 
-  /** Of any thread that listens at the port; undefined: none does. */
+  /** Returns the descriptors of any thread that listens on the port, or undefined if none does. */
   #descriptorsOf(port: number): readonly number[] | undefined {
     return [...this.#threads]
       .map(({ link }) => link.descriptorsOf(port))
@@ -156,8 +159,8 @@ export class ClientThreads {
   }
 
   /**
-   * Makes sure that the port is free: what threads share, another process of the same user can share with them, such as a server that was
-   * given the same port by mistake.
+   * Checks that the port is free by binding it exclusively. With `reusePort`, another process of the same
+   * user, such as a misconfigured server, could otherwise share it unnoticed.
    */
   async #findPort({ port, host }: ClientPortOptions): Promise<number> {
     const { clock, logger } = this.#options;
@@ -209,7 +212,7 @@ export class ClientThreads {
     thread.link.lost();
     new SocketSlots(this.#places, thread.number).leaveAll();
     if (this.#isStopping) return;
-    this.#options.logger.error({}, `a thread for clients ended, and its connections did with it: ${reason}`);
+    this.#options.logger.error({}, `a client thread exited and its connections were closed: ${reason}`);
     this.#replace(thread.number, thread.hasServed ? 0 : RETRY_MS);
   }
 
@@ -219,24 +222,24 @@ export class ClientThreads {
       try {
         void this.#join(this.#start(number));
       } catch (error) {
-        logger.error({}, `cannot start a thread for clients: ${messageOf(error)}`);
+        logger.error({}, `cannot start a client thread: ${messageOf(error)}`);
         this.#replace(number, RETRY_MS);
       }
     };
     this.#restarts.set(number, clock.setTimer(delayMs, restart));
   }
 
-  /** Has a thread listen at the ports of a server that runs. */
+  /** Makes a thread listen on the ports of a running server. */
   async #join(thread: RunningThread, retryMs?: number): Promise<void> {
     thread.hasServed = false;
     try {
       await this.#listenEverywhere(thread, retryMs);
       thread.hasServed = true;
     } catch (error) {
-      // `#ended` has reported its death, or the server is stopping.
+      // `#ended` has already reported the thread's exit, or the server is stopping.
       if (this.#isStopping || !this.#threads.has(thread)) return;
-      // It ends, and is replaced in its turn.
-      this.#options.logger.error({}, `a thread for clients cannot listen: ${messageOf(error)}`);
+      // Terminate the thread, so that it is replaced.
+      this.#options.logger.error({}, `a client thread cannot listen: ${messageOf(error)}`);
       thread.worker.end();
     }
   }

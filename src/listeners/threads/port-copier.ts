@@ -1,8 +1,8 @@
 import { createServer } from 'node:net';
 
 /*
- * The program of a process that lives for a moment (port-copies.ts). It has inherited listening sockets, and sends back the one whose
- * descriptor it is told. Each is closed before the event loop could accept a client there.
+ * A short-lived helper process (see port-copies.ts). It inherits listening sockets and sends back the one
+ * with the requested descriptor. It closes each socket before its event loop could accept a client.
  */
 process.on('message', (fd) => {
   const server = createServer().listen({ fd }, () => process.send?.('copy', server, () => server.close()));

@@ -3,39 +3,42 @@ import { Server, type AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 
 /*
- * How several threads listen at one port where `reusePort` is not to be had: all accept at the same socket. Each one needs a descriptor
- * of its own for that, as the process is aborted when one is closed twice. Node cannot duplicate a descriptor, but one that a child
- * process sends is a duplicate.
+ * Lets several threads listen on one port without `reusePort`, by accepting on the same socket. Each thread
+ * needs its own descriptor, because closing one twice aborts the process. Node.js cannot duplicate a
+ * descriptor, but one received from a child process is a duplicate.
  */
 
-/** A process that has not answered by then never will. */
+/** The helper process is killed after this long. */
 const PATIENCE_MS = 10_000;
 
-/** The descriptor of the first socket in that process: behind input, output, errors and its messages. */
+/** The helper's descriptor for the first socket, after stdin, stdout, stderr and the IPC channel. */
 const FIRST_INHERITED = 4;
 
-/** Gives this thread servers at sockets of other threads, one at a time. */
+/** Creates servers in this thread on the sockets of other threads, one at a time. */
 export class PortCopies {
   readonly #descriptors: readonly number[];
-  /** Null: nothing was asked for yet. */
+  /** Null until the first copy is requested. */
   #helper: { readonly child: ChildProcess; readonly failed: Promise<never> } | null = null;
 
-  /** Of all sockets that may be asked for. */
+  /** `descriptors` lists all sockets that may be copied. */
   constructor(descriptors: readonly number[]) {
     this.#descriptors = descriptors;
   }
 
-  /** The server accepts clients from the next turn on: by then another one has to have taken over its socket. */
+  /**
+   * The returned server starts accepting in the next event-loop iteration. Another server must take over its
+   * socket before then.
+   */
   async copy(descriptor: number, port: number): Promise<Server> {
     const { child, failed } = (this.#helper ??= startHelper(this.#descriptors));
     const sent = new Promise((resolve) => child.once('message', (_, handle) => resolve(handle)));
-    // If this fails, the process has failed.
+    // A send error means that the helper has failed, which `failed` reports.
     if (child.connected) child.send(FIRST_INHERITED + this.#descriptors.indexOf(descriptor), () => undefined);
     const copy = await Promise.race([sent, failed]);
-    if (!(copy instanceof Server)) throw new Error('no socket was passed on');
+    if (!(copy instanceof Server)) throw new Error('the helper process sent no socket');
     if ((copy.address() as AddressInfo).port === port) return copy;
     copy.close();
-    throw new Error('the thread that listened there has ended');
+    throw new Error('the thread that listened on the port has exited');
   }
 
   close(): void {
@@ -45,7 +48,7 @@ export class PortCopies {
 
 function startHelper(descriptors: readonly number[]): { child: ChildProcess; failed: Promise<never> } {
   const child = fork(fileURLToPath(new URL('port-copier.js', import.meta.url)), {
-    // Nothing of what the program was started with (loaders, inspectors, test runners) is for that process.
+    // The helper must not inherit Node.js options such as loaders, inspectors or test runners.
     execArgv: [],
     env: { ...process.env, NODE_OPTIONS: '' },
     stdio: ['ignore', 'ignore', 'ignore', 'ipc', ...descriptors],
@@ -57,7 +60,7 @@ function startHelper(descriptors: readonly number[]): { child: ChildProcess; fai
       const fate = child.killed
         ? `did not answer within ${PATIENCE_MS} ms`
         : `ended with ${signal ?? `code ${code}`}`;
-      reject(new Error(`the process that was to pass on its socket ${fate}`));
+      reject(new Error(`the helper process that copies the socket ${fate}`));
     });
   });
   return { child, failed };

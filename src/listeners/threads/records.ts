@@ -4,71 +4,74 @@ import type { ClientPortOptions } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
 
 /*
- * What a thread for clients and the serving thread tell one another: records of a ring (byte-ring.ts). Each has the number of the
- * connection, or of the port, that it is about. Of a connection that speaks HTTP/1.1, what is said about bytes holds for the bodies of
- * its last request and of the answer.
+ * The records that a client thread and the serving thread exchange through a ring (byte-ring.ts). Each
+ * carries the number of its connection or port. On an HTTP/1.1 connection, the records about bytes refer to
+ * the bodies of the latest request and its response.
  */
 
-/** From a thread for clients. */
+/** Record kinds sent by a client thread. */
 export const fromClients = {
-  /** Somebody has connected: `Opened`, in JSON. */
+  /** A client has connected. The payload is `Opened` as JSON. */
   opened: 1,
-  /** Bytes of the client. */
+  /** Input from the client. */
   data: 2,
-  /** The client sends nothing more. */
+  /** The client has half-closed. */
   ended: 3,
-  /** The connection is no more: the last word about it. */
+  /** The connection has closed. This is its last record. */
   closed: 4,
-  /** The network has taken so many more bytes: a number of 32 bits. */
+  /** More output was flushed. The payload is the 32-bit byte count. */
   taken: 5,
-  /** Somebody has begun a TLS handshake. It has a number of its own. */
+  /** A TLS handshake has started. It has its own number. */
   handshake: 6,
-  /** That handshake is over, whatever came of it. */
+  /** The handshake has finished, successfully or not. */
   shaken: 7,
-  /** The thread listens at the port, or says why not: `Listening`, in JSON. */
+  /** The result of `listen`. The payload is `Listening` as JSON. */
   listening: 8,
-  /** The port is closed, and all its connections are. */
+  /** The port and all its connections are closed. */
   portClosed: 9,
-  /** `LogLine`, in JSON. */
+  /** The payload is `LogLine` as JSON. */
   log: 10,
-  /** A request by HTTP/1.1: `HttpHead`, in JSON. */
+  /** An HTTP/1.1 request. The payload is `HttpHead` as JSON. */
   request: 11,
-  /** Its answer has left, or its client is gone. */
+  /** The response was flushed, or the client has disconnected. */
   requestClosed: 12,
 } as const;
 
-/** To a thread for clients. */
+/** Record kinds sent to a client thread. */
 export const toClients = {
-  /** Bytes for the client. */
+  /** Output for the client. */
   data: 1,
   pause: 2,
   resume: 3,
-  /** The connection ends when everything is sent. */
+  /** Closes the connection after flushing its output. */
   end: 4,
-  /** Of a connection or of a handshake. */
+  /** Aborts a connection or a handshake. */
   destroy: 5,
-  /** `Listen`, in JSON. */
+  /** The payload is `Listen` as JSON. */
   listen: 6,
   closePort: 7,
-  /** The long body of a request by HTTP/1.1 is wanted. */
+  /** Asks for the large body of an HTTP/1.1 request. */
   receive: 8,
-  /** The whole answer to it: `encodeAnswer`. A long body comes before, as `data`. */
+  /** A complete response (`encodeAnswer`). A large body is sent before it, as `data`. */
   answer: 9,
-  /** The head of an answer that goes on, likewise. */
+  /** The head of a streaming response (`encodeAnswer`). */
   begin: 10,
-  /** The end of that. */
+  /** The end of a streaming response. */
   finish: 11,
   /** See `Http1Request.takesLong`. */
   takesLong: 12,
 } as const;
 
 /**
- * What the network has taken is told when it is as much as this: an answer of usual length costs no message back. Less than that counts
- * as taken.
+ * Flushed bytes are reported only once they reach this size, so that a typical reply needs no acknowledgment.
+ * Fewer bytes count as flushed.
  */
 export const TOLD_BYTES_MIN = 1_024;
 
-/** The body of a request up to this length comes unasked, and that of an answer goes in one record with its head. */
+/**
+ * A request body up to this size is forwarded unasked, and a response body up to this size shares a record
+ * with its head.
+ */
 export const SHORT_BODY_BYTES_MAX = 8 * 1_024;
 
 export interface Opened {
@@ -77,17 +80,17 @@ export interface Opened {
 }
 
 export interface Listen extends ClientPortOptions {
-  /** Other threads have sockets of their own at the port. */
+  /** True if other threads bind their own sockets to the port. */
   readonly reusesPort: boolean;
-  /** Of the sockets at which another thread listens, and this one is to; absent: it makes its own. */
+  /** The sockets of another thread that this thread must share. If absent, the thread binds its own. */
   readonly descriptors?: readonly number[] | undefined;
 }
 
 export interface Listening {
   readonly port: number;
-  /** Of its sockets. */
+  /** The descriptors of the listening sockets. */
   readonly descriptors: readonly number[];
-  /** Absent: it listens. */
+  /** Absent on success. */
   readonly error?: { readonly message: string; readonly retryable: boolean };
 }
 
@@ -107,7 +110,7 @@ interface Answer {
   readonly body: Uint8Array;
 }
 
-/** A line of JSON with the status and the fields, and the body behind it. */
+/** Encodes a response as one JSON line with the status and headers, followed by the body. */
 export function encodeAnswer({ status, fields, body }: Omit<Answer, 'body'> & Partial<Answer>): Buffer {
   const line = `${JSON.stringify([status, fields])}\n`;
   const payload = Buffer.allocUnsafe(Buffer.byteLength(line) + (body?.length ?? 0));

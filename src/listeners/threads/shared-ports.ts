@@ -1,10 +1,11 @@
 /**
- * How several threads listen at one port. `reuse`: each has a socket of its own there, and the system deals out the connections.
- * `copy`: they accept at the same socket (port-copies.ts). `none`: they cannot.
+ * How several threads listen on one port. With `reuse`, each has its own socket and the kernel distributes
+ * connections. With `copy`, they accept on the same socket (port-copies.ts). With `none`, sharing is not
+ * possible.
  */
 export type PortSharing = 'reuse' | 'copy' | 'none';
 
-/** Systems that deal out the connections to a port among those who listen there together. */
+/** Operating systems that distribute connections among the sockets that share a port. */
 const dealing: ReadonlySet<string> = new Set(['linux', 'freebsd', 'sunos', 'aix']);
 
 /** `listen` has `reusePort` since Node.js 22.12 and 23.1. On Windows, sockets have no descriptors. */

@@ -1,8 +1,8 @@
-/** What `SocketSlots` are made of in each thread. */
+/** The shared state from which each thread constructs its `SocketSlots`. */
 export interface AddressBookSetup {
-  /** For each thread, how many sockets it holds: 32 bits. */
+  /** The number of sockets that each thread holds, as 32-bit integers. */
   readonly memory: SharedArrayBuffer;
-  /** For all threads together. */
+  /** The limit for all threads together. */
   readonly socketsMax: number;
 }
 
@@ -12,22 +12,23 @@ export const openPlaces = (threads: number, socketsMax: number): AddressBookSetu
 });
 
 /**
- * The sockets that all threads for clients may hold together. Who is a client, the serving thread decides, a moment later. But each socket
- * takes one of the files that the process may open, and none may be of those that the server itself needs.
+ * Limits the total sockets of all client threads. The serving thread applies the connection limit a moment
+ * later, but until then each socket uses a file descriptor, and clients must not use up those that the server
+ * needs itself.
  */
 export class SocketSlots {
   readonly #held: Int32Array;
   readonly #socketsMax: number;
   readonly #thread: number;
 
-  /** Of the thread with this number. */
+  /** `thread` is the number of the calling thread. */
   constructor({ memory, socketsMax }: AddressBookSetup, thread: number) {
     this.#held = new Int32Array(memory);
     this.#socketsMax = socketsMax;
     this.#thread = thread;
   }
 
-  /** Takes a place until `leave`. False: there is none. */
+  /** Takes a slot until `leave`. Returns false if none is free. */
   take(): boolean {
     Atomics.add(this.#held, this.#thread, 1);
     let all = 0;
@@ -41,7 +42,7 @@ export class SocketSlots {
     Atomics.sub(this.#held, this.#thread, 1);
   }
 
-  /** The thread is no more, and no socket of it is. */
+  /** Frees all slots of a thread that has exited. */
   leaveAll(): void {
     Atomics.store(this.#held, this.#thread, 0);
   }

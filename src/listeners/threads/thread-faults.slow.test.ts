@@ -28,7 +28,7 @@ test('client threads survive a fault at every message and every start', () =>
       let starts = 0;
       let deaths = 0;
       let isStopped = false;
-      /** A message that fails stands for the death of the thread at that point. */
+      /** A failed message simulates the death of the thread at that point. */
       const startThread: StartThread = (setup, host) => {
         trial.syncStep('start');
         const name = `thread ${++starts}`;

@@ -23,21 +23,21 @@ export interface ThreadLinkOptions {
   readonly memory: PipeMemory;
   /** Wakes the other thread. */
   readonly wake: () => void;
-  /** Null: clients do not speak TLS. */
+  /** Null if clients do not use TLS. */
   readonly entrance: TlsEntrance | null;
-  /** A client has come in at the port of this number. */
+  /** Called when a client connects to the port with this id. */
   readonly accept: (port: number, stream: ClientStream) => void;
 }
 
-/** The serving thread's end of one thread for clients: its connections, and the ports that it listens at. */
+/** The serving thread's view of one client thread, with its connections and ports. */
 export class ThreadLink {
   readonly #options: ThreadLinkOptions;
   readonly #pipe: ThreadPipe;
   readonly #streams = new Map<number, ThreadStream>();
-  /** What gives back the places of handshakes. */
+  /** Functions that release the connection slots of handshakes in progress. */
   readonly #handshakes = new Map<number, () => void>();
   readonly #descriptors = new Map<number, readonly number[]>();
-  /** Who waits for a port to be open, or closed. */
+  /** Callbacks that wait for a port to open or close. */
   readonly #opening = new Map<number, ((listening: Listening) => void)[]>();
   readonly #closing = new Map<number, () => void>();
 
@@ -46,12 +46,12 @@ export class ThreadLink {
     this.#pipe = new ThreadPipe({ ...options, receive: (...record) => this.#received(...record) });
   }
 
-  /** The other thread has something to say. */
+  /** Called when the other thread has sent records or freed space. */
   woken(): void {
     this.#pipe.woken();
   }
 
-  /** Resolves with the port that the thread listens at. Rejects with INVALID_CONFIG if it cannot be had. */
+  /** Resolves with the port number that the thread listens on. Rejects with INVALID_CONFIG if it cannot be bound. */
   async listen(port: number, options: Listen): Promise<number> {
     const waiting = this.#opening.get(port) ?? [];
     if (waiting.length === 0) this.#pipe.send(toClients.listen, port, encode(options));
@@ -65,7 +65,7 @@ export class ThreadLink {
     return listening.port;
   }
 
-  /** Of the sockets at which the thread listens for a port; undefined: it does not. */
+  /** Returns the descriptors of the thread's sockets for a port, or undefined if it does not listen there. */
   descriptorsOf(port: number): readonly number[] | undefined {
     return this.#descriptors.get(port);
   }
@@ -77,7 +77,7 @@ export class ThreadLink {
     this.#pipe.send(toClients.closePort, port);
   }
 
-  /** The thread is no more, and nothing that it held is. */
+  /** Closes all connections, handshakes and ports of a thread that has exited. */
   lost(): void {
     this.#pipe.close();
     const streams = [...this.#streams.values()];
@@ -85,7 +85,7 @@ export class ThreadLink {
     for (const stream of streams) stream.closed();
     for (const leave of this.#handshakes.values()) leave();
     this.#handshakes.clear();
-    const error = { message: 'a thread for clients ended before it could listen', retryable: true };
+    const error = { message: 'a client thread exited before it could listen', retryable: true };
     for (const opened of [...this.#opening.values()].flat()) opened({ port: 0, descriptors: [], error });
     this.#opening.clear();
     for (const closed of this.#closing.values()) closed();

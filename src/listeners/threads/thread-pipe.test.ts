@@ -6,7 +6,7 @@ import { createPrng } from '../../base/prng.ts';
 import { PAYLOAD_BYTES_MAX, ringMemory } from './byte-ring.ts';
 import { ThreadPipe } from './thread-pipe.ts';
 
-/** Two ends that stand in one thread, and keep what they are told. */
+/** Creates both ends of a pipe in one thread, and records what they receive. */
 function pair(): {
   near: ThreadPipe;
   far: ThreadPipe;
@@ -36,7 +36,7 @@ function pair(): {
   return { near, far, got, answers, wakes: () => wakes };
 }
 
-test('what is sent in one turn arrives as one batch, and wakes the other end once', async () => {
+test('records sent in one iteration arrive as one batch and wake the other end once', async () => {
   const { near, far, got, answers, wakes } = pair();
   for (let i = 0; i < 100; i++) near.send(1, i, Buffer.from([i]));
   assert.equal(got.length, 0);
@@ -48,7 +48,7 @@ test('what is sent in one turn arrives as one batch, and wakes the other end onc
   assert.equal(wakes(), 2);
 });
 
-test('more than there is room for waits, and arrives in its order', async () => {
+test('records that do not fit in the ring are queued and arrive in order', async () => {
   const prng = createPrng(5);
   const { near, got } = pair();
   let hadCapacity = 0;
@@ -68,7 +68,7 @@ test('more than there is room for waits, and arrives in its order', async () => 
   assert.ok(hadCapacity > 0);
 });
 
-test('nothing is told of an end that is no more', async () => {
+test('a closed pipe delivers no more records', async () => {
   const { near, far, got } = pair();
   near.send(1, 1, Buffer.from('a'));
   while (got.length === 0) await turn();
@@ -79,7 +79,7 @@ test('nothing is told of an end that is no more', async () => {
   assert.equal(got.length, 1);
 });
 
-test('who says little does not wait for the megabytes of others, and all keep their own order', async () => {
+test('small records overtake large ones of other connections, and each connection keeps its order', async () => {
   const [up, down] = [ringMemory(), ringMemory()];
   const told: [number, number][] = [];
   const near = new ThreadPipe({
@@ -95,13 +95,13 @@ test('who says little does not wait for the megabytes of others, and all keep th
   const long = 20 * 1_024 * 1_024;
   near.send(1, 1, Buffer.alloc(long));
   near.send(1, 1, Buffer.from('end'));
-  // The way is as full as it gets.
+  // The pipe is now full.
   await turn();
   near.send(1, 2, Buffer.from('hello'));
   const bytesOf = (connection: number): number =>
     told.reduce((sum, [number, length]) => (number === connection ? sum + length : sum), 0);
   while (bytesOf(2) === 0) await turn();
-  assert.ok(bytesOf(1) < 3 * 1_024 * 1_024, `${bytesOf(1)} bytes were told before`);
+  assert.ok(bytesOf(1) < 3 * 1_024 * 1_024, `${bytesOf(1)} bytes were delivered first`);
   while (bytesOf(1) < long + 3) await turn();
   assert.deepEqual(told.at(-1), [1, 3]);
 });

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import { PAYLOAD_BYTES_MAX, RingReader, RingWriter, SPARE_BYTES, type TakeRecord } from './byte-ring.ts';
 
-/** The memory that two threads talk through; the other thread has the same with its names changed. */
+/** The two rings between a pair of threads. The other thread has the same rings with their roles swapped. */
 export interface PipeMemory {
   readonly incoming: SharedArrayBuffer;
   readonly outgoing: SharedArrayBuffer;
@@ -11,9 +11,9 @@ export interface PipeMemory {
 export interface PipeOptions {
   readonly clock: Clock;
   readonly memory: PipeMemory;
-  /** Has the other end call `woken`. */
+  /** Makes the other end call `woken`. */
   readonly wake: () => void;
-  /** Is told what comes. */
+  /** Receives incoming records. */
   readonly receive: TakeRecord;
 }
 
@@ -32,12 +32,13 @@ interface Record {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** To pass on more than this takes long enough for others to notice. */
+/** Copying a larger payload takes long enough to delay other connections. */
 const SHORT_BYTES_MAX = 16 * 1_024;
 
 /**
- * One end of the way between two threads. What is sent in one turn arrives as one batch, and costs one message that wakes the
- * other end, or none where that is awake. What is short passes what is long, but for that of its own connection.
+ * One end of a pipe between two threads. Records sent in one event-loop iteration arrive as a batch, which
+ * costs one wake-up message, or none if the other end is awake. Small records overtake large ones, except
+ * those of the same connection.
  */
 export class ThreadPipe {
   readonly #clock: Clock;
@@ -45,18 +46,18 @@ export class ThreadPipe {
   readonly #receive: TakeRecord;
   readonly #writer: RingWriter;
   readonly #reader: RingReader;
-  /** For which there is no room yet. */
+  /** Small records that do not fit in the ring yet. */
   readonly #short = new RingQueue<Record>();
-  /** What is long, in pieces, and what its connections say behind it. */
+  /** The chunks of large payloads, and later records of the same connections. */
   readonly #long = new RingQueue<Record>();
-  /** How many records of each connection are among those. */
+  /** The number of records in `#long` for each connection. */
   readonly #behind = new Map<number, number>();
   #waitingBytes = 0;
   #isPublishing = false;
-  /** This end reads again in the next turn, without being woken. */
+  /** True if this end will read again in the next iteration without being woken. */
   #isReading = false;
   #isClosed = false;
-  /** Nothing waits any more. */
+  /** Called when all queued records have been written to the ring. */
   onRoom = (): void => undefined;
 
   constructor({ clock, memory, wake, receive }: PipeOptions) {
@@ -67,12 +68,12 @@ export class ThreadPipe {
     this.#reader = new RingReader(memory.incoming);
   }
 
-  /** Of what is on its way and not in the other end's memory. */
+  /** The payload bytes that are queued and not yet in the ring. */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
 
-  /** The payload is not written to any more. */
+  /** The caller must not modify `payload` afterwards. */
   send(kind: number, connection: number, payload: Uint8Array = NO_BYTES): void {
     if (payload.length > SHORT_BYTES_MAX || this.#behind.has(connection)) {
       this.#sendBehind(kind, connection, payload);
@@ -85,13 +86,13 @@ export class ThreadPipe {
     this.#clock.defer(this.#publish);
   }
 
-  /** The other end has sent something, or has room. */
+  /** Called when the other end has sent records or freed space. */
   woken(): void {
     if (this.#short.length + this.#long.length > 0) this.#publish();
     this.#read();
   }
 
-  /** The other end is no more: what it sent last is not told. */
+  /** Called when the other end has exited. Its unread records are dropped. */
   close(): void {
     this.#isClosed = true;
   }
@@ -115,7 +116,7 @@ export class ThreadPipe {
     if (isWaiting && this.#short.length + this.#long.length === 0) this.onRoom();
   };
 
-  /** What is long leaves room for what is short and comes later. */
+  /** Moves queued records to the ring. Large payloads leave space for later small records. */
   #goOn(): void {
     while (this.#take(this.#short, 0));
     if (this.#short.length > 0) return;
@@ -127,7 +128,7 @@ export class ThreadPipe {
     }
   }
 
-  /** Writes the first record of a queue, if there is one and room for it. */
+  /** Writes the first record of a queue. Returns false if the queue is empty or the record does not fit. */
   #take(queue: RingQueue<Record>, spareBytes: number): boolean {
     const next = queue.peek();
     if (next === undefined) return false;
@@ -141,7 +142,7 @@ export class ThreadPipe {
     if (this.#isClosed) return;
     if (this.#reader.read(this.#receive)) this.#wake();
     if (this.#isReading || this.#reader.sleep()) return;
-    // What came meanwhile is for the next turn: others have theirs between.
+    // Leave records that arrived in the meantime for the next iteration, so that other work can run.
     this.#isReading = true;
     this.#clock.nextTurn(this.#readOn);
   }

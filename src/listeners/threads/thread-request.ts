@@ -3,11 +3,11 @@ import { bodyBytesOf, Http1Request, type BodyReceiver, type HttpHead } from '../
 import { encodeAnswer, SHORT_BODY_BYTES_MAX, toClients } from './records.ts';
 import type { ThreadConnection } from './thread-pipe.ts';
 
-/** A request by HTTP/1.1 that another thread has read, as this one sees it. */
+/** The serving thread's proxy for an HTTP/1.1 request that a client thread has parsed. */
 export class ThreadRequest extends Http1Request {
   readonly #connection: ThreadConnection;
   #receiver: BodyReceiver | null = null;
-  /** What came of a short body before anybody wanted it; null for its end. */
+  /** Chunks of a small body that arrived before `receive` was called. Null marks the end. */
   #unread: (Buffer | null)[];
   #unsentBytes = 0;
   #isPaused = false;
@@ -67,9 +67,9 @@ export class ThreadRequest extends Http1Request {
     this.answered();
   }
 
-  // What the other thread says.
+  // Events from the client thread.
 
-  /** The next bytes of the body; null: there are no more. */
+  /** Delivers a chunk of the body, or null at its end. */
   received(chunk: Buffer | null): void {
     if (this.#receiver === null || this.#unread.length > 0) this.#unread.push(chunk);
     else this.#read(chunk);
@@ -85,7 +85,7 @@ export class ThreadRequest extends Http1Request {
     this.guard.run(() => (chunk === null ? this.#receiver?.ended() : this.#receiver?.received(chunk)));
   }
 
-  /** Nothing is said once it is over: the other thread would take that for the next request. */
+  /** Sends a record unless the request is over, in which case the client thread would apply it to the next request. */
   #tell(kind: number, payload?: Uint8Array): void {
     const { pipe, number } = this.#connection;
     if (!this.isOver) pipe.send(kind, number, payload);

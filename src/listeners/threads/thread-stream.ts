@@ -8,7 +8,7 @@ import { ThreadRequest } from './thread-request.ts';
 
 const nothing = (): void => undefined;
 
-/** A connection whose socket another thread holds, as this one sees it. */
+/** The serving thread's proxy for a connection whose socket a client thread holds. */
 export class ThreadStream implements ClientStream {
   readonly peer: Peer;
   readonly #connection: ThreadConnection;
@@ -16,12 +16,12 @@ export class ThreadStream implements ClientStream {
   readonly #number: number;
   #handler: StreamHandler | null = null;
   #onClosed = nothing;
-  /** Where the client speaks HTTP/1.1, its last request: bytes are of that. */
+  /** The latest request of an HTTP/1.1 client. Data records belong to this request. */
   #request: ThreadRequest | null = null;
-  /** Of what was written, what the network is not known to have taken. */
+  /** Written bytes that have not been reported as flushed. */
   #untakenBytes = 0;
   #isPaused = false;
-  /** What was on its way when the other thread was told to pause; null for the end of it. */
+  /** Input that was already in transit when the stream was paused. Null marks the end of input. */
   #unread: RingQueue<Buffer | null> | null = null;
   #hasEnded = false;
   #isOver = false;
@@ -56,7 +56,7 @@ export class ThreadStream implements ClientStream {
   resume(): void {
     this.#isPaused = false;
     this.#tell(toClients.resume);
-    // Never inside the call.
+    // Streams must not call back synchronously.
     if (this.#unread !== null) this.#connection.clock.defer(() => this.#readOn());
   }
 
@@ -70,9 +70,9 @@ export class ThreadStream implements ClientStream {
     this.#isOver = true;
   }
 
-  // What the other thread says.
+  // Events from the client thread.
 
-  /** The next bytes of the client; null: there are no more. */
+  /** Delivers a chunk of input, or null at its end. */
   received(chunk: Buffer | null): void {
     if (this.#isOver) return;
     if (this.#request !== null) return this.#request.received(chunk);
@@ -83,9 +83,9 @@ export class ThreadStream implements ClientStream {
 
   requested(head: HttpHead): void {
     this.#request = new ThreadRequest(head, this.#connection);
-    // That was said before it was known what the client speaks, and would keep the body back.
+    // The stream was paused before its protocol was known, and that would hold back the body.
     if (this.#isPaused) this.resume();
-    // What cannot be answered any more is not executed.
+    // Do not execute a request that can no longer be answered.
     if (this.#isOver || this.#hasEnded) this.#request.closed();
     else this.#handler?.requested?.(this.#request);
   }

@@ -4,22 +4,22 @@ import type { TlsFiles } from '../../tls/tls-files.ts';
 import type { AddressBookSetup } from './socket-slots.ts';
 import type { PipeMemory } from './thread-pipe.ts';
 
-/** What a thread for clients is started with. */
+/** The startup parameters of a client thread. */
 export interface ThreadSetup {
   readonly memory: PipeMemory;
   readonly places: AddressBookSetup;
-  /** Which thread it is, from 0 on. */
+  /** The zero-based thread number. */
   readonly thread: number;
-  /** Null: clients do not speak TLS. */
+  /** Null if clients do not use TLS. */
   readonly tls: TlsFiles | null;
   readonly wantsCertificate: boolean;
 }
 
-/** Hears from a thread. */
+/** Receives the events of a client thread. */
 export interface ThreadHost {
-  /** It has something to say. */
+  /** Called when the thread has sent records or freed space. */
   woken(): void;
-  /** It is no more. */
+  /** Called when the thread has exited. */
   ended(reason: string): void;
 }
 
@@ -28,14 +28,14 @@ export interface StartedThread {
   end(): void;
 }
 
-/** Calls the host in later turns only. */
+/** Starts a client thread. It never calls `host` synchronously. */
 export type StartThread = (setup: ThreadSetup, host: ThreadHost) => StartedThread;
 
-/** The only message between the threads: all else is in the memory that they share. */
+/** The only message between the threads. All data goes through shared memory. */
 export const WAKE = 0;
 
 export const startWorker: StartThread = (setup, host) => {
-  // Nothing of what the program was started with (loaders, inspectors, test runners) is for this thread.
+  // The thread must not inherit Node.js options such as loaders, inspectors or test runners.
   const worker = new Worker(new URL('client-thread.js', import.meta.url), {
     execArgv: [],
     name: 'kvraft-clients',

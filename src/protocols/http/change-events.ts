@@ -1,4 +1,4 @@
-/** Changes as server-sent events. */
+/** Formats changes as server-sent events. */
 import type { ChangeEvent } from '../../kv/change-event.ts';
 import type { RecordView } from '../../kv/records.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
@@ -18,7 +18,7 @@ export function positionAfter(
   return { from: Number(version) + 1, scope: scope === undefined ? undefined : Number(scope) };
 }
 
-/** Formats a value; undefined: values are left out. */
+/** Formats a value. If undefined, values are omitted. */
 export type Writing = ((value: Uint8Array) => object) | undefined;
 
 export const wholeValues = (style: ValueStyle | undefined): Writing =>

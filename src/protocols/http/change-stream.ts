@@ -13,11 +13,7 @@ import type { ValueStyle } from './http-values.ts';
 const RETRY_MS = 1_000;
 
 /** The last event for a client that does not read. It has no id, so the client resumes after the last change that it got. */
-const SLOW = `event: slow\ndata: ${JSON.stringify({
-  code: 'TIMEOUT',
-  message:
-    'nothing was read for 15 seconds: connect again with the id of the last event, and nothing is missing',
-})}\n\n`;
+const SLOW = `event: slow\ndata: ${JSON.stringify({ code: 'TIMEOUT', message: 'the client read nothing for 15 seconds: reconnect with the id of the last event to resume without gaps' })}\n\n`;
 
 export interface StreamQuery {
   readonly principal: Principal;
@@ -38,7 +34,7 @@ export interface EventPage extends Page {
   readonly isPartial: boolean;
 }
 
-/** What the streams of a listener share. */
+/** The state that all streams of a listener share. */
 export interface StreamsHost {
   readonly service: KvService;
   /** Calls back after at most this delay, together with other streams. */
@@ -78,7 +74,10 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
     return this.#query.principal.guard;
   }
 
-  /** Keeps proxies from closing an idle connection. Ends the stream of a client that does not read, and cuts it at the next heartbeat. */
+  /**
+   * Keeps proxies from closing an idle connection. Ends the stream of a client that does not read, and
+   * destroys its connection at the next heartbeat.
+   */
   heartbeat(): void {
     const stream = this.#stream;
     if (stream === null) return;

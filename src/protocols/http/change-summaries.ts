@@ -13,7 +13,7 @@ const VALUE_BYTES = 200;
 
 type SummaryQuery = Pick<StreamQuery, 'values' | 'ago'> & { readonly newest: number };
 
-/** Formats summaries as server-sent events, once for all streams that need the same. */
+/** Formats summaries as server-sent events, once for all streams with the same query and position. */
 export class ChangeSummaries {
   readonly #logTimeMs: () => number;
   readonly #pages: Shared<EventPage | 'compacted'>;

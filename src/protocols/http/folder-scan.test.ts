@@ -7,7 +7,7 @@ import { FolderScan, type FolderQuery } from './folder-scan.ts';
 const record = { version: 1, flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array() };
 const facts = { created: 1, changes: 1, bytes: 1 };
 
-/** Reads sorted keys as a store does, and counts them. */
+/** A fake store of sorted keys that counts how many are read. */
 class Keys {
   read = 0;
   readonly #keys: readonly string[];
@@ -26,7 +26,7 @@ class Keys {
   };
 }
 
-/** All pages together. */
+/** Concatenates all pages of a scan. */
 function walk(keys: Keys, query: Omit<FolderQuery, 'start' | 'bytesMax'>): string[] {
   const found: string[] = [];
   for (let start: string | null = ''; start !== null;) {
@@ -39,7 +39,7 @@ function walk(keys: Keys, query: Omit<FolderQuery, 'start' | 'bytesMax'>): strin
   return found;
 }
 
-test('what is in a folder is not read, however much that is', () => {
+test('a scan skips the contents of a folder, regardless of its size', () => {
   const inFolder = (folder: string): string[] =>
     Array.from({ length: 20_000 }, (_, i) => `${folder}/${String(i).padStart(6, '0')}`);
   const keys = new Keys([...inFolder('a'), ...inFolder('b'), 'c']);
@@ -47,7 +47,7 @@ test('what is in a folder is not read, however much that is', () => {
   assert.ok(keys.read < 50, `${keys.read} keys were read`);
 });
 
-test('every key is told once, by itself or by its folder', () => {
+test('every key is listed once, either directly or through its folder', () => {
   const text = fc
     .array(fc.constantFrom('a', 'b', '/', '//', '\xff'), { minLength: 1, maxLength: 5 })
     .map((parts) => parts.join(''));

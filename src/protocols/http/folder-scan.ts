@@ -1,28 +1,28 @@
 import { prefixEnd, type RangeEntry, type RangePage, type RangeQuery } from '../../kv/range.ts';
 
-/** Keys that are read at a time: few where each may begin a folder, more where none did. */
+/** Bounds on the keys fetched per read. The batch stays small while the scan finds folders, and grows otherwise. */
 const READ_MIN = 4;
 const READ_MAX = 256;
 
 export interface FolderQuery {
-  /** What the keys begin with; a folder ends with the first delimiter behind it. */
+  /** The key prefix. A folder name ends at the first delimiter after the prefix. */
   readonly prefix: string;
   readonly delimiter: string;
   readonly start: string;
-  /** Keys and folders together. */
+  /** The maximum number of keys and folders combined. */
   readonly limit: number;
-  /** Of the keys that are no folder's, and their values. */
+  /** The size limit for the keys outside any folder, including their values. */
   readonly bytesMax: number;
 }
 
 /**
- * Takes a page of keys in which all that stands behind a delimiter is one folder. What is in a folder is jumped over: it costs the same
- * whether that is one key or a million.
+ * Builds a page of keys, collapsing all keys that share a prefix up to a delimiter into one folder. The scan
+ * skips a folder's contents, so a folder with a million keys costs the same as one with a single key.
  */
 export class FolderScan {
   readonly entries: RangeEntry[] = [];
   readonly folders: string[] = [];
-  /** Where the next page begins; null: there is nothing more. */
+  /** The start of the next page, or null if this page is the last. */
   next: string | null = null;
   readonly #query: FolderQuery;
   readonly #read: (query: RangeQuery) => RangePage;
@@ -38,7 +38,7 @@ export class FolderScan {
     this.#start = query.start > query.prefix ? query.start : query.prefix;
   }
 
-  /** Goes on with the page for a moment; returns whether there is more to do. */
+  /** Scans one batch. Returns true if the page is not complete yet. */
   step(): boolean {
     const limits = { limit: this.#atOnce, bytesMax: Infinity, keysOnly: true, withFacts: true };
     const page = this.#read({ start: this.#start, end: this.#end, ...limits });
@@ -63,7 +63,7 @@ export class FolderScan {
     return this.entries.length + this.folders.length >= limit || this.#bytes >= bytesMax;
   }
 
-  /** The folder that the key begins; null: it is in none. */
+  /** Adds the key or its folder to the page. Returns the folder, or null if the key is not in one. */
   #take(entry: RangeEntry): string | null {
     const { prefix, delimiter } = this.#query;
     const at = entry.key.indexOf(delimiter, prefix.length);

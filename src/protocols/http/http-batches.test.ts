@@ -26,7 +26,7 @@ async function open(t: TestContext, options: Parameters<typeof start>[1] = {}) {
   return { ...running, send, batch, read };
 }
 
-test('a batch is done as a whole, or not at all: then it says which operation could not be done', async (t) => {
+test('a batch is atomic, and its error identifies the operation that failed', async (t) => {
   const { batch, read, service } = await open(t);
   assert.deepEqual(
     await batch(
@@ -51,7 +51,7 @@ test('a batch is done as a whole, or not at all: then it says which operation co
   assert.equal(service.machine.version, 3);
 });
 
-test('what a batch may not hold is refused, and its place named', async (t) => {
+test('an invalid batch is rejected with the path of the invalid field', async (t) => {
   const { batch, send, service } = await open(t);
   const refused: [operation: object, text: RegExp][] = [
     [{ op: 'swap' }, /operations\[0\]\.op is one of put, append, delete, check, not "swap"/],
@@ -73,7 +73,7 @@ test('what a batch may not hold is refused, and its place named', async (t) => {
   assert.equal(service.machine.version, 0);
 });
 
-test('a lock has one holder; who waits is woken, and late writes are kept out by the fence', async (t) => {
+test('a lock has one holder, wakes its waiters, and fences off late writes', async (t) => {
   const { send, ask, read, service } = await open(t);
   const path = '/v1/locks/jobs%2F7';
   const [, first] = await send('POST', path, { ttl: '1m', value: 'ada' });
@@ -110,7 +110,7 @@ test('a lock has one holder; who waits is woken, and late writes are kept out by
   assert.equal(service.machine.get('result')?.version, token + 1);
 });
 
-test('keys go with their lease', async (t) => {
+test('keys are deleted with their lease', async (t) => {
   const { send, ask } = await open(t);
   const [, { lease, ttl }] = await send('POST', '/v1/leases', { ttl: 60 });
   assert.equal(ttl, 60);
@@ -124,7 +124,7 @@ test('keys go with their lease', async (t) => {
   assert.equal((await put()).status, 409);
 });
 
-test('a batch needs the right to each of its keys, and a lock to its name', async (t) => {
+test('a batch requires permission for each of its keys, and a lock for its name', async (t) => {
   const store = new GuardedStore(nodeClock);
   const { send } = await open(t, { store });
   const app = { authorization: `Basic ${Buffer.from('app:pässword').toString('base64')}` };
@@ -140,10 +140,10 @@ test('a batch needs the right to each of its keys, and a lock to its name', asyn
     await new Promise(setImmediate);
     store.catchUp();
   }
-  assert.equal(store.machine.leaseCount, 1, 'what was refused holds no lease');
+  assert.equal(store.machine.leaseCount, 1, 'a rejected request leaves no lease behind');
 });
 
-test('a client who ends his side behind the request for a lock is answered, unless he has to wait', async (t) => {
+test('a client that half-closes after a lock request gets a response, unless it has to wait for the lock', async (t) => {
   const { listener } = await open(t);
   const statusOf = async (body: string): Promise<string | undefined> => {
     const client = new RawClient(listener.port);

@@ -45,7 +45,7 @@ const batch = record({
 
 type Step = ShapeOf<typeof step>;
 
-/** The operation that a step asks for. Throws `INVALID_ARGUMENT`. */
+/** Converts a batch step to a key operation. Throws `INVALID_ARGUMENT`. */
 function opOf(step: Step, place: string): KeyOp {
   const { key } = step;
   switch (step.op) {
@@ -59,7 +59,7 @@ function opOf(step: Step, place: string): KeyOp {
         ...(lease !== undefined && { lease }),
       };
       if (ifVersion === undefined) return { op: 'set', ...put, when: ifAbsent ? 'absent' : 'always' };
-      if (ifAbsent) throw invalid(`${place} goes by ifVersion or by ifAbsent, not by both`);
+      if (ifAbsent) throw invalid(`${place} cannot have both ifVersion and ifAbsent`);
       return { op: 'cas', ...put, version: ifVersion };
     }
     case 'append':
@@ -71,11 +71,11 @@ function opOf(step: Step, place: string): KeyOp {
   }
 }
 
-/** Why the operation is larger than this server takes it; null: it is not. */
+/** Returns an error if the operation's key or value exceeds this server's limits, otherwise null. */
 function excessOf(op: KeyOp, index: number, { keyBytesMax, valueBytesMax }: HttpStore): KvraftError | null {
   const valueBytes = 'value' in op ? op.value.length : 0;
   if (op.key.length <= keyBytesMax && valueBytes <= valueBytesMax) return null;
-  const message = `operation ${index} is too large: a key has at most ${keyBytesMax} bytes here, and a value ${valueBytesMax}`;
+  const message = `operation ${index} is too large: the limits are ${keyBytesMax} bytes for a key and ${valueBytesMax} bytes for a value`;
   return new KvraftError('TOO_LARGE', message, { index });
 }
 
@@ -91,20 +91,20 @@ function execute(
   }
   const answer = (results: readonly WriteResult[]): void => {
     const failure = batchFailureOf(ops, results);
-    // A key that a condition is about, and not what the request is for.
+    // A missing key is a failed precondition here, not a missing resource.
     if (failure !== null) return exchange.fail(failure, failure.code === 'NOT_FOUND' ? 412 : undefined);
     exchange.answerJson({ versions: results.map(({ version }) => version) });
   };
   write(options, exchange, ops, answer, { isAtomic: true, fence });
 }
 
-/** Several operations that are done together, or not at all. */
+/** The route for atomic batches. */
 export function batchRoute(options: HttpStore): HttpRoute {
   return route({
     name: 'writeBatch',
     method: 'POST',
     path: '/v1/batch',
-    about: 'Does all operations, or none if one of them cannot be done: the error names it by its index',
+    about: 'Applies all operations atomically. If one fails, none is applied and the error gives its index',
     needs: 'read',
     needsRoom: true,
     body: {
@@ -115,12 +115,12 @@ export function batchRoute(options: HttpStore): HttpRoute {
           { op: 'put', key: 'orders/7', value: 'apples' },
         ],
       },
-      // Base64 takes a third more, and there may be several values.
+      // Base64 adds a third, and a batch can contain several values.
       bytesMax: 2 * options.valueBytesMax + 512 * KIB,
     },
     answers: {
       200: {
-        about: 'the versions that the keys have now; 0 for a key that is not there',
+        about: 'the version of each key after the batch; 0 if the key does not exist',
         json: record({ versions: list(whole(0), Infinity) }).schema,
       },
     },

@@ -4,7 +4,7 @@ import { EVERY_MS, HttpChanges, NEWEST, type HttpChangesOptions } from './http-c
 import { invalid } from './http-key-requests.ts';
 import { route, type HttpRoute } from './http-route.ts';
 
-/** A whole number from `min` to `max`; `what` says what it counts. */
+/** Parses an integer from `min` to `max`. `what` names its unit in the error message. */
 function numberWithin(
   text: string,
   name: string,
@@ -13,7 +13,7 @@ function numberWithin(
 ): number {
   const number = /^\d{1,9}$/.test(text) ? Number(text) : 0;
   if (number >= min && number <= max) return number;
-  throw invalid(`${name} is a number of ${what} from ${min} to ${max}, not ${text}`);
+  throw invalid(`${name} must be a number of ${what} from ${min} to ${max}, not ${text}`);
 }
 
 export function changesRoute(options: HttpChangesOptions): HttpRoute {
@@ -23,47 +23,47 @@ export function changesRoute(options: HttpChangesOptions): HttpRoute {
     method: 'GET',
     path: '/v1/changes',
     about:
-      'Changes of keys as they happen: server-sent events put, delete, expire, flush, summary, lost and slow',
+      'Streams changes to keys as server-sent events: put, delete, expire, flush, summary, lost and slow',
     needs: 'read',
     needsRoom: true,
     query: {
       prefix: {
-        about: 'what the keys begin with; several prefixes, or none for all keys',
+        about: 'the key prefix to watch; repeat it for several prefixes, or omit it for all keys',
         schema: { type: 'string' },
         isRepeated: true,
         read(_text, _name, all): readonly string[] {
           if (all.length > limits.httpWatchPrefixesMax)
-            throw invalid(`a stream has at most ${limits.httpWatchPrefixesMax} prefixes, not ${all.length}`);
+            throw invalid(`a stream can have at most ${limits.httpWatchPrefixesMax} prefixes, not ${all.length}`);
           return all.length === 0 ? [''] : [...new Set(all)];
         },
       },
       from: {
-        about: 'the version of the first change; the next one unless it is said',
+        about: 'the version to start from; by default, the next change',
         schema: { type: 'integer', minimum: 1 },
         read(text) {
           if (text === undefined) return undefined;
           if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
-          throw invalid(`from is a version, as lists have them, not ${text}`);
+          throw invalid(`from must be a version (a positive integer), not ${text}`);
         },
       },
       values: valuesField,
-      previous: isAsked('what the keys had before'),
+      previous: isAsked('include the previous version and value of each key'),
       newest: {
-        about: `summaries in the place of all changes: how many there were under each prefix, and up to so many of the newest, with the first bytes of their values`,
+        about: 'send summaries instead of every change: the number of changes under each prefix and up to this many of the newest, with truncated values',
         schema: { type: 'integer', minimum: NEWEST.min, maximum: NEWEST.max },
         read: (text, name) => (text === undefined ? text : numberWithin(text, name, 'changes', NEWEST)),
       },
       every: {
-        about: `how many milliseconds changes are gathered before they are told: ${EVERY_MS.min} unless it is said, and up to ${EVERY_MS.max}`,
+        about: `how long to batch changes before sending them, in milliseconds: ${EVERY_MS.min} by default, at most ${EVERY_MS.max}`,
         schema: { type: 'integer', minimum: EVERY_MS.min, maximum: EVERY_MS.max },
         read: (text = String(EVERY_MS.min), name) => numberWithin(text, name, 'milliseconds', EVERY_MS),
       },
-      ago: isAsked('how many milliseconds ago the changes in a summary were made, as far as that is known'),
+      ago: isAsked('include the age in milliseconds of each change in a summary, if known'),
     },
     headers: {
-      'Last-Event-ID': 'the id of the last event that the client has: what came since is told first',
+      'Last-Event-ID': 'the id of the last event received; the stream resumes after it',
     },
-    answers: { 200: { about: 'a stream that does not end', type: 'text/event-stream' } },
+    answers: { 200: { about: 'an open-ended event stream', type: 'text/event-stream' } },
     answer: (exchange, { query }) => changes.start(query, exchange),
   });
 }

@@ -22,7 +22,7 @@ class Events {
     this.#chunks = (response.body as unknown as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]();
   }
 
-  /** The next event that has data; null: the stream has ended. */
+  /** Returns the next event that has data, or null at the end of the stream. */
   async next(): Promise<{ readonly type: string; readonly data: Record<string, unknown> } | null> {
     for (;;) {
       const end = this.#text.indexOf('\n\n');
@@ -47,7 +47,7 @@ class Events {
     const taken: string[] = [];
     while (taken.length < count) {
       const event = await this.next();
-      assert.ok(event, `the stream ended behind ${taken.join(', ')}`);
+      assert.ok(event, `the stream ended after ${taken.join(', ')}`);
       const { key = '', value = '' } = event.data;
       taken.push([event.type, key, value].filter((part) => part !== '').join(' '));
     }
@@ -69,7 +69,7 @@ async function open(t: TestContext, options: Parameters<typeof start>[1] = {}) {
   return { ...running, follow };
 }
 
-test('a stream tells each change of its keys once, in order, and goes on where it broke off', async (t) => {
+test('a stream delivers each change to its keys once, in order, and resumes after a disconnect', async (t) => {
   const { ask, follow } = await open(t);
   const events = await follow('?prefix=a/&prefix=b%FF&values=text');
   await ask('PUT', '/v1/keys/a/1', { body: 'x\n\nid: 7' });
@@ -86,9 +86,9 @@ test('a stream tells each change of its keys once, in order, and goes on where i
   assert.deepEqual(await fromStart.take(5), ['put a%2F1', 'put c', 'put b%FF', 'delete a%2F1', 'put a%2F2']);
 });
 
-test('a stream tells what the keys had before, if that is wanted', async (t) => {
+test('a stream includes previous values on request', async (t) => {
   const { ask, follow, service } = await open(t);
-  assert.equal((await ask('GET', '/v1/changes?previous=true')).status, 501, 'the cluster keeps nothing yet');
+  assert.equal((await ask('GET', '/v1/changes?previous=true')).status, 501, 'the cluster keeps no history yet');
   service.machine.upgrade(2, 0);
   for (const body of ['x', 'y']) await ask('PUT', '/v1/keys/a', { body });
   await ask('DELETE', '/v1/keys/a');
@@ -104,7 +104,7 @@ test('a stream tells what the keys had before, if that is wanted', async (t) => 
   );
 });
 
-test('summaries list every change as long as there are few, and of many the newest', async (t) => {
+test('a summary lists all changes if there are few, and only the newest otherwise', async (t) => {
   const { follow, service } = await open(t);
   for (const key of ['a/1', 'a/1', 'a/2', 'b', 'b1', 'b2', 'b1', 'b3']) fill(service, [key]);
   const events = await follow('?from=1&newest=3&prefix=a/&prefix=b');
@@ -122,8 +122,8 @@ test('summaries list every change as long as there are few, and of many the newe
     ['a%2F1', 2],
     ['a%2F2', 3],
   ]);
-  assert.equal(events.id, '', 'the other one is still to come');
-  // Whoever follows one key is told of it, whatever happens to others that begin so.
+  assert.equal(events.id, '', 'the second summary is still pending');
+  // A client that watches one key sees its changes, however many other keys with that prefix change.
   assert.deepEqual(listed(await events.next()), [
     ...['summary', 'b', 5],
     ...[
@@ -139,13 +139,13 @@ test('summaries list every change as long as there are few, and of many the newe
   assert.deepEqual(listed(await again.next()), ['summary', '', 1, ['b1', 9]]);
 });
 
-test('summaries tell how values begin', async (t) => {
+test('summaries truncate large values', async (t) => {
   const { follow, service } = await open(t);
   fill(service, ['short'], Buffer.from('all of it'));
   fill(service, ['text'], Buffer.from(`x${'é'.repeat(150)}`));
   fill(service, ['bytes'], Buffer.alloc(1_000, 0xff));
   const events = await follow('?from=1&newest=3&values=text');
-  // `Events` takes bytes for characters.
+  // `Events` decodes each byte as one character.
   const readAs = (text: string): string => Buffer.from(text).toString('latin1');
   assert.deepEqual((await events.next())?.data['newest'], [
     { type: 'put', key: 'short', version: 1, value: 'all of it' },
@@ -160,7 +160,7 @@ test('summaries tell how values begin', async (t) => {
   ]);
 });
 
-test('summaries tell on request when changes were made', async (t) => {
+test('summaries include the age of changes on request', async (t) => {
   const { follow, service } = await open(t);
   service.machine.upgrade(2, service.stampMs);
   fill(service, ['a']);
@@ -174,7 +174,7 @@ test('summaries tell on request when changes were made', async (t) => {
   ]);
 });
 
-test('very many changes are summed up piece by piece, without a rest', async (t) => {
+test('a large backlog is summarized in chunks without pauses', async (t) => {
   const { follow, service } = await open(t);
   fill(
     service,
@@ -186,7 +186,7 @@ test('very many changes are summed up piece by piece, without a rest', async (t)
   assert.equal(events.id, '20000');
 });
 
-test('what has no meaning is refused before the stream begins', async (t) => {
+test('an invalid request is rejected before the stream starts', async (t) => {
   const { ask } = await open(t);
   const refused: [query: string, headers: Record<string, string>, text: RegExp][] = [
     ['?from=0', {}, /from is a version/],
@@ -205,7 +205,7 @@ test('what has no meaning is refused before the stream begins', async (t) => {
   assert.equal((await ask('HEAD', '/v1/changes')).status, 200);
 });
 
-test('who was away for too long, or comes from another cluster, is told that he missed something, and goes on', async (t) => {
+test('a client that resumes from a compacted version or another cluster gets a lost event, and the stream continues', async (t) => {
   const { ask, follow, service } = await open(t);
   const long = Buffer.alloc(1_000_000);
   for (let i = 0; i < 100; i++) fill(service, ['long'], long);
@@ -221,7 +221,7 @@ test('who was away for too long, or comes from another cluster, is told that he 
   }
 });
 
-test('a stream shows what its user may read, and ends as soon as he may not any more', async (t) => {
+test('a stream includes only keys that its user can read, and ends when the user loses access', async (t) => {
   const store = new GuardedStore(nodeClock);
   store.machine.upgrade(2, 1_000);
   const { ask, follow } = await open(t, { store });
@@ -246,17 +246,17 @@ test('a stream shows what its user may read, and ends as soon as he may not any 
   assert.deepEqual(
     previous.map((event) => event?.data['previous']),
     [null, null, { version: 3 }],
-    'also with what those keys had before',
+    'also with previous values',
   );
 
   store.change({ action: 'set-role', role: 'app', grants: { read: ['app/'], write: [], manage: [] } });
   await put('app/2');
-  assert.equal((await some.next())?.type, 'lost', 'he may read other keys than before');
+  assert.equal((await some.next())?.type, 'lost', 'the read scope of the user has changed');
   await put('config/b');
   await put('app/3');
   assert.deepEqual(await some.take(1), ['put app%2F3']);
   const again = await follow('', { ...app, 'last-event-id': id });
-  assert.equal((await again.next())?.type, 'lost', 'also where the stream begins anew');
+  assert.equal((await again.next())?.type, 'lost', 'also after reconnecting');
 
   store.change({ action: 'remove-user', user: 'app' });
   await put('app/4');
@@ -265,7 +265,7 @@ test('a stream shows what its user may read, and ends as soon as he may not any 
   assert.deepEqual(await all.take(1), ['put app%2F2']);
 });
 
-test('no stream is kept for a client who has left before it was known who he is', async (t) => {
+test('no stream is kept for a client that disconnects during authentication', async (t) => {
   const store = new GuardedStore(nodeClock);
   const { listener, admission } = await open(t, { store });
   const enter = store.gate.enter.bind(store.gate);
@@ -282,7 +282,7 @@ test('no stream is kept for a client who has left before it was known who he is'
   assert.equal(store.service.watch.count, 0);
 });
 
-test('a client that does not read holds little, and is cut off', async (t) => {
+test('a client that does not read uses little memory and is disconnected', async (t) => {
   const clock = new ManualClock();
   const { listener, service, admission } = await open(t, { clock });
   const client = new RawClient(listener.port);
@@ -305,7 +305,7 @@ test('a client that does not read holds little, and is cut off', async (t) => {
   assert.equal(admission.inFlightBytes, 0);
 });
 
-test('a client that has time is told what has gathered', async (t) => {
+test('changes that accumulate during the pause are sent in one batch', async (t) => {
   const clock = new ManualClock();
   const { listener, service } = await open(t, { clock });
   const client = new RawClient(listener.port);
@@ -319,10 +319,10 @@ test('a client that has time is told what has gathered', async (t) => {
   }
   await client.expect(/id: 21\n/);
   const chunks = client.received.match(/^[0-9a-f]+\r$/gm) ?? [];
-  assert.ok(chunks.length <= 4, `${chunks.length} pieces`);
+  assert.ok(chunks.length <= 4, `${chunks.length} chunks`);
 });
 
-test('who reads again before he is cut off finds the reason, and misses nothing', async (t) => {
+test('a slow client that resumes reading before it is disconnected gets a slow event and misses no change', async (t) => {
   const clock = new ManualClock();
   const { listener, service, follow } = await open(t, { clock });
   const client = new RawClient(listener.port);
@@ -330,7 +330,7 @@ test('who reads again before he is cut off finds the reason, and misses nothing'
   await client.expect(/id: 0\n\n/);
   client.socket.pause();
   const value = Buffer.alloc(200_000, 'v');
-  // More than the machine itself keeps for a connection.
+  // Write more than the kernel buffers for a connection.
   for (let i = 0; i < 100; i++) {
     fill(service, ['k'], value);
     clock.advance(100);
@@ -344,7 +344,7 @@ test('who reads again before he is cut off finds the reason, and misses nothing'
   client.socket.resume();
   await client.expect(/event: slow\ndata: \{"code":"TIMEOUT",.*\n\n\r\n0\r\n\r\n$/);
   const id = [...client.received.matchAll(/^id: (\d+)$/gm)].at(-1)?.[1] ?? '';
-  assert.ok(Number(id) < 100, `${id} was told last`);
+  assert.ok(Number(id) < 100, `the last event id was ${id}`);
   client.socket.destroy();
   const again = (await follow('', { 'last-event-id': id })).next();
   let isTold = false;
@@ -356,7 +356,7 @@ test('who reads again before he is cut off finds the reason, and misses nothing'
   assert.equal((await again)?.data['version'], Number(id) + 1);
 });
 
-test('idle streams hear that the server lives, and end when it stops', async (t) => {
+test('idle streams receive heartbeats, and end when the server stops', async (t) => {
   const clock = new ManualClock();
   const { listener } = await start(t, { clock });
   const clients = Array.from({ length: 20 }, () => new RawClient(listener.port));

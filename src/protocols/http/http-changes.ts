@@ -13,7 +13,7 @@ import type { ValueStyle } from './http-values.ts';
 
 /** The pause after each page, in which changes accumulate. */
 export const EVERY_MS = { min: 50, max: 10_000 };
-/** Changes that a summary lists for each prefix. */
+/** Bounds on the number of changes that a summary lists for each prefix. */
 export const NEWEST = { min: 1, max: 100 };
 const PAGE_LIMITS = { changesMax: 4_096, bytesMax: 256 * 1_024 };
 const HEARTBEAT_MS = 15_000;
@@ -37,7 +37,7 @@ export class HttpChanges implements StreamsHost {
   readonly #clock: Clock;
   /** The time of each stream's last heartbeat, oldest first. */
   readonly #streams = new Map<ChangeStream, number>();
-  /** By their delay. */
+  /** Pending callbacks, grouped by delay. */
   readonly #callbacks = new Map<number, (() => void)[]>();
   readonly #texts = new WeakMap<readonly ChangeEvent[], Map<ValueStyle | undefined, Buffer>>();
   readonly #summaries: ChangeSummaries;
@@ -53,11 +53,11 @@ export class HttpChanges implements StreamsHost {
     const { principal, headers } = exchange;
     const id = headers['last-event-id'];
     const start = typeof id === 'string' && id !== '' ? positionAfter(id) : { from };
-    if (start === null) throw invalid(`Last-Event-ID is the id of an event, not ${String(id)}`);
+    if (start === null) throw invalid(`Last-Event-ID must be the id of an event, not ${String(id)}`);
     if (previous && newest !== undefined)
-      throw invalid('summaries do not tell what keys had before: leave out previous, or newest');
+      throw invalid('summaries do not include previous values: omit either previous or newest');
     if (ago && newest === undefined)
-      throw invalid('only summaries say how long ago changes were made: add newest');
+      throw invalid('ago applies only to summaries: add newest');
     if (previous && !this.service.store.hasHistory) throw noHistory();
     const ranges = prefix.map(rangeOf);
     const changes = new ChangeStream(

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fill, start } from './http.test-support.ts';
 
-test('conditions hold as HTTP has them, and who fails is told the version', async (t) => {
+test('conditional writes follow HTTP semantics, and a failed one returns the current version', async (t) => {
   const { ask } = await start(t);
   const steps: [method: string, fields: Record<string, string>, status: number, etag: string | null][] = [
     ['PUT', { 'If-Match': '*' }, 412, null],
@@ -43,12 +43,12 @@ test('conditions hold as HTTP has them, and who fails is told the version', asyn
   }
 });
 
-test('a key that changes meanwhile is written only as long as the conditions hold', async (t) => {
+test('a key that changes concurrently is written only while the conditions hold', async (t) => {
   const { ask, service } = await start(t, { silent: true });
   fill(service, ['k']);
   const written = ask('PUT', '/v1/keys/k', { headers: { 'If-None-Match': '"3"' }, body: 'new' });
   while (service.isIdle) await new Promise(setImmediate);
-  // Each try comes before the write of somebody else that is behind it in the queue, and the next one after it.
+  // Another client's write is queued after each attempt, and runs before the next attempt.
   for (let i = 0; i < 2; i++) {
     fill(service, ['k']);
     service.finishOne();

@@ -1,21 +1,21 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { KvraftError } from '../../base/errors.ts';
 
-/** The version of a key; null: it is not there. */
+/** The version of a key, or null if the key does not exist. */
 export type KeyState = number | null;
 
 /** A version that no key has. */
 export const NO_VERSION: number = Number.MAX_SAFE_INTEGER;
 
-/** The name of a version in HTTP. */
+/** Formats a version as an entity tag. */
 export const etagOf = (version: number): string => `"${version}"`;
 
-/** The entity tags that a header field lists, or any one that there is. */
+/** The entity tags listed in a header, or `*` for any existing version. */
 type Tags = '*' | readonly { readonly version: number; readonly isWeak: boolean }[];
 
 const entityTag = /(W\/)?"([^"]*)"/g;
 
-/** A tag that is no version as `etagOf` writes them is that of no key. */
+/** Parses an entity tag list. A tag that `etagOf` could not have produced matches no key. */
 const parseTags = (field: string): Tags =>
   field.trim() === '*'
     ? '*'
@@ -28,11 +28,11 @@ function checkTags(name: string, field = '*'): void {
   const items = field.replaceAll(entityTag, '""').split(',');
   const isList = items.every((item) => ['', '""'].includes(item.trim())) && field.includes('"');
   if (isList || field.trim() === '*') return;
-  const message = `${name} is * or versions in quotes, as ETag has them, not ${field}`;
+  const message = `${name} must be * or a list of quoted versions as in ETag, not ${field}`;
   throw new KvraftError('INVALID_ARGUMENT', message);
 }
 
-/** What a request wants of a key as it is: RFC 9110, section 13. */
+/** The preconditions of a request (RFC 9110, section 13). */
 export class HttpConditions {
   readonly #match: Tags | null;
   readonly #noneMatch: Tags | null;
@@ -42,7 +42,7 @@ export class HttpConditions {
     this.#noneMatch = noneMatch === undefined ? null : parseTags(noneMatch);
   }
 
-  /** Throws `INVALID_ARGUMENT` for fields that say nothing: a write must not go by a part of what was meant. */
+  /** Throws `INVALID_ARGUMENT` for a malformed header, so that a write never runs with only some of its conditions. */
   static ofWrite(headers: IncomingHttpHeaders): HttpConditions {
     checkTags('If-Match', headers['if-match']);
     checkTags('If-None-Match', headers['if-none-match']);
@@ -53,26 +53,26 @@ export class HttpConditions {
     return this.#match === null && this.#noneMatch === null;
   }
 
-  /** All that is wanted is that the key is there. */
+  /** True if the only condition is that the key exists. */
   get isPresence(): boolean {
     return this.#match === '*' && this.#noneMatch === null;
   }
 
-  /** A state in which they hold, as far as can be told without looking. */
+  /** A guess, made without reading the key, at a state that satisfies the conditions. */
   get likelyState(): KeyState {
     if (this.#match === null) return null;
     const versions = this.#match === '*' ? [] : this.#match.filter(({ isWeak }) => !isWeak);
     return versions.length === 0 ? NO_VERSION : Math.max(...versions.map(({ version }) => version));
   }
 
-  /** Whether `If-Match` holds; no weak tag does. */
+  /** True if `If-Match` is satisfied. Weak tags never match. */
   matches(state: KeyState): boolean {
     if (this.#match === null) return true;
     if (this.#match === '*') return state !== null;
     return this.#match.some(({ version, isWeak }) => version === state && !isWeak);
   }
 
-  /** Whether `If-None-Match` fails: a reader has this version already. */
+  /** True if `If-None-Match` fails, meaning that the client already has this version. */
   isKnown(state: KeyState): boolean {
     if (this.#noneMatch === null || state === null) return false;
     return this.#noneMatch === '*' || this.#noneMatch.some(({ version }) => version === state);

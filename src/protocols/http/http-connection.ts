@@ -15,22 +15,22 @@ export interface HttpConnectionSetup {
 }
 
 /**
- * One HTTP connection: what its requests make the server hold is counted. Where there is no room for more they are refused, and not
- * left unread as elsewhere: how the server is doing can still be asked.
+ * An HTTP connection, which accounts for the memory that its requests use. At capacity, HTTP rejects requests
+ * instead of leaving them unread as the other protocols do, so that status endpoints stay available.
  */
 export class HttpConnection implements AdmittedConnection {
-  /** Whether the server has room for the connection; if not, it is for one request. */
+  /** False if the connection exceeds the connection limit. It then serves a single request. */
   readonly isAdmitted: boolean;
   readonly principals: HttpPrincipals;
-  /** Nobody on the way can read what is sent. */
+  /** True if the connection uses TLS. */
   readonly isEncrypted: boolean;
   readonly #stream: ClientStream;
   readonly #admission: Admission;
   readonly #clock: Clock;
   readonly #held: HeldBytes;
-  /** No request is under way. */
+  /** True if no request is in progress. */
   #isIdle = true;
-  /** Has the answer end that is being given, where it would go on for long: the server stops. */
+  /** Ends a long-running response when the server stops. */
   onStop: (() => void) | null = null;
   #isStopping = false;
   #isGone = false;
@@ -50,55 +50,55 @@ export class HttpConnection implements AdmittedConnection {
     return this.principals.current;
   }
 
-  /** Whether the server may hold so much more for its clients, this one among them. */
+  /** True if the server can buffer `bytes` more bytes for this client. */
   hasCapacityFor(bytes: number): boolean {
     return this.isAdmitted && !this.#admission.underPressure && this.#admission.hasCapacityFor(bytes);
   }
 
-  /** Whether the connection ends with the answer that is being made. */
+  /** True if the connection closes after the current response. */
   get endsNow(): boolean {
     return this.#isStopping || !this.isAdmitted;
   }
 
-  /** The next request is under way. */
+  /** Starts the next request. */
   take(request: Http1Request): void {
     this.#isIdle = false;
     request.whenClosed(this.#answered);
   }
 
-  /** So much of a request is to come; it is held until the answer. */
+  /** Reserves memory for an incoming request body until the response is sent. */
   receives(bytes: number): void {
     this.#holds(bytes, 0, this.#clock.monotonicMs());
   }
 
-  /** So much of it has come. */
+  /** Records progress in receiving the request body. */
   arrived(bytes: number): void {
     if (this.#held.goesOn(bytes)) this.#held.waitsForClientSinceMs = this.#clock.monotonicMs();
   }
 
-  /** The request has come in whole, and this is what it took. */
+  /** Replaces the reservation with the actual size, once the request is complete. */
   received(bytes: number): void {
     this.#holds(bytes, 0, null);
   }
 
-  /** So much of an answer is leaving; nothing else is held any more. */
+  /** Records the unsent bytes of a response, and releases the request's memory. */
   sends(bytes: number): void {
     this.#holds(bytes, bytes, this.#clock.monotonicMs());
   }
 
-  /** Answers the request that is under way, then ends the connection. */
+  /** Closes the connection after responding to the request in progress. */
   stop(): void {
     this.#isStopping = true;
     if (this.#isIdle) this.#stream.end();
     else this.onStop?.();
   }
 
-  /** Ends it without waiting for what the client does not take. */
+  /** Closes the connection without waiting for the client to read pending data. */
   cut(): void {
     this.#stream.destroy();
   }
 
-  /** The connection is no more. A write that was begun is executed all the same. */
+  /** Called when the connection has closed. A write that was already submitted still executes. */
   closed(): void {
     this.#holds(0, 0, null);
     this.#isGone = true;
@@ -106,11 +106,11 @@ export class HttpConnection implements AdmittedConnection {
   }
 
   pressureChanged(): void {
-    // Requests are refused meanwhile.
+    // HTTP rejects requests under memory pressure instead of pausing.
   }
 
   onCapacity(): void {
-    // Nothing has waited for it.
+    // HTTP requests never wait for capacity.
   }
 
   shed(sinceMs: number): void {

@@ -3,10 +3,10 @@ import type { Credentials } from '../../wire/credentials.ts';
 import type { HttpHosts } from './http-hosts.ts';
 import type { LoginCookie } from './http-login-cookie.ts';
 
-/** How somebody may show who he is: a browser asks for a name and a password by the first, and leaves the second to programs. */
+/** The supported authentication schemes. Basic makes a browser prompt for a password; Bearer is for programs. */
 const challenges: readonly string[] = ['Basic realm="kvraft", charset="UTF-8"', 'Bearer realm="kvraft"'];
 
-/** Whether a script of a page in a browser asks, and not its reader. */
+/** True if the request comes from a script in a browser rather than from user navigation. */
 const isFromScript = ({
   'sec-fetch-site': site,
   'sec-fetch-mode': mode,
@@ -14,20 +14,22 @@ const isFromScript = ({
 }: IncomingHttpHeaders): boolean =>
   headers['x-requested-with'] !== undefined || (site !== undefined && mode !== 'navigate');
 
-/** A page with a form for name and password has no use for the browser's own. */
+/** Omits the Basic challenge for scripts, so that the browser's password dialog does not cover a page's login form. */
 export const challengesFor = (headers: IncomingHttpHeaders): readonly string[] =>
   isFromScript(headers) ? challenges.slice(1) : challenges;
 
-/** What a request shows of its sender. */
+/** The credentials that a request presents. */
 export interface Shown {
-  /** Null: nothing that is known here. */
+  /** Null if the scheme is unsupported or the header is malformed. */
   readonly credentials: Credentials | null;
-  /** The same text shows the same. */
+  /** The raw header or cookie value. Equal text means equal credentials. */
   readonly text: string;
   readonly isCookie: boolean;
 }
 
-/** Null: nothing. What a program says counts more than what a browser adds. */
+/**
+ * Returns the request's credentials, or null if it has none. The Authorization header takes precedence over the cookie.
+ */
 export function shownBy(headers: IncomingHttpHeaders, cookie: LoginCookie): Shown | null {
   const { authorization: text } = headers;
   if (text !== undefined) return { credentials: credentialsOf(text), text, isCookie: false };
@@ -35,7 +37,7 @@ export function shownBy(headers: IncomingHttpHeaders, cookie: LoginCookie): Show
   return token === null ? null : { credentials: { token }, text: token, isCookie: true };
 }
 
-/** What the header field `Authorization` shows: RFC 7617 and 6750. Null: nothing that is known here. */
+/** Parses an `Authorization` header (RFC 7617 and 6750). Returns null if it is unsupported or malformed. */
 function credentialsOf(field: string): Credentials | null {
   const blank = field.indexOf(' ');
   const scheme = field.slice(0, blank).toLowerCase();
@@ -47,24 +49,24 @@ function credentialsOf(field: string): Credentials | null {
   return colon === -1 ? null : { user: text.slice(0, colon), password: text.slice(colon + 1) };
 }
 
-/** What of a request tells whether a web page has sent it, and which one. */
+/** The parts of a request that identify the web page, if any, that sent it. */
 export interface HttpSender {
   readonly method: string;
   readonly headers: IncomingHttpHeaders;
-  /** The name by which the client calls the server, with the port. */
+  /** The host name and port that the client used to address the server. */
   readonly host: string;
   /** The names of the server. Without them, a page's origin must equal `host`. */
   readonly hosts?: HttpHosts | null;
 }
 
 /**
- * Whether the page of another site has its reader's browser send this. The browser adds the password that it remembers, or a certificate,
- * by itself. Nobody is kept from following a link to here: what it shows is not seen by the other site.
+ * Detects cross-site requests, to which a browser adds a saved password or a client certificate
+ * automatically. Following a link is allowed, because the other site cannot read the response.
  */
 export function isFromOtherSite({ method, headers, host, hosts }: HttpSender): boolean {
   const { 'sec-fetch-site': site, 'sec-fetch-mode': mode, origin } = headers;
   if (site === undefined) {
-    // Without TLS, browsers say no more than this, but they do so for all that could change something.
+    // Without TLS, browsers send only Origin, but they send it with every request that can modify data.
     if (origin === undefined) return false;
     const originHost = /^https?:\/\/(.+)$/.exec(origin.toLowerCase())?.[1];
     if (originHost === undefined) return true;

@@ -4,7 +4,7 @@ import { oneOf, optional, record, text, whole, type Schema } from './http-shapes
 
 const PATH = '/v1/openapi.json';
 
-/** What every error looks like. */
+/** The body of every error response. */
 export const errorShape = record({
   code: oneOf(...errorCodes),
   message: text,
@@ -62,7 +62,7 @@ function bodyOf({ body }: HttpRoute): object {
   return { requestBody: { description, required: !isOptional, content } };
 }
 
-/** Every way to say who one is, and none: a cluster without users asks nobody. */
+/** All authentication schemes, plus anonymous access for clusters with authentication disabled. */
 const anybody = [{ password: [] }, { token: [] }, { cookie: [] }, {}];
 
 const operationOf = (row: HttpRoute): object => ({
@@ -77,7 +77,7 @@ const operationOf = (row: HttpRoute): object => ({
   },
 });
 
-/** What the table of routes says, as OpenAPI 3.1. */
+/** Generates an OpenAPI 3.1 document from the route table. */
 export function describeRoutes(routes: readonly HttpRoute[]): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const row of routes) {
@@ -97,7 +97,7 @@ export function describeRoutes(routes: readonly HttpRoute[]): object {
       responses: {
         Error: {
           description:
-            'What went wrong. With the outcome not-applied, the request did not take effect and never will.',
+            'An error. If outcome is not-applied, the request did not take effect and never will.',
           content: json(errorShape.schema),
         },
       },
@@ -110,7 +110,7 @@ export function describeRoutes(routes: readonly HttpRoute[]): object {
   };
 }
 
-/** The same routes, and one that describes them all. */
+/** Adds a route that serves the OpenAPI document for all routes. */
 export function withDescription(routes: readonly HttpRoute[]): readonly HttpRoute[] {
   let body: Buffer | null = null;
   const all: readonly HttpRoute[] = [
@@ -119,12 +119,12 @@ export function withDescription(routes: readonly HttpRoute[]): readonly HttpRout
       name: 'readDescription',
       method: 'GET',
       path: PATH,
-      about: 'This description',
+      about: 'Returns this OpenAPI document',
       needs: 'nothing',
       isForAnyHost: true,
       answers: { 200: { about: 'OpenAPI 3.1', json: { type: 'object' } } },
       answer(exchange) {
-        // Few ask for it, and it stays the same.
+        // The document is rarely requested and never changes, so it is built on first use.
         body ??= Buffer.from(`${JSON.stringify(describeRoutes(all), null, 2)}\n`);
         exchange.answer(200, { 'Content-Type': 'application/json' }, body);
       },

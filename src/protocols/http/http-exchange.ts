@@ -13,7 +13,7 @@ import type { HttpHosts } from './http-hosts.ts';
 import { HttpStream, type HttpStreamHost } from './http-stream.ts';
 import type { HttpNeed } from './http-principals.ts';
 
-/** Of errors that say that the request surely was not executed; of all others it may be sent again: 503. */
+/** HTTP statuses for errors with the outcome `not-applied`. Any other such error is safe to retry and gets 503. */
 const statuses: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
   UNAUTHENTICATED: 401,
@@ -30,32 +30,34 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   UNSUPPORTED_VERSION: 501,
 };
 
-/** Past a quota there is no room for what is to be stored, or there were too many requests just now. */
+/** `QUOTA_EXCEEDED` maps to 429 for a request rate limit and to 507 for a storage quota. */
 const statusOf = ({ code, retryable }: KvraftError): number =>
   code === 'QUOTA_EXCEEDED' && retryable ? 429 : (statuses[code] ?? 503);
 
-/** A target with the host that it names, which counts more than the header field: RFC 9112, section 3.2.2. */
+/** Matches an absolute-form target, whose host overrides the Host header (RFC 9112, section 3.2.2). */
 const absoluteTarget = /^https?:\/\/([^/?]*)(.*)$/i;
 
 const NO_BODY = Buffer.alloc(0);
 
-/** A request, and the answer to it. */
+/** An HTTP request and its response. */
 export class HttpExchange implements HttpSender {
   readonly method: string;
-  /** With its escapes. */
+  /** The path, still percent-encoded. */
   readonly path: string;
-  /** Behind the question mark; empty if there is none. */
+  /** The query string without the question mark; empty if there is none. */
   readonly query: string;
-  /** As the target or the header field of that name has it. */
+  /** The host from the request target or the Host header. */
   readonly host: string;
   #principal: Principal;
-  /** The request shows who sends it, but nobody was asked for that when it came: it was not looked at. */
+  /**
+   * True if the request has credentials that were not verified, because authentication was disabled when it arrived.
+   */
   #isUnchecked = false;
   readonly #request: Http1Request;
   readonly #connection: HttpConnection;
   readonly hosts: HttpHosts | null;
 
-  /** `hosts`: null where TLS has shown already that the client means this server. */
+  /** `hosts` is null if TLS has already established that the client intends to reach this server. */
   constructor(request: Http1Request, connection: HttpConnection, hosts: HttpHosts | null) {
     const { method, url, headers } = request.head;
     const [, host = headers.host ?? '', target = url] = absoluteTarget.exec(url) ?? [];
@@ -74,17 +76,16 @@ export class HttpExchange implements HttpSender {
     return this.#request.head.headers;
   }
 
-  /** Nobody on the way can read what is sent. */
+  /** True if the connection uses TLS. */
   get isEncrypted(): boolean {
     return this.#connection.isEncrypted;
   }
 
-  /** Who sends the request. */
   get principal(): Principal {
     return this.#principal;
   }
 
-  /** Calls back if whoever sends the request may have what needs this; if not, the request was refused. */
+  /** Authenticates and authorizes the request. Calls `done` on success, and sends an error response otherwise. */
   admit(need: HttpNeed, deadlineMs: number, done: () => void): void {
     this.#connection.principals.identify(this, need, deadlineMs, (principal) => {
       if (principal instanceof KvraftError) return this.fail(principal);
@@ -94,34 +95,40 @@ export class HttpExchange implements HttpSender {
     });
   }
 
-  /** The path knows these methods, and not the one of the request. */
+  /** Responds with 405 and the methods that the path supports. */
   refuseMethod(methods: readonly string[]): void {
     const allowed = methods.join(', ');
-    this.fail(new KvraftError('INVALID_ARGUMENT', `${this.path} takes ${allowed}`), 405, { Allow: allowed });
+    this.fail(new KvraftError('INVALID_ARGUMENT', `${this.path} supports only ${allowed}`), 405, { Allow: allowed });
   }
 
-  /** Whether the client calls the server by a name of its own; if not, the request was refused. */
+  /** Returns true if the request's host is a name of this server. Otherwise responds with 421. */
   isForThisServer(): boolean {
     if (this.hosts === null || this.hosts.has(this.host)) return true;
-    const message = `${this.host} is no name of this server; if it is, httpHosts in the configuration has to say so`;
+    const message = `unknown host ${this.host}; if it is a name of this server, add it to httpHosts in the configuration`;
     this.fail(new KvraftError('INVALID_ARGUMENT', message), 421);
     return false;
   }
 
-  /** Whether the server may hold a value for this client, of so many bytes where that is known; if not, the request was refused. */
+  /**
+   * Returns true if the server can buffer a value for this client (of `bytes` bytes, if known). Otherwise
+   * responds with 503.
+   */
   hasCapacity(bytes = 0): boolean {
     if (this.#connection.hasCapacityFor(bytes)) return true;
-    const message = 'this server has as many clients, or holds as much for them, as it may';
+    const message = 'the server has reached its limit of client connections or buffered bytes';
     this.fail(new KvraftError('OVERLOADED', message));
     return false;
   }
 
-  /** The client has its answer, or is gone. */
+  /** True once the response is complete or the client has disconnected. */
   get isOver(): boolean {
     return this.#request.isOver;
   }
 
-  /** Calls back when the client has his answer or is gone, and when the server is about to stop: it waits for no long answer then. */
+  /**
+   * Calls `over` when the response is complete or the client disconnects. Calls `stopping` on shutdown, which
+   * does not wait for long-running responses.
+   */
   whenOver(over: () => void, stopping: () => void): void {
     this.#request.whenClosed(over);
     this.#connection.onStop = stopping;
@@ -136,24 +143,24 @@ export class HttpExchange implements HttpSender {
     return bodyBytesOf(this.#request.head) > 0;
   }
 
-  /** Whether the body is a value as it is to be stored; if not, the request was refused. */
+  /** Returns true if the body is a complete, unencoded value. Otherwise sends an error response. */
   bringsWholeValue(): boolean {
     const { headers } = this;
     const { 'content-encoding': coding = 'identity', 'transfer-encoding': transfer = 'chunked' } = headers;
     if (headers['content-range'] !== undefined) {
-      this.fail(new KvraftError('INVALID_ARGUMENT', 'a value is written whole, without Content-Range'));
+      this.fail(new KvraftError('INVALID_ARGUMENT', 'Content-Range is not supported: send the whole value'));
     } else if (coding.toLowerCase() !== 'identity') {
-      const message = `values are stored as they come, and Content-Encoding is not kept: send it without ${coding}`;
+      const message = `Content-Encoding ${coding} is not supported: values are stored exactly as sent`;
       this.fail(new KvraftError('INVALID_ARGUMENT', message), 415, { 'Accept-Encoding': 'identity' });
     } else if (transfer.toLowerCase() !== 'chunked') {
-      this.fail(new KvraftError('INVALID_ARGUMENT', `Transfer-Encoding is chunked, not ${transfer}`), 501);
+      this.fail(new KvraftError('INVALID_ARGUMENT', `Transfer-Encoding must be chunked, not ${transfer}`), 501);
     } else {
       return true;
     }
     return false;
   }
 
-  /** What `run` throws is the answer. */
+  /** Calls `run`, and sends any `KvraftError` that it throws as the response. */
   orFail(run: () => void): void {
     try {
       run();
@@ -164,23 +171,23 @@ export class HttpExchange implements HttpSender {
   }
 
   /**
-   * Receives a body of JSON. It has to say that it is some: a web page can have its reader's browser send anything else wherever it
-   * likes.
+   * Receives a JSON body. The JSON content type is required, because any web page can make a browser send
+   * other types cross-origin.
    */
   receiveJson(bytesMax: number, done: (value: unknown) => void): void {
     const { 'content-type': type = '', 'content-encoding': coding = 'identity' } = this.headers;
     if (!/^application\/json *(;|$)/i.test(type) || coding !== 'identity') {
-      const message = 'the body is JSON, with Content-Type: application/json and without Content-Encoding';
+      const message = 'the body must be JSON, with Content-Type: application/json and without Content-Encoding';
       return this.fail(new KvraftError('INVALID_ARGUMENT', message), 415);
     }
-    this.receive(bytesMax, (body) => done(jsonOf(body)), `the body has at most ${bytesMax} bytes here`);
+    this.receive(bytesMax, (body) => done(jsonOf(body)), `the body exceeds the limit of ${bytesMax} bytes`);
   }
 
-  /** Receives the body. One of more than `bytesMax` bytes is refused, and `done` is not called then. */
+  /** Receives the body. If it exceeds `bytesMax`, responds with 413 and does not call `done`. */
   receive(
     bytesMax: number,
     done: (body: Buffer) => void,
-    rule = `a value has at most ${bytesMax} bytes here: valueBytesMax in the configuration`,
+    rule = `the value exceeds the limit of ${bytesMax} bytes (valueBytesMax in the configuration)`,
   ): void {
     const request = this.#request;
     const refuse = (): void => this.fail(new KvraftError('TOO_LARGE', rule));
@@ -201,7 +208,7 @@ export class HttpExchange implements HttpSender {
     });
   }
 
-  /** Answers with a body, or with none at all, unless that is over. No cache keeps it, unless the headers say otherwise. */
+  /** Sends the response, unless the exchange is already over. It is not cacheable unless `moreHeaders` allows it. */
   answer(status: number, moreHeaders: OutgoingHttpHeaders, body: Buffer | null): void {
     if (this.isOver) return;
     const request = this.#request;
@@ -211,16 +218,16 @@ export class HttpExchange implements HttpSender {
     if (body !== null) {
       headers['Content-Length'] = body.length;
       connection.sends(body.length);
-      // Who takes a long answer slowly is not among those who take nothing.
+      // Record progress, so that a client that reads a large response slowly does not count as stalled.
       request.onSent = () => connection.sends(request.unsentBytes);
     }
     request.answer(status, headers, body ?? NO_BODY);
   }
 
-  /** Begins an answer that goes on; null: the client only wants to know its head, or is gone. */
+  /** Starts a streaming response. Returns null for a HEAD request or if the client has disconnected. */
   stream(type: string, host: HttpStreamHost): HttpStream | null {
     const request = this.#request;
-    // Proxies that wait for the end of an answer would wait for ever.
+    // A proxy that buffers the whole response would wait forever.
     request.begin(200, { 'Content-Type': type, 'Cache-Control': 'no-store', 'X-Accel-Buffering': 'no' });
     if (this.method === 'HEAD') request.end();
     return request.isOver ? null : new HttpStream(request, this.#connection, host);
@@ -234,7 +241,7 @@ export class HttpExchange implements HttpSender {
     );
   }
 
-  /** Says why the request was not executed, or that nobody knows whether it was: 504. */
+  /** Sends an error response. The status defaults to 504 if the outcome of the request is unknown. */
   fail(error: KvraftError, status?: number, headers: OutgoingHttpHeaders = {}): void {
     const { code, outcome, version } = error;
     const usual = code === 'UNAUTHENTICATED' && this.#isUnchecked ? 503 : statusOf(error);
@@ -250,10 +257,10 @@ export class HttpExchange implements HttpSender {
 }
 
 function jsonOf(body: Buffer): unknown {
-  if (!isUtf8(body)) throw new KvraftError('INVALID_ARGUMENT', 'the body is no JSON: it is not in UTF-8');
+  if (!isUtf8(body)) throw new KvraftError('INVALID_ARGUMENT', 'the body is not valid JSON: invalid UTF-8');
   try {
     return parseJson(body.toString('utf8'));
   } catch (cause) {
-    throw new KvraftError('INVALID_ARGUMENT', `the body is no JSON: ${messageOf(cause)}`, { cause });
+    throw new KvraftError('INVALID_ARGUMENT', `the body is not valid JSON: ${messageOf(cause)}`, { cause });
   }
 }

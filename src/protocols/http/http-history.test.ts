@@ -4,7 +4,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { start } from './http.test-support.ts';
 
-test('a key tells what it was, the newest first', async (t) => {
+test('the history of a key lists its changes, newest first', async (t) => {
   const { ask, service } = await start(t);
   const read = async (query = ''): Promise<unknown> => (await ask('GET', `/v1/history/a%2F1${query}`)).json();
   assert.match(JSON.stringify(await read()), /upgrade to release 2/);
@@ -36,7 +36,7 @@ test('a key tells what it was, the newest first', async (t) => {
   assert.match(JSON.stringify(await read('?before=x')), /before is a version, not x/);
 });
 
-test('one answer has so many bytes, and one change at least', async (t) => {
+test('a history response is limited in size, but has at least one change', async (t) => {
   const { ask, service } = await start(t);
   service.machine.upgrade(2, service.stampMs);
   for (let i = 0; i < 4; i++) await ask('PUT', '/v1/keys/a', { body: Buffer.alloc(600_000, i) });
@@ -50,7 +50,7 @@ test('one answer has so many bytes, and one change at least', async (t) => {
   assert.deepEqual(sizes, [1, 1, 1, 1]);
 });
 
-test('who may not read a key does not learn what it was', async (t) => {
+test('reading the history of a key requires read permission', async (t) => {
   const store = new GuardedStore(nodeClock);
   const { ask } = await start(t, { store });
   const headers = { authorization: `Basic ${Buffer.from('app:pässword').toString('base64')}` };

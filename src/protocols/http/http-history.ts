@@ -10,11 +10,11 @@ import { valueFields, writtenValue, type ValueStyle } from './http-values.ts';
 import { read, type HttpStore } from './http-store.ts';
 
 const changesMax = 100;
-/** One answer has about so many bytes of values, and one change at least. */
+/** The approximate limit on value bytes per response. At least one change is always returned. */
 const answerBytesMax = 1_024 * 1_024;
 
 const limit: QueryField<number> = {
-  about: 'how many changes at most',
+  about: 'the maximum number of changes',
   schema: { type: 'integer', minimum: 1, maximum: changesMax },
   read: (text) => limitOf(text, changesMax),
 };
@@ -25,7 +25,7 @@ const before: QueryField<number> = {
   read(text) {
     if (text === undefined) return Infinity;
     if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
-    throw invalid(`before is a version, not ${text}`);
+    throw invalid(`before must be a version, not ${text}`);
   },
 };
 
@@ -44,13 +44,13 @@ const answer = record({
   next: optional(whole(1)),
 });
 
-/** What a key was. */
+/** The route for a key's change history. */
 export const historyRoute = (store: HttpStore): HttpRoute =>
   route({
     name: 'readHistory',
     method: 'GET',
     path: '/v1/history/{key}',
-    about: 'The last changes of a key, the newest first, as far as the cluster remembers them',
+    about: 'Returns the retained changes to a key, newest first',
     needs: 'read',
     needsRoom: true,
     parameter: { about: 'the key, as in /v1/keys/{key}', example: 'greeting' },
@@ -58,8 +58,8 @@ export const historyRoute = (store: HttpStore): HttpRoute =>
     answers: {
       200: {
         about:
-          'each change with its version, how many milliseconds ago it was made, and what the key had before; ' +
-          'if there may be earlier ones, next is what to ask for as before',
+          'each change with its version, its age in milliseconds and the previous record; ' +
+          'if there may be older changes, pass next as before to get them',
         json: answer.schema,
       },
     },

@@ -1,19 +1,22 @@
-/** Addresses, and names that no name server of the internet gives an address: single words, and RFC 6761, 6762, 8375 and ICANN's `internal`. */
+/**
+ * Matches hosts that an attacker cannot register in public DNS: IP addresses, single labels, the special-use
+ * names of RFC 6761, 6762 and 8375, and ICANN's `internal`.
+ */
 const unownable = /^(?:\[.*\]|[\d.]+|[^.]*|.*\.(?:localhost|local|home\.arpa|internal))$/;
 
 /**
- * The names that a server is called by. A web page can have its own name lead to the server's address, and would then be allowed to read
- * and write here; but its requests still say that name.
+ * The server's host names, for protection against DNS rebinding. A web page can point its own name at the
+ * server's address to gain same-origin access, but its requests still carry that name in the Host header.
  */
 export class HttpHosts {
   readonly #names: () => Iterable<string>;
 
-  /** `*` among the names: any. They may change. */
+  /** `names` returns the current names, which can change. `*` matches any name. */
   constructor(names: () => Iterable<string>) {
     this.#names = names;
   }
 
-  /** `host` is as in the header field of that name; empty where a client of HTTP/1.0 sends none, which no browser is. */
+  /** `host` is the Host header. It is empty if an HTTP/1.0 client omits it, which browsers never do. */
   has(host: string): boolean {
     const name = normalized(host.replace(/:\d*$/, ''));
     if (unownable.test(name)) return true;

@@ -1,16 +1,16 @@
-/** What stands in the bodies of several routes. */
+/** JSON body fields that several routes share. */
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import { invalid, ttlMsOf } from './http-key-requests.ts';
 import { made, optional, text, whole, type Shape } from './http-shapes.ts';
 
-/** Bytes as in a path, with or without escapes. JSON holds characters, which stand for their bytes in UTF-8. */
+/** A key, optionally percent-encoded as in a path. Unescaped characters are encoded as UTF-8. */
 export const keyBytes: Shape<string> = made(text, (written) => {
   const key = unescapeBytes(Buffer.from(written, 'utf8').toString('latin1'));
-  if (key === '') throw invalid('a key has at least one byte');
+  if (key === '') throw invalid('a key must not be empty');
   return key;
 });
 
-/** In milliseconds, 0 for never. */
+/** A duration, parsed to milliseconds. 0 means never. */
 export const duration: Shape<number> = {
   schema: { type: ['number', 'string'], description: 'seconds, or a duration such as 10m' },
   read: (value, place) => ttlMsOf(typeof value === 'number' ? String(value) : text.read(value, place)),
@@ -18,12 +18,12 @@ export const duration: Shape<number> = {
 
 export const version = whole(1);
 
-/** Of a lease, whose time has to end. */
+/** A lease's TTL, which must be finite. */
 export const leaseTtl: Shape<number> = made(optional(duration), (ttlMs = DEFAULT_TTL_MS) => {
   if (ttlMs > 0) return Math.max(TTL_MS_MIN, ttlMs);
-  throw invalid('a lease has a ttl: the seconds that it lives unless it is kept');
+  throw invalid('a lease must have a positive ttl: the seconds until it expires unless renewed');
 });
 
 const DEFAULT_TTL_MS = 10_000;
-/** Below, it would spend its time on the way to the servers. */
+/** A shorter lease could expire before a request reaches the servers. */
 const TTL_MS_MIN = 100;

@@ -1,11 +1,11 @@
-/** What HTTP requests for keys say besides the value. Everything here throws `INVALID_ARGUMENT` for what has no meaning. */
+/** Parses the query parameters of key requests. All parsers throw `INVALID_ARGUMENT` for invalid input. */
 import { KvraftError } from '../../base/errors.ts';
 import { DURATION_RULE, parseDuration } from '../../base/parse-duration.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 
 export const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
-/** The fields of a query, each of which has one of these names. */
+/** Parses a query string in which only `names` are allowed. */
 export function queryFields<Name extends string>(
   query: string,
   ...names: readonly Name[]
@@ -15,7 +15,7 @@ export function queryFields<Name extends string>(
   return fields;
 }
 
-/** The texts of each field of a query, in their order: more than one only of those that may be repeated. */
+/** Returns the values of each query parameter, in order. Only parameters in `repeated` can have more than one. */
 export function queryTexts<Name extends string>(
   query: string,
   names: readonly Name[],
@@ -28,8 +28,8 @@ export function queryTexts<Name extends string>(
     const name = names.find((name) => name === field);
     const earlier = name === undefined ? undefined : fields.get(name);
     if (name === undefined || (earlier !== undefined && !repeated.includes(name))) {
-      const known = names.length === 0 ? 'nothing' : `${names.join(', ')}, each once`;
-      throw invalid(`behind the ? of this request can stand ${known}, not ${part}`);
+      const known = names.length === 0 ? 'nothing' : `${names.join(', ')}`;
+      throw invalid(`unknown or repeated query parameter ${part}; this request accepts ${known}`);
     }
     const text = unescapeBytes(value.replaceAll('+', ' '));
     if (earlier === undefined) fields.set(name, [text]);
@@ -40,29 +40,29 @@ export function queryTexts<Name extends string>(
 
 const nothing: ReadonlyMap<never, never> = new Map<never, never>();
 
-/** Whether a read may be answered by what this server happens to know. */
+/** True if the read can be served from this server's local state. */
 export function isStale(consistency = 'linearizable'): boolean {
   if (consistency === 'linearizable' || consistency === 'stale') return consistency === 'stale';
-  throw invalid(`consistency is linearizable or stale, not ${consistency}`);
+  throw invalid(`consistency must be linearizable or stale, not ${consistency}`);
 }
 
 export function limitOf(limit: string | undefined, most: number): number {
   if (limit === undefined) return most;
   const number = /^\d{1,9}$/.test(limit) ? Number(limit) : 0;
   if (number >= 1 && number <= most) return number;
-  throw invalid(`limit is a number from 1 to ${most}, not ${limit}`);
+  throw invalid(`limit must be a number from 1 to ${most}, not ${limit}`);
 }
 
-/** What a counter changes by. */
+/** Parses the amount to add to a counter. */
 export function changeOf(by = '1'): number {
   if (/^-?\d+$/.test(by)) return Number(by);
-  throw invalid(`by is a whole number, as 5 or -5, not ${by}`);
+  throw invalid(`by must be an integer, such as 5 or -5, not ${by}`);
 }
 
-/** Milliseconds that a key is to live; 0: it stays. */
+/** Parses a TTL into milliseconds. 0 means that the key does not expire. */
 export function ttlMsOf(ttl: string | undefined): number {
   if (ttl === undefined || ttl === 'never') return 0;
   const ttlMs = parseDuration(ttl);
-  if (ttlMs === null) throw invalid(`ttl is ${ttl}, but ${DURATION_RULE}`);
+  if (ttlMs === null) throw invalid(`invalid ttl ${ttl}: ${DURATION_RULE}`);
   return ttlMs;
 }

@@ -7,18 +7,18 @@ import type { HttpStore } from './http-store.ts';
 
 const KEY = '/v1/keys/{key}';
 const parameter = {
-  about: 'bytes, encoded as by encodeURIComponent; a plain slash works, too',
+  about: 'the key, percent-encoded as by encodeURIComponent; slashes need no encoding',
   example: 'greeting',
 };
 
 const conditions = {
-  'If-Match': 'versions in quotes, one of which the key must have, or * for a key that is there',
-  'If-None-Match': '* for a key that is not there',
+  'If-Match': 'quoted versions, one of which the key must have, or * to require that the key exists',
+  'If-None-Match': '* to require that the key does not exist',
 };
 const ETag = 'the version of the key, in quotes';
 const octets = 'application/octet-stream';
 
-/** The keys as resources. */
+/** The routes that expose keys as HTTP resources. */
 export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
   const keys = new HttpKeys(options);
   return [
@@ -26,19 +26,19 @@ export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'readKey',
       method: 'GET',
       path: KEY,
-      about: 'The value of a key',
+      about: 'Returns the value of a key',
       needs: 'read',
       needsRoom: true,
       parameter,
       query: { consistency },
-      headers: { 'If-None-Match': 'versions in quotes that the client has already' },
+      headers: { 'If-None-Match': 'quoted versions that the client has cached' },
       answers: {
         200: {
           about: 'the value, as it was written',
           type: octets,
-          headers: { ETag, 'Kvraft-Ttl': 'seconds that the key has left; absent if it does not expire' },
+          headers: { ETag, 'Kvraft-Ttl': 'the remaining time to live in seconds; absent if the key does not expire' },
         },
-        304: { about: 'the client has this version', headers: { ETag } },
+        304: { about: 'the cached version is current', headers: { ETag } },
       },
       answer: (exchange, { parameter: key, query }) => keys.get(key, query.consistency, exchange),
     }),
@@ -46,16 +46,16 @@ export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'writeKey',
       method: 'PUT',
       path: KEY,
-      about: 'Sets the key to the body',
+      about: 'Sets the value of a key to the request body',
       needs: 'write',
       needsRoom: true,
       parameter,
       query: { ttl, lease },
       headers: { ...conditions, ...fenceHeader },
-      body: { about: 'the value: bytes' },
+      body: { about: 'the value, as raw bytes' },
       answers: {
-        201: { about: 'the key is new', headers: { ETag } },
-        204: { about: 'the key has the value', headers: { ETag } },
+        201: { about: 'the key was created', headers: { ETag } },
+        204: { about: 'the value was replaced', headers: { ETag } },
       },
       answer: (exchange, { parameter: key, query }) =>
         keys.put(key, { ttlMs: query.ttl, ...query.lease }, exchange),
@@ -64,36 +64,36 @@ export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'deleteKey',
       method: 'DELETE',
       path: KEY,
-      about: 'Deletes the key',
+      about: 'Deletes a key',
       needs: 'write',
       needsRoom: true,
       parameter,
       query: {},
       headers: { ...conditions, ...fenceHeader },
-      answers: { 204: { about: 'the key is gone' } },
+      answers: { 204: { about: 'the key was deleted' } },
       answer: (exchange, { parameter: key }) => keys.delete(key, exchange),
     }),
     route({
       name: 'changeKey',
       method: 'PATCH',
       path: KEY,
-      about: 'Counts, gives another time to live, or swaps the value',
+      about: 'Increments a counter, changes the time to live, or swaps the value',
       needs: 'write',
       needsRoom: true,
       isOperation: true,
       parameter,
       query: {
         op: {
-          ...word('what is done', { enum: ['increment', 'touch', 'getset'] }),
+          ...word('the operation', { enum: ['increment', 'touch', 'getset'] }),
           ...{ isRequired: true, example: 'getset' },
         },
-        by: word('increment: what is added, 1 unless it is said'),
-        ttl: word(`increment of a key that is not there, and touch: ${TTL}, or never`),
+        by: word('increment: the amount to add, 1 by default'),
+        ttl: word(`the time to live for touch, or for a key that increment creates: ${TTL}, or never`),
       },
       headers: fenceHeader,
       body: { about: 'getset: the new value', isOptional: true },
       answers: {
-        200: { about: 'the new number, the value, or the previous value', type: octets, headers: { ETag } },
+        200: { about: 'the new number (increment), the value (touch) or the previous value (getset)', type: octets, headers: { ETag } },
         204: { about: 'getset: the key did not exist', headers: { ETag } },
       },
       answer: (exchange, { parameter: key }) => keys.operate(key, exchange),

@@ -8,7 +8,7 @@ import { receiveOperation } from './http-operations.ts';
 import type { ReadRecord, WriteOp, WriteResult } from '../../service/kv-service.ts';
 import { deadlineOf, read, write, type HttpStore } from './http-store.ts';
 
-/** The keys as resources: values as they are, versions as ETags, conditions as HTTP has them. */
+/** Serves keys as HTTP resources, with raw values, versions as ETags, and standard conditional requests. */
 export class HttpKeys {
   readonly #options: HttpStore;
 
@@ -20,12 +20,12 @@ export class HttpKeys {
     checkKey(key);
     read(this.#options, exchange, isStale, (view) => {
       const record = view.get(key);
-      if (record === undefined) exchange.fail(new KvraftError('NOT_FOUND', 'there is no such key'));
+      if (record === undefined) exchange.fail(new KvraftError('NOT_FOUND', 'key not found'));
       else if (exchange.hasCapacity(record.value.length)) answerRead(record, view.stampMs, exchange);
     });
   }
 
-  /** Does what stands behind `op=`. */
+  /** Executes the operation named by the `op` query parameter. */
   operate(key: string, exchange: HttpExchange): void {
     checkKey(key, this.#options.keyBytesMax);
     const { valueBytesMax } = this.#options;
@@ -58,7 +58,7 @@ export class HttpKeys {
       this.#writeIf(conditions, exchange, (state) => ({ op: 'delete', key, version: state ?? NO_VERSION }));
   }
 
-  /** A write, perhaps behind a check whether the key is there. */
+  /** Executes a write, optionally preceded by an existence check that decides between 201 and 204. */
   #write(ops: readonly WriteOp[], exchange: HttpExchange): void {
     this.#execute(ops, deadlineOf(this.#options), exchange, (result, first) =>
       answerWrite(result, first !== result && first.status === 'ok', exchange),
@@ -66,8 +66,8 @@ export class HttpKeys {
   }
 
   /**
-   * Writes if the key is as the conditions want it. That is tried for the state that it most likely has; where it turns out to have
-   * another one, in which they hold as well, for that one.
+   * Executes a conditional write. The first attempt assumes the key's most likely state. If the key has a
+   * different state that also satisfies the conditions, the write is retried with that state.
    */
   #writeIf(conditions: HttpConditions, exchange: HttpExchange, opFor: (state: KeyState) => WriteOp): void {
     const deadlineMs = deadlineOf(this.#options);
@@ -93,19 +93,22 @@ export class HttpKeys {
   }
 }
 
-/** Throws for what can be no key. One that is there may have come by a protocol that takes longer ones than this. */
+/**
+ * Throws if the key is empty or too long. The default limit is the ceiling, because another protocol may have
+ * created a longer key than HTTP allows.
+ */
 export function checkKey(key: string, bytesMax: number = limits.keyBytesCeiling): void {
   if (key === '') {
     throw new KvraftError(
       'INVALID_ARGUMENT',
-      'a key has at least one byte; /v1/keys without a slash lists keys',
+      'a key must not be empty; to list keys, use /v1/keys without a trailing slash',
     );
   }
   if (key.length > bytesMax)
-    throw new KvraftError('TOO_LARGE', `a key of ${key.length} bytes, where ${bytesMax} are allowed`);
+    throw new KvraftError('TOO_LARGE', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
 }
 
-/** How a write ends that found the key in another state than it was for. */
+/** Write statuses which mean that the key was not in the expected state. */
 const conflicts: ReadonlySet<WriteResult['status']> = new Set(['not-found', 'version-mismatch', 'exists']);
 
 const valueHeaders = { 'Content-Type': 'application/octet-stream' };
@@ -122,16 +125,16 @@ function answerRead(
   if (!conditions.matches(version)) return exchange.fail(otherVersion(version));
   const headers = {
     ETag: etagOf(version),
-    // Whoever keeps it asks each time whether it still holds.
+    // Caches can store the value, but must revalidate it on every use.
     'Cache-Control': 'no-cache',
     ...(expiresAtMs === 0 ? {} : { 'Kvraft-Ttl': Math.max(1, Math.ceil((expiresAtMs - stampMs) / 1_000)) }),
   };
   if (conditions.isKnown(version)) return exchange.answer(304, headers, null);
-  // The store's own bytes last no longer than this turn.
+  // Copy the value: the store's buffer is valid only during this event-loop iteration.
   exchange.answer(200, { ...headers, ...valueHeaders }, Buffer.from(value));
 }
 
-/** `isNew`: if it was done, it made the key. */
+/** `isNew` is true if the write, when successful, created the key. */
 function answerWrite({ status, version, value }: WriteResult, isNew: boolean, exchange: HttpExchange): void {
   const headers = { ETag: etagOf(version) };
   switch (status) {
@@ -146,24 +149,24 @@ function answerWrite({ status, version, value }: WriteResult, isNew: boolean, ex
     case 'not-found': {
       const isConditional = exchange.headers['if-match'] !== undefined;
       return exchange.fail(
-        new KvraftError(isConditional ? 'VERSION_MISMATCH' : 'NOT_FOUND', 'there is no such key'),
+        new KvraftError(isConditional ? 'VERSION_MISMATCH' : 'NOT_FOUND', 'key not found'),
       );
     }
     case 'not-a-number':
       return exchange.fail(
-        new KvraftError('NOT_A_NUMBER', 'the value is no whole number from 0 to 2^64 − 1'),
+        new KvraftError('NOT_A_NUMBER', 'the value is not an integer from 0 to 2^64 − 1'),
       );
     case 'quota-exceeded':
       return exchange.fail(
-        new KvraftError('QUOTA_EXCEEDED', 'there is no more room under a quota that the key belongs to'),
+        new KvraftError('QUOTA_EXCEEDED', 'the write would exceed a quota that applies to the key'),
       );
     case 'fenced':
       return exchange.fail(
-        new KvraftError('FENCED', 'the lock is not held under this token: the key was left as it is'),
+        new KvraftError('FENCED', 'the lock is not held with this token: the key was not changed'),
       );
     case 'lease-not-found':
-      return exchange.fail(new KvraftError('LEASE_LOST', 'the lease has ended: the key was left as it is'));
+      return exchange.fail(new KvraftError('LEASE_LOST', 'the lease has expired or was revoked: the key was not changed'));
     default:
-      return exchange.fail(new KvraftError('INTERNAL', `the key was left as it is: ${status}`));
+      return exchange.fail(new KvraftError('INTERNAL', `the key was not changed: ${status}`));
   }
 }

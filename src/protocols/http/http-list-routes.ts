@@ -8,9 +8,9 @@ import { valueFields } from './http-values.ts';
 
 const path = '/v1/keys';
 
-const prefix = bytes('what the keys begin with');
+const prefix = bytes('the key prefix');
 const limit: QueryField<number> = {
-  about: 'how many keys at most',
+  about: 'the maximum number of keys',
   schema: { type: 'integer', minimum: 1, maximum: pageKeysMax },
   read: (text) => limitOf(text, pageKeysMax),
 };
@@ -34,7 +34,7 @@ const page = record({
 });
 const count = record({ count: whole(0) });
 
-/** What is asked of all keys that begin so. */
+/** The routes that list, count and delete keys by prefix. */
 export function listRoutes(options: HttpStore): readonly HttpRoute[] {
   const lists = new HttpLists(options);
   return [
@@ -42,22 +42,22 @@ export function listRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'listKeys',
       method: 'GET',
       path,
-      about: 'A page of the keys, in order, as they are at one moment; or their number',
+      about: 'Returns a consistent page of keys in sorted order, or the number of keys',
       needs: 'read',
       needsRoom: true,
       query: {
         prefix,
-        start: bytes('the first key, or the `next` of the page before'),
+        start: bytes('the first key, or `next` from the previous page'),
         limit,
         consistency,
-        details: isAsked('with when each key was made, how often it was changed, and what it takes'),
+        details: isAsked('include the creation version, number of changes, size, ttl and lease of each key'),
         values: valuesField,
-        delimiter: bytes('keys that have it behind the prefix are told as one folder'),
-        count: isAsked('only how many there are'),
+        delimiter: bytes('group keys that contain this delimiter after the prefix into folders'),
+        count: isAsked('return only the number of keys'),
       },
       answers: {
         200: {
-          about: 'the keys; there are more as long as `next` is not null',
+          about: 'the keys; more pages follow unless `next` is null',
           json: { anyOf: [page.schema, count.schema] },
         },
       },
@@ -68,7 +68,7 @@ export function listRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'deleteKeys',
       method: 'DELETE',
       path,
-      about: 'Deletes all keys that begin so, one after the other',
+      about: 'Deletes all keys with a prefix; the deletion is not atomic',
       needs: 'write',
       needsRoom: true,
       query: {
@@ -78,12 +78,12 @@ export function listRoutes(options: HttpStore): readonly HttpRoute[] {
           read(text) {
             if (text !== undefined) return text;
             throw invalid(
-              'prefix says what the keys begin with that are deleted; an empty one is for all keys',
+              'prefix is required; use an empty prefix to delete all keys',
             );
           },
         },
       },
-      answers: { 200: { about: 'how many there were', json: record({ deleted: whole(0) }).schema } },
+      answers: { 200: { about: 'the number of keys deleted', json: record({ deleted: whole(0) }).schema } },
       answer: (exchange, { query }) => lists.deleteAll(query.prefix, exchange),
     }),
   ];

@@ -9,7 +9,7 @@ import { bothWays as test } from '../../listeners/threads/both-ways.test-support
 
 const MIB = 1_024 * 1_024;
 
-test('a value comes back byte by byte, under its version', async (t) => {
+test('a binary value is returned unchanged, with its version', async (t) => {
   const { ask } = await start(t);
   const value = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
   const written = await ask('PUT', '/v1/keys/a/b%20%00%ff?ttl=60', { body: value });
@@ -26,7 +26,7 @@ test('a value comes back byte by byte, under its version', async (t) => {
   }
 });
 
-test('what has no meaning is refused, says why, and does nothing', async (t) => {
+test('an invalid request is rejected with a reason and has no effect', async (t) => {
   const { ask, service } = await start(t);
   const refused: [
     method: string,
@@ -66,7 +66,7 @@ test('what has no meaning is refused, says why, and does nothing', async (t) => 
   assert.equal(service.machine.version, 0);
 });
 
-test('a server answers to its own names alone, as a web page may have its own lead there', async (t) => {
+test('the server rejects unknown host names, to prevent DNS rebinding', async (t) => {
   const { listener, service } = await start(t);
   const statusFor = async (
     host: string,
@@ -91,7 +91,7 @@ test('a server answers to its own names alone, as a web page may have its own le
     ...['kv.default.svc.cluster.local', 'kv.internal', 'KV-0.example.org:8100', 'kv-0.example.org.'],
   ];
   for (const host of known) assert.match((await statusFor(`Host: ${host}\r\n`)) ?? '', /^20[14]$/, host);
-  assert.equal(await statusFor('', '/v1/keys/k', '1.0'), '204', 'no browser leaves the field out');
+  assert.equal(await statusFor('', '/v1/keys/k', '1.0'), '204', 'browsers never omit the Host header');
   const { version } = service.machine;
   for (const host of [
     'example.org',
@@ -105,7 +105,7 @@ test('a server answers to its own names alone, as a web page may have its own le
   assert.equal(service.machine.version, version + 1);
 });
 
-test('a target may name the server, as clients write it that take it for a proxy', async (t) => {
+test('the server accepts absolute-form targets, which clients send to proxies', async (t) => {
   const { listener } = await start(t);
   const client = new RawClient(listener.port);
   client.send(
@@ -118,7 +118,7 @@ test('a target may name the server, as clients write it that take it for a proxy
   client.socket.destroy();
 });
 
-test('a transfer coding that is not undone is refused', async (t) => {
+test('an unsupported transfer coding is rejected', async (t) => {
   const { listener, service } = await start(t);
   const client = new RawClient(listener.port);
   client.send(`${head('PUT', '/v1/keys/k', 'Transfer-Encoding: gzip, chunked')}0\r\n\r\n`);
@@ -127,14 +127,14 @@ test('a transfer coding that is not undone is refused', async (t) => {
   client.socket.destroy();
 });
 
-test('no cache keeps an answer: a key may be there, or be another, the next moment', async (t) => {
+test('no response can be served from a cache without revalidation', async (t) => {
   const { ask, listener } = await start(t);
   const cached = async (method: string, path: string, init: RequestInit = {}): Promise<string | null> =>
     (await ask(method, path, init)).headers.get('cache-control');
   const k = '/v1/keys/k';
   assert.equal(await cached('GET', k), 'no-store');
   assert.equal(await cached('PUT', k), 'no-store');
-  // It may be kept by those who ask each time whether it still holds.
+  // A value can be cached, but must be revalidated on every use.
   assert.equal(await cached('GET', k), 'no-cache');
   assert.equal(await cached('GET', k, { headers: { 'If-None-Match': '"1"' } }), 'no-cache');
   for (const path of ['/v1/keys', '/page', '/nothing', '/v1/keys/%zz'])
@@ -146,7 +146,7 @@ test('no cache keeps an answer: a key may be there, or be another, the next mome
   assert.match(client.received, /Cache-Control: no-store/);
 });
 
-test('an error says whether the write surely did not happen, or may have', async (t) => {
+test('an error states whether the write was not applied or has an unknown outcome', async (t) => {
   const { ask, service } = await start(t, { silent: true });
   const fails = async (method: string, error: KvraftError): Promise<unknown[]> => {
     const asked = ask(method, '/v1/keys/k');
@@ -171,7 +171,7 @@ test('a stale read needs no majority', async (t) => {
   assert.deepEqual(await list.json(), { keys: [{ key: 'k', version: 1 }], next: null });
 });
 
-test('values go in and out up to their limit, and larger ones are refused, however they come', async (t) => {
+test('values up to the size limit are accepted, and larger ones are rejected with any transfer encoding', async (t) => {
   const { ask, admission, service } = await start(t);
   const value = Buffer.alloc(limits.valueBytesMax, 'v');
   const inParts = (size: number): RequestInit => ({
@@ -197,7 +197,7 @@ interface List {
   readonly next: string | null;
 }
 
-test('lists have the keys with a prefix, page by page, ready to be put into paths', async (t) => {
+test('a list returns the keys with a prefix in pages, percent-encoded', async (t) => {
   const { ask, service } = await start(t);
   const keys = Array.from({ length: 2_500 }, (_, i) => `log/${String(i).padStart(4, '0')} \xff`);
   fill(service, ['a', ...keys, 'lof', 'lp']);
@@ -221,10 +221,10 @@ test('lists have the keys with a prefix, page by page, ready to be put into path
   assert.deepEqual(await list('prefix=nothing+here'), { keys: [], next: null });
   fill(service, ['z1', 'z2', 'z3'], Buffer.alloc(limits.valueBytesMax));
   const long = await list('prefix=z');
-  assert.deepEqual([long.keys.length, long.next], [3, null], 'the length of values makes no pages');
+  assert.deepEqual([long.keys.length, long.next], [3, null], 'value sizes do not affect paging');
 });
 
-test('a client that is gone takes nothing with it', async (t) => {
+test('a client that disconnects leaks no resources', async (t) => {
   const { listener, service, admission, ask } = await start(t, { silent: true });
   const client = new RawClient(listener.port);
   client.send(`${head('PUT', '/v1/keys/k', 'Content-Length: 1')}x`);
@@ -236,7 +236,7 @@ test('a client that is gone takes nothing with it', async (t) => {
   while (admission.inFlightBytes > 0) await new Promise(setImmediate);
 });
 
-test('requests that a client sends ahead are executed and answered in their order', async (t) => {
+test('pipelined requests are executed and answered in order', async (t) => {
   const { listener } = await start(t);
   const client = new RawClient(listener.port);
   const requests = Array.from({ length: 10 }, (_, i) =>
@@ -249,7 +249,7 @@ test('requests that a client sends ahead are executed and answered in their orde
   client.socket.destroy();
 });
 
-test('a client that sends too many requests ahead is cut off', async (t) => {
+test('a client that pipelines too many requests is disconnected', async (t) => {
   const { listener, service, admission } = await start(t, { silent: true });
   const client = new RawClient(listener.port);
   client.send(head('GET', '/v1/keys/k').repeat(10_000));
@@ -257,11 +257,11 @@ test('a client that sends too many requests ahead is cut off', async (t) => {
   while (service.isIdle || admission.connections > 0) await new Promise(setImmediate);
   assert.equal(service.waitingReads, 1);
   service.finishOne();
-  assert.equal(service.waitingReads, 0, 'nothing more is done for who is gone');
+  assert.equal(service.waitingReads, 0, 'no further requests run for a disconnected client');
   assert.deepEqual([admission.connections, admission.inFlightBytes], [0, 0]);
 });
 
-test('noise is answered with an error, and a request that breaks off does nothing', async (t) => {
+test('malformed input gets an error, and a truncated request has no effect', async (t) => {
   const { listener, service, admission, ask } = await start(t);
   for (const noise of [
     '\0\x01\x02\r\n\r\n',
@@ -282,7 +282,7 @@ test('noise is answered with an error, and a request that breaks off does nothin
   assert.equal(service.machine.version, 0);
 });
 
-test('an error in what follows a request is not taken for its answer', async (t) => {
+test('a parse error after a request is not sent as the response to that request', async (t) => {
   const { listener, service } = await start(t, { silent: true });
   const client = new RawClient(listener.port);
   client.send(`${head('PUT', '/v1/keys/k', 'Content-Length: 1')}xnoise\r\n\r\n`);
@@ -292,7 +292,7 @@ test('an error in what follows a request is not taken for its answer', async (t)
   assert.deepEqual(client.received.match(/HTTP\/1.1 \d+/g), ['HTTP/1.1 201']);
 });
 
-test('a client who ends his side is answered all that he has asked in whole', async (t) => {
+test('a client that half-closes gets responses to all complete requests', async (t) => {
   const { listener } = await start(t);
   const statuses = async (asked: string): Promise<string> => {
     const client = new RawClient(listener.port);
@@ -309,7 +309,7 @@ test('a client who ends his side is answered all that he has asked in whole', as
   assert.equal(await statuses(head('GET', '/v1/changes')), '200', 'a stream ends');
 });
 
-test('a client that does not get its request out is cut off', async (t) => {
+test('a client that does not finish its request in time is disconnected', async (t) => {
   const { listener, admission } = await start(t, { receiveMsMax: 100 });
   const [silent, slow, slower] = ['', 'GET / HT', head('PUT', '/v1/keys/k', 'Content-Length: 9')].map(
     (text) => {
@@ -324,7 +324,7 @@ test('a client that does not get its request out is cut off', async (t) => {
   assert.equal(admission.inFlightBytes, 0);
 });
 
-test('a server that holds as much as it may refuses keys and still tells of itself; slow clients are cut off', async (t) => {
+test('at its memory limit, the server rejects key requests, serves status pages and disconnects slow clients', async (t) => {
   const clock = new ManualClock();
   const { listener, ask, admission } = await start(t, { clock, inFlightBytesMax: 1_000 });
   const slow = new RawClient(listener.port);
@@ -338,7 +338,7 @@ test('a server that holds as much as it may refuses keys and still tells of itse
   assert.equal((await ask('PUT', '/v1/keys/k')).status, 201);
 });
 
-test('a full server keeps a client who takes a long answer slowly, and cuts off one who takes nothing', async (t) => {
+test('at its memory limit, the server keeps a client that reads slowly and disconnects one that does not read', async (t) => {
   const clock = new ManualClock();
   const { listener, service, admission } = await start(t, { clock, inFlightBytesMax: 40 * MIB });
   const value = Buffer.alloc(16 * MIB, 'v');
@@ -351,7 +351,7 @@ test('a full server keeps a client who takes a long answer slowly, and cuts off 
     while (admission.inFlightBytes < before + MIB) await new Promise(setImmediate);
     return socket;
   };
-  // Others hold the rest.
+  // Simulate other clients that use the remaining memory.
   const [slow, never] = [await asking(), await asking()];
   admission.adjust(30 * MIB, 30 * MIB);
   let bytes = 0;
@@ -370,10 +370,10 @@ test('a full server keeps a client who takes a long answer slowly, and cuts off 
   await once(never.resume(), 'close');
   slow.on('data', (chunk) => (bytes += chunk.length)).resume();
   while (bytes < value.length && !slow.closed) await new Promise(setImmediate);
-  assert.ok(bytes >= value.length, `${bytes} bytes came`);
+  assert.ok(bytes >= value.length, `${bytes} bytes were received`);
 });
 
-test('requests with long bodies, short ones and none follow each other, whether their bodies are wanted or not', async (t) => {
+test('requests with large, small and empty bodies can be pipelined, whether or not their bodies are read', async (t) => {
   const { listener } = await start(t);
   const client = new RawClient(listener.port);
   const lengths = [0, 1, 8_192, 8_193, 70_000, 1, 300_000, 0];
@@ -394,7 +394,7 @@ test('requests with long bodies, short ones and none follow each other, whether 
   client.socket.destroy();
 });
 
-test('a request behind the last answer of a server that stops is not executed', async (t) => {
+test('a request pipelined after the last response of a stopping server is not executed', async (t) => {
   const { listener, service } = await start(t, { silent: true });
   const client = new RawClient(listener.port);
   client.send(['a', 'b'].map((key) => `${head('PUT', `/v1/keys/${key}`, 'Content-Length: 1')}x`).join(''));
@@ -409,7 +409,7 @@ test('a request behind the last answer of a server that stops is not executed', 
   assert.ok(service.isIdle);
 });
 
-test('a client too many gets no keys, but is told how the server is', async (t) => {
+test('a client beyond the connection limit can read status pages but not keys', async (t) => {
   const { listener, ask, admission } = await start(t, { connectionsMax: 1 });
   const first = new RawClient(listener.port);
   first.send(head('GET', '/v1/keys/k'));
@@ -423,7 +423,7 @@ test('a client too many gets no keys, but is told how the server is', async (t) 
   assert.equal((await ask('GET', '/v1/keys/k')).status, 404);
 });
 
-test('stop answers what was received and closes the connections, also of clients that stay', async (t) => {
+test('stop responds to received requests and closes all connections, including idle ones', async (t) => {
   const clock = new ManualClock();
   const { listener, service } = await start(t, { clock, silent: true });
   const [busy, idle, silent] = [1, 2, 3].map(() => new RawClient(listener.port)) as [
@@ -444,7 +444,7 @@ test('stop answers what was received and closes the connections, also of clients
   assert.equal(listener.connections, 0);
 });
 
-test('stop does not wait for ever for a request that is never answered', async (t) => {
+test('stop does not wait forever for a request that is never answered', async (t) => {
   const clock = new ManualClock();
   const { listener, service } = await start(t, { clock, silent: true });
   const client = new RawClient(listener.port);

@@ -16,15 +16,15 @@ import type { Http1Request } from '../../listeners/http1/http1-request.ts';
 import { clientPort, deaf, stoppingMsMax, type ListenerOptions } from '../../listeners/socket-listener.ts';
 
 export interface HttpListenerOptions extends ListenerOptions, HttpStore, HttpConnectionSetup {
-  /** Names of the server; null: those that clients call it by are not looked at. */
+  /** The server's host names, or null to skip the Host check. */
   readonly hosts: HttpHosts | null;
-  /** What is served beside the keys. */
+  /** Routes to serve in addition to the built-in ones. */
   readonly routes: readonly HttpRoute[];
-  /** How long a client may take to send a request, a minute unless it is said. */
+  /** How long a client can take to send a request. Defaults to one minute. */
   readonly receiveMsMax?: number;
 }
 
-/** Connections beyond the server's limit: whoever watches it wants to know most when it is full. */
+/** Connections accepted beyond the server's limit, so that monitoring still works when the server is full. */
 export const beyondMax = 32;
 
 /** All routes of an HTTP port. */
@@ -38,14 +38,14 @@ export const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =
     ...loginRoutes(options),
   ]);
 
-/** Serves HTTP on one port, by one table of routes. */
+/** Serves a route table over HTTP on one port. */
 export class HttpListener implements Listener {
   readonly #options: HttpListenerOptions;
   readonly #router: HttpRouter;
   readonly #connections = new Set<HttpConnection>();
   readonly #port: ClientPort;
   #beyond = 0;
-  /** Hears of each connection that ends once the port is closed. */
+  /** Called for each connection that closes after the port has closed. */
   #onClosed: (() => void) | null = null;
 
   constructor(options: HttpListenerOptions) {

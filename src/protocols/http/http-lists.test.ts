@@ -4,7 +4,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { fill, start } from './http.test-support.ts';
 
-test('a list tells values and what is known of each key', async (t) => {
+test('a list includes values and key metadata on request', async (t) => {
   const { ask, service } = await start(t);
   service.machine.upgrade(2, service.stampMs);
   const read = async (query: string): Promise<unknown> => (await ask('GET', `/v1/keys?${query}`)).json();
@@ -34,7 +34,7 @@ test('a list tells values and what is known of each key', async (t) => {
   assert.match(JSON.stringify(await read('values=hex')), /values is text or base64, not hex/);
 });
 
-test('keys behind a delimiter are one folder', async (t) => {
+test('keys that share a prefix up to the delimiter are listed as one folder', async (t) => {
   const { ask, service } = await start(t);
   fill(service, ['a', 'a/1', 'a/2/x', 'b%/1', 'c']);
   const read = async (query: string): Promise<unknown> => (await ask('GET', `/v1/keys?${query}`)).json();
@@ -49,10 +49,10 @@ test('keys behind a delimiter are one folder', async (t) => {
     folders: [],
     next: 'a%2F2%2Fx',
   });
-  assert.equal(service.machine.pinned.count, 0, 'nothing is held for a list that was answered');
+  assert.equal(service.machine.pinned.count, 0, 'a completed list keeps no version pinned');
 });
 
-test('all keys that begin so are counted and deleted, and no others', async (t) => {
+test('count and delete cover exactly the keys with the prefix', async (t) => {
   const { ask, service } = await start(t);
   const keys = Array.from({ length: 2_300 }, (_, i) => `log/${i}`);
   fill(service, ['lof', ...keys, 'log0']);
@@ -66,7 +66,7 @@ test('all keys that begin so are counted and deleted, and no others', async (t) 
   assert.deepEqual(await answer('DELETE', '?prefix='), { deleted: 0 });
 });
 
-test('a count is right whatever has come and gone since the last one, and holds nothing afterwards', async (t) => {
+test('a count is correct after keys are created, deleted or expired, and leaves no version pinned', async (t) => {
   const { ask, service } = await start(t);
   service.machine.upgrade(2, service.stampMs);
   const count = async (query: string): Promise<unknown> =>
@@ -82,7 +82,7 @@ test('a count is right whatever has come and gone since the last one, and holds 
   assert.deepEqual(await count('prefix=log/'), { count: 2_999 });
   assert.deepEqual(await count('prefix=log/&start=log/new'), { count: 1 });
   assert.deepEqual(await count('prefix='), { count: 3_000 });
-  // Time has ended some that are still stored.
+  // Some keys have expired but are still stored.
   const put = { value: Buffer.from('v'), flags: 0, ttlMs: 10, when: 'always' } as const;
   const ops = Array.from({ length: 900 }, (_, i) => ({ op: 'set', key: `short/${i}`, ...put }) as const);
   service.write(ops, 0, () => undefined);
@@ -94,7 +94,7 @@ test('a count is right whatever has come and gone since the last one, and holds 
   assert.deepEqual(await count('prefix='), { count: 3_000 });
   assert.equal(service.machine.pinned.count, 0);
 
-  // Their removal, which is told later, is not counted once more.
+  // The later removal of the expired keys must not be counted twice.
   fill(
     service,
     Array.from({ length: 2_000 }, (_, i) => `short/lasting/${i}`),
@@ -107,7 +107,7 @@ test('a count is right whatever has come and gone since the last one, and holds 
   assert.deepEqual(await count('prefix=short/'), { count: 2_000 });
 });
 
-test('a list has what its reader may see, and he deletes only where all is his', async (t) => {
+test('a list includes only readable keys, and deleting a prefix requires write permission on all of it', async (t) => {
   const store = new GuardedStore(nodeClock);
   const { ask } = await start(t, { store });
   const as = (user: string, password: string): RequestInit => ({

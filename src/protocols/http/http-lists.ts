@@ -10,27 +10,26 @@ import { writtenValue, type ValueStyle } from './http-values.ts';
 import { KeyCount } from './key-count.ts';
 import { batchFailureOf } from '../../wire/op-failures.ts';
 
-/** One page of a list of keys has so many of them, and about so many bytes. */
+/** The maximum number of keys, and the approximate maximum size, of one page. */
 export const pageKeysMax = 1_000;
 const pageBytesMax = 1_024 * 1_024;
 
-/** Keys that are deleted at a time. */
+/** The number of keys deleted per write. */
 const DELETED_MAX = 500;
 
-/** What a list is to have. */
 export interface ListQuery {
   readonly prefix: string;
   readonly start: string;
   readonly limit: number;
   readonly consistency: boolean;
-  /** Empty: there are no folders. */
+  /** If empty, keys are not grouped into folders. */
   readonly delimiter: string;
   readonly details: boolean;
-  /** Undefined: no values. */
+  /** If undefined, values are omitted. */
   readonly values: ValueStyle | undefined;
 }
 
-/** What is asked of all keys that begin so. Much of it takes long, and is done piece by piece. */
+/** Lists, counts and deletes keys by prefix. These operations can be slow, so they run in chunks. */
 export class HttpLists {
   readonly #options: HttpStore;
   readonly #work: PacedWork;
@@ -40,7 +39,7 @@ export class HttpLists {
     this.#work = new PacedWork(options.clock);
   }
 
-  /** One page of the keys, as they are at one moment, escaped as in a path. */
+  /** Responds with a consistent page of percent-encoded keys. */
   list(query: ListQuery, exchange: HttpExchange): void {
     this.#read(query, exchange, (scan, stampMs) => {
       if (query.delimiter !== '') return this.#listFolders(query, scan, stampMs, exchange);
@@ -57,7 +56,7 @@ export class HttpLists {
     });
   }
 
-  /** How many there are. */
+  /** Responds with the number of keys. */
   count(query: Pick<ListQuery, 'prefix' | 'start' | 'consistency'>, exchange: HttpExchange): void {
     this.#read(query, exchange, (scan) => {
       const counting = new KeyCount(scan, boundsOf(query));
@@ -73,7 +72,9 @@ export class HttpLists {
     });
   }
 
-  /** Deletes all of them, each by itself: as one, the deletes of many long values would hold up the cluster. */
+  /**
+   * Deletes all keys with the prefix, non-atomically. One atomic deletion of many large values would stall the cluster.
+   */
   deleteAll(prefix: string, exchange: HttpExchange): void {
     const bounds = boundsOf({ prefix, start: '' });
     let deleted = 0;
@@ -137,7 +138,7 @@ export class HttpLists {
     );
   }
 
-  /** As long as there is somebody who waits for it; then calls `end`. */
+  /** Runs `chunk` until it returns false or the client disconnects, then calls `end`. */
   #inPieces(exchange: HttpExchange, piece: () => boolean, end: () => void = () => undefined): void {
     this.#work.add(() => {
       let isMore = false;
@@ -180,10 +181,10 @@ const boundsOf = ({
   end: prefixEnd(prefix),
 });
 
-/** What was deleted before is gone. */
+/** Adds the number of keys that were already deleted to an error, whose outcome then becomes unknown. */
 function stopped(deleted: number, error: KvraftError): KvraftError {
   if (deleted === 0) return error;
   const { code, retryable } = error;
-  const message = `${deleted} keys were deleted, then: ${error.message}`;
+  const message = `failed after deleting ${deleted} keys: ${error.message}`;
   return new KvraftError(code, message, { outcome: 'unknown', retryable, cause: error });
 }

@@ -9,13 +9,13 @@ const LOCK = '/v1/locks/{name}';
 const LEASE = '/v1/leases/{lease}';
 
 const lockName = { about: 'a key, encoded as by encodeURIComponent', example: 'locks%2Fjobs' };
-const leaseName = { about: 'what POST /v1/leases has answered', example: '1' };
+const leaseName = { about: 'the lease id returned by POST /v1/leases', example: '1' };
 const lifetime: Shape<number> = {
   ...whole(0),
-  schema: { type: 'number', description: 'seconds that it lives unless it is kept' },
+  schema: { type: 'number', description: 'seconds until expiry unless renewed' },
 };
 
-/** Locks, and the leases that keys can hang on. */
+/** The routes for locks and leases. */
 export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
   const locks = new HttpLocks(options);
   const common = { needs: 'write', needsRoom: true } as const;
@@ -25,7 +25,7 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'acquireLock',
       method: 'POST',
       path: LOCK,
-      about: 'Acquires a lock, and waits for it if that is asked for',
+      about: 'Acquires a lock, optionally waiting for it',
       parameter: lockName,
       body: {
         shape: record({ ttl: leaseTtl, wait: optional(duration), value: optional(text) }),
@@ -33,7 +33,7 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       },
       answers: {
         200: {
-          about: 'the lock is held under this token; 409 if it was not free in time',
+          about: 'the lock was acquired with this fencing token; 409 if it did not become free in time',
           json: record({ token: whole(1), lease: whole(1), ttl: lifetime }).schema,
         },
       },
@@ -45,10 +45,10 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'keepLock',
       method: 'PUT',
       path: LOCK,
-      about: 'Begins the time of the lock anew',
+      about: 'Renews a lock',
       parameter: lockName,
       query: { token },
-      answers: { 204: { about: 'it is held for its whole ttl from now on; 412 if it was lost' } },
+      answers: { 204: { about: 'the lock was renewed for its full ttl; 412 if it was lost' } },
       answer: (exchange, { parameter, query }) => locks.keep(parameter, query.token, exchange),
     }),
     route({
@@ -56,10 +56,10 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'releaseLock',
       method: 'DELETE',
       path: LOCK,
-      about: 'Gives the lock back',
+      about: 'Releases a lock',
       parameter: lockName,
       query: { token },
-      answers: { 204: { about: 'it is free; 412 if it was lost before' } },
+      answers: { 204: { about: 'the lock was released; 412 if it was already lost' } },
       answer: (exchange, { parameter, query }) => locks.release(parameter, query.token, exchange),
     }),
     route({
@@ -67,7 +67,7 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'grantLease',
       method: 'POST',
       path: '/v1/leases',
-      about: 'Makes a lease: keys that are written with it go when it ends',
+      about: 'Creates a lease. Keys attached to the lease are deleted when it expires',
       body: { shape: record({ ttl: leaseTtl }), example: { ttl: '1m' } },
       answers: {
         200: {
@@ -82,9 +82,9 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'keepLease',
       method: 'PUT',
       path: LEASE,
-      about: 'Begins the time of the lease anew',
+      about: 'Renews a lease',
       parameter: leaseName,
-      answers: { 204: { about: 'it lives for its whole ttl from now on; 404 if it has ended' } },
+      answers: { 204: { about: 'the lease was renewed for its full ttl; 404 if it has expired or was revoked' } },
       answer: (exchange, { parameter }) =>
         locks.changeLease('lease-keep-alive', leaseId(parameter), exchange),
     }),
@@ -93,9 +93,9 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       name: 'revokeLease',
       method: 'DELETE',
       path: LEASE,
-      about: 'Ends the lease, and with it its keys',
+      about: 'Revokes a lease and deletes its keys',
       parameter: leaseName,
-      answers: { 204: { about: 'it has ended; 404 if it had before' } },
+      answers: { 204: { about: 'the lease was revoked; 404 if it no longer existed' } },
       answer: (exchange, { parameter }) => locks.changeLease('lease-revoke', leaseId(parameter), exchange),
     }),
   ];

@@ -9,21 +9,21 @@ import { errorOf, read, write, type HttpStore } from './http-store.ts';
 export interface LockQuery {
   readonly key: string;
   readonly ttlMs: number;
-  /** 0: it is not waited for. */
+  /** How long to wait for the lock. 0 fails at once if it is held. */
   readonly waitMs: number;
-  /** For people who want to know who holds it. */
+  /** A description of the holder, for people to read. */
   readonly value: Uint8Array;
 }
 
 /** A lock is read to prepare a write, which is counted and audited. */
 const BEFORE_WRITE = { right: 'write', action: 'lock', isStep: true } as const;
 
-/** What a lease or a lock is told as. */
+/** Responses give TTLs in seconds. */
 const seconds = (ms: number): number => ms / 1_000;
 
 /**
- * Leases, and locks as the typed client makes them: a lock is a key that hangs on a lease, and its version is the fencing token
- * (docs/adr/0005).
+ * Leases, and locks compatible with the typed client: a lock is a key attached to a lease, and the key's
+ * version is the fencing token (docs/adr/0005).
  */
 export class HttpLocks {
   readonly #options: HttpStore;
@@ -47,11 +47,11 @@ export class HttpLocks {
     });
   }
 
-  /** Begins the time of a lease anew, or ends it. */
+  /** Renews or revokes a lease. */
   changeLease(op: 'lease-keep-alive' | 'lease-revoke', lease: number, exchange: HttpExchange): void {
     write(this.#options, exchange, [{ op, lease }], ([result]) => {
       if (result.status === 'ok') exchange.answer(204, {}, null);
-      else exchange.fail(new KvraftError('LEASE_LOST', 'there is no such lease, or it has ended'), 404);
+      else exchange.fail(new KvraftError('LEASE_LOST', 'lease not found or expired'), 404);
     });
   }
 
@@ -63,7 +63,7 @@ export class HttpLocks {
         `the value of the lock is too large: the limit is ${valueBytesMax} bytes`,
       );
     if (query.key === '' || query.key.length > keyBytesMax)
-      throw new KvraftError('INVALID_ARGUMENT', `the name of a lock has from 1 to ${keyBytesMax} bytes`);
+      throw new KvraftError('INVALID_ARGUMENT', `a lock name must have 1 to ${keyBytesMax} bytes`);
     new Acquiring(this, this.#options, query, exchange).begin();
   }
 
@@ -94,7 +94,7 @@ export class HttpLocks {
     write(this.#options, exchange, ops, answer, terms);
   }
 
-  /** Calls back with the lease that the lock hangs on. */
+  /** Calls back with the lock's lease if the lock is held with this token, and fails the request otherwise. */
   #ifHeld(lock: string, token: number, exchange: HttpExchange, done: (lease: number) => void): void {
     read(this.#options, exchange, false, (view) => {
       const record = view.get(lock, BEFORE_WRITE);
@@ -107,10 +107,10 @@ export class HttpLocks {
 const lost = (): KvraftError =>
   new KvraftError(
     'LOCK_LOST',
-    'the lock is not held under this token: its time was over, or it was released',
+    'the lock is not held with this token: it has expired or was released',
   );
 
-/** One client who wants a lock, until he has it, gives up, or is gone. */
+/** One request to acquire a lock. It lasts until the client gets the lock, times out or disconnects. */
 class Acquiring {
   readonly #locks: HttpLocks;
   readonly #options: HttpStore;
@@ -133,9 +133,9 @@ class Acquiring {
   begin(): void {
     this.#exchange.whenOver(
       () => this.#stopWaiting(),
-      () => this.#fail(new KvraftError('STOPPED', 'the server is about to stop', { retryable: true })),
+      () => this.#fail(new KvraftError('STOPPED', 'the server is shutting down', { retryable: true })),
     );
-    // Whoever waits needs no lease yet. That it seems to be held may be out of date: then it is soon his turn.
+    // A waiter needs no lease yet. If this stale read wrongly shows the lock as held, the waiter is woken soon.
     read(this.#options, this.#exchange, true, (view) => {
       if (view.metadata(this.#query.key) === undefined) this.#grant();
       else this.#wait();
@@ -146,7 +146,7 @@ class Acquiring {
     this.#locks.grantLease(this.#query.ttlMs, this.#exchange, (lease) => this.#take(lease));
   }
 
-  /** Makes the key, unless it is there. */
+  /** Creates the lock key if it does not exist. */
   #take(lease: number): void {
     const { key, value, ttlMs } = this.#query;
     const op = { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent', lease } as const;
@@ -162,7 +162,7 @@ class Acquiring {
         if (isTaken && !this.#exchange.isOver) {
           return this.#exchange.answerJson({ token: result.version, lease, ttl: seconds(ttlMs) });
         }
-        // Nobody is left who would keep the lease, or it is not needed yet. If this fails, its time ends it.
+        // The client is gone or did not get the lock, so revoke the lease. If that fails, the lease expires.
         const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
         service.write([{ op: 'lease-revoke', lease }], deadlineMs, () => undefined, principal);
         if (refusal !== undefined) this.#fail(refusal);
@@ -174,7 +174,7 @@ class Acquiring {
     );
   }
 
-  /** Waits until the key is gone, and those who came before have had their turn. */
+  /** Waits until the lock key is deleted and earlier waiters have had their turn. */
   #wait(): void {
     const { service, clock } = this.#options;
     const { principal } = this.#exchange;
@@ -209,4 +209,4 @@ class Acquiring {
 }
 
 const held = (): KvraftError =>
-  new KvraftError('TIMEOUT', 'the lock was not free in time', { retryable: true });
+  new KvraftError('TIMEOUT', 'timed out waiting for the lock', { retryable: true });

@@ -1,35 +1,32 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
-/** What cookies of every cluster were called at first. */
+/** The legacy cookie name, which all clusters shared. */
 const COMMON = 'kvraft';
-/** Of the cluster's id, in its name. */
+/** The number of digits of the cluster id in the cookie name. */
 const ID_DIGITS = 12;
 
-/** A token that a browser keeps, and the name under which it does. */
+/** A token stored in a browser, and its cookie name. */
 export interface KeptToken {
   readonly name: string;
   readonly token: string;
 }
 
-/**
- * Where a browser keeps a login. It sends the cookies of a host name to all ports there, whichever of them has set one: so the cookie of
- * each cluster has a name of its own.
- */
+/** The login cookie. Browsers send a host's cookies to all of its ports, so each cluster uses its own cookie name. */
 export class LoginCookie {
   readonly #clusterId: () => string;
   #name = '';
 
-  /** `clusterId`: empty as long as the cluster is not founded. */
+  /** `clusterId` returns an empty string until the cluster is bootstrapped. */
   constructor(clusterId: () => string) {
     this.#clusterId = clusterId;
   }
 
-  /** The token that a request shows; null: there is none. */
+  /** Returns the request's login token, or null if it has none. */
   tokenIn(headers: IncomingHttpHeaders): string | null {
     return headers.cookie === undefined ? null : (this.allIn(headers)[0]?.token ?? null);
   }
 
-  /** All that may be logins of this cluster, the one that counts first. */
+  /** Returns all cookies that may be logins to this cluster, in order of precedence. */
   allIn({ cookie = '' }: IncomingHttpHeaders): KeptToken[] {
     return [...new Set([this.name, COMMON])].flatMap((name) => {
       const token = new RegExp(`(?:^|;) *${name}=([^;]+)`).exec(cookie)?.[1];
@@ -47,7 +44,9 @@ export class LoginCookie {
   }
 }
 
-/** Has a browser keep the token, and send it along for pages of this server alone. An empty one is forgotten. */
+/**
+ * Formats a `Set-Cookie` value that the browser sends only with same-site requests. A max age of 0 deletes the cookie.
+ */
 export const setCookie = ({ name, token }: KeptToken, maxAgeS: number, isEncrypted: boolean): string =>
   [
     `${name}=${token}`,

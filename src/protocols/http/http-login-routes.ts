@@ -17,7 +17,7 @@ const me = record({
   ),
 }).schema;
 
-/** For pages: who looks at them. */
+/** The routes for browser logins. */
 export function loginRoutes(options: HttpLoginsOptions): readonly HttpRoute[] {
   const logins = new HttpLogins(options);
   return [
@@ -25,14 +25,14 @@ export function loginRoutes(options: HttpLoginsOptions): readonly HttpRoute[] {
       name: 'logIn',
       method: 'POST',
       path: '/v1/login',
-      about: 'Gives a browser a cookie in the place of a name and a password',
+      about: 'Exchanges a user name and password for a login cookie',
       needs: 'anybody',
       body: {
         shape: record({ user: text, password: text }),
         example: { user: 'ada', password: 'secret' },
       },
       answers: {
-        200: { about: 'who it is, and what he may do', json: me, headers: { 'Set-Cookie': 'the login' } },
+        200: { about: 'the user and their permissions', json: me, headers: { 'Set-Cookie': 'the login cookie' } },
       },
       answer: (exchange, { body }) => logins.login(body.user, body.password, exchange),
     }),
@@ -40,18 +40,18 @@ export function loginRoutes(options: HttpLoginsOptions): readonly HttpRoute[] {
       name: 'logOut',
       method: 'POST',
       path: '/v1/logout',
-      about: 'Ends the login of the cookie',
+      about: 'Revokes the login cookie',
       needs: 'anybody',
-      answers: { 204: { about: 'it has ended', headers: { 'Set-Cookie': 'has the browser forget it' } } },
+      answers: { 204: { about: 'the login was revoked', headers: { 'Set-Cookie': 'deletes the cookie' } } },
       answer: (exchange) => logins.logout(exchange),
     }),
     route({
       name: 'readMe',
       method: 'GET',
       path: '/v1/me',
-      about: 'Who asks, and what he may do',
+      about: 'Returns the current user and their permissions',
       needs: 'anybody',
-      answers: { 200: { about: 'user is null where nobody knows him', json: me } },
+      answers: { 200: { about: 'the user and their permissions; user is null for an anonymous caller', json: me } },
       answer: (exchange) => logins.tell(exchange),
     }),
   ];

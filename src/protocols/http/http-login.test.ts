@@ -11,7 +11,7 @@ const bearer = (token: string): string => `Bearer ${token}`;
 const ada = basic('ada', 'secret');
 const app = basic('app', 'pässword');
 
-/** A server that asks everybody who he is, and what it answers to whom. */
+/** Starts a server that requires authentication, and returns helpers that send requests as a user. */
 async function open(t: TestContext) {
   const store = new GuardedStore(nodeClock);
   const running = await start(t, { store });
@@ -32,7 +32,7 @@ async function open(t: TestContext) {
   return { ...running, store, ask, status };
 }
 
-test('without a name there is 401, and how to give one; the same with a wrong one', async (t) => {
+test('missing or wrong credentials get 401 with a challenge', async (t) => {
   const { ask, store } = await open(t);
   const unknown = [
     null,
@@ -65,7 +65,7 @@ test('without a name there is 401, and how to give one; the same with a wrong on
   assert.equal(store.machine.keyCount, 0);
 });
 
-test('with the right name there is what it may do, and 403 for the rest', async (t) => {
+test('an authenticated user can do what their permissions allow, and gets 403 otherwise', async (t) => {
   const { ask, status, store } = await open(t);
   for (const key of ['app/1', 'config/a', 'secrets/a'])
     assert.equal(await status('PUT', `/v1/keys/${key}`, ada, { body: '1' }), 201);
@@ -94,26 +94,26 @@ test('with the right name there is what it may do, and 403 for the rest', async 
   assert.deepEqual(
     keys.map(({ key }) => key),
     ['app%2F1', 'config%2Fa'],
-    'a list shows what he may read',
+    'a list includes only readable keys',
   );
   store.change({ action: 'set-user', user: 'app', roles: [] });
   assert.deepEqual([await status('GET', '/v1/keys', app), await status('GET', '/page', app)], [403, 200]);
 });
 
-test('a token holds until it is removed or ends, on open connections, too', async (t) => {
+test('a token stops working when it is removed or expires, even on open connections', async (t) => {
   const { status, store } = await open(t);
   for (const ttlMs of [0, 5_000]) {
     const token = store.addToken('app', ttlMs);
     const ways = [bearer(token.text), basic('app', token.text)];
     for (const way of ways) assert.equal(await status('GET', '/v1/keys/config/a', way), 404);
-    assert.equal(await status('GET', '/v1/keys/config/a', basic('ada', token.text)), 401, 'it is not hers');
+    assert.equal(await status('GET', '/v1/keys/config/a', basic('ada', token.text)), 401, 'the token belongs to another user');
     token.end();
     for (const way of ways) assert.equal(await status('PUT', '/v1/keys/app/1', way, { body: 'x' }), 401);
   }
   assert.equal(store.machine.keyCount, 0);
 });
 
-test('each request of a connection says anew who sends it', async (t) => {
+test('each request on a connection is authenticated separately', async (t) => {
   const { listener, store } = await open(t);
   const client = new RawClient(listener.port);
   const put = (authorization: string): string =>
@@ -136,7 +136,7 @@ test('each request of a connection says anew who sends it', async (t) => {
   client.socket.destroy();
 });
 
-test('a right that is taken away while a write is under way is not used any more', async (t) => {
+test('a permission that is revoked while a write is in flight no longer applies to it', async (t) => {
   const { ask, status, store } = await open(t);
   await status('PUT', '/v1/keys/app/1', app, { body: 'old' });
   const release = store.hold();
@@ -148,7 +148,7 @@ test('a right that is taken away while a write is under way is not used any more
   assert.equal(store.valueOf('app/1'), 'old');
 });
 
-test('a password costs its check once, however many connections bring it', async (t) => {
+test('a password is verified once, regardless of how many connections present it', async (t) => {
   const { status, store } = await open(t);
   const close = { headers: { Connection: 'close' } };
   const all = await Promise.all(
@@ -159,7 +159,7 @@ test('a password costs its check once, however many connections bring it', async
   assert.equal(store.passwordChecks, 1);
 });
 
-test('as long as nobody is asked who he is, a wrong name does no harm', async (t) => {
+test('wrong credentials are ignored while authentication is disabled', async (t) => {
   const { ask, status, store } = await open(t);
   store.change({ action: 'switch', on: false });
   for (const way of [null, basic('ada', 'wrong'), 'Digest username="ada"', bearer('jwt')])
@@ -171,12 +171,12 @@ test('as long as nobody is asked who he is, a wrong name does no harm', async (t
   store.change({ action: 'switch', on: true });
   release();
   const { status: early, headers } = await written;
-  assert.deepEqual([early, headers.get('retry-after')], [503, '1'], 'he brought what he needs');
+  assert.deepEqual([early, headers.get('retry-after')], [503, '1'], 'the client sent valid credentials, so it can retry');
   assert.equal(store.valueOf('a'), 'x');
   assert.equal(await status('PUT', '/v1/keys/a', ada, { body: 'y' }), 204);
 });
 
-test('the page of another site cannot use the password that a browser remembers', async (t) => {
+test('a cross-site request cannot use the password saved in a browser', async (t) => {
   const { listener, store, status } = await open(t);
   const token = bearer(store.addToken('app').text);
   const own = `127.0.0.1:${listener.port}`;
@@ -217,7 +217,7 @@ test('the page of another site cannot use the password that a browser remembers'
   assert.equal(
     await answer('PUT', token, 'Origin: http://evil.example'),
     204,
-    'no browser adds a token by itself',
+    'browsers never add a token automatically',
   );
   assert.equal(
     await answer('GET', app, 'Sec-Fetch-Site: cross-site', 'Sec-Fetch-Mode: navigate'),

@@ -8,7 +8,7 @@ const json = { 'content-type': 'application/json' };
 
 async function open(t: TestContext, clusterId?: string) {
   const store = new GuardedStore(nodeClock);
-  // Tokens come with release 2.
+  // Tokens require cluster version 2.
   store.machine.upgrade(2, store.logTimeMs);
   const { ask } = await start(t, { store, ...(clusterId !== undefined && { clusterId }) });
   const login = (user: string, password: string, headers: object = {}): Promise<Response> =>
@@ -20,7 +20,7 @@ async function open(t: TestContext, clusterId?: string) {
   return { store, ask, login, cookieOf, me };
 }
 
-test('a login gives the browser a cookie that stands for the user until he logs out', async (t) => {
+test('a login cookie authenticates the user until logout', async (t) => {
   const { store, ask, login, cookieOf, me } = await open(t);
   const nobody = { user: null, asksForUsers: true, manages: false, rights: [] };
   assert.deepEqual(await me(), nobody);
@@ -45,17 +45,17 @@ test('a login gives the browser a cookie that stands for the user until he logs 
     ask('PUT', '/v1/keys/app/1', { headers, body: 'v' });
   assert.equal((await put({ cookie })).status, 201);
   for (const site of ['cross-site', 'same-site'])
-    assert.equal((await put({ cookie, 'sec-fetch-site': site })).status, 403, 'no page of another site');
+    assert.equal((await put({ cookie, 'sec-fetch-site': site })).status, 403, 'cross-site requests are rejected');
   const out = await ask('POST', '/v1/logout', { headers: { cookie } });
   assert.deepEqual([out.status, cookieOf(out)], [204, 'kvraft-a1b2c3d4e5f6=']);
-  assert.equal((await put({ cookie })).status, 401, 'the token has ended, and not only in this browser');
+  assert.equal((await put({ cookie })).status, 401, 'the token is revoked on the server, not only deleted in the browser');
   assert.deepEqual(await me({ cookie }), nobody);
   assert.equal((await ask('POST', '/v1/logout', { headers: { cookie } })).status, 204);
   assert.ok(store.witnessed.some((line) => line.startsWith('app did add-token app {"token":"web')));
   assert.ok(store.witnessed.some((line) => line.startsWith('app did remove-token web')));
 });
 
-test('clusters under one host name keep their logins apart, and cookies of the first name go on working', async (t) => {
+test('clusters on the same host use separate cookies, and cookies with the legacy name still work', async (t) => {
   const one = await open(t, 'aaaaaaaaaaaaaaaa');
   const other = await open(t, 'bbbbbbbbbbbbbbbb');
   const tokenOf = (cookie: string): string => cookie.slice(cookie.indexOf('=') + 1);
@@ -64,7 +64,7 @@ test('clusters under one host name keep their logins apart, and cookies of the f
     other.login('ada', 'secret').then(other.cookieOf),
     one.login('app', 'pässword').then(one.cookieOf),
   ]);
-  // A browser sends all that it has for the host, whatever the port.
+  // A browser sends all cookies for a host, regardless of the port.
   const cookie = `${ofOther}; ${ofOne}; kvraft=${tokenOf(older)}`;
   const userOf = async ({ me }: typeof one, cookie: string): Promise<unknown> =>
     ((await me({ cookie })) as { readonly user: string | null }).user;
@@ -75,7 +75,7 @@ test('clusters under one host name keep their logins apart, and cookies of the f
   assert.deepEqual(
     left.headers.getSetCookie().map((text) => text.split(';')[0]),
     ['kvraft-bbbbbbbbbbbb='],
-    'the cookies of the other cluster stay',
+    'the cookies of the other cluster are kept',
   );
   assert.deepEqual([await userOf(one, cookie), await userOf(other, cookie)], ['app', null]);
 
@@ -87,7 +87,7 @@ test('clusters under one host name keep their logins apart, and cookies of the f
   assert.equal(await userOf(one, cookie), null);
 });
 
-test('a wrong password gives none, and opens no dialog over the form of a page', async (t) => {
+test('a wrong password sets no cookie and does not trigger the password dialog of the browser', async (t) => {
   const { login, cookieOf } = await open(t);
   const refused = await login('app', 'wrong', { 'x-requested-with': 'fetch' });
   assert.deepEqual([refused.status, cookieOf(refused)], [401, '']);
@@ -96,7 +96,7 @@ test('a wrong password gives none, and opens no dialog over the form of a page',
   assert.deepEqual([foreign.status, cookieOf(foreign)], [403, '']);
 });
 
-test('a user has so many logins, and the oldest one makes room; his other tokens stay', async (t) => {
+test('a login beyond the limit per user revokes the oldest login, but no other tokens', async (t) => {
   const { store, login, cookieOf, me } = await open(t);
   const token = store.addToken('app');
   const cookies: string[] = [];
@@ -111,7 +111,7 @@ test('a user has so many logins, and the oldest one makes room; his other tokens
   assert.equal(((await me({ authorization: `Bearer ${token.text}` })) as { user: string }).user, 'app');
 });
 
-test('no page of another site reads or changes anything where nobody is asked who he is', async (t) => {
+test('cross-site requests cannot read or write, even with authentication disabled', async (t) => {
   const { ask } = await start(t);
   const statuses = async (headers: Record<string, string>): Promise<number[]> => {
     const asked = [

@@ -13,9 +13,9 @@ import type { HttpExchange } from './http-exchange.ts';
 import { setCookie, type KeptToken, type LoginCookie } from './http-login-cookie.ts';
 import { failureOf } from '../../wire/op-failures.ts';
 
-/** How long a login holds. */
+/** The lifetime of a login, in seconds. */
 const LOGIN_S = 12 * 60 * 60;
-/** Tokens of logins are called so, and each user has so many at a time: then that of longest ago ends. */
+/** The id prefix of login tokens, and their limit per user. A login beyond the limit revokes the oldest one. */
 const KIND = 'web';
 const LOGINS_MAX = 20;
 
@@ -26,7 +26,7 @@ export interface HttpLoginsOptions {
   readonly requestTimeoutMs: number;
 }
 
-/** Logins of people who look at pages: the browser keeps a token of the cluster, which every server knows. */
+/** Browser logins. The cookie holds a replicated token, so every server accepts it. */
 export class HttpLogins {
   readonly #options: HttpLoginsOptions;
 
@@ -57,7 +57,7 @@ export class HttpLogins {
     });
   }
 
-  /** Ends the token of the cookie, too: whoever has a copy of it is out as well. */
+  /** Deletes the cookie and revokes its token, so that copies of the cookie stop working too. */
   logout(exchange: HttpExchange): void {
     const { cookie } = this.#options;
     const ended = [cookie.name];
@@ -71,7 +71,7 @@ export class HttpLogins {
     const endNext = ([kept, ...others]: readonly KeptToken[]): void => {
       if (kept === undefined) return answer(null);
       this.#endToken(kept.token, exchange.principal, (error) => {
-        // It has ended before, or is that of another cluster, which needs its cookie.
+        // The token is already invalid, or belongs to another cluster that still needs its cookie.
         if (error?.code === 'UNAUTHENTICATED') return endNext(others);
         if (!ended.includes(kept.name)) ended.push(kept.name);
         if (error === null) endNext(others);
@@ -83,7 +83,7 @@ export class HttpLogins {
 
   #endToken(token: string, { peer }: Principal, done: (error: KvraftError | null) => void): void {
     const id = parseToken(token)?.id;
-    if (id === undefined) return done(unauthenticated('the cookie holds no token'));
+    if (id === undefined) return done(unauthenticated('the cookie does not contain a valid token'));
     const { gate } = this.#options.service;
     const principal = gate.principal(peer, 'http');
     gate.enter(principal, { token }, this.#deadlineMs(), (refusal) => {
@@ -92,7 +92,7 @@ export class HttpLogins {
     });
   }
 
-  /** Who asks, and what he may do. */
+  /** Responds with the current user and their permissions. */
   tell(exchange: HttpExchange): void {
     exchange.answerJson(this.#describe(exchange.principal));
   }
@@ -108,7 +108,7 @@ export class HttpLogins {
     };
   }
 
-  /** Takes from the user the logins that leave no room for another one. */
+  /** Returns the changes that revoke the user's oldest logins to stay within the limit. */
   #excessOf(user: string): AccessChange[] {
     const tokens = this.#options.service.gate.access.users.get(user)?.tokens ?? {};
     const logins = Object.entries(tokens).filter(([id]) => id.startsWith(KIND));
@@ -118,7 +118,9 @@ export class HttpLogins {
       .map(([token]) => ({ action: 'remove-token', token }));
   }
 
-  /** The visitor has shown who he is. The server does it, as he need not have the right to manage users. */
+  /**
+   * Changes an authenticated user's tokens on the server's authority, because the user may lack the manage permission.
+   */
   #change(
     changes: readonly AccessChange[],
     principal: Principal,
@@ -135,7 +137,7 @@ export class HttpLogins {
         const result = outcome.results.at(-1);
         assert(op !== undefined && result !== undefined, 'each operation has a result');
         if (result.status === 'too-large') return done(capacityError(op.change));
-        // A token that is gone already needs no removal.
+        // Removing a token that no longer exists is not an error.
         done(
           op.change.action === 'remove-token' && result.status === 'not-found' ? null : failureOf(op, result),
         );
@@ -153,7 +155,9 @@ export class HttpLogins {
 
 const ALL = { start: '', end: null };
 
-/** The keys on which somebody has each right, and no higher one: by what they begin with, where that says it, else from one up to another. */
+/**
+ * Lists key ranges by the highest permission granted on them, as a prefix if possible and as start and end otherwise.
+ */
 function grantsOf(rights: Permissions): object[] {
   const higher: Right[] = [];
   return (['manage', 'write', 'read'] as const).flatMap((right) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { start } from './http.test-support.ts';
 
-/** What a server says to a `PATCH` of the key `k`, and the `Kvraft-Ttl` that the key has then. */
+/** Returns helpers that send a `PATCH` for the key `k` and read its `Kvraft-Ttl`. */
 async function open(t: TestContext) {
   const { ask, service } = await start(t);
   service.machine.upgrade(2, service.stampMs);
@@ -15,11 +15,11 @@ async function open(t: TestContext) {
   return { ask, service, patch, put, ttl };
 }
 
-test('a counter makes a missing key, stops at 0, begins at 0 again behind its end, and leaves a text alone', async (t) => {
+test('increment creates a missing key, stops at 0, wraps around on overflow and rejects non-numeric values', async (t) => {
   const { patch, put, ttl } = await open(t);
   assert.deepEqual(await patch('op=increment&ttl=60'), [200, '1']);
   assert.deepEqual(await patch('op=increment&by=5&ttl=5'), [200, '6']);
-  assert.equal(await ttl(), '60', 'the time that it was made with');
+  assert.equal(await ttl(), '60', 'the key keeps the ttl that it was created with');
   assert.deepEqual(await patch('by=-10&op=increment'), [200, '0']);
   await put(String(2n ** 64n - 1n));
   assert.deepEqual(await patch('op=increment&by=2'), [200, '1']);
@@ -28,12 +28,12 @@ test('a counter makes a missing key, stops at 0, begins at 0 again behind its en
   assert.equal(status, 409);
   assert.deepEqual(JSON.parse(text), {
     code: 'NOT_A_NUMBER',
-    message: 'the value is no whole number from 0 to 2^64 − 1',
+    message: 'the value is not an integer from 0 to 2^64 − 1',
     outcome: 'not-applied',
   });
 });
 
-test('a touch answers the value, and leaves all but the time as it is', async (t) => {
+test('touch returns the value and changes only the ttl', async (t) => {
   const { ask, patch, put, ttl } = await open(t);
   assert.equal((await patch('op=touch&ttl=60'))[0], 404);
   const { headers } = await put('v');
@@ -44,7 +44,7 @@ test('a touch answers the value, and leaves all but the time as it is', async (t
   assert.equal(await ttl(), null);
 });
 
-test('a getset tells a value that was empty from none', async (t) => {
+test('getset distinguishes an empty previous value from a missing key', async (t) => {
   const { ask, patch } = await open(t);
   assert.deepEqual(await patch('op=getset', ''), [204, '']);
   assert.deepEqual(await patch('op=getset', 'new'), [200, '']);
@@ -52,10 +52,10 @@ test('a getset tells a value that was empty from none', async (t) => {
   assert.equal(await (await ask('GET', '/v1/keys/k')).text(), 'newer');
 });
 
-test('what has no meaning is refused, says why, and does nothing', async (t) => {
+test('an invalid operation is rejected with a reason and has no effect', async (t) => {
   const { ask, service } = await open(t);
   const refused: [method: string, query: string, init: RequestInit, status: number, text: RegExp][] = [
-    // Web pages may send a POST to any server that their reader can reach.
+    // A web page can send a POST to any server that the browser can reach.
     ['POST', 'op=increment', {}, 405, /takes PATCH/],
     ['PATCH', '', {}, 405, /takes GET, HEAD, PUT, DELETE/],
     ['PATCH', 'op=incr', {}, 400, /op is one of increment, touch, getset, not incr/],
@@ -79,7 +79,7 @@ test('what has no meaning is refused, says why, and does nothing', async (t) => 
   assert.equal(service.machine.version, 0);
 });
 
-test('what the cluster does not know yet is not implemented, and it is no use to try again', async (t) => {
+test('an operation that the cluster version does not support gets 501 without Retry-After', async (t) => {
   const { ask } = await start(t);
   const { status, headers } = await ask('PATCH', '/v1/keys/k?op=getset', { body: 'v' });
   assert.deepEqual([status, headers.get('retry-after')], [501, null]);

@@ -1,6 +1,6 @@
 /**
- * What a `PATCH` with `?op=` does to a key. It is no `POST`: any web page may have its reader's browser send one, to whatever server the
- * browser can reach.
+ * The operations of `PATCH` with `?op=`. They do not use `POST`, because any web page can make a browser send
+ * a `POST` to any server that the browser can reach.
  */
 import { countOp } from '../../kv/counting.ts';
 import type { HttpExchange } from './http-exchange.ts';
@@ -11,9 +11,9 @@ const fieldNames = ['by', 'ttl'] as const;
 type FieldName = (typeof fieldNames)[number];
 
 interface Operation {
-  /** What may stand beside `op`. */
+  /** The query parameters allowed in addition to `op`. */
   readonly fields: readonly FieldName[];
-  /** What is to be done, or what makes that of a value, which is the body then. Throws `INVALID_ARGUMENT`. */
+  /** Returns the operation, or a function that builds it from the request body. Throws `INVALID_ARGUMENT`. */
   make(
     key: string,
     fields: { readonly [Name in FieldName]?: string },
@@ -29,7 +29,7 @@ const operations: Readonly<Record<string, Operation>> = {
     fields: ['ttl'],
     make(key, { ttl }) {
       if (ttl === undefined)
-        throw invalid('touch takes a ttl: the seconds that the key is to live, or never');
+        throw invalid('touch requires a ttl: the seconds until the key expires, or never');
       return { op: 'touch', key, ttlMs: ttlMsOf(ttl) };
     },
   },
@@ -39,7 +39,7 @@ const operations: Readonly<Record<string, Operation>> = {
   },
 };
 
-/** Calls back with the operation that is asked for, once all of it has come. Throws `INVALID_ARGUMENT`. */
+/** Calls back with the requested operation once the request is complete. Throws `INVALID_ARGUMENT`. */
 export function receiveOperation(
   key: string,
   exchange: HttpExchange,
@@ -50,14 +50,14 @@ export function receiveOperation(
   const { op: name = '' } = queryFields(query, 'op', 'key', ...fieldNames);
   const operation = Object.hasOwn(operations, name) ? operations[name] : undefined;
   if (operation === undefined)
-    throw invalid(`op is one of ${Object.keys(operations).join(', ')}, not ${name}`);
+    throw invalid(`op must be one of ${Object.keys(operations).join(', ')}, not ${name}`);
   if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined)
-    throw invalid('conditions are for PUT and DELETE');
+    throw invalid('If-Match and If-None-Match are not supported with PATCH: use PUT or DELETE');
   const made = operation.make(key, queryFields(query, 'op', 'key', ...operation.fields));
   if (typeof made === 'function') {
     if (exchange.bringsWholeValue()) exchange.receive(valueBytesMax, (value) => done(made(value)));
   } else if (exchange.hasBody) {
-    throw invalid(`${name} takes no body`);
+    throw invalid(`${name} does not accept a body`);
   } else {
     done(made);
   }

@@ -8,14 +8,15 @@ import type { LoginCookie } from './http-login-cookie.ts';
 import type { KvService } from '../../service/kv-service.ts';
 
 /**
- * What a client needs for an answer: nothing, a name, or to be allowed this with some keys at least. `anybody` is asked for his name,
- * and answered without one, too.
+ * What a route requires of the client: `nothing`, authentication (`name`), or a permission on at least one
+ * key. With `anybody`, credentials are verified if present, but anonymous clients are served too.
  */
 export type HttpNeed = 'nothing' | 'anybody' | 'name' | Right;
 
 /**
- * Who sends the requests of one connection. Behind a proxy that may be somebody else each time, so every request has to say it: what came
- * before only spares looking at the same words again.
+ * Authenticates the requests of one connection. Behind a proxy, each request can come from a different user,
+ * so each must carry credentials. The last principal is cached only to avoid verifying the same credentials
+ * again.
  */
 export class HttpPrincipals {
   readonly #service: KvService;
@@ -23,7 +24,7 @@ export class HttpPrincipals {
   readonly #cookie: LoginCookie;
   readonly #peerOf: () => Peer;
   #peer: Peer | null = null;
-  /** Who says nothing; perhaps his certificate does. */
+  /** The principal for requests without credentials. A client certificate can still identify it. */
   #silent: Principal | null = null;
   #last: { readonly text: string; readonly principal: Principal } | null = null;
 
@@ -37,7 +38,7 @@ export class HttpPrincipals {
     this.#peerOf = peerOf;
   }
 
-  /** Who sent the last request that said it. */
+  /** The principal of the last authenticated request. */
   get current(): Principal {
     return this.#last?.principal ?? this.silent;
   }
@@ -47,12 +48,12 @@ export class HttpPrincipals {
     return this.#silent;
   }
 
-  /** What a request shows of its sender; null: nothing. */
+  /** Returns the request's credentials, or null if it has none. */
   shownBy({ headers }: Pick<HttpSender, 'headers'>): Shown | null {
     return shownBy(headers, this.#cookie);
   }
 
-  /** Calls back with who sends a request, or why he may not have what needs this. */
+  /** Calls back with the request's principal, or with an error if it does not satisfy `need`. */
   identify(
     sender: HttpSender,
     need: HttpNeed,
@@ -78,13 +79,13 @@ export class HttpPrincipals {
     if (shown === null) return admit(this.silent);
     if (credentials === null)
       return done(
-        unauthenticated('Authorization shows neither a user and a password (Basic) nor a token (Bearer)'),
+        unauthenticated('the Authorization header must contain a user name and password (Basic) or a token (Bearer)'),
       );
     const { text, isCookie } = shown;
     if (this.#last?.text === text && this.#last.principal.userId !== 0) return admit(this.#last.principal);
     const principal = this.#principal();
     this.#gate.enter(principal, credentials, deadlineMs, (refusal) => {
-      // A cookie stays in the browser for as long as its token, which may have been removed.
+      // The browser keeps the cookie until it expires, even if its token was revoked.
       if (refusal?.code === 'UNAUTHENTICATED' && isCookie) return admit(this.silent);
       if (refusal !== null) return done(refusal);
       this.#last = { text, principal };
@@ -101,5 +102,5 @@ export class HttpPrincipals {
 const fromOtherSite = (): KvraftError =>
   new KvraftError(
     'PERMISSION_DENIED',
-    'a request from a page of another site needs a token; if this server is behind a proxy, add the name of the proxy to httpHosts',
+    'a cross-site request requires a token; if this server is behind a proxy, add the name of the proxy to httpHosts',
   );

@@ -4,7 +4,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { GuardedStore } from '../../service/access/guarded-store.test-support.ts';
 import { start } from './http.test-support.ts';
 
-test('507 says that a quota leaves no room, and 429 that there are too many requests', async (t) => {
+test('a storage quota gives 507, and a rate limit gives 429', async (t) => {
   const store = new GuardedStore(nodeClock);
   store.change(
     { action: 'switch', on: false },

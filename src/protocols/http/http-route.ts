@@ -2,26 +2,26 @@ import type { HttpExchange } from './http-exchange.ts';
 import type { Schema, Shape } from './http-shapes.ts';
 import type { HttpNeed } from './http-principals.ts';
 
-/** What may stand behind the question mark under one name. */
+/** The definition of a query parameter. */
 export interface QueryField<T = unknown> {
   readonly about: string;
   readonly schema: Schema;
   readonly isRequired?: true;
-  /** What the route can be tried with; required fields have one. */
+  /** A value to try the route with. Every required parameter has one. */
   readonly example?: string;
-  /** It may stand there more than once: `read` is given all texts, too. */
+  /** The parameter can be repeated. `read` receives all of its values in `all`. */
   readonly isRepeated?: true;
-  /** Throws `INVALID_ARGUMENT` for what has no meaning; undefined: the field is left out. */
+  /** Parses the parameter; `text` is undefined if it is absent. Throws `INVALID_ARGUMENT` for an invalid value. */
   readonly read: (text: string | undefined, name: string, all: readonly string[]) => T;
 }
 
 export type QueryFields = Readonly<Record<string, QueryField>>;
 
-/** A body that the server reads before the route is asked: JSON of this shape. */
+/** A JSON body that the router reads and validates before it calls the route. */
 export interface JsonBody<T = unknown> {
   readonly shape: Shape<T>;
   readonly example: object;
-  /** 64 KiB unless it is said. */
+  /** Defaults to 64 KiB. */
   readonly bytesMax?: number;
 }
 
@@ -31,54 +31,54 @@ export interface BytesBody {
   readonly isOptional?: boolean;
 }
 
-/** With this status comes nothing, JSON of a schema, or another type. */
+/** Describes the response for one status: no body, JSON with a schema, or another content type. */
 export interface HttpAnswer {
   readonly about: string;
   readonly json?: Schema;
   readonly type?: string;
-  /** Names of header fields, and what they say. */
+  /** Maps response header names to their descriptions. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** What the table has read of a request. */
+/** The parts of a request that the router has parsed. */
 export interface HttpRequest<Q extends QueryFields, B> {
-  /** What stands in the path in the place of the parameter, without its escapes: bytes, one per character. */
+  /** The percent-decoded path parameter, one byte per character. */
   readonly parameter: string;
   readonly query: { readonly [Name in keyof Q]: ReturnType<Q[Name]['read']> };
   readonly body: B;
 }
 
 /**
- * A row of the table of routes. By it the server finds who answers, refuses what a request may not bring, and describes itself
+ * A row of the route table. The table drives dispatch, request validation and the OpenAPI document
  * (`http-description.ts`).
  */
 export interface HttpRoute<Q extends QueryFields = QueryFields, B = unknown> {
-  /** For programs that are made from the description: a method of theirs. */
+  /** The OpenAPI `operationId`, which generated clients use as a method name. */
   readonly name: string;
-  /** Whoever answers GET is asked for HEAD, too. */
+  /** A GET route also serves HEAD. */
   readonly method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
-  /** It may end with a parameter, which stands for all that follows, slashes included: `/v1/keys/{key}`. */
+  /** The path can end with a parameter that matches the remainder, including slashes: `/v1/keys/{key}`. */
   readonly path: string;
   readonly about: string;
   readonly needs: HttpNeed;
-  /** It is for those, too, who call the server by a name that it does not know: load balancers, and Prometheus. */
+  /** Skips the Host check, for load balancers and Prometheus, which can use names that the server does not know. */
   readonly isForAnyHost?: boolean;
-  /** Refused while the server has as many clients, or holds as much for them, as it may. */
+  /** Rejects requests while the server is at its connection or memory limit. */
   readonly needsRoom?: boolean;
-  /** It is for targets with an `op` behind the question mark, which no other row of the path takes. */
+  /** The route serves requests with an `op` query parameter, which the path's other routes never receive. */
   readonly isOperation?: boolean;
   readonly parameter?: { readonly about: string; readonly example: string };
-  /** Without it, whatever stands behind the question mark is ignored. */
+  /** If undefined, the query string is ignored. */
   readonly query?: Q;
-  /** Header fields that it goes by. */
+  /** Maps the supported request headers to their descriptions. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: JsonBody<B> | BytesBody;
-  /** What it answers where nothing is wrong, by status. */
+  /** The successful responses, by status. */
   readonly answers: Readonly<Record<number, HttpAnswer>>;
-  /** May throw a `KvraftError`, which is the answer then. */
+  /** Handles a request. A thrown `KvraftError` is sent as the response. */
   answer(exchange: HttpExchange, request: HttpRequest<Q, B>): void;
 }
 
-/** A row with the types of its own fields. */
+/** Defines a route, inferring the types of its query parameters and body. */
 export const route = <Q extends QueryFields = QueryFields, B = undefined>(row: HttpRoute<Q, B>): HttpRoute =>
   row;

@@ -6,7 +6,7 @@ import type { HttpExchange } from './http-exchange.ts';
 import { queryTexts } from './http-key-requests.ts';
 import type { HttpRoute, QueryFields } from './http-route.ts';
 
-/** A row, and the names that may stand behind the question mark; null: any. */
+/** A route with its allowed query parameter names. `names` is null if the route ignores the query string. */
 interface Prepared {
   readonly route: HttpRoute;
   readonly names: readonly string[] | null;
@@ -15,22 +15,22 @@ interface Prepared {
   readonly takesKey: boolean;
 }
 
-/** One path, and who answers its methods. */
+/** A path and its routes, by method. */
 interface Place {
-  /** What stands before its parameter; all of it if there is none. */
+  /** The part of the path before its parameter, or the whole path if it has none. */
   readonly start: string;
   readonly routes: Map<string, Prepared>;
-  /** In their place where the target has an `op`. */
+  /** Used instead of `routes` if the query has an `op` parameter. */
   readonly operations: Map<string, Prepared>;
 }
 
-/** Finds who answers a request, and refuses what the table of routes does not know. */
+/** Dispatches requests to routes, and rejects those that do not match the route table. */
 export class HttpRouter {
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
   readonly #routes: readonly HttpRoute[];
   readonly #plain = new Map<string, Place>();
-  /** Those that end with a parameter. */
+  /** Paths that end with a parameter. */
   readonly #open: Place[] = [];
 
   constructor(
@@ -71,7 +71,7 @@ export class HttpRouter {
     if (body === undefined || !('shape' in body))
       return route.answer(exchange, { parameter, query, body: undefined });
     exchange.receiveJson(body.bytesMax ?? limits.httpJsonBytesMax, (value) =>
-      route.answer(exchange, { parameter, query, body: body.shape.read(value, 'the body') }),
+      route.answer(exchange, { parameter, query, body: body.shape.read(value, 'body') }),
     );
   }
 
@@ -87,7 +87,7 @@ export class HttpRouter {
 
   #noSuchPath(): KvraftError {
     const known = new Set(this.#routes.map(({ path }) => path.replace('{', '<').replace('}', '>')));
-    return new KvraftError('NOT_FOUND', `there is no such path, but ${[...known].join(', ')}`);
+    return new KvraftError('NOT_FOUND', `unknown path; the available paths are ${[...known].join(', ')}`);
   }
 }
 

@@ -1,15 +1,15 @@
-/** What JSON in requests and answers may look like: one definition both reads a value and describes it. */
+/** Schemas for JSON requests and responses. One definition both validates a value and documents it. */
 import { describe } from '../../base/describe.ts';
 import { invalid } from './http-key-requests.ts';
 
-/** As JSON Schema has it, 2020-12. */
+/** A JSON Schema (draft 2020-12). */
 export type Schema = Readonly<Record<string, unknown>>;
 
 export interface Shape<T> {
   readonly schema: Schema;
-  /** Throws `INVALID_ARGUMENT` for a value of another shape, and names its place. */
+  /** Validates and converts a value. Throws `INVALID_ARGUMENT`, naming the value's path, if it does not match. */
   readonly read: (value: unknown, place: string) => T;
-  /** The value of a field may be left out: it is undefined then. */
+  /** The field can be omitted, in which case it reads as undefined. */
   readonly isOptional?: true;
 }
 
@@ -19,14 +19,14 @@ const shape = <T>(schema: Schema, is: string, parse: (value: unknown) => T | und
   schema,
   read(value, place) {
     const parsed = parse(value);
-    if (parsed === undefined) throw invalid(`${place} is ${is}, not ${shown(value)}`);
+    if (parsed === undefined) throw invalid(`${place} must be ${is}, but is ${shown(value)}`);
     return parsed;
   },
 });
 
-const shown = (value: unknown): string => (value === undefined ? 'left out' : describe(value));
+const shown = (value: unknown): string => (value === undefined ? 'missing' : describe(value));
 
-export const text: Shape<string> = shape({ type: 'string' }, 'a text', (value) =>
+export const text: Shape<string> = shape({ type: 'string' }, 'a string', (value) =>
   typeof value === 'string' ? value : undefined,
 );
 
@@ -37,7 +37,7 @@ export const flag: Shape<boolean> = shape({ type: 'boolean' }, 'true or false', 
 export const whole = (minimum: number, maximum: number = Number.MAX_SAFE_INTEGER): Shape<number> =>
   shape(
     { type: 'integer', minimum, ...(maximum < Number.MAX_SAFE_INTEGER && { maximum }) },
-    `a whole number from ${minimum}${maximum < Number.MAX_SAFE_INTEGER ? ` to ${maximum}` : ' on'}`,
+    `an integer from ${minimum}${maximum < Number.MAX_SAFE_INTEGER ? ` to ${maximum}` : ' up'}`,
     (value) =>
       Number.isSafeInteger(value) && (value as number) >= minimum && (value as number) <= maximum
         ? (value as number)
@@ -47,7 +47,7 @@ export const whole = (minimum: number, maximum: number = Number.MAX_SAFE_INTEGER
 export const oneOf = <const W extends string>(...words: readonly W[]): Shape<W> =>
   shape({ enum: words }, `one of ${words.join(', ')}`, (value) => words.find((word) => word === value));
 
-/** Something else in the place of what is read; `parse` throws where that cannot be. */
+/** Transforms the value that a shape reads. `parse` throws if the value is invalid. */
 export const made = <T, U>(of: Shape<T>, parse: (value: T) => U, more: Schema = {}): Shape<U> => ({
   ...of,
   schema: { ...of.schema, ...more },
@@ -68,9 +68,9 @@ export const optional = <T>({ schema, read }: Shape<T>): Shape<T | undefined> =>
 export const list = <T>(of: Shape<T>, maxItems: number): Shape<readonly T[]> => ({
   schema: { type: 'array', items: of.schema, ...(maxItems < Infinity && { maxItems }) },
   read(value, place) {
-    if (!Array.isArray(value)) throw invalid(`${place} is a list, not ${shown(value)}`);
+    if (!Array.isArray(value)) throw invalid(`${place} must be an array, but is ${shown(value)}`);
     if (value.length > maxItems)
-      throw invalid(`${place} has at most ${maxItems} entries, not ${value.length}`);
+      throw invalid(`${place} can have at most ${maxItems} entries, but has ${value.length}`);
     return value.map((each, at) => of.read(each, `${place}[${at}]`));
   },
 });
@@ -91,10 +91,10 @@ export const record = <F extends Fields>(
     },
     read(value, place) {
       if (typeof value !== 'object' || value === null || Array.isArray(value))
-        throw invalid(`${place} is an object, not ${shown(value)}`);
+        throw invalid(`${place} must be an object, but is ${shown(value)}`);
       const unknown = Object.keys(value).find((name) => !Object.hasOwn(fields, name));
       if (unknown !== undefined)
-        throw invalid(`${place} has ${entries.map(([name]) => name).join(', ')}, not ${shown(unknown)}`);
+        throw invalid(`${place} has the unknown field ${shown(unknown)}; the known fields are ${entries.map(([name]) => name).join(', ')}`);
       const given = value as Readonly<Record<string, unknown>>;
       const read = entries.map(([name, field]) => [
         name,
@@ -105,7 +105,7 @@ export const record = <F extends Fields>(
   };
 };
 
-/** One of several objects, told apart by what stands in the field `op`. */
+/** A union of objects, discriminated by the field `op`. */
 export const operation = <S extends Readonly<Record<string, Shape<object>>>>(
   shapes: S,
 ): Shape<ShapeOf<S[keyof S]>> => ({
@@ -114,7 +114,7 @@ export const operation = <S extends Readonly<Record<string, Shape<object>>>>(
     const op = typeof value === 'object' && value !== null && 'op' in value ? value.op : undefined;
     const found = typeof op === 'string' && Object.hasOwn(shapes, op) ? shapes[op] : undefined;
     if (found === undefined)
-      throw invalid(`${place}.op is one of ${Object.keys(shapes).join(', ')}, not ${shown(op)}`);
+      throw invalid(`${place}.op must be one of ${Object.keys(shapes).join(', ')}, but is ${shown(op)}`);
     return found.read(value, place) as ShapeOf<S[keyof S]>;
   },
 });

@@ -2,21 +2,21 @@ import { FULL_BYTES, type Http1Request } from '../../listeners/http1/http1-reque
 import type { HttpConnection } from './http-connection.ts';
 
 export interface HttpStreamHost {
-  /** The client has taken what there was. */
+  /** Called when the client has read enough for writing to resume. */
   onCapacity(): void;
-  /** The server is about to stop. */
+  /** Called when the server starts to shut down. */
   stopping(): void;
-  /** Nothing can be written any more. */
+  /** Called when the stream can no longer be written to. */
   ended(): void;
 }
 
-/** An answer without a length, which goes on until one side ends it. */
+/** A streaming response, which continues until either side ends it. */
 export class HttpStream {
   readonly #request: Http1Request;
   readonly #connection: HttpConnection;
   readonly #host: HttpStreamHost;
   #isFull = false;
-  /** Counts the pieces that the client has taken. */
+  /** The number of chunks flushed to the client. */
   taken = 0;
 
   constructor(request: Http1Request, connection: HttpConnection, host: HttpStreamHost) {
@@ -28,17 +28,17 @@ export class HttpStream {
     connection.onStop = () => host.stopping();
   }
 
-  /** Whether the client has to take what there is before he gets more. */
+  /** True if the client must read pending data before more is written. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** Whether something waits for the client. */
+  /** True if there is unsent data. */
   get isWaiting(): boolean {
     return this.#request.unsentBytes > 0;
   }
 
-  /** Whether the server may make something for the client now. */
+  /** True if the server can produce more data for the client now. */
   get hasCapacity(): boolean {
     return !this.isFull && this.#connection.hasCapacityFor(0);
   }
@@ -52,7 +52,7 @@ export class HttpStream {
     this.#request.end();
   }
 
-  /** Without waiting for what the client does not take. */
+  /** Closes the connection without waiting for the client to read pending data. */
   cut(): void {
     this.#connection.cut();
   }

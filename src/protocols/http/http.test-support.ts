@@ -21,9 +21,9 @@ interface Options {
   readonly receiveMsMax?: number;
   readonly connectionsMax?: number;
   readonly inFlightBytesMax?: number;
-  /** A server that asks everybody who he is; otherwise, one without users. */
+  /** A store that requires authentication. By default, the server has no users. */
   readonly store?: GuardedStore;
-  /** The service answers only when it is told to. */
+  /** If true, the service responds only when the test triggers it. */
   readonly silent?: boolean;
   readonly clusterId?: string;
 }
@@ -32,7 +32,7 @@ interface Running {
   readonly listener: HttpListener;
   readonly service: MachineService;
   readonly admission: Admission;
-  /** Sends a request for a key, which stands in the path as it is. */
+  /** Sends a request. The path is used as is, without encoding. */
   readonly ask: (method: string, path: string, init?: RequestInit) => Promise<Response>;
 }
 
@@ -93,7 +93,7 @@ export async function start(t: TestContext, options: Options = {}): Promise<Runn
   return { listener, service, admission, ask };
 }
 
-/** A client that writes its requests itself. */
+/** A client that writes raw HTTP to a socket. */
 export class RawClient {
   readonly socket: Socket;
   received = '';
@@ -122,7 +122,7 @@ export class RawClient {
 export const head = (method: string, path: string, ...headers: string[]): string =>
   [`${method} ${path} HTTP/1.1`, 'Host: here', ...headers, '', ''].join('\r\n');
 
-/** Gives the keys values. */
+/** Sets all keys to the same value. */
 export function fill(service: MachineService, keys: readonly string[], value = Buffer.from('v')): void {
   const ops = keys.map((key) => ({ op: 'set', key, value, flags: 0, ttlMs: 0, when: 'always' }) as const);
   service.write(ops, 0, () => undefined);

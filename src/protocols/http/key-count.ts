@@ -2,15 +2,15 @@ import { KvraftError } from '../../base/errors.ts';
 import type { KeyRange } from '../../kv/transactions/transaction.ts';
 import type { Scan } from '../../service/kv-service.ts';
 
-/** Keys that are counted at a time. */
+/** The number of keys counted per step. */
 const COUNTED_MAX = 1_000;
 
-/** Why keys cannot be held as they are: there are many who want that, or it takes too long. */
+/** Errors which mean that the version cannot stay pinned: there are too many pins, or the scan takes too long. */
 const passing: ReadonlySet<string> = new Set(['OVERLOADED', 'SNAPSHOT_EXPIRED']);
 
 /**
- * Counts the keys of a range, as they are at one moment. Where the server cannot hold them for so long, those that come and go meanwhile
- * may count, or not.
+ * Counts the keys in a range at one version. If the server cannot keep that version pinned, keys that are
+ * created or deleted during the count may or may not be included.
  */
 export class KeyCount {
   readonly #scan: Scan;
@@ -25,7 +25,7 @@ export class KeyCount {
     this.#end = end;
   }
 
-  /** Goes on for a moment; returns whether there is more to do. */
+  /** Counts one batch. Returns true if there are more keys to count. */
   step(): boolean {
     try {
       return this.#state === 'new' ? this.#begin() : this.#countPage();
