@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BatchPace } from './batch-pace.ts';
 
-test('what comes while others wait for the end of a batch need not ask whether it may go', () => {
+test('a call that arrives while others wait for the batch in flight needs no new pacing decision', () => {
   let nowMs = 0;
   const timers: (() => void)[] = [];
   const clock = {
@@ -18,13 +18,13 @@ test('what comes while others wait for the end of a batch need not ask whether i
   const pace = new BatchPace(clock, () => undefined);
   assert.equal(pace.holds(1), false);
   assert.equal(pace.begins({ isInFlight: false, waiting: 1 }), true);
-  assert.equal(pace.holds(1), false, 'the first one that waits has the timer set');
+  assert.equal(pace.holds(1), false, 'the first waiting call must set the timer');
   nowMs = 0.2;
   assert.equal(pace.begins({ isInFlight: true, waiting: 1 }), false);
   assert.equal(pace.holds(2), true);
   pace.answered(1, 0, 0);
-  assert.equal(pace.holds(2), false, 'the batch has ended');
+  assert.equal(pace.holds(2), false, 'the batch has completed');
   pace.begins({ isInFlight: true, waiting: 2 });
   timers.at(-1)?.();
-  assert.equal(pace.holds(3), false, 'the time is over');
+  assert.equal(pace.holds(3), false, 'the timer has fired');
 });

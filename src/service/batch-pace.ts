@@ -2,17 +2,17 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { Pace, WAIT_MS_MIN } from '../base/pace.ts';
 import { GroupDelay } from './group-delay.ts';
 
-/** Where one batch has nearly all clients in it, the few that are late wait so long for its end, milliseconds. */
+/** When one batch carries nearly all clients, the few late ones wait up to this long for it to complete. */
 const FULL_ROUND_MS = 3;
 
-/** What waits to go, and what is on its way. */
+/** The calls that are waiting and in flight. */
 export interface Traffic {
   readonly isInFlight: boolean;
-  /** Calls that wait; null where those that go next are not worth a wait for others. */
+  /** The number of waiting calls, or null if the next ones gain nothing by waiting for more. */
   readonly waiting: number | null;
 }
 
-/** Says when the next batch may go, so that each carries the writes of many clients, and has it sent then. */
+/** Decides when to send the next batch, so that each one carries the writes of many clients, and triggers the send. */
 export class BatchPace {
   readonly #clock: Clock;
   readonly #send: () => void;
@@ -20,7 +20,7 @@ export class BatchPace {
   readonly #delay = new GroupDelay();
   #timer: Timer | null = null;
   #timerMs = Infinity;
-  /** Calls wait for the end of the batch under way. */
+  /** True if calls are waiting for the batch in flight to complete. */
   #waitsForEnd = false;
 
   constructor(clock: Clock, send: () => void) {
@@ -28,12 +28,12 @@ export class BatchPace {
     this.#send = send;
   }
 
-  /** Whether one more call, with which so many wait, changes nothing: `begins` would say no again. */
+  /** True if `begins` would still return false with `waiting` calls, so the caller can skip asking. */
   holds(waiting: number): boolean {
     return this.#timerMs !== Infinity && (this.#waitsForEnd || waiting < this.#delay.expected);
   }
 
-  /** Whether batches go now. If not, they are sent later, as long as nothing has them sent before. */
+  /** Returns true if batches can be sent now. Otherwise schedules a later send. */
   begins({ isInFlight, waiting }: Traffic): boolean {
     const nowMs = this.#clock.monotonicMs();
     const roundMs = this.#delay.pays ? FULL_ROUND_MS : undefined;
@@ -45,7 +45,7 @@ export class BatchPace {
     return waitMs <= 0;
   }
 
-  /** A batch that was sent at `sentMs` brought answers to so many calls, while others waited already. */
+  /** Records that a batch sent at `sentMs` has answered `calls` calls, while `waiting` others were already queued. */
   answered(calls: number, waiting: number, sentMs: number): void {
     const nowMs = this.#clock.monotonicMs();
     this.#waitsForEnd = false;

@@ -3,30 +3,30 @@ import { leavesNothing, readsBack } from '../kv/operations.ts';
 import type { Principal } from './access/principal.ts';
 import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.ts';
 
-/** Writes that somebody waits for together. */
+/** A group of write operations with one callback. */
 export interface Call {
   /** A call is also a request to the policy. */
   readonly type: 'write';
   readonly ops: readonly WriteOp[];
-  /** Of operations before these, which went in earlier batches. */
+  /** The results of this call's operations that already executed in earlier batches. */
   readonly results: readonly WriteResult[];
   readonly bytes: number;
-  /** Its caller reads keys in the callback: no other operations may stand behind it in its batch. */
+  /** True if the caller reads keys in the callback, so no other kind of operation can follow in the batch. */
   readonly readsBack: boolean;
-  /** Nothing at all may stand behind it. */
+  /** True if no call can follow this one in its batch. */
   readonly endsBatch: boolean;
   readonly deadlineMs: number;
   readonly done: (outcome: WriteOutcome) => void;
   readonly principal: Principal;
-  /** The version of users and roles when somebody looked whether he may do it. */
+  /** The version of the users and roles at which the call was authorized. */
   readonly checkedAt: number;
-  /** Since when somebody waits, on the monotonic clock. */
+  /** When the call started, on the monotonic clock. */
   readonly beganMs: number;
-  /** No other call may stand in its batch; absent: others may. */
+  /** A call with terms forms a batch of its own. */
   readonly terms?: WriteTerms | undefined;
 }
 
-/** Who asks, when he did, and when somebody looked whether he may. */
+/** The origin of a call: its principal, start time and authorization. */
 type Asked = Pick<Call, 'principal' | 'checkedAt' | 'beganMs' | 'terms'>;
 
 const NONE: readonly WriteResult[] = [];
@@ -38,7 +38,7 @@ export function callOf(
   { principal, checkedAt, beganMs, terms }: Asked,
   results = NONE,
 ): Call {
-  // Without a spread, which would cost as much as all else here.
+  // Avoid a spread, which would cost as much as the rest of this function.
   const call = {
     type: 'write' as const,
     ops,
@@ -64,7 +64,7 @@ export function callOf(
 const opBytes = (op: WriteOp): number =>
   ('key' in op ? op.key.length : 0) + ('value' in op ? op.value.length : 0);
 
-/** The operations of all calls, in their order. */
+/** The operations of all calls, in order. */
 export function opsOf(calls: readonly Call[]): readonly WriteOp[] {
   const [first] = calls;
   if (first !== undefined && calls.length === 1) return first.ops;
@@ -74,8 +74,8 @@ export function opsOf(calls: readonly Call[]): readonly WriteOp[] {
 }
 
 /**
- * Answers each call with its share of the results of all. Returns what is left of those of which the last operations were deferred, and
- * are to be sent again.
+ * Gives each call its share of the results. Returns the remainders of the calls whose last operations were
+ * deferred and must be sent again.
  */
 export function answer(calls: readonly Call[], results: readonly WriteResult[], stampMs: number): Call[] {
   const deferred: Call[] = [];
@@ -99,7 +99,7 @@ export function answer(calls: readonly Call[], results: readonly WriteResult[], 
   return deferred;
 }
 
-/** Whatever is said of the operations that are left: if there were others, these were executed. */
+/** Fails a call. If some of its operations have already executed, the outcome is reported as unknown. */
 export function fail({ results, done, principal }: Call, error: KvraftError): void {
   const { code, message, retryable } = error;
   const unsure = { outcome: 'unknown', retryable, cause: error } as const;

@@ -5,8 +5,9 @@ import { GroupDelay } from './group-delay.ts';
 const ROUND_MS = 3;
 
 /**
- * Rounds of `ROUND_MS`, one after the other. `arrivals` says how many requests have come at a time for a round that ended
- * at 0, of those that were answered then. Returns how long each round waited, and how many it carried.
+ * Simulates consecutive rounds of `ROUND_MS`. `arrivals` returns how many requests have arrived a given time
+ * after a round ended, given the number that it answered. Returns how long each round waited, and how many
+ * requests it carried.
  */
 function rounds(count: number, first: number, arrivals: (answered: number, ms: number) => number) {
   const delay = new GroupDelay();
@@ -28,7 +29,7 @@ function rounds(count: number, first: number, arrivals: (answered: number, ms: n
   return { delay, waits, sizes };
 }
 
-test('clients that come back right after their answers end up in one round', () => {
+test('closed-loop clients converge on a single round', () => {
   const { delay, waits, sizes } = rounds(20, 25, (answered, ms) =>
     Math.min(answered, Math.floor(answered * ms)),
   );
@@ -37,7 +38,7 @@ test('clients that come back right after their answers end up in one round', () 
   assert.ok(Math.max(...waits) <= 1);
 });
 
-test('requests that come evenly are waited for in few rounds only, and ever fewer', () => {
+test('with evenly spaced requests, waits become increasingly rare', () => {
   const { delay, waits } = rounds(2_000, 15, (_, ms) => Math.floor(5 * ms));
   assert.ok(!delay.pays);
   const waited = waits.flatMap((ms, round) => (ms > 0 ? [round] : []));
@@ -45,7 +46,7 @@ test('requests that come evenly are waited for in few rounds only, and ever fewe
   assert.ok(waited.length <= 15, `${waited.length} rounds waited`);
 });
 
-test('a wait ends after half of what a round takes, two milliseconds at most', () => {
+test('a wait lasts half the duration of a round, and at most two milliseconds', () => {
   for (const [tookMs, waitMs] of [
     [1, 0.5],
     [3, 1.5],
@@ -58,7 +59,7 @@ test('a wait ends after half of what a round takes, two milliseconds at most', (
   }
 });
 
-test('answers that come during a wait make it longer, but for no more than four milliseconds in all', () => {
+test('rounds that complete during a wait extend it, up to four milliseconds in total', () => {
   const delay = new GroupDelay();
   for (const nowMs of [0, 1, 2, 3]) {
     delay.answered(10, 1, 50, nowMs);
@@ -68,7 +69,7 @@ test('answers that come during a wait make it longer, but for no more than four 
   assert.equal(delay.waitMs(1, 4), 0);
 });
 
-test('few answers are not waited for', () => {
+test('a round that answers few requests causes no wait', () => {
   const delay = new GroupDelay();
   delay.answered(3, 40, 3, 0);
   assert.equal(delay.waitMs(40, 0), 0);

@@ -1,31 +1,29 @@
-/** The share of those who are expected that is enough: one or two may always pause. */
+/** The fraction of the expected clients that ends the wait, because a few may always pause. */
 const ENOUGH = 0.9;
-/** Fewer answers at once are not worth a wait. */
+/** A round that answers fewer requests is not followed by a wait. */
 const ANSWERED_MIN = 4;
 /**
- * How long a round waits: this share of what the last one took, up to so many milliseconds. Requests that come evenly, whoever sends
- * them, are never as many in half a round as in a whole one, so for them no wait succeeds (unless servers are so far apart that
- * rounds overlap, where two milliseconds are little).
+ * A round waits for this fraction of the previous round's duration, up to `WAIT_MS_MAX`. Evenly spaced
+ * requests never reach a full round's count in half a round, so waits do not succeed for them (unless the
+ * servers are so far apart that rounds overlap, and then two milliseconds matter little).
  */
 const WAIT_SHARE = 0.5;
 const WAIT_MS_MAX = 2;
-/** Where rounds overlap, and further answers come during a wait, it ends after so long. */
+/** The limit on a wait that is extended because overlapping rounds keep completing. */
 const WHOLE_WAIT_MS_MAX = 4;
-/** After waits in vain, the most rounds that go at once before it is tried again. */
+/** The maximum number of rounds sent without waiting after failed waits. */
 const SKIPPED_MAX = 256;
 
 /**
- * Saves a sixth of the servers' processor time at 50 connections.
+ * Adaptive group commit delay, like PostgreSQL's `commit_delay` but self-tuning. It saves a sixth of the
+ * servers' CPU time at 50 connections.
  *
- * It says whether a round of writes should wait for the clients that were answered just now. Those that send their next request when
- * they have a reply come back right after it. A round that began at the end of the last one would take only who waited
- * meanwhile, and leave the others to the next: two rounds, each half as full, where one costs as much as both carry. Where
- * clients do not come back, waits cost time for nothing, so the next ones are tried after 2, 4, 8 … rounds.
- *
- * Databases know it as commit delay (PostgreSQL's `commit_delay`); this one finds out by itself when it pays.
+ * It decides whether the next round (batch) of writes should wait for the clients that were just answered.
+ * Closed-loop clients send their next request right after a reply. A round that started immediately would
+ * miss them, which gives two half-full rounds that each cost as much as a full one. If clients do not come
+ * back, waiting only adds latency, so it is retried after 2, 4, 8, … rounds.
  */
 export class GroupDelay {
-  /** Requests that make the wait a success; 0 while there is none. */
   #expected = 0;
   #sinceMs = 0;
   #untilMs = 0;
@@ -33,17 +31,21 @@ export class GroupDelay {
   #skips = 0;
   #nextSkips = 1;
 
-  /** A round waits until there are so many requests, or its time is over; 0: it does not wait. */
+  /** The number of requests that ends the current wait early, or 0 if there is no wait. */
   get expected(): number {
     return this.#expected;
   }
 
-  /** The last wait brought the clients back: all of them are in one round, and who is late does better to wait for its end. */
+  /**
+   * True if the last wait succeeded. All clients then share one round, and a late one should wait for it to complete.
+   */
   get pays(): boolean {
     return this.#pays;
   }
 
-  /** A round ended that took `tookMs`, and brings answers to so many requests; others wait already. */
+  /**
+   * Records a round that took `tookMs` and answered `requests` requests, while `waiting` others were already queued.
+   */
   answered(requests: number, waiting: number, tookMs: number, nowMs: number): void {
     if (requests + waiting < ANSWERED_MIN) this.#pays = false;
     const untilMs = nowMs + Math.min(WAIT_MS_MAX, WAIT_SHARE * tookMs);
@@ -62,7 +64,7 @@ export class GroupDelay {
     this.#untilMs = untilMs;
   }
 
-  /** Milliseconds that the next round should wait at most, while so many requests are there for it; 0: it may go. */
+  /** How many more milliseconds the next round should wait, given `waiting` requests. 0 means that it can start. */
   waitMs(waiting: number, nowMs: number): number {
     if (this.#expected === 0) return 0;
     const isSuccess = waiting >= this.#expected;

@@ -1,6 +1,7 @@
 /**
- * All that a protocol knows of the service. A protocol parses a request, passes it on with the principal that sent it, and formats the
- * result. It has no other way to the state machine or the replica: oxlint.config.mjs enforces that.
+ * The interface between the protocols and the service. A protocol parses a request, passes it on with its
+ * principal, and formats the result. It has no other access to the state machine or the replica, which
+ * oxlint.config.mjs enforces.
  */
 import type { Service } from './service.ts';
 

@@ -10,7 +10,7 @@ import type { Replicator } from '../replica/replicator.ts';
 import type { WriteOutcome } from './kv-service.ts';
 import { TestService } from './service.test-support.ts';
 
-test('each of several writes that may not be done says why, also where the right to it was lost meanwhile', () => {
+test('each denied write in a call gets its own error, even if its permission was revoked while it waited', () => {
   const clock = new ManualClock();
   const machine = new KvStateMachine(new MemoryStorage());
   machine.load();
@@ -27,7 +27,7 @@ test('each of several writes that may not be done says why, also where the right
     propose(command, _deadlineMs, done) {
       clock.defer(() => {
         const result = machine.apply(command, machine.stampMs);
-        // While the writes wait for a session.
+        // Change the permissions while the writes wait for a session.
         if (result.status === 'registered') may('b');
         done({ ok: true, result });
       });

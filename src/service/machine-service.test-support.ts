@@ -12,8 +12,10 @@ import { TestService } from './service.test-support.ts';
 
 type Done<Outcome> = (outcome: Outcome) => void;
 
-/** One replica's state machine as a service that answers when it is told to. Its log time stands
- * still unless it is set. */
+/**
+ * A service over one state machine that responds only when the test triggers it. Log time advances only when
+ * the test sets it.
+ */
 export class MachineService extends TestService {
   readonly machine: KvStateMachine;
   /** Called when a write or a read starts to wait. */
@@ -31,11 +33,11 @@ export class MachineService extends TestService {
     this.machine = machine;
     this.machine.load();
     const reply = this.machine.apply(encodeCommand({ command: 'register' }), this.stampMs);
-    assert(reply.status === 'registered', 'the first session has room');
+    assert(reply.status === 'registered', 'the first session can be registered');
     this.#session = reply.session;
   }
 
-  /** How many operations each write that waits has. */
+  /** The number of operations in each pending write. */
   get waitingWrites(): number[] {
     return this.#writes.map(({ ops }) => ops.length);
   }
@@ -66,18 +68,18 @@ export class MachineService extends TestService {
     return this.machine.get(key);
   }
 
-  /** Has the machine drop what is due, as a leader does. */
+  /** Expires the keys that are due, as a leader does. */
   expire(): void {
     this.machine.apply(this.machine.deadlineCommand(), this.stampMs);
   }
 
-  /** Fails what has waited longest of the one kind or the other. */
+  /** Fails the oldest pending write, or else the oldest pending read. */
   failOne(error: KvraftError): void {
     const done = this.#writes.shift()?.done ?? this.#reads.shift();
     done?.({ ok: false, error });
   }
 
-  /** Answers what has waited longest of the one kind or the other, if anything has. */
+  /** Completes the oldest pending write, or else the oldest pending read, if any. */
   finishOne(): void {
     const write = this.#writes.shift();
     if (write === undefined) {

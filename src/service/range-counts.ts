@@ -1,24 +1,25 @@
 import type { KeyRange } from '../kv/transactions/transaction.ts';
 import type { KvStateMachine } from '../kv/machine.ts';
 
-/** Shorter ranges are counted anew each time: that is exact also in the moment when time has just ended some of their keys. */
+/** Smaller ranges are counted every time, which is exact even just after some of their keys have expired. */
 const COUNT_MIN = 1_000;
 const RANGES_MAX = 1_000;
-/** Changes that are looked at in one turn of the event loop. */
+/** The limit on changes examined in one event-loop iteration. */
 const CHANGES_MAX = 10_000;
 
 /**
- * Remembers how many keys long ranges had. Every page of a list that a client of etcd reads tells how many keys are left, and Kubernetes
- * counts its objects all the time: to walk over all of them for that would take more than the lists themselves.
+ * Caches the key counts of large ranges. Every page of an etcd list reports how many keys remain, and
+ * Kubernetes counts its objects constantly. Scanning for each count would cost more than the lists
+ * themselves.
  */
 export class RangeCounts {
   readonly #machine: KvStateMachine;
-  /** The one that was asked for last is the last. */
+  /** Cached counts, least recently used first. */
   readonly #known = new Map<string, { readonly version: number; readonly count: number }>();
 
   /**
-   * The last version that was seen with keys that time had ended, and that were still stored. A walk leaves them out, and their removal is
-   * a change that comes later: it would be counted twice.
+   * The last version seen with keys that had expired but were still stored. A scan omits those keys, and
+   * their removal is a later change, so they would be subtracted twice.
    */
   #unsettled = -1;
 
@@ -26,12 +27,12 @@ export class RangeCounts {
     this.#machine = machine;
   }
 
-  /** How many keys the range had at this version; null: it is to be counted. */
+  /** Returns the number of keys in the range at a version, or null if they must be counted. */
   find(range: KeyRange, at: number): number | null {
     if (this.#machine.readableCount === null) this.#unsettled = this.#machine.version;
     const known = this.#known.get(nameOf(range));
     if (known === undefined || known.version > at) return null;
-    // Where more was changed, it takes less to count.
+    // With more changes than this, counting again is cheaper.
     if (at - known.version > Math.min(known.count / 4, CHANGES_MAX)) return null;
     const growth = this.#growth(range, known.version, at);
     if (growth === null) return null;
@@ -40,7 +41,7 @@ export class RangeCounts {
     return count;
   }
 
-  /** Takes note of what a walk has counted, which began with `find`. */
+  /** Caches the result of a scan that started after `find` returned null. */
   learn(range: KeyRange, version: number, count: number): void {
     if (version > this.#unsettled) this.#keep(range, version, count);
   }
@@ -54,7 +55,7 @@ export class RangeCounts {
     if (this.#known.size > RANGES_MAX && oldest !== undefined) this.#known.delete(oldest);
   }
 
-  /** How many keys have come since, less those that have gone; null: that is not known any more. */
+  /** The number of keys created minus those removed between two versions, or null if that is no longer known. */
   #growth({ start, end }: KeyRange, since: number, through: number): number | null {
     let growth = 0;
     for (let next = since + 1; next <= through;) {

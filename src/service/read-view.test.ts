@@ -22,7 +22,7 @@ function start() {
   return { clock, machine, client: new Client(machine), pinnedScan };
 }
 
-test('a pinned scan expires after its time, and releases its pin', () => {
+test('a pinned scan expires after its time limit, and releases its pin', () => {
   const { clock, machine, client, pinnedScan } = start();
   client.do(0, set('a', 'v'));
   const scan = pinnedScan();
@@ -35,7 +35,7 @@ test('a pinned scan expires after its time, and releases its pin', () => {
   assert.equal(machine.pinned.count, 0);
 });
 
-test('the number of pinned scans is limited, and unpinning one makes room', () => {
+test('the number of pinned scans is limited, and unpinning one frees a slot', () => {
   const { pinnedScan } = start();
   const scans = Array.from({ length: limits.pinsMax }, pinnedScan);
   assert.throws(pinnedScan, { code: 'OVERLOADED', retryable: true });

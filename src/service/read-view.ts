@@ -16,7 +16,7 @@ import { readableRange } from './access/readable-range.ts';
 import type { RangeCounts } from './range-counts.ts';
 import { AUTHENTICATED, type AccessOptions, type AccessRequest, type RangeOptions } from './requests.ts';
 
-/** What the reads of one server share. */
+/** The dependencies that all reads of a server share. */
 export interface ReadSource {
   readonly machine: KvStateMachine;
   readonly policy: Policy;
@@ -107,7 +107,7 @@ export class ReadView {
   /** The users, roles and quotas that the principal is allowed to see, starting after a cursor. */
   accessPage(after: string): AccessPage {
     const { gate } = this.#source;
-    // The page lists the clients without a name, and must not count its own reader among them.
+    // The page lists anonymous clients, and must not count its own reader among them.
     if (gate.access.isOn) this.#admit(AUTHENTICATED);
     return accessPage(gate, this.#principal, after, Math.floor(this.stampMs));
   }
@@ -171,7 +171,7 @@ export class Scan {
     const { machine, clock } = this.#source;
     const { pinsMax, pinMsMax } = limits;
     if (machine.pinned.count >= pinsMax) {
-      const message = `${pinsMax} ranges are being read at this server already`;
+      const message = `too many scans in progress: the limit is ${pinsMax} per server`;
       throw new KvraftError('OVERLOADED', message, { retryable: true });
     }
     const pin = machine.pin();

@@ -8,7 +8,7 @@ import type { OpResult } from '../kv/replies.ts';
 export type WriteOp = Op;
 
 export interface WriteResult extends OpResult {
-  /** Of a `visit`: the key as the batch left it, even if it has expired. Absent if there is no such key. */
+  /** For a `visit`: the key as the batch left it, even if it has expired. Absent if the key does not exist. */
   readonly record?: ReadRecord | undefined;
 }
 

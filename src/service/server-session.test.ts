@@ -19,7 +19,7 @@ interface Proposed {
   readonly done: (outcome: ProposeOutcome<Reply>) => void;
 }
 
-/** A session over a replicator that the test plays itself. */
+/** A session over a replicator that the test controls. */
 class Bench implements Replicator<Reply> {
   nowMs = 0;
   readonly proposed: Proposed[] = [];
@@ -60,12 +60,12 @@ class Bench implements Replicator<Reply> {
     return null;
   }
 
-  /** Ends the turn. */
+  /** Runs the deferred callbacks. */
   turn(): void {
     for (const callback of this.#deferred.splice(0)) callback();
   }
 
-  /** Lets time pass, and ends the turn. */
+  /** Advances the clock and runs the deferred callbacks. */
   pass(ms: number): void {
     this.nowMs += ms;
     const due = this.#timers.filter(({ atMs }) => atMs <= this.nowMs);
@@ -119,7 +119,7 @@ class Bench implements Replicator<Reply> {
   }
 }
 
-test('an operation that the cluster does not know yet is refused, but not by a server that is only behind', () => {
+test('an operation that the cluster version does not support is refused, but not because a server lags', () => {
   const bench = new Bench();
   const getset: Op = { op: 'getset', key: 'a', value: Buffer.from('b') };
   const outcomes: WriteOutcome[] = [];
@@ -162,7 +162,7 @@ function opened(): Bench {
   return bench;
 }
 
-test('a session is made before the first batch, once', () => {
+test('a session is registered once, before the first batch', () => {
   const bench = new Bench();
   const outcomes = [bench.write('a'), bench.write('b')];
   bench.turn();
@@ -172,7 +172,7 @@ test('a session is made before the first batch, once', () => {
   for (const [outcome] of outcomes) assert.ok(outcome?.ok);
 });
 
-test('the writes of one turn are one batch, and each call gets its own results', () => {
+test('the writes of one iteration form one batch, and each call gets its own results', () => {
   const bench = opened();
   const a = bench.write('a');
   const b = bench.write('b');
@@ -208,7 +208,7 @@ test('nothing is executed between an operation that reads back and its callback'
   ]);
 });
 
-test('a key with a lease is read as one that expires with it', () => {
+test('a key with a lease reports the expiry time of the lease', () => {
   const bench = opened();
   const put = { op: 'set', value: Buffer.from('v'), flags: 0, ttlMs: 0, when: 'always' } as const;
   for (const op of [
@@ -222,7 +222,7 @@ test('a key with a lease is read as one that expires with it', () => {
   assert.equal(bench.get('a')?.expiresAtMs, 50);
 });
 
-test('batches are numbered in order and name the lowest that is not answered', () => {
+test('batches are numbered in order and carry the lowest unanswered number', () => {
   const bench = opened();
   for (const key of ['a', 'b', 'c']) {
     bench.write(key);
@@ -237,7 +237,7 @@ test('batches are numbered in order and name the lowest that is not answered', (
   assert.equal(bench.last().lowest, 3);
 });
 
-test('while a batch is under way, what arrives waits for its end and goes as one', () => {
+test('writes that arrive while a batch is in flight wait for it and form the next batch', () => {
   const bench = opened();
   bench.write('a');
   bench.turn();
@@ -250,7 +250,7 @@ test('while a batch is under way, what arrives waits for its end and goes as one
   assert.equal(bench.last().ops.length, 2);
 });
 
-test('where a batch takes long, the next one goes after a millisecond', () => {
+test('if a batch is slow, the next one is sent after a millisecond', () => {
   const bench = opened();
   bench.write('a');
   bench.turn();
@@ -263,7 +263,7 @@ test('where a batch takes long, the next one goes after a millisecond', () => {
   assert.equal(bench.last().ops.length, 2);
 });
 
-test('the next batch waits for clients that come back at once, and no longer once they do not', () => {
+test('the next batch waits for closed-loop clients, and stops waiting once they do not return', () => {
   const bench = opened();
   const write = (clients: number): void => {
     for (let i = 0; i < clients; i++) bench.write(`k${i}`);
@@ -273,20 +273,20 @@ test('the next batch waits for clients that come back at once, and no longer onc
   write(10);
   bench.nowMs++;
   bench.nextBatch();
-  assert.equal(bench.proposed.length, 0, 'ten wait, and ten may come back');
+  assert.equal(bench.proposed.length, 0, 'ten calls are waiting, and ten more are expected');
   write(10);
   assert.equal(bench.last().ops.length, 20);
   write(2);
   bench.pass(2);
-  assert.equal(bench.proposed.length, 1, 'two that are late wait for the others');
+  assert.equal(bench.proposed.length, 1, 'two late calls wait for the others');
   bench.nextBatch();
   bench.pass(0.5);
   assert.equal(bench.proposed.length, 0);
   bench.pass(0.5);
-  assert.equal(bench.last().ops.length, 2, 'nobody came back');
+  assert.equal(bench.last().ops.length, 2, 'no client returned');
 });
 
-test('more batches than may be in flight wait for one to end', () => {
+test('batches beyond the in-flight limit wait for one to complete', () => {
   const bench = opened();
   for (let i = 0; i < 300; i++) {
     bench.write(`k${i}`);
@@ -294,10 +294,10 @@ test('more batches than may be in flight wait for one to end', () => {
   }
   assert.equal(bench.proposed.length, 256);
   assert.equal(bench.nextBatch().ops.length, 1);
-  assert.equal(bench.last().ops.length, 44, 'what waited goes as one batch');
+  assert.equal(bench.last().ops.length, 44, 'the waiting calls form one batch');
 });
 
-test('a session that ended for want of use is replaced, and the batch executed in the new one', () => {
+test('an expired session is replaced, and the batch executes in the new one', () => {
   const bench = opened();
   bench.machine.apply(Buffer.from(bench.machine.deadlineCommand()), 10 * 60 * 1_000);
   bench.nowMs = 10 * 60 * 1_000;
@@ -310,7 +310,7 @@ test('a session that ended for want of use is replaced, and the batch executed i
   assert.ok(outcomes[0]?.ok);
 });
 
-test('a batch that may have been executed in a session that is gone has an unknown outcome', () => {
+test('a batch that may have executed in an expired session has an unknown outcome', () => {
   const bench = opened();
   const outcomes = bench.write('a');
   bench.turn();
@@ -322,7 +322,7 @@ test('a batch that may have been executed in a session that is gone has an unkno
   assert.equal(outcome.error.outcome, 'unknown');
 });
 
-test('a failed batch fails its calls with what is known of it', () => {
+test('a failed batch passes its error and outcome to its calls', () => {
   const bench = opened();
   const outcomes = bench.write('a');
   bench.turn();
@@ -331,7 +331,7 @@ test('a failed batch fails its calls with what is known of it', () => {
   assert.deepEqual(outcomes, [{ ok: false, error }]);
 });
 
-test('a batch whose fate is open is never executed behind one that was asked for after it failed', () => {
+test('a batch with an unknown outcome never executes after one submitted after its failure', () => {
   const bench = opened();
   for (const key of ['a', 'b']) {
     bench.write(key);
@@ -345,7 +345,7 @@ test('a batch whose fate is open is never executed behind one that was asked for
   assert.equal(
     bench.proposed.length,
     0,
-    'while an earlier number is awaited, the open one could still be executed',
+    'while an earlier batch is in flight, the failed one could still execute',
   );
   first.done({ ok: true, result: bench.machine.apply(first.bytes, bench.nowMs) });
   bench.turn();
@@ -358,7 +358,7 @@ test('a batch whose fate is open is never executed behind one that was asked for
   assert.equal(bench.machine.get('b')?.version, version);
 });
 
-/** What appending to a value of 400 bytes comes to, ten times in one call: two fit into an entry. */
+/** Appends ten times to a 400-byte value in one call, and returns the outcomes. Two appends fit in a log entry. */
 function appendToLong(bench: Bench): WriteOutcome[] {
   bench.service.write([append('long', 'x'.repeat(400))], 500, () => undefined);
   bench.turn();
@@ -369,7 +369,7 @@ function appendToLong(bench: Bench): WriteOutcome[] {
   return outcomes;
 }
 
-/** What removing so many values of 400 bytes in one call comes to: two fit into an entry. */
+/** Deletes `count` 400-byte values in one call, and returns the outcomes. Two deletes fit in a log entry. */
 function removeLong(bench: Bench, count: number): WriteOutcome[] {
   const keys = Array.from({ length: count }, (_, i) => `long-${i}`);
   const writes = keys.map((key) => ({ ...set(key), value: Buffer.alloc(400) }));
@@ -382,7 +382,7 @@ function removeLong(bench: Bench, count: number): WriteOutcome[] {
   return outcomes;
 }
 
-test('appends to a long value that were deferred go on in their order, and hold up nobody else', () => {
+test('deferred appends to a large value continue in order and do not block other writes', () => {
   const bench = opened();
   const appended = appendToLong(bench);
   const behind = bench.write('behind');
@@ -391,7 +391,7 @@ test('appends to a long value that were deferred go on in their order, and hold 
   bench.pass(1);
   const sizes = [bench.nextBatch(), bench.nextBatch()].map(({ ops }) => ops.length);
   assert.deepEqual(sizes.toSorted(), [1, 8]);
-  assert.ok(behind[0]?.ok, 'what only stood behind them goes by itself');
+  assert.ok(behind[0]?.ok, 'a write that was only queued behind the appends is sent separately');
   for (const left of [6, 4, 2]) {
     const later = bench.write('later');
     bench.pass(1);
@@ -408,7 +408,7 @@ test('appends to a long value that were deferred go on in their order, and hold 
   assert.equal(Buffer.from(bench.machine.get('long')?.value ?? []).toString('latin1', 400), '0123456789');
 });
 
-test('a call that removes many long values goes on bit by bit, and holds up nobody else', () => {
+test('a call that deletes many large values proceeds in steps and does not block other writes', () => {
   const bench = opened();
   const outcomes = removeLong(bench, 7);
   bench.turn();
@@ -428,7 +428,7 @@ test('a call that removes many long values goes on bit by bit, and holds up nobo
   );
 });
 
-test('writes of long values that were deferred go on, however many others take all the room that there is', () => {
+test('deferred writes of large values make progress even if other writes saturate the session', () => {
   const bench = opened();
   const outcomes = removeLong(bench, 5);
   const short = Array.from({ length: 4_096 }, (_, i) => set(`short-${i}`));
@@ -438,19 +438,19 @@ test('writes of long values that were deferred go on, however many others take a
   others(20);
   bench.turn();
   for (let batches = 0; outcomes.length === 0; batches++) {
-    assert.ok(batches < 60, 'all that is under way comes before, and no more');
+    assert.ok(batches < 60, 'only the batches already in flight go first');
     others(1);
     bench.nextBatch();
   }
   assert.ok(outcomes[0]?.ok);
 });
 
-test('appends to a long value come to an end, oldest first, however many more there are', () => {
+test('appends to a large value complete oldest first, however many more arrive', () => {
   const bench = opened();
   const first = appendToLong(bench);
   bench.turn();
   for (let round = 0; first.length === 0; round++) {
-    assert.ok(round < 8, 'two are done in a round');
+    assert.ok(round < 8, 'two appends complete per round');
     for (let i = 0; i < 4; i++) bench.service.write([append('long', 'z')], 500, () => undefined);
     bench.pass(1);
     bench.nextBatch();
@@ -459,19 +459,19 @@ test('appends to a long value come to an end, oldest first, however many more th
   assert.equal(text.replaceAll('z', ''), '0123456789');
 });
 
-test('a call of which a part was executed is never said to be surely undone', () => {
+test('a partly executed call is never reported as not applied', () => {
   const bench = opened();
   const appended = appendToLong(bench);
   bench.turn();
   bench.nextBatch();
   bench.pass(1);
-  bench.fail(new KvraftError('OVERLOADED', 'no room'));
+  bench.fail(new KvraftError('OVERLOADED', 'overloaded'));
   const [outcome] = appended;
   assert.ok(outcome !== undefined && !outcome.ok);
   assert.deepEqual([outcome.error.code, outcome.error.outcome], ['OVERLOADED', 'unknown']);
 });
 
-test('while no session can be had, each write waits until its own deadline', () => {
+test('while no session can be registered, each write waits until its own deadline', () => {
   const bench = new Bench();
   const early = bench.write('a', 100);
   const late = bench.write('b', 200);
@@ -487,7 +487,7 @@ test('while no session can be had, each write waits until its own deadline', () 
   assert.ok(answer !== undefined && answer.ok);
 });
 
-test('a server that stops fails what waits', () => {
+test('a server that stops fails its waiting calls', () => {
   const bench = new Bench();
   const outcomes = bench.write('a');
   bench.turn();

@@ -9,7 +9,7 @@ import { BatchPace } from './batch-pace.ts';
 import { answer, fail, opsOf, type Call } from './calls.ts';
 import { WaitingCalls, type Batch } from './waiting-calls.ts';
 
-/** Batches and operations whose replies are awaited at once: well below what a session may keep recorded. */
+/** The limits on batches and operations in flight, well below the number of replies that a session can record. */
 const BATCHES_IN_FLIGHT_MAX = 256;
 const OPS_IN_FLIGHT_MAX = 64 * 1024;
 
@@ -28,8 +28,9 @@ type SessionState =
   { readonly state: 'none' | 'registering' } | { readonly state: 'open'; readonly id: number };
 
 /**
- * Executes what connections want on their behalf, under a session of this server's own: what arrives in one turn
- * goes out as one batch under one number, and a batch that is sent again after a leader change executes once.
+ * Executes the writes of sessionless clients in the server's own session. Writes that arrive in one
+ * event-loop iteration form one numbered batch, and a batch that is resent after a leader change executes
+ * only once.
  */
 export class ServerSession {
   readonly #host: SessionHost;
@@ -39,10 +40,10 @@ export class ServerSession {
   readonly #pace: BatchPace;
   #session: SessionState = { state: 'none' };
   #nextNumber = 1;
-  /** Numbers of the batches whose reply is awaited, ascending. */
+  /** The numbers of the batches in flight, in ascending order. */
   readonly #inFlight = new Set<number>();
   #opsInFlight = 0;
-  /** The highest number of a batch that failed and may still be executed. */
+  /** The highest number of a batch that failed with an unknown outcome and may still execute. */
   #openNumber = 0;
   #sendIsDue = false;
 
@@ -82,7 +83,7 @@ export class ServerSession {
     }
   };
 
-  /** The batch without calls of those who may have lost the right to them since somebody looked. */
+  /** Removes from the batch the calls whose permission was revoked after they were authorized. */
   #checked(batch: Batch): Batch {
     const { version } = this.#machine.access;
     if (batch.calls.every(({ checkedAt }) => checkedAt === version)) return batch;
@@ -93,8 +94,9 @@ export class ServerSession {
   }
 
   /**
-   * Whether another batch may go out. One whose fate is open must not be executed after it: the batch says that no
-   * number below the lowest in flight is awaited, and from then on the open one is refused.
+   * True if another batch can be sent. A batch with an unknown outcome must not execute after a newer one. So
+   * the newer one waits until its `lowest` field is above that batch's number, which makes the state machine
+   * refuse the older batch.
    */
   #hasCapacity(): boolean {
     const [lowest = Infinity] = this.#inFlight;
@@ -133,7 +135,7 @@ export class ServerSession {
       this.#opsInFlight -= ops.length;
       if (!outcome.ok && outcome.error.outcome === 'unknown')
         this.#openNumber = Math.max(this.#openNumber, number);
-      // Some clients send their next request within the call that answers them.
+      // Some clients send their next request from inside the callback.
       const waiting = this.#waiting.shortCount;
       this.#ended(session, batch, outcome);
       if (!batch.isLong) this.#pace.answered(calls.length, waiting, sentMs);
@@ -151,7 +153,7 @@ export class ServerSession {
     const isExpired = outcome.ok && outcome.result.status === 'session-expired';
     if (isExpired && this.#session.state === 'open' && this.#session.id === session)
       this.#session = { state: 'none' };
-    // Not executed, and never will be: the calls go on under another number, or in another session.
+    // The batch was not executed and never will be, so retry its calls under a new number or in a new session.
     const isUndone = outcome.ok && outcome.result.status === 'access-changed';
     if (isUndone || (isExpired && outcome.mayBeRepeat !== true)) return this.#waiting.takeBack(batch);
     const error = outcome.ok ? refusal(outcome.result) : outcome.error;
@@ -162,7 +164,7 @@ export class ServerSession {
     if (this.#session.state === 'registering') return;
     this.#session = { state: 'registering' };
     const deadlineMs = this.#waiting.peek()?.deadlineMs ?? this.#clock.monotonicMs();
-    // There are few servers, and each serves many clients with its session: somebody else always makes room for it.
+    // There are few servers and each session serves many clients, so registration can always evict another session.
     const command: Command = { command: 'register', sparedMs: 0, ...this.#owner() };
     this.#host.propose(command, deadlineMs, (outcome) => {
       if (outcome.ok && outcome.result.status === 'registered') {
@@ -175,17 +177,19 @@ export class ServerSession {
     });
   }
 
-  /** Servers of earlier releases do not know that sessions belong to somebody. */
+  /** Earlier releases do not know session owners. */
   #owner(): { readonly user?: number } {
     return this.#machine.access.version === 0 ? {} : { user: SERVER };
   }
 
-  /** Nothing that waited was sent. What only ran out of time is tried again for those who still have some. */
+  /**
+   * Handles a failed registration; none of the waiting calls was sent. After a timeout, calls with time left try again.
+   */
   #failWaiting(outcome: ProposeOutcome<Reply>): void {
     if (!outcome.ok && outcome.error.code === 'TIMEOUT') return;
     this.#waiting.failAll(
       outcome.ok
-        ? new KvraftError('OVERLOADED', `the cluster gave this server no session: ${outcome.result.status}`)
+        ? new KvraftError('OVERLOADED', `the server could not open its session: ${outcome.result.status}`)
         : new KvraftError(outcome.error.code, outcome.error.message, {
             retryable: true,
             cause: outcome.error,
@@ -194,7 +198,7 @@ export class ServerSession {
   }
 }
 
-/** What the state machine says of a batch that it did not execute now, and perhaps did before. */
+/** The error for a batch that the state machine refused now, but may have executed earlier. */
 function refusal(reply: Reply): KvraftError {
   const message = `the server's own session refused a batch: ${reply.status}`;
   return new KvraftError('SESSION_EXPIRED', message, { outcome: 'unknown', retryable: true });

@@ -14,7 +14,7 @@ export class TestService extends Service {
     replica: Partial<ServiceSetup['replica']> = {},
     setup: Partial<ServiceSetup> = {},
   ) {
-    const error = new KvraftError('OVERLOADED', 'this test has no such replica');
+    const error = new KvraftError('OVERLOADED', 'the test replica does not implement this method');
     const refuse = (done: (outcome: { ok: false; error: KvraftError }) => void): void =>
       clock.defer(() => done({ ok: false, error }));
     super({

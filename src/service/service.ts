@@ -35,22 +35,26 @@ export interface ServiceSetup extends Pick<GateSetup, 'clock' | 'audit' | 'passw
   readonly machine: KvStateMachine;
 }
 
-/** A command that a client can have proposed. The service adds the user and the version of the permissions that it checked. */
+/** A command that a client can submit. The service adds the user and the version of the permissions that it checked. */
 export type ClientCommand = Exclude<Command, ExpireCommand>;
 
 export type CommandOutcome = ProposeOutcome<Reply> & {
-  /** Of an executed batch: reads its results from the session again; null once the client has acknowledged them. */
+  /**
+   * For an executed batch: rereads its results from the session. Returns null once the client has acknowledged them.
+   */
   readonly recorded?: () => readonly OpResult[] | null;
 };
 
 const NOT_APPLIED: WriteResult = { status: 'not-applied', version: 0 };
 
 /**
- * The one way from all protocols to the store. Every request passes the policy (authentication, permissions, rate quotas, audit log),
- * is refused while a restore is incomplete, and reaches the replica through `#propose` or `readBarrier`, where it is measured and traced.
+ * The only path from the protocols to the store. Every request passes the policy (authentication,
+ * permissions, rate quotas, audit log), is refused while a restore is incomplete, and reaches the replica
+ * through `#propose` or `readBarrier`, where it is measured and traced.
  *
- * Deadlines are on the monotonic clock. Each callback is called exactly once, at the deadline at the latest, and not inside the call
- * unless the method says so. An exception in a later callback closes the principal's connection, and no other.
+ * Deadlines are on the monotonic clock. Each callback is called exactly once, no later than the deadline, and
+ * asynchronously unless the method says otherwise. An exception in an asynchronous callback closes only the
+ * principal's connection.
  */
 export class Service {
   /** Authenticates clients. */
@@ -303,7 +307,7 @@ export class Service {
     else this.#replica.readBarrier(deadlineMs, (outcome) => done(outcome.ok ? null : outcome.error));
   }
 
-  /** Notes who holds the leases of a write, and adds the records that its visits read back. */
+  /** Records who holds the leases of a write, and adds the records that its `visit` operations read back. */
   #completed(ops: readonly Op[], outcome: WriteOutcome, principal: Principal): WriteOutcome {
     if (!outcome.ok) return outcome;
     if (principal !== this.self) this.gate.leaseHolders.saw(ops, outcome.results, principal);
@@ -339,7 +343,7 @@ export class Service {
     return this.#machine.preview(session, number, lowest) === 'window-full';
   }
 
-  /** A method of its own, so that the function does not keep the operations of the batch in memory. */
+  /** A separate method, so that the closure does not keep the batch's operations in memory. */
   #recorded(session: number, number: number): () => readonly OpResult[] | null {
     return () => this.#machine.recordedResults(session, number);
   }

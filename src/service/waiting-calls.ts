@@ -5,42 +5,42 @@ import { fail, type Call } from './calls.ts';
 import type { WriteOp } from './requests.ts';
 
 /**
- * Operations and bytes of one batch; a single write always fits. Several batches share an entry of the log: the C library has longer pieces of
- * memory come from the system, which takes longer than to fill them.
+ * The limits of one batch; a single write always fits. Several batches share a log entry. Batches stay small
+ * because malloc gets larger buffers from the kernel, which takes longer than filling them.
  */
 const BATCH_OPS_MAX = 4_096;
 const BATCH_BYTES_MAX = 128 * 1024;
 
-/** Calls that go together. */
+/** Calls that are proposed together. */
 export interface Batch {
   readonly calls: readonly Call[];
-  /** They change long values. */
+  /** True if the calls modify large values. */
   readonly isLong: boolean;
 }
 
 /**
- * The calls that wait for a batch. Those that change long values, of which a log entry does a few, have a queue of their
- * own, and go one batch after the other, beside all others. Which keys have such values is learned from what was deferred, as to look
- * at a long value takes time itself.
+ * The calls that wait for a batch. A log entry can modify only a few large values, so calls on large values
+ * have their own queue and are sent one batch at a time, alongside the others. Keys with large values are
+ * identified by their deferred operations, because looking up a large value is slow too.
  */
 export class WaitingCalls {
   readonly #short = new RingQueue<Call>();
   readonly #long = new RingQueue<Call>();
   readonly #longKeys = new Set<string>();
-  /** A batch of long values is under way. */
+  /** True if a batch of large values is in flight. */
   #isLongUnderWay = false;
 
-  /** How many may go with any batch. */
+  /** The number of calls that can join an ordinary batch. */
   get shortCount(): number {
     return this.#short.length;
   }
 
-  /** Those that may go next, the first one in front. The others could take all the room for ever, so long ones come first. */
+  /** The queue to take from next. Large values go first, because the other calls could otherwise starve them. */
   get #next(): RingQueue<Call> {
     return this.#long.length > 0 && !this.#isLongUnderWay ? this.#long : this.#short;
   }
 
-  /** The first call that may go; undefined where none may. */
+  /** The next call that can be sent, if any. */
   peek(): Call | undefined {
     return this.#next.peek();
   }
@@ -73,17 +73,17 @@ export class WaitingCalls {
     return { calls, isLong };
   }
 
-  /** The fate of a batch is known. */
+  /** Called when a batch has completed or failed. */
   ended({ isLong }: Batch): void {
     if (isLong) this.#isLongUnderWay = false;
   }
 
-  /** A batch that was not executed waits again. */
+  /** Requeues a batch that was not executed. */
   takeBack({ calls, isLong }: Batch): void {
     for (const call of calls) (isLong ? this.#long : this.#short).push(call);
   }
 
-  /** What the log entry had no room for goes on, before all that came later. */
+  /** Requeues the operations that did not fit in their log entry, ahead of later calls. */
   goOn(deferred: readonly Call[]): void {
     const [cause] = deferred[0]?.ops ?? [];
     if (cause !== undefined && isKeyOp(cause)) this.#longKeys.add(cause.key);
@@ -91,12 +91,12 @@ export class WaitingCalls {
     if (this.#long.length === 0 && !this.#isLongUnderWay) this.#longKeys.clear();
   }
 
-  /** Calls whose time ended while they waited were never sent. */
+  /** Fails the calls that timed out in the queue. They were never sent. */
   expire(nowMs: number): void {
     for (const queue of [this.#short, this.#long]) {
       for (let call = queue.peek(); call !== undefined && call.deadlineMs <= nowMs; call = queue.peek()) {
         queue.shift();
-        fail(call, new KvraftError('TIMEOUT', 'the request timeout has passed', { retryable: true }));
+        fail(call, new KvraftError('TIMEOUT', 'the request timed out', { retryable: true }));
       }
     }
   }

@@ -5,7 +5,7 @@ export type { RangeGrant } from '../kv/access/access-change.ts';
 
 export interface ShownToken {
   readonly id: string;
-  /** What is left, at least 1; 0: it does not end. */
+  /** The remaining lifetime, at least 1, or 0 if the token does not expire. */
   readonly ttlMs: number;
 }
 
@@ -20,17 +20,17 @@ export interface ShownRole extends Grants {
   readonly name: string;
 }
 
-/** What a server tells of users, roles and quotas, in JSON: nothing by which a password or a token could be tried. */
+/** The users, roles and quotas that a server reports as JSON. It contains no password or token hashes. */
 export interface AccessPage {
-  /** Whether everybody is asked who he is. */
+  /** True if authentication is enabled. */
   readonly on: boolean;
-  /** Whom the server takes the client for; null: for nobody. */
+  /** The client's user name, or null if it is anonymous. */
   readonly user: string | null;
   readonly roles: readonly ShownRole[];
   readonly users: readonly ShownUser[];
   readonly quotas: readonly ShownQuota[];
-  /** Addresses from which clients came to this server without a name since it began, and how often. */
+  /** The addresses of anonymous clients since this server started, with their connection counts. */
   readonly unnamed: readonly (readonly [address: string, connections: number])[];
-  /** What to ask for the next page with; null: this is the last one. */
+  /** The cursor for the next page, or null if this page is the last. */
   readonly next: string | null;
 }

@@ -1,15 +1,20 @@
 const nothing = new Uint8Array(0);
 
-/** First room for bytes of which more are announced than have come: what is only announced takes no memory. */
+/**
+ * The initial buffer size. The buffer grows as data arrives, so merely announcing a large length costs little memory.
+ */
 const firstRoomBytes = 64 * 1_024;
 
-/** Bytes of a length that is known, which come in pieces. They take at most twice what has come, or little memory. */
+/**
+ * Collects a known number of bytes from chunks. The buffer is at most twice the size of the data received, or
+ * its initial size.
+ */
 export class AnnouncedBytes {
   #bytes = nothing;
   #length = 0;
   #announced = 0;
 
-  /** So many bytes are to come. What has come before is dropped. */
+  /** Starts collecting `count` bytes, and drops any earlier ones. */
   expect(count: number): void {
     this.#bytes = nothing;
     this.#length = 0;
@@ -24,7 +29,7 @@ export class AnnouncedBytes {
     return this.#length === this.#announced;
   }
 
-  /** Takes what stands of them in the chunk from `at` on, and returns where the chunk goes on. */
+  /** Consumes the expected bytes from the chunk, starting at `at`. Returns the offset after them. */
   add(chunk: Uint8Array, at: number): number {
     const end = Math.min(chunk.length, at + this.#announced - this.#length);
     this.#makeRoom(this.#length + end - at);
@@ -33,14 +38,14 @@ export class AnnouncedBytes {
     return end;
   }
 
-  /** All of them, now the caller's. */
+  /** Returns the collected bytes, which the caller then owns. */
   take(): Uint8Array {
     const bytes = this.#bytes;
     this.expect(0);
     return bytes;
   }
 
-  /** Doubles, so that each byte is copied about twice however small the pieces are. */
+  /** Grows by doubling, so that each byte is copied about twice regardless of the chunk size. */
   #makeRoom(neededBytes: number): void {
     const room = this.#bytes.length;
     if (room >= neededBytes) return;

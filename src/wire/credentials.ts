@@ -1,2 +1,2 @@
-/** By what somebody shows who he is. */
+/** The credentials with which a client authenticates. */
 export type Credentials = { readonly user: string; readonly password: string } | { readonly token: string };

@@ -4,18 +4,18 @@ import { tooNew } from '../kv/operations.ts';
 import type { Op } from '../kv/ops.ts';
 import type { OpResult } from '../kv/replies.ts';
 
-/** Whether it is an answer, and no failure, that the key is not there. */
+/** True if a missing key is a normal result of the operation rather than a failure. */
 const mayBeAbsent = (op: Op): boolean => op.op === 'touch' || (op.op === 'delete' && op.version === 0);
 
 const isDone = (op: Op, { status }: OpResult): boolean =>
   status === 'ok' || status === 'deleted' || (status === 'not-found' && mayBeAbsent(op));
 
-/** Why an operation was not done, or null if it was. */
+/** Returns the error for a failed operation, or null if it succeeded. */
 export function failureOf(op: Op, result: OpResult): KvraftError | null {
   return isDone(op, result) ? null : errorOf(op, result);
 }
 
-/** The first operation of an atomic batch that kept it from being done, or null if it was done. */
+/** Returns the error for the operation that aborted an atomic batch, or null if the batch succeeded. */
 export function batchFailureOf(ops: readonly Op[], results: readonly OpResult[]): KvraftError | null {
   for (const [index, op] of ops.entries()) {
     const result = results[index];
@@ -23,10 +23,10 @@ export function batchFailureOf(ops: readonly Op[], results: readonly OpResult[])
     return errorOf(op, result, index);
   }
   if (!results.some(({ status }) => status === 'not-applied')) return null;
-  return new KvraftError('INTERNAL', 'the servers did nothing and did not say why');
+  return new KvraftError('INTERNAL', 'the batch was not applied, and the server gave no reason');
 }
 
-/** Why a server would not take the operations. One of the first release does not say that it is too old for them. */
+/** Explains a server's refusal of the operations. A release 1 server does not report that they are too new for it. */
 export const refusalOf = (ops: readonly Op[], error: KvraftError): KvraftError =>
   (error.code === 'INVALID_ARGUMENT' ? tooNew(ops, 1) : null) ?? error;
 
@@ -41,30 +41,30 @@ function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftE
   };
   switch (status) {
     case 'version-mismatch':
-      return new KvraftError('VERSION_MISMATCH', `${key} has another version: ${version}`, details);
+      return new KvraftError('VERSION_MISMATCH', `version mismatch: ${key} has version ${version}`, details);
     case 'exists':
-      return new KvraftError('EXISTS', `${key} is there already`, details);
+      return new KvraftError('EXISTS', `${key} already exists`, details);
     case 'not-found':
-      return new KvraftError('NOT_FOUND', `${key} is not there`, details);
+      return new KvraftError('NOT_FOUND', `${key} does not exist`, details);
     case 'not-a-number':
-      return new KvraftError('NOT_A_NUMBER', `${key} holds no whole number from 0 to 2^64 − 1`, details);
+      return new KvraftError('NOT_A_NUMBER', `the value of ${key} is not an integer from 0 to 2^64 − 1`, details);
     case 'too-large': {
-      const orElse = index === undefined ? '' : ', or the batch appends to too many long values';
+      const orElse = index === undefined ? '' : ', or the batch appends to too many large values';
       return new KvraftError('TOO_LARGE', `the value of ${key} would be too large${orElse}`, details);
     }
     case 'quota-exceeded':
-      return new KvraftError('QUOTA_EXCEEDED', `${key}: a quota leaves no more room there`, details);
+      return new KvraftError('QUOTA_EXCEEDED', `${key}: the write would exceed a quota`, details);
     case 'reply-too-large':
-      return new KvraftError('TOO_LARGE', `what is to be read back of ${key} takes too much`, details);
+      return new KvraftError('TOO_LARGE', `the value to return for ${key} is too large`, details);
     case 'lease-not-found':
-      return new KvraftError('LEASE_LOST', `${key}: the lease has ended`, details);
+      return new KvraftError('LEASE_LOST', `${key}: the lease has expired or was revoked`, details);
     case 'too-many-leases':
       return new KvraftError('OVERLOADED', `too many leases: the limit is ${limits.leasesMax}`, {
         retryable: true,
       });
     case 'fenced':
-      return new KvraftError('FENCED', `the lock is not held any more: ${key} was left as it is`);
+      return new KvraftError('FENCED', `the lock is no longer held: ${key} was not changed`);
     default:
-      return new KvraftError('INTERNAL', `${key}: the servers refused with ${status}`, details);
+      return new KvraftError('INTERNAL', `${key}: the server refused the operation with ${status}`, details);
   }
 }

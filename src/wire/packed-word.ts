@@ -1,9 +1,9 @@
-/** Longest word that is packed: its bytes, behind a 1, stay below 2^53 as one number. */
+/** The longest word that can be packed. Its bytes, after a leading 1, form a number below 2^53. */
 export const packedBytesMax = 6;
 
 /**
- * The bytes of a short word as one number, in which zeroes in front count, too, to look it up without a string; 0 for a
- * longer word.
+ * Packs a short word into a number, so that it can be looked up without creating a string. Leading zero bytes
+ * are significant. Returns 0 for a longer word.
  */
 export function packWord(bytes: Uint8Array, start: number, end: number): number {
   if (end - start > packedBytesMax) return 0;

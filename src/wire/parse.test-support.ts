@@ -8,7 +8,7 @@ import {
 /** A request with its value as text, one byte per character, so that it compares and prints well. */
 export type Parsed = Record<string, string | number | boolean>;
 
-/** Small ones, so that tests pass them with little input. */
+/** Small limits, so that tests can exceed them with little input. */
 export const smallLimits: TextRequestLimits = {
   ...textRequestLimits,
   keyBytesMax: 10,
@@ -20,7 +20,7 @@ export const smallLimits: TextRequestLimits = {
 const toParsed = (request: TextRequest): Parsed =>
   'value' in request ? { ...request, value: Buffer.from(request.value).toString('latin1') } : { ...request };
 
-/** What comes out of the pieces, given one after the other. Each is a buffer of its own. */
+/** Parses the chunks in order, each from its own buffer, and returns the requests. */
 export function parsePieces(pieces: readonly string[], limits: TextRequestLimits = smallLimits): Parsed[] {
   const parser = new TextParser(limits);
   const requests: TextRequest[] = [];
@@ -28,7 +28,7 @@ export function parsePieces(pieces: readonly string[], limits: TextRequestLimits
   return requests.map(toParsed);
 }
 
-/** Every way to give the input in one or two pieces, and byte by byte. */
+/** Yields every split of the input into one or two chunks, and the split into single bytes. */
 export function* cuts(input: string): Generator<string[]> {
   yield [input];
   for (let at = 1; at < input.length; at++) yield [input.slice(0, at), input.slice(at)];

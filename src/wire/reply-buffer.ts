@@ -3,32 +3,32 @@ const CR = 0x0d;
 const LF = 0x0a;
 const ZERO = 0x30;
 
-/** Most clients wait for each answer, which is short; whoever gets another one may get more. */
+/** Most clients wait for each reply, which is small. A client that pipelines a second reply probably gets more. */
 const firstRoomBytes = 64;
 const nextRoomBytes = 512;
 
-/** What fits into 32 bits with all its digits is divided quickly. */
+/** Nine digits fit in 32 bits, for which division is fast. */
 const BILLION = 1e9;
 
-/** Most that a number takes: 2^53 − 1 has 16 digits. */
+/** The maximum length of a number: 2^53 − 1 has 16 digits. */
 export const digitsMax = 16;
 
 const noBytes = Buffer.alloc(0);
 
 /**
- * Encodes replies one after the other into one piece of bytes, so that the replies of a turn, header and value
- * together, leave in one write.
+ * Encodes replies into one buffer, so that all replies of an event-loop iteration, headers and values, are
+ * sent in one write.
  */
 export class ReplyBuffer {
   #bytes = noBytes;
   #length = 0;
 
-  /** Bytes that wait for `take`. */
+  /** The number of bytes that wait for `take`. */
   get length(): number {
     return this.#length;
   }
 
-  /** What was encoded since the last call, now the caller's. */
+  /** Returns the bytes encoded since the last call, which the caller then owns. */
   take(): Uint8Array {
     const taken = this.#bytes.subarray(0, this.#length);
     this.#bytes = noBytes;
@@ -36,14 +36,14 @@ export class ReplyBuffer {
     return taken;
   }
 
-  /** A line of bytes, one per character. */
+  /** Appends a line, one byte per character. */
   line(text: string): void {
     this.reserve(text.length + 2);
     this.text(text);
     this.lineEnd();
   }
 
-  /** Makes sure of room for `count` more bytes; the methods below rely on it. */
+  /** Ensures space for `count` more bytes. The methods below rely on it. */
   protected reserve(count: number): void {
     const needed = this.#length + count;
     if (this.#bytes.length >= needed) return;
@@ -59,7 +59,7 @@ export class ReplyBuffer {
     this.#length += bytes.length;
   }
 
-  /** A whole number from 0 to 2^53 − 1, in digits. */
+  /** Appends an integer from 0 to 2^53 − 1 in decimal. */
   protected number(number: number): void {
     if (number < BILLION) return this.#digits(number, digitsOf(number));
     this.number(Math.floor(number / BILLION));
@@ -83,7 +83,7 @@ export class ReplyBuffer {
     this.#bytes[this.#length++] = byte;
   }
 
-  /** The last so many digits of a number below a billion. */
+  /** Appends the last `count` digits of a number below a billion. */
   #digits(number: number, count: number): void {
     let rest = number | 0;
     for (let at = this.#length + count - 1; at >= this.#length; at--) {
@@ -95,7 +95,7 @@ export class ReplyBuffer {
   }
 }
 
-/** How many digits a number below a billion has. */
+/** The number of digits of a number below a billion. */
 function digitsOf(number: number): number {
   let count = 1;
   for (let bound = 10; bound <= number; bound *= 10) count++;

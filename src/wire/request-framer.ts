@@ -3,54 +3,54 @@ import { AnnouncedBytes } from './announced-bytes.ts';
 const LF = 0x0a;
 const CR = 0x0d;
 
-/** What the next byte belongs to. */
+/** The part of a request that the next byte belongs to. */
 type State =
   | 'line'
-  /** A value that is collected. */
+  /** A value that is being collected. */
   | 'value'
-  /** A value that was refused, and is dropped. */
+  /** A rejected value that is being discarded. */
   | 'skip-value'
-  /** The line end after either. */
+  /** The line ending after a value. */
   | 'value-end'
-  /** A line that was too long, and is dropped. */
+  /** An overlong line that is being discarded. */
   | 'skip-line'
-  /** Nothing can be read safely any more. */
+  /** No more input can be parsed safely. */
   | 'closed';
 
-/** What follows a line: another one, its value, or a value that is of no use. `close`: that is not known. */
+/** What follows a line: another line, a value, or a value to discard. `close` means that this cannot be determined. */
 export type Follow = 'line' | 'value' | 'skip' | 'close';
 
 export interface FramerLimits {
-  /** Longest line, without its `\n`. */
+  /** The maximum line length, excluding the LF. */
   readonly lineBytesMax: number;
-  /** What of one refused value, or of one line that is too long, is read and dropped; past it, nothing is read. */
+  /** The maximum bytes discarded for one rejected value or overlong line. Beyond that, parsing stops. */
   readonly skippedBytesMax: number;
 }
 
 const nothing = new Uint8Array(0);
 
 /**
- * Cuts the bytes of one connection, in pieces of any size, into lines, and values of a length that their line
- * announced: what memcached's and the text protocol have in common. What the lines mean is for subclasses. It never
- * throws; how the bytes are cut never changes what comes out. It keeps at most one started line, and one value, each
- * in at most twice the bytes that have come of it (or little memory).
+ * The framing shared by the memcached and text protocols: splits a connection's input into lines, and values
+ * whose length their line announced. Subclasses interpret the lines. It never throws, and the result does not
+ * depend on chunk boundaries. It buffers at most one partial line and one value, each in at most twice the
+ * bytes received (or a small initial buffer).
  */
 export abstract class RequestFramer<Request> {
   readonly #limits: FramerLimits;
   #state: State = 'line';
-  /** A started line, and how much of it has come. */
+  /** The buffer of a partial line, and the bytes received so far. */
   #line: Buffer | null = null;
   #lineLength = 0;
-  /** The line under way ended by a bare `\n`, so its value may, too. */
+  /** True if the current line ended with a bare LF, so its value can too. */
   #bareLineEnd = false;
-  /** The value under way as far as it has come, if it comes in pieces. */
+  /** Collects a value that spans chunks. */
   readonly #pieces = new AnnouncedBytes();
-  /** At `value-end`: the value. */
+  /** The complete value, in the `value-end` state. */
   #value: Uint8Array = nothing;
   #valueBytes = 0;
-  /** What is left to drop of a value or of a line. */
+  /** The bytes left to discard from a value or line. */
   #skipLeft = 0;
-  /** At `value-end`: the value was accepted. */
+  /** True if the value was accepted, in the `value-end` state. */
   #accepted = false;
   #sawCarriageReturn = false;
 
@@ -58,25 +58,25 @@ export abstract class RequestFramer<Request> {
     this.#limits = limits;
   }
 
-  /** Nothing more will come out: the connection is to be closed. */
+  /** True if the parser will produce no more requests, so the connection must close. */
   get closed(): boolean {
     return this.#state === 'closed';
   }
 
-  /** A value is under way: what it will take is known. */
+  /** True while parsing an accepted value, whose size is known. */
   get isInValue(): boolean {
     return this.#state === 'value' || (this.#state === 'value-end' && this.#accepted);
   }
 
-  /** The bytes that the value under way takes once it is complete, or a long line takes now; 0 when none is. */
+  /** The full size of the value being parsed, or the current size of a long line; otherwise 0. */
   get announcedBytes(): number {
     if (this.isInValue) return this.#valueBytes;
     return this.#lineLength > this.#limits.lineBytesMax ? (this.#line?.length ?? 0) : 0;
   }
 
   /**
-   * Appends to `out` the requests that `chunk` completes. The chunk belongs to the parser from now on: values
-   * may be views of it.
+   * Appends the requests that `chunk` completes to `out`. The parser takes ownership of the chunk, and values
+   * can be views of it.
    */
   parse(chunk: Buffer, out: Request[]): void {
     let at = 0;
@@ -103,19 +103,22 @@ export abstract class RequestFramer<Request> {
     }
   }
 
-  /** The line is `bytes` from `start` to `end`, without its end. Tells what follows it; `valueBytes` how much of it. */
+  /**
+   * Parses the line from `start` to `end`, without its line ending, and returns what follows it. Sets
+   * `valueBytes` if that is a value.
+   */
   protected abstract readLine(bytes: Buffer, start: number, end: number, out: Request[]): Follow;
-  /** Of the value that the last line announced: any number. */
+  /** The value length that the last line announced. It can be arbitrarily large. */
   protected abstract readonly valueBytes: number;
-  /** The last line's value is complete. */
+  /** Called when the last line's value is complete. */
   protected abstract takeValue(value: Uint8Array, out: Request[]): void;
-  /** No line end followed the last line's value, accepted or not. Nothing more is read. */
+  /** Called if a value, accepted or not, is not followed by a line ending. Parsing stops. */
   protected abstract refuseValueEnd(accepted: boolean, out: Request[]): void;
-  /** The limit of a line that starts like this and is longer than `lineBytesMax`. */
+  /** Returns the length limit for a line that starts with these bytes and exceeds `lineBytesMax`. */
   protected abstract longLineBytesMax(bytes: Buffer, start: number, end: number): number;
-  /** A line that starts like this is too long: it is dropped, or nothing more is read. */
+  /** Called for an overlong line that starts with these bytes. Returns whether to discard it or stop parsing. */
   protected abstract refuseLine(bytes: Buffer, start: number, end: number, out: Request[]): 'skip' | 'close';
-  /** A line that was to be dropped has no end: nothing more is read. */
+  /** Called if a discarded line exceeds `skippedBytesMax`. Parsing stops. */
   protected abstract refuseEndlessLine(out: Request[]): void;
 
   #takeLine(chunk: Buffer, at: number, out: Request[]): number {
@@ -130,7 +133,7 @@ export abstract class RequestFramer<Request> {
     return end + 1;
   }
 
-  /** Part of a line: puts it to what has come before. `end` is where the line ends in the chunk, or −1. */
+  /** Appends to the partial line. `end` is the offset of the line's end in the chunk, or −1. */
   #takeLinePiece(chunk: Buffer, at: number, end: number, out: Request[]): number {
     const { lineBytesMax } = this.#limits;
     const pieceEnd = end === -1 ? chunk.length : end;
@@ -148,7 +151,7 @@ export abstract class RequestFramer<Request> {
     return end + 1;
   }
 
-  /** The line, now with these bytes of the chunk, which make it no longer than `bytesMax`. */
+  /** Appends bytes from the chunk to the partial line and returns it. The result must not exceed `bytesMax`. */
   #addToLine(chunk: Buffer, start: number, end: number, bytesMax: number): Buffer {
     const length = this.#lineLength + end - start;
     let line = this.#line;
@@ -167,7 +170,7 @@ export abstract class RequestFramer<Request> {
     this.#lineLength = 0;
   }
 
-  /** The first `lineBytesMax` bytes of the line stand in `bytes` from `start` on; the chunk goes on at `next`. */
+  /** `bytes` holds the first `lineBytesMax` bytes of the line at `start`. Parsing continues at `next` in the chunk. */
   #refuseLine(bytes: Buffer, start: number, next: number, out: Request[]): number {
     const { lineBytesMax, skippedBytesMax } = this.#limits;
     const after = this.refuseLine(bytes, start, start + lineBytesMax, out);
@@ -190,7 +193,7 @@ export abstract class RequestFramer<Request> {
     else this.#state = follow === 'skip' ? 'skip-value' : 'closed';
   }
 
-  /** A value that is whole in the chunk stays there; one in pieces is collected. */
+  /** A value that lies entirely in the chunk is not copied. One that spans chunks is collected. */
   #takeValue(chunk: Buffer, at: number, out: Request[]): number {
     const end = at + this.#valueBytes;
     if (this.#pieces.isEmpty) {
@@ -216,8 +219,8 @@ export abstract class RequestFramer<Request> {
   }
 
   /**
-   * A value ends by `\r\n`; by `\n` alone only after a line that ended so. Otherwise a value that is longer than
-   * announced and has a `\n` there would have its rest read as commands.
+   * A value ends with CRLF, or with a bare LF only if its line did. Otherwise, if a value were longer than
+   * announced and had an LF at that position, its remainder would be parsed as commands.
    */
   #takeValueEnd(chunk: Buffer, at: number, out: Request[]): number {
     const byte = chunk[at];

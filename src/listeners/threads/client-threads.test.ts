@@ -180,7 +180,7 @@ test('a descriptor that no longer belongs to the port is not copied', async (t) 
   t.after(() => file.close());
   const copies = new PortCopies([descriptor, file.fd]);
   t.after(() => copies.close());
-  await assert.rejects(copies.copy(descriptor, other.port + 1), /the thread that listened there has ended/);
+  await assert.rejects(copies.copy(descriptor, other.port + 1), /the thread that listened on the port has exited/);
   await assert.rejects(copies.copy(file.fd, other.port), /ended with code 1/);
   await assert.rejects(copies.copy(descriptor, other.port), /ended with code 1/);
 });
@@ -219,7 +219,7 @@ test('the thread that opened a port keeps serving it while the helper process fa
   const { execPath } = process;
   process.execPath = '/no/such/node';
   await threads.share().finally(() => (process.execPath = execPath));
-  assert.match(warnings.join(), /leaves a port to the others for now: .*ENOENT/);
+  assert.match(warnings.join(), /cannot listen on a port that other threads serve, and will retry: .*ENOENT/);
   for (const socket of await manyServed(listener.port)) socket.destroy();
   while (copy.mock.callCount() < 2) await turn();
   await copy.mock.calls[1]?.result;

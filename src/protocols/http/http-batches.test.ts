@@ -54,14 +54,14 @@ test('a batch is atomic, and its error identifies the operation that failed', as
 test('an invalid batch is rejected with the path of the invalid field', async (t) => {
   const { batch, send, service } = await open(t);
   const refused: [operation: object, text: RegExp][] = [
-    [{ op: 'swap' }, /operations\[0\]\.op is one of put, append, delete, check, not "swap"/],
-    [{ op: 'put', key: 'a' }, /operations\[0\] has a value, or the same in base64/],
-    [{ op: 'put', key: 'a', value: 5 }, /operations\[0\]\.value is a text, not 5/],
-    [{ op: 'put', key: 'a', base64: '?' }, /base64 of a value/],
-    [{ op: 'put', key: '', value: '' }, /at least one byte/],
-    [{ op: 'put', key: 'a', value: '', tll: 5 }, /not "tll"/],
-    [{ op: 'put', key: 'a', value: '', ttl: 'soon' }, /ttl is soon/],
-    [{ op: 'check', key: 'a' }, /operations\[0\]\.version is a whole number from 1 on, not left out/],
+    [{ op: 'swap' }, /operations\[0\]\.op must be one of put, append, delete, check, but is "swap"/],
+    [{ op: 'put', key: 'a' }, /operations\[0\] must have exactly one of value and base64/],
+    [{ op: 'put', key: 'a', value: 5 }, /operations\[0\]\.value must be a string, but is 5/],
+    [{ op: 'put', key: 'a', base64: '?' }, /base64 must be a value encoded/],
+    [{ op: 'put', key: '', value: '' }, /a key must not be empty/],
+    [{ op: 'put', key: 'a', value: '', tll: 5 }, /unknown field "tll"/],
+    [{ op: 'put', key: 'a', value: '', ttl: 'soon' }, /invalid ttl soon/],
+    [{ op: 'check', key: 'a' }, /operations\[0\]\.version must be an integer from 1 up, but is missing/],
     [{ op: 'put', key: 'a'.repeat(251), value: '' }, /operation 0 is too large/],
   ];
   for (const [operation, text] of refused) {

@@ -189,13 +189,13 @@ test('a large backlog is summarized in chunks without pauses', async (t) => {
 test('an invalid request is rejected before the stream starts', async (t) => {
   const { ask } = await open(t);
   const refused: [query: string, headers: Record<string, string>, text: RegExp][] = [
-    ['?from=0', {}, /from is a version/],
-    ['?form=1', {}, /can stand prefix, from, values, previous, newest, every, ago/],
-    ['?every=7', {}, /every is a number of milliseconds from 50 to 10000, not 7/],
-    ['', { 'last-event-id': 'x' }, /Last-Event-ID is the id of an event, not x/],
-    ['?newest=0', {}, /newest is a number of changes from 1 to 100, not 0/],
-    ['?newest=5&previous=true', {}, /summaries do not tell what keys had before/],
-    ['?ago=true', {}, /only summaries say how long ago/],
+    ['?from=0', {}, /from must be a version/],
+    ['?form=1', {}, /this request accepts prefix, from, values, previous, newest, every, ago/],
+    ['?every=7', {}, /every must be a number of milliseconds from 50 to 10000, not 7/],
+    ['', { 'last-event-id': 'x' }, /Last-Event-ID must be the id of an event, not x/],
+    ['?newest=0', {}, /newest must be a number of changes from 1 to 100, not 0/],
+    ['?newest=5&previous=true', {}, /summaries do not include previous values/],
+    ['?ago=true', {}, /ago applies only to summaries/],
     [`?${'prefix=a&'.repeat(100)}prefix=a`, {}, /at most 100 prefixes/],
   ];
   for (const [query, headers, text] of refused) {

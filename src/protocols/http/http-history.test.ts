@@ -33,7 +33,7 @@ test('the history of a key lists its changes, newest first', async (t) => {
     next: 3,
   });
   assert.deepEqual(await read('?before=3&values=text'), { key: 'a%2F1', changes: [made] });
-  assert.match(JSON.stringify(await read('?before=x')), /before is a version, not x/);
+  assert.match(JSON.stringify(await read('?before=x')), /before must be a version, not x/);
 });
 
 test('a history response is limited in size, but has at least one change', async (t) => {

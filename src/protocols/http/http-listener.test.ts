@@ -35,26 +35,26 @@ test('an invalid request is rejected with a reason and has no effect', async (t)
     status: number,
     text: RegExp,
   ][] = [
-    ['PUT', '/v1/keys/k?ttl=soon', {}, 400, /ttl is soon, but a duration is a number above 0/],
+    ['PUT', '/v1/keys/k?ttl=soon', {}, 400, /invalid ttl soon: a duration is a number above 0/],
     ['PUT', '/v1/keys/k?ttl=0', {}, 400, /above 0/],
-    ['PUT', '/v1/keys/k?tll=5', {}, 400, /can stand ttl, lease, each once, not tll=5/],
-    ['PUT', '/v1/keys/k?ttl=5&ttl=6', {}, 400, /not ttl=6/],
+    ['PUT', '/v1/keys/k?tll=5', {}, 400, /parameter tll=5; this request accepts ttl, lease/],
+    ['PUT', '/v1/keys/k?ttl=5&ttl=6', {}, 400, /repeated query parameter ttl=6/],
     ['GET', '/v1/keys/k?consistency=maybe', {}, 400, /linearizable or stale, not maybe/],
     ['GET', '/v1/keys?limit=1001', {}, 400, /from 1 to 1000, not 1001/],
-    ['DELETE', '/v1/keys/k?version=1', {}, 400, /can stand nothing, not version=1/],
+    ['DELETE', '/v1/keys/k?version=1', {}, 400, /parameter version=1; this request accepts nothing/],
     ['PUT', '/v1/keys/%zz', {}, 400, /two hexadecimal digits/],
-    ['PUT', `/v1/keys/${'k'.repeat(251)}`, {}, 413, /a key of 251 bytes, where 250 are allowed/],
-    ['PUT', '/v1/keys/k', { 'If-Match': '1' }, 400, /If-Match is \* or versions in quotes.*not 1/],
-    ['PUT', '/v1/keys/k', { 'If-Match': '"1" 2' }, 400, /versions in quotes/],
-    ['DELETE', '/v1/keys/k', { 'If-None-Match': '*, "1"' }, 400, /If-None-Match is \* or versions/],
-    ['PUT', '/v1/keys/k', { 'Content-Range': 'bytes 2-5/10' }, 400, /written whole/],
-    ['PUT', '/v1/keys/k', { 'Content-Encoding': 'gzip' }, 415, /without gzip/],
-    ['POST', '/v1/keys/k', {}, 405, /takes GET, HEAD, PUT, DELETE/],
-    ['PUT', '/v1/keys', {}, 405, /takes GET/],
-    ['PUT', '/v1/keys/', {}, 400, /at least one byte/],
-    ['GET', '/v1/keys/', {}, 400, /without a slash lists keys/],
-    ['PUT', '/page', {}, 405, /takes GET, HEAD/],
-    ['GET', '/v1/keyss', {}, 404, /no such path, but \/page, \/v1\/keys\/<key>/],
+    ['PUT', `/v1/keys/${'k'.repeat(251)}`, {}, 413, /a key of 251 bytes exceeds the limit of 250/],
+    ['PUT', '/v1/keys/k', { 'If-Match': '1' }, 400, /If-Match must be \* or a list of quoted versions.*not 1/],
+    ['PUT', '/v1/keys/k', { 'If-Match': '"1" 2' }, 400, /a list of quoted versions/],
+    ['DELETE', '/v1/keys/k', { 'If-None-Match': '*, "1"' }, 400, /If-None-Match must be \* or a list/],
+    ['PUT', '/v1/keys/k', { 'Content-Range': 'bytes 2-5/10' }, 400, /send the whole value/],
+    ['PUT', '/v1/keys/k', { 'Content-Encoding': 'gzip' }, 415, /Content-Encoding gzip is not supported/],
+    ['POST', '/v1/keys/k', {}, 405, /supports only GET, HEAD, PUT, DELETE/],
+    ['PUT', '/v1/keys', {}, 405, /supports only GET/],
+    ['PUT', '/v1/keys/', {}, 400, /a key must not be empty/],
+    ['GET', '/v1/keys/', {}, 400, /to list keys, use \/v1\/keys without a trailing slash/],
+    ['PUT', '/page', {}, 405, /supports only GET, HEAD/],
+    ['GET', '/v1/keyss', {}, 404, /unknown path; the available paths are \/page, \/v1\/keys\/<key>/],
   ];
   for (const [method, path, headers, status, text] of refused) {
     const response = await ask(method, path, { headers });
@@ -114,7 +114,7 @@ test('the server accepts absolute-form targets, which clients send to proxies', 
   client.send(head('GET', 'HTTP://localhost/v1/keys/k'));
   await client.expect(/ 201 [^]*Kvraft-Ttl: 60[^]*\r\n\r\nv$/i);
   client.send(head('GET', 'http://localhost'));
-  await client.expect(/no such path/);
+  await client.expect(/unknown path/);
   client.socket.destroy();
 });
 
@@ -122,7 +122,7 @@ test('an unsupported transfer coding is rejected', async (t) => {
   const { listener, service } = await start(t);
   const client = new RawClient(listener.port);
   client.send(`${head('PUT', '/v1/keys/k', 'Transfer-Encoding: gzip, chunked')}0\r\n\r\n`);
-  await client.expect(/^HTTP\/1.1 501 [^]*Transfer-Encoding is chunked, not gzip/);
+  await client.expect(/^HTTP\/1.1 501 [^]*Transfer-Encoding must be chunked, not gzip/);
   assert.equal(service.machine.version, 0);
   client.socket.destroy();
 });
@@ -186,7 +186,7 @@ test('values up to the size limit are accepted, and larger ones are rejected wit
   for (const init of [{ body: Buffer.alloc(value.length + 1) }, inParts(value.length + 1)]) {
     const response = await ask('PUT', '/v1/keys/larger', init);
     assert.equal(response.status, 413);
-    assert.match(await response.text(), /at most 1048576 bytes/);
+    assert.match(await response.text(), /exceeds the limit of 1048576 bytes/);
   }
   assert.equal(service.machine.keyCount, 2);
   while (admission.inFlightBytes > 0) await new Promise(setImmediate);

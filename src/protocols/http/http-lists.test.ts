@@ -30,8 +30,8 @@ test('a list includes values and key metadata on request', async (t) => {
     next: null,
   });
   assert.deepEqual(await read('count=true'), { count: 2 });
-  assert.match(JSON.stringify(await read('details=yes')), /details is true or false, not yes/);
-  assert.match(JSON.stringify(await read('values=hex')), /values is text or base64, not hex/);
+  assert.match(JSON.stringify(await read('details=yes')), /details must be true or false, not yes/);
+  assert.match(JSON.stringify(await read('values=hex')), /values must be text or base64, not hex/);
 });
 
 test('keys that share a prefix up to the delimiter are listed as one folder', async (t) => {
@@ -59,7 +59,7 @@ test('count and delete cover exactly the keys with the prefix', async (t) => {
   const answer = async (method: string, query: string): Promise<unknown> =>
     (await ask(method, `/v1/keys${query}`)).json();
   assert.deepEqual(await answer('GET', '?prefix=log/&count=true'), { count: 2_300 });
-  assert.match(JSON.stringify(await answer('DELETE', '')), /an empty one is for all keys/);
+  assert.match(JSON.stringify(await answer('DELETE', '')), /use an empty prefix to delete all keys/);
   assert.deepEqual(await answer('DELETE', '?prefix=log/'), { deleted: 2_300 });
   assert.equal(service.machine.keyCount, 2);
   assert.deepEqual(await answer('DELETE', '?prefix='), { deleted: 2 });

@@ -56,18 +56,18 @@ test('an invalid operation is rejected with a reason and has no effect', async (
   const { ask, service } = await open(t);
   const refused: [method: string, query: string, init: RequestInit, status: number, text: RegExp][] = [
     // A web page can send a POST to any server that the browser can reach.
-    ['POST', 'op=increment', {}, 405, /takes PATCH/],
-    ['PATCH', '', {}, 405, /takes GET, HEAD, PUT, DELETE/],
-    ['PATCH', 'op=incr', {}, 400, /op is one of increment, touch, getset, not incr/],
+    ['POST', 'op=increment', {}, 405, /supports only PATCH/],
+    ['PATCH', '', {}, 405, /supports only GET, HEAD, PUT, DELETE/],
+    ['PATCH', 'op=incr', {}, 400, /op must be one of increment, touch, getset, not incr/],
     ['PATCH', 'op=toString', {}, 400, /not toString/],
-    ['PATCH', 'op=increment&by=much', {}, 400, /by is a whole number.*not much/],
+    ['PATCH', 'op=increment&by=much', {}, 400, /by must be an integer.*not much/],
     ['PATCH', `op=increment&by=${2 ** 53}`, {}, 400, /at most 9007199254740991/],
-    ['PATCH', 'op=increment', { body: '5' }, 400, /increment takes no body/],
-    ['PATCH', 'op=increment', { headers: { 'If-Match': '"1"' } }, 400, /conditions are for PUT and DELETE/],
-    ['PATCH', 'op=touch', {}, 400, /touch takes a ttl/],
-    ['PATCH', 'op=touch&ttl=soon', {}, 400, /ttl is soon/],
-    ['PATCH', 'op=getset&ttl=5', { body: 'v' }, 400, /can stand op, key, each once, not ttl=5/],
-    ['PATCH', 'op=getset', { body: 'v', headers: { 'Content-Encoding': 'gzip' } }, 415, /without gzip/],
+    ['PATCH', 'op=increment', { body: '5' }, 400, /increment does not accept a body/],
+    ['PATCH', 'op=increment', { headers: { 'If-Match': '"1"' } }, 400, /not supported with PATCH: use PUT or DELETE/],
+    ['PATCH', 'op=touch', {}, 400, /touch requires a ttl/],
+    ['PATCH', 'op=touch&ttl=soon', {}, 400, /invalid ttl soon/],
+    ['PATCH', 'op=getset&ttl=5', { body: 'v' }, 400, /parameter ttl=5; this request accepts op, key/],
+    ['PATCH', 'op=getset', { body: 'v', headers: { 'Content-Encoding': 'gzip' } }, 415, /Content-Encoding gzip is not supported/],
   ];
   for (const [method, query, init, status, text] of refused) {
     const response = await ask(method, `/v1/keys/k?${query}`, init);

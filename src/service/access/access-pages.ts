@@ -4,18 +4,21 @@ import type { AccessPage, ShownRole, ShownUser } from '../../wire/access-page.ts
 import type { Gate } from './gate.ts';
 import type { Principal } from './principal.ts';
 
-/** Of one page, about. */
+/** The approximate size limit of one page. */
 const CHARS_MAX = 1024 * 1024;
 
 interface Row {
-  /** Where the page after this row begins. */
+  /** The cursor at which the page after this row starts. */
   readonly place: string;
   readonly quota?: ShownQuota;
   readonly role?: ShownRole;
   readonly user?: ShownUser;
 }
 
-/** What a visitor may know of users, roles and quotas, from behind a place on: who manages them all, others what is theirs. */
+/**
+ * Returns a page of users, roles and quotas, starting after a cursor. Administrators see all of them, and
+ * other users only their own.
+ */
 export function accessPage(
   { access, quotas, unknown }: Pick<Gate, 'access' | 'quotas' | 'unknown'>,
   principal: Pick<Principal, 'user' | 'rights'>,
@@ -54,12 +57,12 @@ export function accessPage(
   };
 }
 
-/** Before all others: they are in the order of their places. */
+/** Quotas come first, because rows are sorted by cursor. */
 function* quotaRows(quotas: QuotaView, sees: (prefix: string) => boolean): Iterable<Row> {
   for (const quota of quotas) if (sees(quota.prefix)) yield { place: `q${quota.prefix}`, quota };
 }
 
-/** Roles first, each kind by name. */
+/** Roles, then users, each sorted by name. */
 function* allRows(access: AccessView, logTimeMs: number): Iterable<Row> {
   for (const name of [ADMIN, ...access.roles.keys()].toSorted()) yield* roleRow(access, name);
   for (const name of [...access.users.keys()].toSorted()) yield* userRow(access, name, logTimeMs);

@@ -1,22 +1,22 @@
-/** What somebody did, or was not allowed to do. Values of keys are never told. */
+/** An action that a client performed or was denied. Values are never logged. */
 export interface AuditEntry {
   readonly atMs: number;
-  /** Empty: nobody knows. */
+  /** Empty if the client is not authenticated. */
   readonly user: string;
-  /** The address of the client; empty where there is none. */
+  /** The client's address, or empty if it has none. */
   readonly from: string;
   readonly protocol: string;
   readonly action: string;
-  /** A key, a user, a server, …; empty: everything. */
+  /** The key, user or server that the action applies to. Empty means everything. */
   readonly target: string;
   readonly allowed: boolean;
   /** What a change of a user, role, token or quota grants. It contains no secrets. */
   readonly details?: object;
 }
 
-/** Writes down who did what. None of these waits for anything, or fails. */
+/** The audit log. Its methods never block or throw. */
 export interface Audit {
   record(entry: AuditEntry): void;
-  /** Whether reading, or writing, this key is to be written down; null: all keys at once. */
+  /** True if reads or writes of this key are audited. A null key stands for an operation on many keys. */
   concerns(right: 'read' | 'write', key: string | null): boolean;
 }

@@ -17,7 +17,7 @@ const set = (key: string): WriteOp => ({
 });
 const access = (change: AccessChange): WriteOp => ({ op: 'access', change });
 
-/** Somebody who has logged in, as far as the store lets him. */
+/** Returns a principal after trying to log it in. */
 async function enter(store: GuardedStore, user: string, password: string): Promise<Principal> {
   const principal = store.gate.principal(peer, 'text');
   await new Promise((resolve) => store.gate.enter(principal, { user, password }, Infinity, resolve));
@@ -27,7 +27,7 @@ async function enter(store: GuardedStore, user: string, password: string): Promi
 const write = (store: GuardedStore, principal: Principal, ...ops: WriteOp[]): Promise<unknown> =>
   new Promise((resolve) => store.service.write(ops, Infinity, resolve, principal));
 
-test('what somebody does, and what he may not do, is known once, with his name', async () => {
+test('each allowed or denied action is audited once, with the user name', async () => {
   const store = new GuardedStore(nodeClock);
   const { witnessed } = store;
   const ada = await enter(store, 'ada', 'secret');

@@ -5,7 +5,7 @@ import { MemoryStorage } from '../../kv/memory-storage.ts';
 import { plainPasswords } from '../../verification/sim/access/plain-passwords.ts';
 import { Gate } from './gate.ts';
 
-/** A gate to a server that is never behind; without a machine, to one that has no users. */
+/** A gate for a server that never lags. By default, the server has no users. */
 export function gateTo(clock: Clock, machine = emptyMachine(), check?: PasswordHasher['check']): Gate {
   return new Gate({
     machine,

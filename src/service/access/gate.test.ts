@@ -35,7 +35,7 @@ class Bench {
     this.#script.change(...changes);
   }
 
-  /** Passes as much time as it takes, and tells how much that was. */
+  /** Logs in, advancing the clock as needed, and returns the result and the elapsed time. */
   enter(
     principal: Principal,
     credentials: Credentials,
@@ -43,14 +43,14 @@ class Bench {
     const answers: (KvraftError | null)[] = [];
     const begunMs = this.clock.monotonicMs();
     this.gate.enter(principal, credentials, Infinity, (refusal) => answers.push(refusal));
-    assert.equal(answers.length, 0, 'never at once');
+    assert.equal(answers.length, 0, 'the callback is asynchronous');
     while (answers.length === 0) this.clock.advance(answers.length === 0 && this.#isIdle() ? 50 : 0);
     return { code: answers[0]?.code ?? null, ms: this.clock.monotonicMs() - begunMs };
   }
 
   #turns = 0;
 
-  /** Callbacks of this moment take a few turns. */
+  /** Callbacks that are already due need a few iterations to run. */
   #isIdle(): boolean {
     return ++this.#turns % 8 === 0;
   }
@@ -58,7 +58,7 @@ class Bench {
 
 const codeOf = (refusal: KvraftError | null): string | null => refusal?.code ?? null;
 
-test('nobody does anything before he has shown who he is', () => {
+test('an unauthenticated client is denied everything', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();
   assert.equal(
@@ -96,7 +96,7 @@ test('nobody does anything before he has shown who he is', () => {
   );
 });
 
-test('a change of rights holds at once for who is connected', () => {
+test('a permission change applies immediately to connected clients', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();
   bench.enter(principal, { user: 'app', password: 'word' });
@@ -107,14 +107,14 @@ test('a change of rights holds at once for who is connected', () => {
   bench.change({ action: 'set-user', user: 'app', roles: ['admin'] });
   assert.equal(read(), null);
   bench.change({ action: 'set-user', user: 'app', password: known('other') });
-  assert.equal(read(), 'UNAUTHENTICATED', 'he came in by a password that is none any more');
+  assert.equal(read(), 'UNAUTHENTICATED', 'the password used for the login has been replaced');
   bench.enter(principal, { user: 'app', password: 'other' });
   bench.change({ action: 'remove-user', user: 'app' });
   bench.change({ action: 'set-user', user: 'app', roles: ['admin'], password: known('other') });
-  assert.equal(read(), 'UNAUTHENTICATED', 'somebody else has his name');
+  assert.equal(read(), 'UNAUTHENTICATED', 'the name now belongs to a different user');
 });
 
-test('who shows a password that is set while it is checked is let in', () => {
+test('a login succeeds if its password is set while it is being verified', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();
   bench.gate.enter(principal, { user: 'app', password: 'new' }, Infinity, (refusal) =>
@@ -124,7 +124,7 @@ test('who shows a password that is set while it is checked is let in', () => {
   while (principal.user === '') bench.clock.advance(50);
 });
 
-test('a token stands for its user until it is removed', () => {
+test('a token authenticates its user until it is removed', () => {
   const bench = new Bench();
   const { text: token, id, hash } = makeToken();
   const principal = bench.gate.principal();
@@ -146,7 +146,7 @@ test('a token stands for its user until it is removed', () => {
   );
 });
 
-test('the name in a certificate is a user', () => {
+test('a client certificate authenticates the user with that name', () => {
   const bench = new Bench();
   const principal = bench.gate.principal({ address: '::1', certificate: 'app' });
   assert.equal(
@@ -162,11 +162,11 @@ test('the name in a certificate is a user', () => {
   assert.equal(
     codeOf(bench.service.check(stranger, { type: 'keys', right: 'write', keys: ['app/1'] })),
     null,
-    'also of one that was made after he had connected',
+    'also a user created after the client connected',
   );
 });
 
-test('everybody may give himself another password, and nobody else one', () => {
+test('users can change their own password, but not that of others', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();
   bench.enter(principal, { user: 'app', password: 'word' });
@@ -178,7 +178,7 @@ test('everybody may give himself another password, and nobody else one', () => {
   assert.equal(may({ action: 'switch', on: false }), false);
 });
 
-test('quotas are for who may manage everything, as they protect from all others', () => {
+test('only administrators can change quotas', () => {
   const bench = new Bench();
   bench.change({ action: 'set-role', role: 'app', grants: { read: [], write: [], manage: ['app/'] } });
   const change = { action: 'set-quota', prefix: 'app/', keys: 9 } as const;
@@ -190,11 +190,11 @@ test('quotas are for who may manage everything, as they protect from all others'
   );
   assert.deepEqual(
     refusals.map((refusal) => refusal?.message ?? null),
-    [null, 'user "app" may not change quotas'],
+    [null, 'user "app" is not allowed to change quotas'],
   );
 });
 
-test('a lease is kept alive and revoked by who made it', () => {
+test('a lease can be renewed and revoked by its owner, but not by other ordinary users', () => {
   const bench = new Bench();
   const principals = ['ada', 'app', 'bob'].map((user) => {
     if (user === 'bob') bench.change({ action: 'set-user', user, roles: ['app'], password: null });
@@ -211,7 +211,7 @@ test('a lease is kept alive and revoked by who made it', () => {
   assert.deepEqual(refusals, [null, null, 'PERMISSION_DENIED']);
 });
 
-test('before users are asked for, only an administrator can have them asked', () => {
+test('only an administrator can enable authentication', () => {
   const bench = new Bench();
   bench.change({ action: 'switch', on: false });
   const principal = bench.gate.principal({ address: '10.0.0.1', certificate: null });
@@ -225,18 +225,18 @@ test('before users are asked for, only an administrator can have them asked', ()
   assert.equal(codeOf(bench.service.check(principal, { type: 'write', ops: on })), null);
 });
 
-test('wrong passwords get slower answers, and hold up nobody else', () => {
+test('wrong passwords get increasing delays that do not affect other clients', () => {
   const bench = new Bench();
   const thief = bench.gate.principal({ address: '10.0.0.66', certificate: null });
   const guess = (password: string): number => bench.enter(thief, { user: 'app', password }).ms;
   assert.deepEqual(['a', 'b', 'c', 'd'].map(guess), [100, 200, 400, 800]);
-  assert.deepEqual(['a', 'a', 'd'].map(guess), [100, 100, 100], 'one that comes again is no guess');
+  assert.deepEqual(['a', 'a', 'd'].map(guess), [100, 100, 100], 'a repeated password is not a new guess');
   assert.equal(guess('e'), 1_600);
   const app = bench.gate.principal({ address: '10.0.0.1', certificate: null });
   assert(bench.enter(app, { user: 'app', password: 'word' }).ms <= 50);
 });
 
-test('a wrong password is checked once, however many programs bring it', () => {
+test('a wrong password is verified once, regardless of how many clients send it', () => {
   const bench = new Bench();
   let checks = 0;
   const slow: PasswordHasher['check'] = (password, { hash }, done) => {
@@ -251,7 +251,7 @@ test('a wrong password is checked once, however many programs bring it', () => {
         assert.equal(refusal?.code, 'UNAUTHENTICATED');
         answers++;
       });
-    // Others who log in change the users, too.
+    // Logins by other users also change the access version.
     const { id: token, hash } = makeToken();
     bench.change({ action: 'add-token', user: 'ada', token, hash, ttlMs: 0 });
     for (let passed = 0; passed < 500; passed += 10)

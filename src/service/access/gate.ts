@@ -19,22 +19,22 @@ export interface GateSetup {
   readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas'>;
   readonly clock: Clock;
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
-  /** Absent: nobody writes down who does what. */
+  /** Absent if there is no audit log. */
   readonly audit?: Audit | null;
   readonly passwords: PasswordHasher;
 }
 
-/** Visitors without a name are remembered by address, so many of them. */
+/** The number of addresses for which anonymous connections are counted. */
 const UNKNOWN_MAX = 1_000;
 
-/** Where a server finds out who its clients are. One for all listeners. */
+/** Authenticates the clients of a server. All listeners share one gate. */
 export class Gate implements PrincipalHost {
   readonly #setup: GateSetup;
   readonly #verifier: PasswordVerifier;
   /** Null without an audit log. */
   readonly auditor: Auditor | null;
   readonly leaseHolders: LeaseHolders;
-  /** Connections that came without a name while nobody was asked for it, by address. */
+  /** The number of anonymous connections made while authentication was disabled, by address. */
   readonly #unknown = new Map<string, number>();
 
   constructor(setup: GateSetup) {
@@ -52,12 +52,12 @@ export class Gate implements PrincipalHost {
     return this.#setup.machine.quotas;
   }
 
-  /** Who came by this connection, and speaks this protocol. */
+  /** Creates an unauthenticated principal for a connection. */
   principal(peer?: Peer, protocol?: string): Principal {
     return new Principal(this, peer, protocol);
   }
 
-  /** How many connections came without a name, by address, since this server began. */
+  /** The number of anonymous connections since this server started, by address. */
   get unknown(): ReadonlyMap<string, number> {
     return this.#unknown;
   }
@@ -68,8 +68,8 @@ export class Gate implements PrincipalHost {
   }
 
   /**
-   * Takes note of what a visitor shows while nobody is asked who he is. It is not checked, and does no harm if it is wrong: only that he
-   * has a name is told.
+   * Notes the credentials that a client presents while authentication is disabled. They are not verified:
+   * they only keep the client from being counted as anonymous.
    */
   greet(principal: Principal, credentials: Credentials): void {
     const name = 'token' in credentials ? this.#ownerOf(credentials.token) : credentials.user;
@@ -77,8 +77,8 @@ export class Gate implements PrincipalHost {
   }
 
   /**
-   * Has a visitor enter under the name that these show. Calls back in a later turn, with why he may not. Where this server does not know
-   * him, it makes sure that it is not only behind.
+   * Authenticates a principal. Calls back asynchronously, with an error on failure. Before rejecting
+   * credentials, it uses a read barrier to make sure that this server is not merely lagging.
    */
   enter(
     principal: Principal,
@@ -93,7 +93,7 @@ export class Gate implements PrincipalHost {
         this.auditor?.recordFailedLogin(principal, 'user' in credentials ? credentials.user : '');
       done(login === null ? wrong(credentials) : null);
     };
-    // To check a password takes a while, in which it may change. Others who log in meanwhile make no difference.
+    // The password can change while it is being verified. Logins by other users in the meantime do not matter.
     const basis = (): unknown =>
       'token' in credentials || parseToken(credentials.password) !== null
         ? this.access.version
@@ -143,10 +143,10 @@ export class Gate implements PrincipalHost {
   ): void {
     const { clock } = this.#setup;
     if ('token' in credentials) return clock.defer(() => done(this.#byToken(credentials.token)));
-    // There is nobody whom a quick answer could give away.
+    // Without any users, a fast response cannot reveal which ones exist.
     if (this.access.version === 0) return clock.defer(() => done(null));
     const { user: name, password } = credentials;
-    // Many clients know only names and passwords: a token may stand in the place of a password.
+    // Many clients support only names and passwords, so a token is accepted as the password.
     if (parseToken(password) !== null) {
       return clock.defer(() => {
         const login = this.#byToken(password);
@@ -178,8 +178,8 @@ export class Gate implements PrincipalHost {
   }
 }
 
-/** Who tries names must not learn which ones there are. */
+/** The error must not reveal whether the user exists. */
 const wrong = (credentials: Credentials): KvraftError =>
   unauthenticated(
-    'token' in credentials ? 'there is no such token, or it has ended' : 'wrong user or password',
+    'token' in credentials ? 'invalid or expired token' : 'wrong user or password',
   );

@@ -13,7 +13,7 @@ import type { Gate } from './gate.ts';
 
 const inBase64 = (text: string): string => Buffer.from(text).toString('base64');
 
-/** What takes no time to check. */
+/** A password hash that takes no time to verify. */
 export const passwordHash = (password: string): PasswordHash => ({
   salt: 'c2FsdA==',
   hash: inBase64(password),
@@ -21,8 +21,8 @@ export const passwordHash = (password: string): PasswordHash => ({
 });
 
 /**
- * A server of one, without a disk, that asks everybody who he is: `ada` with the password `secret` may do everything, and `app` with
- * `pässword` may read below `config/` and write below `app/`.
+ * An in-memory, single-server store that requires authentication. `ada` (password `secret`) is an
+ * administrator. `app` (password `pässword`) can read under `config/` and write under `app/`.
  */
 export class GuardedStore implements Replicator<Reply> {
   readonly machine: KvStateMachine;
@@ -32,7 +32,7 @@ export class GuardedStore implements Replicator<Reply> {
   holdState?: StateHolder['holdState'];
   passwordChecks = 0;
   passwordHashes = 0;
-  /** What the audit log was told, without times: who, what, and whether he may. */
+  /** The audit log, without timestamps: the user, whether the action was allowed, and the action. */
   readonly witnessed: string[] = [];
   readonly #clock: Clock;
   readonly #script: AccessScript;
@@ -76,19 +76,19 @@ export class GuardedStore implements Replicator<Reply> {
     this.#script.change(...changes);
   }
 
-  /** Does what is due, such as to count keys for a quota. */
+  /** Runs the work that is due, such as counting keys for a quota. */
   catchUp(): void {
     const { machine } = this;
     while ((machine.nextDeadlineMs() ?? Infinity) <= this.#stampMs)
       machine.apply(machine.deadlineCommand(), ++this.#stampMs);
   }
 
-  /** Has so much time of the log pass, without anything that it would end. */
+  /** Advances log time without expiring anything. */
   pass(ms: number): void {
     this.#stampMs += ms;
   }
 
-  /** A token of the user; `end` has it end. */
+  /** Creates a token for the user. `end` removes it or lets it expire. */
   addToken(user: string, ttlMs = 0): { readonly text: string; readonly end: () => void } {
     const { id: token, hash, text } = makeToken();
     this.change({ action: 'add-token', user, token, hash, ttlMs });
@@ -102,7 +102,7 @@ export class GuardedStore implements Replicator<Reply> {
     };
   }
 
-  /** What is proposed from here on waits for the function that this returns. */
+  /** Holds back later proposals until the returned function is called. */
   hold(): () => void {
     const held: (() => void)[] = [];
     this.#held = held;
@@ -135,7 +135,7 @@ export class GuardedStore implements Replicator<Reply> {
     return this.#stampMs;
   }
 
-  /** The value of a key as text; null: there is none. */
+  /** The value of a key as text, or null if the key does not exist. */
   valueOf(key: string): string | null {
     const record = this.machine.get(key);
     return record === undefined ? null : Buffer.from(record.value).toString('latin1');

@@ -3,20 +3,20 @@ import type { Op } from '../../kv/ops.ts';
 import type { OpResult } from '../../kv/replies.ts';
 import type { Watched } from './auditor.ts';
 
-/** Who keeps a lease alive. */
+/** The client that keeps a lease alive. */
 export interface LeaseHolder {
   readonly user: string;
   readonly address: string;
-  /** When this server heard of him last, on the monotonic clock. */
+  /** When this server last heard from the client, on the monotonic clock. */
   readonly heardMs: number;
 }
 
-/** Leases that have ended are forgotten when there are twice as many as those that last, and more than this. */
+/** Ended leases are pruned when the map has doubled since the last pruning and has more entries than this. */
 const FORGOTTEN_MIN = 1_000;
 
 /**
- * Which clients of this server hold which leases, and with them locks. The replicated state knows users, and only where there are any;
- * people look for a machine.
+ * Tracks which clients of this server hold which leases, and therefore locks. The replicated state records
+ * only the user, if any, but operators need the client's address.
  */
 export class LeaseHolders {
   readonly #holders = new Map<number, LeaseHolder>();
@@ -29,7 +29,7 @@ export class LeaseHolders {
     this.#isAlive = isAlive;
   }
 
-  /** Somebody has done these operations. */
+  /** Records the leases that a client's operations granted or renewed. */
   saw(ops: readonly Op[], results: readonly OpResult[], who: Watched): void {
     for (let at = 0; at < ops.length; at++) {
       const op = ops[at];

@@ -16,7 +16,7 @@ const fingerprintOf = (hash: string): string => createHash('sha256').update(hash
 
 export interface LoginToken {
   readonly text: string;
-  /** Adds the token to the user. */
+  /** The change that adds the token to the user. */
   readonly change: Extract<UserChange, { action: 'add-token' }>;
 }
 

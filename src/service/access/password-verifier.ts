@@ -7,7 +7,7 @@ interface Attempt {
   readonly address: string;
   readonly user: string;
   readonly password: string;
-  /** What the password of this user is; null: there is no such user, or he has none. */
+  /** The user's password hash, or null if the user does not exist or has no password. */
   readonly hash: PasswordHash | null;
 }
 
@@ -16,9 +16,9 @@ type Done = (matches: boolean | KvraftError) => void;
 interface Check {
   readonly attempt: Attempt;
   readonly digest: string;
-  /** When the first of them came. */
+  /** When the first of the identical attempts arrived. */
   readonly sinceMs: number;
-  /** Connections that a client opens at once all bring the same. */
+  /** One callback per attempt. A client that opens many connections at once sends the same password on each. */
   readonly done: Done[];
 }
 
@@ -30,37 +30,38 @@ interface Hashing {
 
 type Job = Check | Hashing;
 
-/** Of one address and name: how often in a row it was wrong, and until when the next one waits. */
+/** The consecutive failures for one address and user name, and the time until which the next response is delayed. */
 interface Failures {
   count: number;
   untilMs: number;
 }
 
-/** How a password was found to be, and when it was last shown. */
+/** A cached verification result, and when it was last used. */
 interface Known {
   readonly isRight: boolean;
   readonly atMs: number;
 }
 
-/** How long it is remembered after that. */
+/** How long a cached result is kept after its last use. */
 const REMEMBERED_MS = 5 * 60_000;
 const REMEMBERED_MAX = 10_000;
 /**
- * A wrong password is answered after this time, and each other one after twice as long as the one before. One that comes again is no guess:
- * clients of etcd ask up to three servers in two seconds, and would take a late refusal for an outage.
+ * The delay after a wrong password, which doubles with each further one. Repeating the same wrong password
+ * does not count as a guess: etcd clients try up to three servers within two seconds, and would mistake a
+ * late refusal for an outage.
  */
 const DELAY_MS = 100;
 const DELAY_MS_MAX = 10_000;
 const FAILURES_MAX = 10_000;
-/** Queued jobs of one address. */
+/** The limit on queued jobs per address. */
 const WAITING_MAX = 64;
-/** Queued jobs of all addresses. Beyond half of this, only an address with an empty queue is admitted. */
+/** The limit on all queued jobs. Beyond half of this, only an address with an empty queue is admitted. */
 const WAITING_TOTAL_MAX = 1_024;
-/** The total length of the queued passwords. Passwords of a usual length are exempt. */
+/** The limit on the total length of queued passwords. Passwords of a usual length are exempt. */
 const WAITING_CHARS_MAX = 8 * 1024 * 1024;
 const USUAL_CHARS_MAX = 1_024;
 
-/** In the place of a user who is not there: to find that out takes as long as for one who is. */
+/** A dummy hash for unknown users, so that rejecting them takes as long as checking a real user. */
 const NOBODY: PasswordHash = {
   salt: Buffer.alloc(16).toString('base64'),
   hash: Buffer.alloc(32).toString('base64'),
@@ -76,10 +77,10 @@ export class PasswordVerifier {
   readonly #clock: Clock;
   readonly #hasher: PasswordHasher;
   readonly #secret = randomBytes(32);
-  /** When each was last shown, that of longest ago first. */
+  /** Cached results by digest, least recently used first. */
   readonly #remembered = new Map<string, Known>();
   readonly #failures = new Map<string, Failures>();
-  /** By address, in the order of their turns. */
+  /** Queued jobs by address, in round-robin order. */
   readonly #waiting = new Map<string, Job[]>();
   #waitingCount = 0;
   #waitingChars = 0;
@@ -168,14 +169,14 @@ export class PasswordVerifier {
       makeRoom(this.#failures, FAILURES_MAX);
       this.#failures.set(key, { count: failures.count + 1, untilMs });
     }
-    // Also the right one waits for those before it: else its answer would tell it at once.
+    // The correct password also waits out earlier delays, or a fast response would reveal it.
     const waitMs =
       (isRight ? failures.untilMs : (this.#failures.get(key)?.untilMs ?? 0)) - this.#clock.monotonicMs();
     if (waitMs <= 0) tell(waiting, isRight);
     else this.#clock.setTimer(waitMs, () => tell(waiting, isRight));
   }
 
-  /** Whether it was right when it was last shown; null: nobody knows. */
+  /** Returns the cached result, or null if there is none. */
   #recall(digest: string): boolean | null {
     const known = this.#remembered.get(digest);
     if (known === undefined || this.#clock.monotonicMs() - known.atMs >= REMEMBERED_MS) return null;
@@ -189,7 +190,7 @@ export class PasswordVerifier {
     this.#remembered.set(digest, { isRight, atMs: this.#clock.monotonicMs() });
   }
 
-  /** Another one once the password is changed. */
+  /** The cache key. It includes the stored hash, so it changes with the user's password. */
   #digest({ user, password, hash }: Attempt): string {
     const text = JSON.stringify([user, password.normalize('NFC'), hash?.hash]);
     return createHmac('sha256', this.#secret).update(text).digest('base64');
@@ -203,7 +204,7 @@ function tell({ done }: Check, outcome: boolean | KvraftError): void {
 const overloaded = (reason: string): KvraftError =>
   new KvraftError('OVERLOADED', `${reason}: try again later, or use a token`, { retryable: true });
 
-/** Forgets what was put there first. */
+/** Evicts the oldest entry if the map is full. */
 function makeRoom<T>(map: Map<string, T>, sizeMax: number): void {
   const [oldest] = map.keys();
   if (map.size >= sizeMax && oldest !== undefined) map.delete(oldest);

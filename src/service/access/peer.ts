@@ -1,14 +1,14 @@
 import type { Guard } from '../../base/guard.ts';
 
-/** Who is at the other end of a connection. */
+/** The remote end of a connection. */
 export interface Peer {
-  /** Empty where there is none. */
+  /** Empty if the peer has no network address. */
   readonly address: string;
-  /** The common name of the certificate that the client has shown; null: none that the server trusts. */
+  /** The common name of the client certificate, or null if there is no trusted certificate. */
   readonly certificate: string | null;
-  /** The program that the server is a part of: it may do everything, unless it says that it is somebody else. */
+  /** Set for the program that embeds the server. It has all permissions unless it logs in as a user. */
   readonly isOwner?: true;
-  /** Of the connection; absent where exceptions are not caught. */
+  /** The connection's guard; absent if exceptions are not caught. */
   readonly guard?: Guard;
 }
 

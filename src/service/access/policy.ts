@@ -91,7 +91,7 @@ export class Policy {
       : denied(principal.user, onKey('read', lock));
   }
 
-  /** What the operation does that the permissions do not allow; null if they allow it. */
+  /** Describes the action that the permissions do not allow, or returns null if the operation is allowed. */
   #missingFor(op: Op, principal: Principal, rights: Permissions): string | null {
     if (!isKeyOp(op)) return this.#allows(op, principal, rights) ? null : actionOf(op);
     const { right } = rowOf(op);
@@ -127,7 +127,7 @@ export class Policy {
   }
 }
 
-/** What the request does that the permissions do not allow; null if they allow it. */
+/** Describes the action that the permissions do not allow, or returns null if the request is allowed. */
 function missingFor(request: Exclude<AccessRequest, WriteRequest>, rights: Permissions): string | null {
   if (request.type === 'admin')
     return rights.mayAll('manage') ? null : `run ${request.action}, which requires an administrator`;
@@ -148,7 +148,7 @@ function keyTooLong(ops: readonly Op[]): KvraftError | null {
     if (!('key' in op) || op.key.length <= limits.keyBytesCeiling) continue;
     return new KvraftError(
       'TOO_LARGE',
-      `a key has at most ${limits.keyBytesCeiling} bytes, not ${op.key.length}`,
+      `a key of ${op.key.length} bytes exceeds the limit of ${limits.keyBytesCeiling}`,
     );
   }
   return null;
@@ -208,4 +208,4 @@ function actionOf(op: StateOp): string {
 }
 
 const ADMINISTRATOR_REQUIRED =
-  'only an administrator can switch users on: give the name and the password of one, or a token';
+  'only an administrator can enable authentication: provide the name and password of one, or a token';

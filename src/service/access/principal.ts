@@ -11,7 +11,7 @@ import {
 import { SERVER } from '../../kv/commands.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 
-/** Somebody who has shown who he is, and by what: it holds as long as that does. */
+/** An authenticated user and the credential used. The login is valid as long as the credential is. */
 export interface Login {
   readonly user: string;
   readonly id: number;
@@ -19,29 +19,31 @@ export interface Login {
     { readonly password: PasswordHash } | { readonly token: string; readonly hash: string } | 'certificate';
 }
 
-/** What a visitor asks of the server. */
+/** The services that a principal needs from the server. */
 export interface PrincipalHost {
   readonly access: AccessView;
-  /** The name in a certificate is a user; null: there is none. */
+  /** Returns the login for the name in a certificate, or null if there is no such user. */
   byCertificate(name: string): Login | null;
-  /** Whether somebody may still go by this. */
+  /** True if the login's credential is still valid. */
   isValid(login: Login): boolean;
-  /** Somebody came without a name while nobody was asked for it. */
+  /** Counts an anonymous client that connected while authentication was disabled. */
   countUnknown(peer: Peer): void;
 }
 
-/** Who is at the other end of a connection, and what he may do. */
+/** The identity and permissions of the client of a connection. */
 export class Principal {
   readonly peer: Peer;
   readonly guard: Guard;
   readonly protocol: string;
-  /** That he used last; 0: none. */
+  /** The session that the client used last, or 0. */
   session = 0;
   readonly #host: PrincipalHost;
   #login: Login | null = null;
-  /** He has shown nothing but his certificate, if he has one: it counts as soon as there is a user of its name. */
+  /**
+   * True until the client presents credentials. Its certificate, if any, applies as soon as a user of that name exists.
+   */
   #goesByCertificate = true;
-  /** What he may do as of this version of users and roles; null: he has to say who he is. */
+  /** The permissions as of `#seenVersion` of the users and roles, or null if the client is not authenticated. */
   #rights: Permissions | null = null;
   #seenVersion = -1;
   #isCounted = false;
@@ -53,7 +55,7 @@ export class Principal {
     this.protocol = protocol;
   }
 
-  /** Empty as long as nobody knows him. */
+  /** Empty if the client is not authenticated. */
   get user(): string {
     return this.#current() === null ? '' : (this.#login?.user ?? '');
   }
@@ -65,28 +67,28 @@ export class Principal {
 
   get userId(): number {
     if (this.#current() === null) return 0;
-    // Servers of the first release know no owners of sessions, and there are no users as long as one of them runs.
+    // Release 1 does not know session owners, and no users can exist while a server of that release runs.
     return this.#login?.id ?? (this.#host.access.version === 0 ? 0 : SERVER);
   }
 
-  /** Somebody has shown who he is; null: he wants to be nobody again. */
+  /** Sets the login. Null makes the principal anonymous again. */
   enter(login: Login | null): void {
     this.#login = login;
     this.#goesByCertificate = false;
     this.#seenVersion = -1;
   }
 
-  /** He has shown nothing that could say who he is. */
+  /** True if the client has presented neither credentials nor a certificate. */
   get isSilent(): boolean {
     return this.#goesByCertificate && this.peer.certificate === null;
   }
 
-  /** He has shown a name while nobody was asked for it. */
+  /** Records that the client presented a known user name while authentication was disabled. */
   hasName(): void {
     this.#isCounted = true;
   }
 
-  /** What he may do; null: everything, as nobody is asked who he is. */
+  /** The permissions to enforce, or null if authentication is disabled and everything is allowed. */
   get rights(): Permissions | null {
     return this.#host.access.isOn ? (this.#current() ?? NO_PERMISSIONS) : null;
   }
@@ -117,7 +119,9 @@ export class Principal {
     if (this.#current() === null) this.#host.countUnknown(this.peer);
   }
 
-  /** As of the last applied entry; null: nobody knows him, or not any more. */
+  /**
+   * The permissions as of the last applied entry, or null if the client is not authenticated or its login was revoked.
+   */
   #current(): Permissions | null {
     const { access } = this.#host;
     if (this.#seenVersion !== access.version) {
@@ -140,9 +144,9 @@ export class Principal {
 export const unauthenticated = (message: string): KvraftError => new KvraftError('UNAUTHENTICATED', message);
 
 export const authenticationRequired = (): KvraftError =>
-  unauthenticated('this cluster asks everybody who he is: give a user and a password, or a token');
+  unauthenticated('authentication required: provide a user name and password, or a token');
 
 export const denied = (user: string, action: string, index?: number): KvraftError =>
-  new KvraftError('PERMISSION_DENIED', `user ${JSON.stringify(user)} may not ${action}`, {
+  new KvraftError('PERMISSION_DENIED', `user ${JSON.stringify(user)} is not allowed to ${action}`, {
     ...(index !== undefined && { index }),
   });

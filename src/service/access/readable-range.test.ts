@@ -9,7 +9,7 @@ const letter = fc.constantFrom('a', 'b', '\xff');
 const key = fc.array(letter, { minLength: 1, maxLength: 3 }).map((letters) => letters.join(''));
 const prefix = fc.array(letter, { maxLength: 2 }).map((letters) => letters.join(''));
 
-test('a range shows the keys that somebody may read, in their order, and no others', () => {
+test('a range returns exactly the readable keys, in order', () => {
   const property = fc.property(
     fc.uniqueArray(key, { maxLength: 20 }),
     fc.array(prefix, { maxLength: 3 }),
@@ -33,7 +33,7 @@ test('a range shows the keys that somebody may read, in their order, and no othe
       const found: string[] = [];
       let { start, end } = range;
       for (let pages = 0; ; pages++) {
-        assert(pages < 100, 'it comes to an end');
+        assert(pages < 100, 'paging terminates');
         const query = { ...range, start, end, bytesMax: 1_000 };
         const rights = new Permissions([{ read, write: [], manage: [], ranges }]);
         const page = readableRange(rights, query, (part) => machine.range(part));

@@ -1,12 +1,12 @@
 import type { Permissions } from '../../kv/access/permissions.ts';
 import type { RangeEntry, RangePage, RangeQuery } from '../../kv/range.ts';
 
-/** Parts that one page is put together from, at most. */
+/** The maximum number of readable subranges that one page covers. */
 const PARTS_MAX = 256;
 
 /**
- * A page of the keys that somebody may read, as if there were no others; null: he may read all. What he may not read is not walked
- * over.
+ * Returns a page of the keys that the permissions allow reading (all keys if they are null). Unreadable
+ * ranges are skipped without being scanned.
  */
 export function readableRange(
   rights: Permissions | null,

@@ -23,7 +23,7 @@ class Bench {
     this.#script.change({ action: 'set-quota', prefix, ...limits });
   }
 
-  /** How many of so many requests go through at once, each for these keys. */
+  /** Sends `times` requests for these keys at once, and returns how many are admitted. */
   ask(times: number, ...keys: readonly string[]): number {
     return Array.from({ length: times }, () =>
       this.#service.check(this.#principal, { type: 'keys', keys }),
@@ -31,7 +31,7 @@ class Bench {
   }
 }
 
-test('requests for the keys of a quota are held to so many a second, and to be tried again', () => {
+test('requests beyond the rate of a quota fail with a retryable error', () => {
   const bench = new Bench();
   bench.quota('a/', { requests: 10 });
   assert.equal(bench.ask(30, 'a/1'), 10);
@@ -39,11 +39,11 @@ test('requests for the keys of a quota are held to so many a second, and to be t
   bench.clock.advance(500);
   assert.equal(bench.ask(30, 'a/2'), 5);
   bench.clock.advance(60_000);
-  assert.equal(bench.ask(30, 'a/2'), 10, 'nobody saves up');
+  assert.equal(bench.ask(30, 'a/2'), 10, 'unused quota does not accumulate beyond one second');
   assert.equal(bench.ask(1, 'b'), 1);
 });
 
-test('what brings more at once than a second allows is let through, and paid for later', () => {
+test('a batch larger than the rate limit is admitted and delays later requests', () => {
   const bench = new Bench();
   bench.quota('a/', { requests: 10 });
   const many = Array.from({ length: 30 }, (_, i) => `a/${i}`);
@@ -62,5 +62,5 @@ test('a request that one quota refuses does not count against others', () => {
   assert.equal(bench.ask(20, 'b'), 9);
   bench.quota('a/', { requests: 3 });
   bench.clock.advance(1_000);
-  assert.equal(bench.ask(20, 'a/1'), 3, 'another limit holds at once');
+  assert.equal(bench.ask(20, 'a/1'), 3, 'a new limit applies immediately');
 });

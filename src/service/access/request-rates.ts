@@ -5,18 +5,20 @@ import type { KeyRange } from '../../kv/access/access-change.ts';
 
 const MS_PER_S = 1_000;
 
-/** Requests that may come at once, and when that was so. What many bring together may take more: then the next ones wait for longer. */
+/**
+ * A token bucket: the requests left at time `atMs`. A large batch can overdraw it, and later requests then wait longer.
+ */
 interface Bucket {
   left: number;
   atMs: number;
 }
 
-/** Holds requests for the keys of a quota to so many a second. Each server counts those that it gets itself. */
+/** Enforces the request rates of quotas. Each server counts only the requests that it receives. */
 export class RequestRates {
-  /** Another state may take the place of the one that there is. */
+  /** A getter, because the state can be replaced. */
   readonly #quotas: () => QuotaView;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  /** A quota that is changed begins with a full one. */
+  /** A quota that is changed starts with a full bucket. */
   readonly #buckets = new WeakMap<HeldQuota, Bucket>();
 
   constructor(quotas: () => QuotaView, clock: Pick<Clock, 'monotonicMs'>) {
@@ -66,7 +68,7 @@ function overlapping(quotas: QuotaView, ranges: readonly KeyRange[]): Set<HeldQu
 }
 
 function tooMany(prefix: string, perSecond: number): KvraftError {
-  const keys = prefix === '' ? 'all keys together' : `keys that begin with ${JSON.stringify(prefix)}`;
-  const message = `the quota of ${keys} allows ${perSecond} requests a second at each server: try again a little later`;
+  const keys = prefix === '' ? 'all keys' : `keys with the prefix ${JSON.stringify(prefix)}`;
+  const message = `the quota for ${keys} allows ${perSecond} requests per second on each server: try again shortly`;
   return new KvraftError('QUOTA_EXCEEDED', message, { retryable: true });
 }

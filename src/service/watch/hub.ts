@@ -5,10 +5,10 @@ import type { ChangeEvent } from '../../kv/change-event.ts';
 import type { KvStateMachine } from '../../kv/machine.ts';
 import { PrefixIndex } from './prefix-index.ts';
 
-/** Changes, and approximate bytes, in one read of the history. */
+/** The limits on changes and approximate bytes in one read of the history. */
 const CHUNK_CHANGES = 4_096;
 const CHUNK_BYTES = 1_024 * 1_024;
-/** Time for watchers in one turn of the event loop. The rest run in later turns. */
+/** The time budget for watchers in one event-loop iteration. The rest run in later iterations. */
 const TURN_MS_MAX = 5;
 /** A watcher joins a scan that is at most this many changes behind it. Otherwise it would wait too long for the scan. */
 const SCAN_SPAN = 64 * CHUNK_CHANGES;
@@ -17,11 +17,13 @@ const PROGRESS_EVERY_MS = 100;
 const PROGRESS_BATCH = 50;
 
 export interface Watcher {
-  /** At least one. Every key that it covers starts with one of them. */
+  /** At least one prefix. Every key that the watcher covers starts with one of them. */
   readonly prefixes: readonly string[];
-  /** The version from which its client would resume after a failover; Infinity if it wants no progress notifications. */
+  /**
+   * The version from which the client would resume after a failover; Infinity if it wants no progress notifications.
+   */
   readonly resumeFrom: number;
-  /** The first version that it has not processed. The hub advances it past other keys' changes when it wakes the watcher. */
+  /** The first unprocessed version. The hub advances it past other keys' changes when it wakes the watcher. */
   next: number;
   covers(key: string): boolean;
   /** Processes some changes from `next` on. The watcher must be added again to process more. */

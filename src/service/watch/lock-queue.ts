@@ -7,7 +7,7 @@ const GRACE_MS = 250;
 
 export interface LockWaiter {
   readonly principal: Principal;
-  /** When it began to wait, on the monotonic clock. */
+  /** When the client began to wait, on the monotonic clock. */
   readonly sinceMs: number;
   /** Must remove the waiter from its queue. */
   wake(): void;

@@ -1,4 +1,7 @@
-/** The ways in which a watch turns the next changes into a page for its client. Each reads a bounded amount, and applies the read scope. */
+/**
+ * The readers that turn a watch's next changes into a page for its client. Each reads a bounded amount, and
+ * applies the read scope.
+ */
 import type { KeyRange } from '../../kv/access/access-change.ts';
 import type { ChangeEvent, ChangeType } from '../../kv/change-event.ts';
 import type { WatchHub } from './hub.ts';
@@ -32,7 +35,7 @@ export interface ChangePage extends Page {
   readonly changes: readonly ChangeEvent[];
 }
 
-/** A page always has room for one change, or one transaction. */
+/** One change, or one transaction, always fits in a page. */
 export interface PageLimits {
   readonly changesMax: number;
   readonly bytesMax: number;
@@ -41,7 +44,7 @@ export interface PageLimits {
 export const bytesOf = ({ key, record, previous }: ChangeEvent): number =>
   key.length + (record?.value.length ?? 0) + (previous?.value.length ?? 0);
 
-/** Every change as it is. A page can end within a transaction. */
+/** Reads individual changes. A page can end within a transaction. */
 export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits): ChangePage | 'compacted' {
   const { hub, ranges, scope } = cursor;
   let { next } = cursor;
@@ -120,7 +123,7 @@ export interface SummaryPage<T> extends Page {
     readonly changes: number;
     readonly newest: readonly T[];
   }[];
-  /** More changes follow at once. */
+  /** True if more changes are already waiting. */
   readonly isPartial: boolean;
 }
 

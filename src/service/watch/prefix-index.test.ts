@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
 import { PrefixIndex, prefixesOf } from './prefix-index.ts';
 
-test('a key finds the items with its prefixes, after any additions and deletions', () => {
+test('a lookup returns the items with a prefix of the key, after any additions and deletions', () => {
   const prng = createPrng(1);
   const text = (): string => Array.from({ length: prng.below(5) }, () => 'ab'[prng.below(2)]).join('');
   const index = new PrefixIndex<{ readonly id: number; readonly prefixes: readonly string[] }>();

@@ -62,7 +62,7 @@ export class ReadScope {
     );
   }
 
-  /** As of the last successful check. */
+  /** True if the key is readable, as of the last successful check. */
   has(key: string): boolean {
     return this.isWhole || this.#rights?.may('read', key) !== false;
   }

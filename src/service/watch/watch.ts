@@ -42,11 +42,11 @@ export interface WatchSink<P extends Page> {
   /** Whether the client can take a page now. If not, `blocked` is called, and the watch pauses until `resume`. */
   hasCapacity(): boolean;
   blocked(): void;
-  /** The watch pauses until `resume`. An empty page is a progress notification. */
+  /** Delivers a page, and pauses the watch until `resume`. An empty page is a progress notification. */
   deliver(page: P): void;
-  /** The watch is closed. */
+  /** Reports the error that closed the watch. */
   fail(error: KvraftError): void;
-  /** The watch is back in the hub, so its `progress` may have become known. */
+  /** Called when the watch is back in the hub, so its `progress` may have become known. */
   waiting?(): void;
 }
 
@@ -90,7 +90,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     return this.hub.isIdle(this) && !this.#isAhead ? this.hub.machine.version : null;
   }
 
-  /** Returns the refusal if it is final already. */
+  /** Starts the watch. Returns an error if it can be refused without a read barrier. */
   open(): KvraftError | null {
     const { needsFullAccess = false, byTransaction = false } = this.#request;
     const overloaded = this.hub.reserve(this.ranges.length);

@@ -93,7 +93,7 @@ class Bench {
   }
 }
 
-test('a watch gets the changes of a turn in one page, and idle watches cause no reads', () => {
+test('a watch gets the changes of one iteration in one page, and idle watches cause no reads', () => {
   const bench = new Bench();
   const busy = bench.follow('a', 0);
   for (let i = 0; i < 1_000; i++) bench.follow(`idle/${i}`, 0);
@@ -230,7 +230,7 @@ test('watches of any start and distance get each change once, whole transactions
   }
 });
 
-test('after any compaction, a watch from the oldest transaction gets all of it, and one from before is refused', () => {
+test('after any compaction, a watch from the oldest transaction gets all of it, and an earlier watch is refused', () => {
   let dropped = 0;
   for (let version = 1; version <= 200; version += 3) {
     // Files of about 20 changes, so that some begin in the middle of a transaction.

@@ -12,13 +12,13 @@ import { Watch, type WatchPolicy, type WatchRequest, type WatchSink } from './wa
 
 export interface LockRequest extends Omit<LockWaiter, 'wake'> {
   readonly key: string;
-  /** The default is a watch of the key. */
+  /** How the wait is authorized and audited. The default is a watch of the key. */
   readonly access?: AccessOptions;
-  /** For the read barrier; the wait itself has no deadline. */
+  /** The deadline of the read barrier. The wait itself has none. */
   readonly deadlineMs: number;
 }
 
-/** Everything on one server that waits for changes, of all protocols: watches, locks and elections. */
+/** Serves all requests on one server that wait for changes, from any protocol: watches, locks and elections. */
 export class Watches {
   readonly #hub: WatchHub;
   readonly #policy: WatchPolicy;
@@ -31,7 +31,7 @@ export class Watches {
     this.#clock = clock;
   }
 
-  /** What counts toward `limits.watchesMax`. */
+  /** The number of watches and waiters that count toward `limits.watchesMax`. */
   get count(): number {
     return this.#hub.count;
   }

@@ -1,17 +1,17 @@
 /**
- * The file that a backup is. docs/internals/backup-format.md explains it to those who write programs of their own.
+ * The backup file format, which docs/internals/backup-format.md documents for other implementations.
  *
- *     0   "kvraft backup 1\n"   the name and the number of the format, 16 bytes
+ *     0   "kvraft backup 1\n"  the format name and number, 16 bytes
  *
- * and then blocks, each
+ * A sequence of blocks follows:
  *
  *     0   length     u32    of the content
- *     4   number     u32    from 0 on
+ *     4   number     u32    starting at 0
  *     8   kind       u8     0 head, 1 entries, 2 end
  *     9   checksum   u32    CRC-32 of number, kind and content
- *     13  content           of the head and the end JSON; entries are those of kv/backup-block.ts, compressed by Brotli
+ *     13  content           JSON for head and end; Brotli-compressed entries (kv/backup-block.ts) otherwise
  *
- * Numbers are little-endian. The first block is the head, the last one the end.
+ * Numbers are little-endian. The first block is the head, and the last is the end.
  */
 import { promisify } from 'node:util';
 import { brotliCompress, brotliDecompress, constants, crc32 } from 'node:zlib';
@@ -26,28 +26,28 @@ const CHECKSUM_AT = 9;
 export const kinds = ['head', 'entries', 'end'] as const;
 export type BlockKind = (typeof kinds)[number];
 
-/** The content of a block, compressed or not: one entry of the largest size, and others beside it. */
+/** The size limit of a block's content, compressed or not. It fits an entry of the maximum size along with others. */
 export const CONTENT_BYTES_MAX = limits.frameBytesMax;
 
-/** What a backup says of itself before its first entry. */
+/** The metadata before the first entry of a backup. */
 export interface BackupHead {
-  /** Drawn for each backup: 32 hexadecimal digits. */
+  /** A random id of 32 hexadecimal digits. */
   readonly id: string;
   readonly clusterId: string;
-  /** When it was begun, as ISO 8601 has it: all that was acknowledged before is in it. */
+  /** The start time in ISO 8601. The backup contains every write acknowledged before it. */
   readonly takenAt: string;
-  /** Of the last change that it shows. */
+  /** The version of the last change in the backup. */
   readonly version: number;
-  /** The cluster's time that the ends of keys are counted from. */
+  /** The log time to which the expiry times of keys refer. */
   readonly logTimeMs: number;
-  /** The version of kvraft that wrote it. */
+  /** The kvraft version that wrote the backup. */
   readonly program: string;
 }
 
 const compressed = promisify(brotliCompress);
 const decompressed = promisify(brotliDecompress);
 
-/** Quick, and as good as gzip at its quickest; what does not get shorter costs hardly anything. */
+/** This level is fast and compresses as well as the fastest gzip level. Incompressible data costs almost nothing. */
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 
 export const compress = (entries: Uint8Array): Promise<Buffer> => compressed(entries, BROTLI);
@@ -55,7 +55,7 @@ export const compress = (entries: Uint8Array): Promise<Buffer> => compressed(ent
 export const decompress = (content: Uint8Array): Promise<Buffer> =>
   decompressed(content, { maxOutputLength: CONTENT_BYTES_MAX });
 
-/** A whole block. */
+/** Encodes a block with its header. */
 export function encodeBlock(number: number, kind: BlockKind, content: Uint8Array): Buffer {
   const block = Buffer.allocUnsafe(BLOCK_HEADER_BYTES + content.length);
   block.writeUInt32LE(content.length, 0);
@@ -66,7 +66,6 @@ export function encodeBlock(number: number, kind: BlockKind, content: Uint8Array
   return block;
 }
 
-/** Of a block, by its header. */
 export interface BlockHeader {
   readonly length: number;
   readonly number: number;

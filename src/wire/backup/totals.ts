@@ -1,11 +1,11 @@
 import type { BackupEntry } from '../../kv/backup-block.ts';
 import { namespaces } from '../../kv/namespaces.ts';
 
-/** What a backup says behind its last entry. */
+/** The totals after the last entry of a backup. */
 export interface BackupTotals {
   readonly keys: number;
   readonly users: number;
-  /** Of all entries, not compressed. */
+  /** The uncompressed size of all entries. */
   readonly bytes: number;
 }
 

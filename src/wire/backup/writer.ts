@@ -3,14 +3,14 @@ import { decodeBlock } from '../../kv/backup-block.ts';
 import { compress, encodeBlock, MAGIC, type BackupHead, type BlockKind } from './format.ts';
 import { NOTHING, withEntries, type BackupTotals } from './totals.ts';
 
-/** Blocks that are compressed at once, by the threads that Node has for that. */
+/** The number of blocks compressed concurrently in the Node.js thread pool. */
 const COMPRESSING_MAX = 4;
 
 /** Writes a backup: the head, all blocks of entries, the end. */
 export class BackupWriter {
   readonly #compress: typeof compress;
   readonly #write: (bytes: Uint8Array) => Promise<void>;
-  /** On their way to be written, in their order. */
+  /** The blocks that wait to be written, in order. */
   readonly #compressing: Promise<Buffer>[] = [];
   #number = 0;
   #totals = NOTHING;
@@ -20,7 +20,7 @@ export class BackupWriter {
     this.#write = write;
   }
 
-  /** So far. */
+  /** The totals of the entries added so far. */
   get totals(): BackupTotals {
     return this.#totals;
   }
@@ -30,14 +30,14 @@ export class BackupWriter {
     await this.#write(this.#json('head', head));
   }
 
-  /** Entries as in kv/backup-block.ts. Resolves when the next ones may come. */
+  /** Adds a block of entries (kv/backup-block.ts). Resolves when the next block can be added. */
   async add(block: Uint8Array): Promise<void> {
     const entries = decodeBlock(block);
     assert(entries !== null, 'a server sends whole entries');
     this.#totals = withEntries(this.#totals, entries);
     const number = this.#number++;
     const encoded = this.#compress(block).then((content) => encodeBlock(number, 'entries', content));
-    // Where it fails, that is told to who takes it.
+    // Avoid an unhandled rejection. `#writeNext` reports the error.
     encoded.catch(() => undefined);
     this.#compressing.push(encoded);
     if (this.#compressing.length >= COMPRESSING_MAX) await this.#writeNext();
