@@ -47,7 +47,11 @@ function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftE
     case 'not-found':
       return new KvraftError('NOT_FOUND', `${key} does not exist`, details);
     case 'not-a-number':
-      return new KvraftError('NOT_A_NUMBER', `the value of ${key} is not an integer from 0 to 2^64 − 1`, details);
+      return new KvraftError(
+        'NOT_A_NUMBER',
+        `the value of ${key} is not an integer from 0 to 2^64 − 1`,
+        details,
+      );
     case 'too-large': {
       const orElse = index === undefined ? '' : ', or the batch appends to too many large values';
       return new KvraftError('TOO_LARGE', `the value of ${key} would be too large${orElse}`, details);

@@ -66,17 +66,17 @@ test('users are made, asked for their names and kept apart by commands', async (
   await done({}, 'role set app --read config/ --write app/');
   await done({}, 'user add ada --role admin', `${ada.password}\n`);
   await done({}, 'user add bob --role app --no-password');
-  await refused({}, 'auth on', /only an administrator can switch users on/);
+  await refused({}, 'auth on', /only an administrator can enable authentication/);
   await done(asAda, 'auth on');
 
-  await refused({}, 'get app/1', /asks everybody who he is.*KVRAFT_USER/s);
+  await refused({}, 'get app/1', /authentication required.*KVRAFT_USER/s);
   await refused({ ...asAda, KVRAFT_PASSWORD: 'wrong' }, 'get app/1', /wrong user or password/);
   const asBob = { KVRAFT_TOKEN: (await done(asAda, 'token create bob --ttl 30d')).trim() };
   await done(asBob, 'put app/1 x');
   await done(asAda, 'put config/1 y');
   await done(asAda, 'put other z');
-  await refused(asBob, 'put config/1 x', /user "bob" may not write "config\/1"/);
-  await refused(asBob, 'user remove ada', /may not manage users/);
+  await refused(asBob, 'put config/1 x', /user "bob" is not allowed to write "config\/1"/);
+  await refused(asBob, 'user remove ada', /is not allowed to manage users/);
   const { stdout, stderr } = await run(asBob, 'range --keys-only');
   assert.deepEqual(stdout, 'app/1\nconfig/1\n');
   assert.match(stderr, /the result may be incomplete/);
@@ -101,7 +101,7 @@ test('users are made, asked for their names and kept apart by commands', async (
   assert.equal(await done({}, 'get app/1'), 'x');
 
   await done({}, `token remove ${listed.tokens[0]?.id}`);
-  await refused(asBob, 'get app/1', /no such token/);
+  await refused(asBob, 'get app/1', /invalid or expired token/);
   await done(asAda, 'user password ada', 'another');
   await refused(asAda, 'get app/1', /wrong user or password/);
   await refused(

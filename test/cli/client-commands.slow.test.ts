@@ -107,7 +107,7 @@ describe('client commands', () => {
       assert.match(stdout, output);
     }
     const refused: [args: string[], code: number, message: RegExp][] = [
-      [['incr', 'count'], 1, /"count" holds no whole number/],
+      [['incr', 'count'], 1, /"count" is not an integer/],
       [['incr', 'count', 'much'], 2, /the increment must be a whole number/],
       [['touch', 'none', '1h'], 1, /key "none" not found/],
       [['touch', 'count', 'soon'], 2, /a duration is a number/],
@@ -126,7 +126,7 @@ describe('client commands', () => {
     assert.equal((await run('put', 'key', 'value')).code, 0);
     const cases: [Promise<CommandResult>, number, RegExp][] = [
       [run('get', 'none'), 1, /key "none" not found/],
-      [run('put', 'key', 'other', '--if-absent'), 1, /"key" is there already/],
+      [run('put', 'key', 'other', '--if-absent'), 1, /"key" already exists/],
       [run('put', 'key', 'other', '--if-absent', '--if-version', '1'), 2, /cannot be used together/],
       [run('put', 'key', 'other', '--ttl', 'soon'), 2, /a duration is a number/],
       [run('put', 'k'.repeat(300), 'value'), 1, /key/],

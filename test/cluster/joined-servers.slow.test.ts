@@ -72,7 +72,7 @@ test('servers that join have the settings of the cluster, and start also where e
   await first.ended();
   const again = start(1, atClientPort);
   await shownToAll(1);
-  assert.match(again.stderr, /starting with the cached cluster configuration: .*asks everybody who he is/);
+  assert.match(again.stderr, /starting with the cached cluster configuration: .*authentication required/);
 
   again.process.kill('SIGTERM');
   await again.ended();

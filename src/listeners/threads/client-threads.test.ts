@@ -127,25 +127,21 @@ test('a thread that dies closes its connections and is replaced', async (t) => {
 for (const sharing of ['copy', 'reuse'] as const) {
   const skip = sharing === 'reuse' && portSharing() !== 'reuse' && 'this Node.js has no `reusePort`';
 
-  test(
-    `several threads serve a port, and continue when one dies: ${sharing}`,
-    { skip },
-    async (t) => {
-      const { listener, started, said } = await start(t, 2, { sharing });
-      const before = await manyServed(listener.port);
-      // First end the thread that opened the port, then the one from which its replacement copied the socket.
-      for (const thread of [0, 1]) {
-        const clients = thread === 0 ? before : await manyServed(listener.port);
-        const listens = said(2 + thread);
-        started[thread]?.end();
-        await listens;
-        const served = await Promise.all(clients.map(async (socket) => !socket.closed && isServed(socket)));
-        const left = served.filter((isThere) => isThere).length;
-        assert.ok(left > 0 && left < clients.length, `${left} are left`);
-        for (const socket of clients) socket.destroy();
-      }
-    },
-  );
+  test(`several threads serve a port, and continue when one dies: ${sharing}`, { skip }, async (t) => {
+    const { listener, started, said } = await start(t, 2, { sharing });
+    const before = await manyServed(listener.port);
+    // First end the thread that opened the port, then the one from which its replacement copied the socket.
+    for (const thread of [0, 1]) {
+      const clients = thread === 0 ? before : await manyServed(listener.port);
+      const listens = said(2 + thread);
+      started[thread]?.end();
+      await listens;
+      const served = await Promise.all(clients.map(async (socket) => !socket.closed && isServed(socket)));
+      const left = served.filter((isThere) => isThere).length;
+      assert.ok(left > 0 && left < clients.length, `${left} are left`);
+      for (const socket of clients) socket.destroy();
+    }
+  });
 
   test(`a port is free again when its threads have closed it: ${sharing}`, { skip }, async (t) => {
     const { listener } = await start(t, 3, { sharing, host: 'localhost' });
@@ -180,7 +176,10 @@ test('a descriptor that no longer belongs to the port is not copied', async (t) 
   t.after(() => file.close());
   const copies = new PortCopies([descriptor, file.fd]);
   t.after(() => copies.close());
-  await assert.rejects(copies.copy(descriptor, other.port + 1), /the thread that listened on the port has exited/);
+  await assert.rejects(
+    copies.copy(descriptor, other.port + 1),
+    /the thread that listened on the port has exited/,
+  );
   await assert.rejects(copies.copy(file.fd, other.port), /ended with code 1/);
   await assert.rejects(copies.copy(descriptor, other.port), /ended with code 1/);
 });

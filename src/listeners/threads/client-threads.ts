@@ -143,7 +143,10 @@ export class ClientThreads {
       } catch (error) {
         if (this.#descriptorsOf(number) === undefined) throw error;
         if (this.#isStopping || !this.#threads.has(thread)) return;
-        logger.warn({}, `a client thread cannot listen on a port that other threads serve, and will retry: ${messageOf(error)}`);
+        logger.warn(
+          {},
+          `a client thread cannot listen on a port that other threads serve, and will retry: ${messageOf(error)}`,
+        );
         thread.retry?.cancel();
         thread.retry = clock.setTimer(retryMs, () => void this.#join(thread, 2 * retryMs));
       }

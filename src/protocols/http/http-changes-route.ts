@@ -33,7 +33,9 @@ export function changesRoute(options: HttpChangesOptions): HttpRoute {
         isRepeated: true,
         read(_text, _name, all): readonly string[] {
           if (all.length > limits.httpWatchPrefixesMax)
-            throw invalid(`a stream can have at most ${limits.httpWatchPrefixesMax} prefixes, not ${all.length}`);
+            throw invalid(
+              `a stream can have at most ${limits.httpWatchPrefixesMax} prefixes, not ${all.length}`,
+            );
           return all.length === 0 ? [''] : [...new Set(all)];
         },
       },
@@ -49,7 +51,8 @@ export function changesRoute(options: HttpChangesOptions): HttpRoute {
       values: valuesField,
       previous: isAsked('include the previous version and value of each key'),
       newest: {
-        about: 'send summaries instead of every change: the number of changes under each prefix and up to this many of the newest, with truncated values',
+        about:
+          'send summaries instead of every change: the number of changes under each prefix and up to this many of the newest, with truncated values',
         schema: { type: 'integer', minimum: NEWEST.min, maximum: NEWEST.max },
         read: (text, name) => (text === undefined ? text : numberWithin(text, name, 'changes', NEWEST)),
       },

@@ -88,7 +88,11 @@ test('a stream delivers each change to its keys once, in order, and resumes afte
 
 test('a stream includes previous values on request', async (t) => {
   const { ask, follow, service } = await open(t);
-  assert.equal((await ask('GET', '/v1/changes?previous=true')).status, 501, 'the cluster keeps no history yet');
+  assert.equal(
+    (await ask('GET', '/v1/changes?previous=true')).status,
+    501,
+    'the cluster keeps no history yet',
+  );
   service.machine.upgrade(2, 0);
   for (const body of ['x', 'y']) await ask('PUT', '/v1/keys/a', { body });
   await ask('DELETE', '/v1/keys/a');

@@ -56,8 +56,7 @@ export class HttpChanges implements StreamsHost {
     if (start === null) throw invalid(`Last-Event-ID must be the id of an event, not ${String(id)}`);
     if (previous && newest !== undefined)
       throw invalid('summaries do not include previous values: omit either previous or newest');
-    if (ago && newest === undefined)
-      throw invalid('ago applies only to summaries: add newest');
+    if (ago && newest === undefined) throw invalid('ago applies only to summaries: add newest');
     if (previous && !this.service.store.hasHistory) throw noHistory();
     const ranges = prefix.map(rangeOf);
     const changes = new ChangeStream(

@@ -96,8 +96,7 @@ export function describeRoutes(routes: readonly HttpRoute[]): object {
     components: {
       responses: {
         Error: {
-          description:
-            'An error. If outcome is not-applied, the request did not take effect and never will.',
+          description: 'An error. If outcome is not-applied, the request did not take effect and never will.',
           content: json(errorShape.schema),
         },
       },

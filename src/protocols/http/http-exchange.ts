@@ -98,7 +98,9 @@ export class HttpExchange implements HttpSender {
   /** Responds with 405 and the methods that the path supports. */
   refuseMethod(methods: readonly string[]): void {
     const allowed = methods.join(', ');
-    this.fail(new KvraftError('INVALID_ARGUMENT', `${this.path} supports only ${allowed}`), 405, { Allow: allowed });
+    this.fail(new KvraftError('INVALID_ARGUMENT', `${this.path} supports only ${allowed}`), 405, {
+      Allow: allowed,
+    });
   }
 
   /** Returns true if the request's host is a name of this server. Otherwise responds with 421. */
@@ -153,7 +155,10 @@ export class HttpExchange implements HttpSender {
       const message = `Content-Encoding ${coding} is not supported: values are stored exactly as sent`;
       this.fail(new KvraftError('INVALID_ARGUMENT', message), 415, { 'Accept-Encoding': 'identity' });
     } else if (transfer.toLowerCase() !== 'chunked') {
-      this.fail(new KvraftError('INVALID_ARGUMENT', `Transfer-Encoding must be chunked, not ${transfer}`), 501);
+      this.fail(
+        new KvraftError('INVALID_ARGUMENT', `Transfer-Encoding must be chunked, not ${transfer}`),
+        501,
+      );
     } else {
       return true;
     }
@@ -177,7 +182,8 @@ export class HttpExchange implements HttpSender {
   receiveJson(bytesMax: number, done: (value: unknown) => void): void {
     const { 'content-type': type = '', 'content-encoding': coding = 'identity' } = this.headers;
     if (!/^application\/json *(;|$)/i.test(type) || coding !== 'identity') {
-      const message = 'the body must be JSON, with Content-Type: application/json and without Content-Encoding';
+      const message =
+        'the body must be JSON, with Content-Type: application/json and without Content-Encoding';
       return this.fail(new KvraftError('INVALID_ARGUMENT', message), 415);
     }
     this.receive(bytesMax, (body) => done(jsonOf(body)), `the body exceeds the limit of ${bytesMax} bytes`);

@@ -53,7 +53,8 @@ export function fenceOf({ 'kvraft-fence': field }: IncomingHttpHeaders): Fence |
 }
 
 export const consistency: QueryField<boolean> = {
-  about: 'stale: read the local state of this server, which may be out of date, without contacting other servers',
+  about:
+    'stale: read the local state of this server, which may be out of date, without contacting other servers',
   schema: { enum: ['linearizable', 'stale'] },
   read: isStale,
 };

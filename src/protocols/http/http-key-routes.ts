@@ -36,7 +36,10 @@ export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
         200: {
           about: 'the value, as it was written',
           type: octets,
-          headers: { ETag, 'Kvraft-Ttl': 'the remaining time to live in seconds; absent if the key does not expire' },
+          headers: {
+            ETag,
+            'Kvraft-Ttl': 'the remaining time to live in seconds; absent if the key does not expire',
+          },
         },
         304: { about: 'the cached version is current', headers: { ETag } },
       },
@@ -93,7 +96,11 @@ export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
       headers: fenceHeader,
       body: { about: 'getset: the new value', isOptional: true },
       answers: {
-        200: { about: 'the new number (increment), the value (touch) or the previous value (getset)', type: octets, headers: { ETag } },
+        200: {
+          about: 'the new number (increment), the value (touch) or the previous value (getset)',
+          type: octets,
+          headers: { ETag },
+        },
         204: { about: 'getset: the key did not exist', headers: { ETag } },
       },
       answer: (exchange, { parameter: key }) => keys.operate(key, exchange),

@@ -153,9 +153,7 @@ function answerWrite({ status, version, value }: WriteResult, isNew: boolean, ex
       );
     }
     case 'not-a-number':
-      return exchange.fail(
-        new KvraftError('NOT_A_NUMBER', 'the value is not an integer from 0 to 2^64 − 1'),
-      );
+      return exchange.fail(new KvraftError('NOT_A_NUMBER', 'the value is not an integer from 0 to 2^64 − 1'));
     case 'quota-exceeded':
       return exchange.fail(
         new KvraftError('QUOTA_EXCEEDED', 'the write would exceed a quota that applies to the key'),
@@ -165,7 +163,9 @@ function answerWrite({ status, version, value }: WriteResult, isNew: boolean, ex
         new KvraftError('FENCED', 'the lock is not held with this token: the key was not changed'),
       );
     case 'lease-not-found':
-      return exchange.fail(new KvraftError('LEASE_LOST', 'the lease has expired or was revoked: the key was not changed'));
+      return exchange.fail(
+        new KvraftError('LEASE_LOST', 'the lease has expired or was revoked: the key was not changed'),
+      );
     default:
       return exchange.fail(new KvraftError('INTERNAL', `the key was not changed: ${status}`));
   }

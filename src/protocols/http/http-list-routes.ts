@@ -77,9 +77,7 @@ export function listRoutes(options: HttpStore): readonly HttpRoute[] {
           ...{ isRequired: true, example: 'jobs/' },
           read(text) {
             if (text !== undefined) return text;
-            throw invalid(
-              'prefix is required; use an empty prefix to delete all keys',
-            );
+            throw invalid('prefix is required; use an empty prefix to delete all keys');
           },
         },
       },

@@ -84,7 +84,9 @@ export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
       path: LEASE,
       about: 'Renews a lease',
       parameter: leaseName,
-      answers: { 204: { about: 'the lease was renewed for its full ttl; 404 if it has expired or was revoked' } },
+      answers: {
+        204: { about: 'the lease was renewed for its full ttl; 404 if it has expired or was revoked' },
+      },
       answer: (exchange, { parameter }) =>
         locks.changeLease('lease-keep-alive', leaseId(parameter), exchange),
     }),

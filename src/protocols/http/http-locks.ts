@@ -105,10 +105,7 @@ export class HttpLocks {
 }
 
 const lost = (): KvraftError =>
-  new KvraftError(
-    'LOCK_LOST',
-    'the lock is not held with this token: it has expired or was released',
-  );
+  new KvraftError('LOCK_LOST', 'the lock is not held with this token: it has expired or was released');
 
 /** One request to acquire a lock. It lasts until the client gets the lock, times out or disconnects. */
 class Acquiring {

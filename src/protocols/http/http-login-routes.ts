@@ -32,7 +32,11 @@ export function loginRoutes(options: HttpLoginsOptions): readonly HttpRoute[] {
         example: { user: 'ada', password: 'secret' },
       },
       answers: {
-        200: { about: 'the user and their permissions', json: me, headers: { 'Set-Cookie': 'the login cookie' } },
+        200: {
+          about: 'the user and their permissions',
+          json: me,
+          headers: { 'Set-Cookie': 'the login cookie' },
+        },
       },
       answer: (exchange, { body }) => logins.login(body.user, body.password, exchange),
     }),
@@ -51,7 +55,9 @@ export function loginRoutes(options: HttpLoginsOptions): readonly HttpRoute[] {
       path: '/v1/me',
       about: 'Returns the current user and their permissions',
       needs: 'anybody',
-      answers: { 200: { about: 'the user and their permissions; user is null for an anonymous caller', json: me } },
+      answers: {
+        200: { about: 'the user and their permissions; user is null for an anonymous caller', json: me },
+      },
       answer: (exchange) => logins.tell(exchange),
     }),
   ];

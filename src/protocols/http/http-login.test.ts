@@ -106,7 +106,11 @@ test('a token stops working when it is removed or expires, even on open connecti
     const token = store.addToken('app', ttlMs);
     const ways = [bearer(token.text), basic('app', token.text)];
     for (const way of ways) assert.equal(await status('GET', '/v1/keys/config/a', way), 404);
-    assert.equal(await status('GET', '/v1/keys/config/a', basic('ada', token.text)), 401, 'the token belongs to another user');
+    assert.equal(
+      await status('GET', '/v1/keys/config/a', basic('ada', token.text)),
+      401,
+      'the token belongs to another user',
+    );
     token.end();
     for (const way of ways) assert.equal(await status('PUT', '/v1/keys/app/1', way, { body: 'x' }), 401);
   }
@@ -171,7 +175,11 @@ test('wrong credentials are ignored while authentication is disabled', async (t)
   store.change({ action: 'switch', on: true });
   release();
   const { status: early, headers } = await written;
-  assert.deepEqual([early, headers.get('retry-after')], [503, '1'], 'the client sent valid credentials, so it can retry');
+  assert.deepEqual(
+    [early, headers.get('retry-after')],
+    [503, '1'],
+    'the client sent valid credentials, so it can retry',
+  );
   assert.equal(store.valueOf('a'), 'x');
   assert.equal(await status('PUT', '/v1/keys/a', ada, { body: 'y' }), 204);
 });

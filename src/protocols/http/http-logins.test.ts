@@ -45,10 +45,18 @@ test('a login cookie authenticates the user until logout', async (t) => {
     ask('PUT', '/v1/keys/app/1', { headers, body: 'v' });
   assert.equal((await put({ cookie })).status, 201);
   for (const site of ['cross-site', 'same-site'])
-    assert.equal((await put({ cookie, 'sec-fetch-site': site })).status, 403, 'cross-site requests are rejected');
+    assert.equal(
+      (await put({ cookie, 'sec-fetch-site': site })).status,
+      403,
+      'cross-site requests are rejected',
+    );
   const out = await ask('POST', '/v1/logout', { headers: { cookie } });
   assert.deepEqual([out.status, cookieOf(out)], [204, 'kvraft-a1b2c3d4e5f6=']);
-  assert.equal((await put({ cookie })).status, 401, 'the token is revoked on the server, not only deleted in the browser');
+  assert.equal(
+    (await put({ cookie })).status,
+    401,
+    'the token is revoked on the server, not only deleted in the browser',
+  );
   assert.deepEqual(await me({ cookie }), nobody);
   assert.equal((await ask('POST', '/v1/logout', { headers: { cookie } })).status, 204);
   assert.ok(store.witnessed.some((line) => line.startsWith('app did add-token app {"token":"web')));

@@ -63,11 +63,23 @@ test('an invalid operation is rejected with a reason and has no effect', async (
     ['PATCH', 'op=increment&by=much', {}, 400, /by must be an integer.*not much/],
     ['PATCH', `op=increment&by=${2 ** 53}`, {}, 400, /at most 9007199254740991/],
     ['PATCH', 'op=increment', { body: '5' }, 400, /increment does not accept a body/],
-    ['PATCH', 'op=increment', { headers: { 'If-Match': '"1"' } }, 400, /not supported with PATCH: use PUT or DELETE/],
+    [
+      'PATCH',
+      'op=increment',
+      { headers: { 'If-Match': '"1"' } },
+      400,
+      /not supported with PATCH: use PUT or DELETE/,
+    ],
     ['PATCH', 'op=touch', {}, 400, /touch requires a ttl/],
     ['PATCH', 'op=touch&ttl=soon', {}, 400, /invalid ttl soon/],
     ['PATCH', 'op=getset&ttl=5', { body: 'v' }, 400, /parameter ttl=5; this request accepts op, key/],
-    ['PATCH', 'op=getset', { body: 'v', headers: { 'Content-Encoding': 'gzip' } }, 415, /Content-Encoding gzip is not supported/],
+    [
+      'PATCH',
+      'op=getset',
+      { body: 'v', headers: { 'Content-Encoding': 'gzip' } },
+      415,
+      /Content-Encoding gzip is not supported/,
+    ],
   ];
   for (const [method, query, init, status, text] of refused) {
     const response = await ask(method, `/v1/keys/k?${query}`, init);

@@ -79,7 +79,9 @@ export class HttpPrincipals {
     if (shown === null) return admit(this.silent);
     if (credentials === null)
       return done(
-        unauthenticated('the Authorization header must contain a user name and password (Basic) or a token (Bearer)'),
+        unauthenticated(
+          'the Authorization header must contain a user name and password (Basic) or a token (Bearer)',
+        ),
       );
     const { text, isCookie } = shown;
     if (this.#last?.text === text && this.#last.principal.userId !== 0) return admit(this.#last.principal);

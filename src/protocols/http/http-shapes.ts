@@ -94,7 +94,9 @@ export const record = <F extends Fields>(
         throw invalid(`${place} must be an object, but is ${shown(value)}`);
       const unknown = Object.keys(value).find((name) => !Object.hasOwn(fields, name));
       if (unknown !== undefined)
-        throw invalid(`${place} has the unknown field ${shown(unknown)}; the known fields are ${entries.map(([name]) => name).join(', ')}`);
+        throw invalid(
+          `${place} has the unknown field ${shown(unknown)}; the known fields are ${entries.map(([name]) => name).join(', ')}`,
+        );
       const given = value as Readonly<Record<string, unknown>>;
       const read = entries.map(([name, field]) => [
         name,

@@ -180,6 +180,4 @@ export class Gate implements PrincipalHost {
 
 /** The error must not reveal whether the user exists. */
 const wrong = (credentials: Credentials): KvraftError =>
-  unauthenticated(
-    'token' in credentials ? 'invalid or expired token' : 'wrong user or password',
-  );
+  unauthenticated('token' in credentials ? 'invalid or expired token' : 'wrong user or password');
