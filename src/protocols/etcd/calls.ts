@@ -4,7 +4,7 @@ import type { EtcdError } from './etcd-error.ts';
 import type { Draft } from './wire/message.ts';
 import type { ServiceName, Services, Streaming, Unary } from './wire/services.ts';
 
-/** A request that is answered once, whatever it came by. */
+/** A unary call, over gRPC or JSON. */
 export interface Call<Response> {
   readonly principal: Principal;
   /** On the monotonic clock. */
@@ -12,31 +12,34 @@ export interface Call<Response> {
   /** The server makes this call to continue a request that was counted and audited. */
   readonly isStep?: boolean;
   answer(response: Draft<Response>): void;
-  /** Calls back as soon as there is room for an answer that may be large. */
+  /** Calls back as soon as there is capacity for a large response. */
   whenCapacity(callback: () => void): void;
-  /** Has an answer made that may be large, as soon as there is room for it. An `EtcdError` or `KvraftError` that it throws is the answer. */
+  /**
+   * Builds and sends a possibly large response as soon as there is capacity. If `make` throws an `EtcdError`
+   * or `KvraftError`, the call fails with it.
+   */
   produce(make: () => Draft<Response>): void;
   fail(error: EtcdError | KvraftError): void;
-  /** Called when the client is gone, or does not want the answer any more: of interest to who waits for something. */
+  /** Called when the client disconnects or cancels the call. Handlers that wait for something use it to clean up. */
   onAbandoned: () => void;
 }
 
-/** A client that is answered as often as there is something to say. Nothing is said after `end` and `fail`. */
+/** The response side of a streaming call. Nothing is sent after `end` or `fail`. */
 export interface Stream<Response> {
   readonly principal: Principal;
-  /** Whether more may be sent now; if not, its receiver is told when it may. */
+  /** True if more can be sent now. Otherwise the receiver's `onCapacity` is called later. */
   readonly hasCapacity: boolean;
   send(response: Draft<Response>): void;
   end(): void;
   fail(error: EtcdError | KvraftError): void;
 }
 
-/** What is told to who answers a stream. */
+/** The events that the handler of a streaming call receives. */
 export interface Receiver<Request> {
   received(request: Request): void;
-  /** The client has nothing more to ask, and may still wait for answers. */
+  /** Called when the client has sent its last request. It may still wait for responses. */
   ended(): void;
-  /** The client is gone, or does not want answers any more. Nothing is told after this. */
+  /** Called when the client disconnects or cancels the call. No events follow. */
   abandoned(): void;
   onCapacity(): void;
 }
@@ -48,7 +51,7 @@ export type Answer<M> =
       ? (stream: Stream<Response>) => Receiver<Request>
       : never;
 
-/** What answers the methods of a service; those that are left out are not there. */
+/** The handlers for the methods of a service. Omitted methods are unimplemented. */
 export type Answers<Name extends ServiceName> = {
   readonly [Method in keyof Services[Name]]?: Answer<Services[Name][Method]>;
 };

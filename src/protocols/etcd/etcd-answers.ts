@@ -10,7 +10,7 @@ import type { AllAnswers } from './calls.ts';
 import type { EtcdBackend } from './etcd-backend.ts';
 import { WatchStream } from './watch/watch-stream.ts';
 
-/** What answers each service; methods that are left out are answered with UNIMPLEMENTED. */
+/** The handlers of all services. Methods without one fail with UNIMPLEMENTED. */
 export function etcdAnswers(backend: EtcdBackend): AllAnswers {
   const kv = kvAnswers(backend);
   const candidacy = new Candidacy(kv, backend);

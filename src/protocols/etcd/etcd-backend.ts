@@ -6,24 +6,24 @@ import type { ResponseHeader } from './wire/messages/header.ts';
 
 export type Header = ValueOf<typeof ResponseHeader>;
 
-/** What the protocol of etcd asks of the server. Deadlines are on the monotonic clock. */
+/** The server interface that the etcd protocol uses. Deadlines are on the monotonic clock. */
 export interface EtcdBackend {
   readonly clock: Clock;
   readonly service: KvService;
-  /** The servers, and what may be done to them. */
+  /** Cluster status and membership changes. */
   readonly cluster: EtcdCluster;
-  /** How long a request may take before it is answered with an error. */
+  /** How long a request can take before it fails. */
   readonly requestTimeoutMs: number;
-  /** Whether a compaction forgets what the keys were; it does so for everybody. */
+  /** True if `Compact` discards history, which affects the clients of all protocols. */
   readonly compacts: boolean;
-  /** In front of an answer; `revision`: of the store as it was answered from, its own unless it is said. */
+  /** Builds a response header. `revision` defaults to the store's current revision. */
   readonly header: (revision?: number) => Header;
 }
 
-/** etcd counts from 1, the revision of a store that nothing was written to. */
+/** etcd's revisions start at 1, the revision of an empty store. */
 export const revisionOf = (version: number): number => version + 1;
 export const versionOf = (revision: number): number => revision - 1;
 
-/** The id of a server among etcd's members, where 0 is none. */
+/** The etcd member id of a server. etcd reserves 0 for no member. */
 export const memberIdOf = (serverId: number): number => serverId + 1;
 export const serverIdOf = (memberId: number): number => memberId - 1;

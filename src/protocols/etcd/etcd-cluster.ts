@@ -17,9 +17,9 @@ export interface EtcdStatus {
 
 /** The administrative requests of the etcd API. Each checks the caller's permission, and rejects only with a `KvraftError`. */
 export interface EtcdCluster {
-  /** Of member URLs. */
+  /** The scheme of member URLs. */
   readonly scheme: 'http' | 'https';
-  /** Requires a login. */
+  /** Requires authentication. */
   status(caller: AdminCaller): Promise<EtcdStatus>;
   /** Requires an administrator, and records `action` in the audit log. */
   authorize(action: string, caller: AdminCaller): Promise<void>;

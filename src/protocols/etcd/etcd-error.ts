@@ -1,4 +1,4 @@
-/** What etcd says when something cannot be done: its clients compare codes and texts. */
+/** etcd's errors. Its clients compare both the codes and the texts. */
 import type { ErrorCode, KvraftError } from '../../base/errors.ts';
 
 /** The status codes of gRPC. */
@@ -73,7 +73,7 @@ const texts = {
   corrupt: ['dataLoss', 'corrupt cluster'],
 } as const satisfies Readonly<Record<string, readonly [keyof typeof grpcCode, string]>>;
 
-/** An error that etcd itself has. */
+/** Creates one of etcd's own errors. */
 export function refusal(name: keyof typeof texts): EtcdError {
   const [code, text] = texts[name];
   return new EtcdError(code, `etcdserver: ${text}`);
@@ -121,7 +121,7 @@ const equivalents: Readonly<
   INTERNAL: { status: 'internal' },
 };
 
-/** `isSilent`: whoever asks has shown nothing that could say who he is. */
+/** Converts an error to its etcd equivalent. `isSilent` is true if the client presented no credentials. */
 export function etcdErrorOf(error: EtcdError | KvraftError, isSilent = false): EtcdError {
   if (error instanceof EtcdError) return error;
   if (error.code === 'UNAUTHENTICATED' && isSilent) return refusal('userEmpty');

@@ -14,18 +14,18 @@ import { grpcMethods } from './grpc/grpc-method.ts';
 
 export interface EtcdListenerOptions extends Omit<ListenerOptions, 'clock'> {
   readonly backend: EtcdBackend;
-  /** Of what is asked from now on. */
+  /** The counters to which this listener adds its calls. */
   readonly counts: GrpcCounts;
-  /** What the server tells beside etcd's API, by path. */
+  /** The HTTP pages served alongside etcd's API, by path. */
   readonly pages: ReadonlyMap<string, GatewayPage>;
-  /** The names by which web pages may call the server. */
+  /** The host names by which web pages can address the server. */
   readonly hosts: HttpHosts;
 }
 
-/** What tells HTTP/2 from all methods of HTTP/1.1. */
+/** The first bytes of the HTTP/2 preface, which differ from every HTTP/1.1 method. */
 const HTTP2_BEGINNING = PREFACE.toString('latin1', 0, 3);
 
-/** Serves etcd's protocol on one port: gRPC by HTTP/2, and JSON by any version of HTTP. */
+/** Serves etcd's API on one port: gRPC over HTTP/2, and JSON over any HTTP version. */
 export function etcdListener(options: EtcdListenerOptions): Listener {
   const { backend, counts, admission, pages, hosts } = options;
   const { clock, service, requestTimeoutMs } = backend;
@@ -45,7 +45,7 @@ export function etcdListener(options: EtcdListenerOptions): Listener {
         () => new GrpcConnection(setup, stream),
         () => new Http1Connection(stream, gateway, new EtcdPrincipals(gate, stream.peer)),
       ),
-    // Whoever is refused hears nothing: it would have to be in two protocols.
+    // A refused client gets no message, because its protocol is not known yet.
     refusal: new Uint8Array(0),
   });
 }

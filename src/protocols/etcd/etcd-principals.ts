@@ -3,13 +3,16 @@ import type { Gate } from '../../service/access/gate.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
 
-/** Who sends the requests of one connection: each may carry a token, which its client has got for a name and a password. */
+/**
+ * Authenticates the requests of one connection. Each request can carry a token that the client got in
+ * exchange for a name and password.
+ */
 export class EtcdPrincipals {
   readonly #gate: Gate;
   readonly #peer: Peer | undefined;
-  /** Who says nothing; perhaps his certificate does. */
+  /** The principal for requests without a token. A client certificate can still identify it. */
   readonly #silent: Principal;
-  /** `version`: of users and roles when it was found out. */
+  /** The last verified token. `version` is the version of the users and roles at that time. */
   #last: { readonly token: string; readonly principal: Principal; readonly version: number } | null = null;
 
   constructor(gate: Gate, peer: Peer | undefined) {
@@ -18,7 +21,9 @@ export class EtcdPrincipals {
     this.#silent = gate.principal(peer, 'etcd');
   }
 
-  /** Calls back with who sends this token, or why it does not count; at once where nobody has to be asked. */
+  /**
+   * Calls back with the token's principal, or with an error. The callback is synchronous if no verification is needed.
+   */
   identify(
     token: string | undefined,
     deadlineMs: number,
@@ -30,7 +35,8 @@ export class EtcdPrincipals {
       return done(this.#last.principal);
     const entering = this.#gate.principal(this.#peer, 'etcd');
     this.#gate.enter(entering, { token }, deadlineMs, (refusal) => {
-      // This server may only not know yet that users are asked for. Where they are not, the token makes no difference.
+      // Check after `enter`, because a lagging server may not have known that authentication is enabled. If
+      // it is disabled, the token is ignored.
       const { isOn, version } = this.#gate.access;
       if (refusal !== null && isOn) return done(refusal);
       const principal = refusal === null ? entering : this.#silent;

@@ -37,7 +37,7 @@ type ResponseOf<M> =
       ? Response
       : never;
 
-/** A store with revision 1 that asks nobody who he is, and is a server of its own. */
+/** A single-server backend over the given store. */
 export function backendOf(store: GuardedStore): EtcdBackend {
   return {
     clock: nodeClock,
@@ -51,7 +51,7 @@ export function backendOf(store: GuardedStore): EtcdBackend {
   };
 }
 
-/** The only server of its cluster. */
+/** A cluster with a single member. */
 export class LoneMember implements EtcdCluster {
   readonly scheme = 'http';
   readonly program = '0.0.0';
@@ -87,14 +87,14 @@ export function openStore(): GuardedStore {
   return store;
 }
 
-/** Gives a key a value, and a lease by its id in kvraft. */
+/** Writes a key. `lease` is a kvraft lease id. */
 export const put = (store: GuardedStore, key: string, value: string, lease = 0): Promise<void> =>
   new Promise((resolve) => {
     const record = { value: bytesOf(value), flags: 0, ttlMs: 0, lease };
     store.service.write([{ op: 'set', key, when: 'always', ...record }], Infinity, () => resolve());
   });
 
-/** Serves what is answered so, on a port of its own. */
+/** Serves the given handlers on a free port. */
 export async function serve(
   t: TestContext,
   answers: AllAnswers,
@@ -120,7 +120,7 @@ export async function serve(
   return client;
 }
 
-/** What a request was answered with. */
+/** The responses and status of a call. */
 export class Answered<Response> {
   readonly responses: Response[] = [];
   status = -1;
@@ -128,7 +128,7 @@ export class Answered<Response> {
   onResponse: () => void = () => undefined;
 }
 
-/** Node's own client for HTTP/2, which speaks gRPC here. */
+/** A gRPC client built on the HTTP/2 client of Node.js. */
 export class EtcdClient {
   readonly session: ClientHttp2Session;
 
@@ -145,7 +145,7 @@ export class EtcdClient {
     this.session.destroy();
   }
 
-  /** The answer of a method that is asked once; what is refused is thrown as its code and text. */
+  /** Makes a unary call. A failure is thrown with its code and message. */
   async ask<S extends keyof Services, M extends Names[S] & string>(
     service: S,
     method: M,
@@ -220,13 +220,13 @@ export class OpenCall<Request, Response> {
     this.stream.write(framed);
   }
 
-  /** Resolves once there are so many answers that fit. */
+  /** Resolves once the responses received so far satisfy `isThere`. */
   async until(isThere: (responses: readonly Response[]) => boolean): Promise<readonly Response[]> {
     const { responses } = this.answered;
     while (!isThere(responses)) {
       await new Promise<void>((resolve, reject) => {
         this.answered.onResponse = resolve;
-        void this.closed.then(() => reject(new Error(`it ended: ${this.answered.message}`)));
+        void this.closed.then(() => reject(new Error(`the call ended: ${this.answered.message}`)));
       });
     }
     return responses;

@@ -7,44 +7,47 @@ import type { GrpcMethod } from './grpc/grpc-method.ts';
 import type { StreamReceiver } from './http2/http2-stream.ts';
 import type { Draft } from './wire/message.ts';
 
-/** What a request takes of the heap, about, besides its message. */
+/** The approximate heap overhead of a request, in addition to its message. */
 const OVERHEAD_BYTES = 512;
-/** Flow control normally pauses a client far below this. It cannot while the server waits for a window update from that client. */
+/**
+ * The memory limit of one stream. Flow control normally pauses a client far below it, but cannot while the
+ * server waits for that client's window update.
+ */
 const STREAM_BYTES_MAX = 8 * limits.connectionInFlightBytesMax;
 
-const notOneRequest = (): EtcdError => new EtcdError('internal', 'grpc: the client has to send one request');
+const notOneRequest = (): EtcdError => new EtcdError('internal', 'grpc: a unary call requires exactly one request');
 
-/** What a call asks of its connection. */
+/** The connection interface that a call uses. */
 export interface CallHost {
-  /** Finds out who sends this token; an error says why the call is not to be answered. */
+  /** Calls back with the token's principal, or with the error that the call must fail with. */
   identify(
     token: string | undefined,
     deadlineMs: number,
     done: (principal: Principal | EtcdError | KvraftError) => void,
   ): void;
   started(call: ServedCall): void;
-  /** It is answered, or not wanted any more. */
+  /** Called when a call has completed or was cancelled. */
   finished(call: ServedCall): void;
-  /** Whether an answer may be made that is large. */
+  /** True if a large response can be built now. */
   readonly hasCapacity: boolean;
-  /** Calls back when there is room. */
+  /** Calls back when there is capacity. */
   whenCapacity(callback: () => void): void;
-  /** So many bytes more are held for a request, or less. */
+  /** Reports a change in the memory held by requests. */
   holds(bytes: number): void;
-  /** So many bytes more belong to a request that has begun to come, or less. */
+  /** Reports a change in the size of incomplete requests. */
   awaits(bytes: number): void;
 }
 
-/** One request from its first byte to its answer. How both are written is up to those who extend this. */
+/** One call, from its first byte to its response. Subclasses implement the encoding. */
 export abstract class ServedCall implements StreamReceiver, Call<unknown>, Stream<unknown> {
   readonly deadlineMs: number;
   onAbandoned: () => void = () => undefined;
   protected readonly method: GrpcMethod;
   protected isOver = false;
   readonly #host: CallHost;
-  /** Null: it is being found out who that is. */
+  /** Null until the caller is authenticated. */
   #principal: Principal | null = null;
-  /** What has come before its sender was known, or, where one request has one answer, before its end. */
+  /** Requests received before authentication or, for a unary call, before the end of input. */
   #waiting: unknown[] = [];
   #hasEnded = false;
   #receiver: Receiver<unknown> | null = null;
@@ -70,28 +73,28 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     return this.#host.hasCapacity;
   }
 
-  /** Whether it may go on for ever. */
+  /** True for a streaming call, which can last indefinitely. */
   get isStream(): boolean {
     return this.method.streams;
   }
 
-  /** Whether its answer may take any time. */
+  /** True if the response can take arbitrarily long. */
   get takesLong(): boolean {
     return this.method.streams || this.method.waits;
   }
 
-  /** It is known who sends it, or why it is not to be answered. */
+  /** Starts the call once its principal is known, or fails it with the authentication error. */
   begin(principal: Principal | EtcdError | KvraftError): void {
     if (this.isOver) return;
     if (principal instanceof Error) return this.fail(principal);
     this.#principal = principal;
     const { streams, answer } = this.method;
-    if (answer === null) return this.fail(new EtcdError('unimplemented', 'kvraft does not have this method'));
+    if (answer === null) return this.fail(new EtcdError('unimplemented', 'kvraft does not implement this method'));
     if (streams) this.#receiver = answer(this);
     this.#goOn();
   }
 
-  // Of the client.
+  // Events from the client.
 
   abstract received(bytes: Buffer): void;
 
@@ -112,19 +115,19 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     this.#receiver?.onCapacity();
   }
 
-  /** Others of its connection have left it room. */
+  /** Called when the connection has capacity again. */
   onCapacity(): void {
     this.#receiver?.onCapacity();
   }
 
-  /** It cannot go on, through no doing of who answers it: he is told, too. */
+  /** Fails the call for a reason outside its handler, and notifies the handler. */
   breakOff(error: EtcdError | KvraftError): void {
     const receiver = this.#receiver;
     this.fail(error);
     receiver?.abandoned();
   }
 
-  /** The next request is whole, and takes so many bytes. */
+  /** Accepts a complete request that uses `bytes` of memory. */
   protected take(request: unknown, bytes: number): void {
     if (this.isOver) return;
     if (!this.isStream && this.#waiting.length > 0) return this.fail(notOneRequest());
@@ -134,14 +137,14 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     this.#goOn();
   }
 
-  /** A response of a stream was sent. */
+  /** Records that a response of a stream was sent. */
   protected responded(): void {
     if (this.#unanswered === 0 || this.isOver) return;
     this.#unanswered--;
     this.#hold(-OVERHEAD_BYTES);
   }
 
-  /** So much is kept of a request that is not whole. */
+  /** Sets the size of the incomplete request. */
   protected await(bytes: number): void {
     if (bytes === this.#awaitedBytes) return;
     this.#host.awaits(bytes - this.#awaitedBytes);
@@ -164,7 +167,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     if (!this.isOver) this.#hold((1 + this.#unanswered) * OVERHEAD_BYTES - this.#heldBytes);
   }
 
-  // Of who answers.
+  // Methods for the handler.
 
   abstract answer(response: Draft<unknown>): void;
   abstract send(response: Draft<unknown>): void;
@@ -190,12 +193,12 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     });
   }
 
-  /** As its client is told. */
+  /** Converts an error to the form that the client receives. */
   protected errorOf(error: EtcdError | KvraftError): EtcdError {
     return etcdErrorOf(error, this.#principal?.isSilent);
   }
 
-  /** Nothing more is received or said; `code` is how it ended. */
+  /** Ends the call and releases its memory. `code` is its gRPC status. */
   protected finish(code: number): void {
     if (this.isOver) return;
     this.isOver = true;

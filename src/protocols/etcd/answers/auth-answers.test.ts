@@ -9,7 +9,7 @@ const AUTH = 'etcdserverpb.Auth';
 const open = (t: TestContext, store: GuardedStore) =>
   serve(t, { [AUTH]: authAnswers(backendOf(store)) }, store);
 
-/** One that asks nobody who he is, and has no users but those of a test. */
+/** A store with authentication disabled and no users. */
 function emptyStore(): GuardedStore {
   const store = openStore();
   for (const user of ['ada', 'app']) store.change({ action: 'remove-user', user });
@@ -17,7 +17,7 @@ function emptyStore(): GuardedStore {
   return store;
 }
 
-test('roles grant what etcd grants, and kvraft knows it by prefixes where it can', async (t) => {
+test('roles grant the same permissions as in etcd, stored as prefixes where possible', async (t) => {
   const store = emptyStore();
   const client = await open(t, store);
   await client.ask(AUTH, 'RoleAdd', { name: 'r' });
@@ -56,7 +56,7 @@ test('roles grant what etcd grants, and kvraft knows it by prefixes where it can
   await assert.rejects(client.ask(AUTH, 'RoleGet', { role: 'r' }), /9: etcdserver: role name not found/);
 });
 
-test('nobody has to make the role root', async (t) => {
+test('the root role can be granted without being created', async (t) => {
   const store = emptyStore();
   const client = await open(t, store);
   await assert.rejects(client.ask(AUTH, 'UserGrantRole', { user: 'x', role: 'root' }), /user name not found/);
@@ -72,7 +72,7 @@ test('nobody has to make the role root', async (t) => {
   assert.ok(store.machine.access.permissionsOf('ada').mayAll('manage'));
 });
 
-test('users come, get roles and passwords, and go', async (t) => {
+test('users can be added, given roles and passwords, and deleted', async (t) => {
   const store = emptyStore();
   const client = await open(t, store);
   await client.ask(AUTH, 'RoleAdd', { name: 'r' });
@@ -100,7 +100,7 @@ test('users come, get roles and passwords, and go', async (t) => {
   await assert.rejects(client.ask(AUTH, 'UserGet', { name: 'bob' }), /9: etcdserver: user name not found/);
 });
 
-test('root switches users on, and off again', async (t) => {
+test('root enables and disables authentication', async (t) => {
   const store = emptyStore();
   const client = await open(t, store);
   await assert.rejects(client.ask(AUTH, 'AuthEnable', {}), /9: etcdserver: root user does not exist/);
@@ -125,7 +125,7 @@ test('root switches users on, and off again', async (t) => {
   assert.equal(store.machine.access.isOn, false);
 });
 
-test('a server that is behind asks the others before it says that nobody has to log in', async (t) => {
+test('a lagging server uses a read barrier before it reports that authentication is disabled', async (t) => {
   const store = new GuardedStore(nodeClock);
   store.machine.upgrade(2, 1_000);
   const { text: token } = store.addToken('ada');
@@ -149,7 +149,7 @@ test('a server that is behind asks the others before it says that nobody has to 
   await client.ask(AUTH, 'UserList', {}, { token: 'of another cluster' });
 });
 
-test('a token stands for its user until the password changes; many who log in get the same one', async (t) => {
+test('a token is valid until the password changes, and repeated logins get the same one', async (t) => {
   const store = new GuardedStore(nodeClock);
   store.machine.upgrade(2, 1_000);
   const client = await open(t, store);

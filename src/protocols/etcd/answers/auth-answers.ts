@@ -17,7 +17,7 @@ import { Logins } from './logins.ts';
 import { keysOf, permissionsOf, withoutPermission, withPermission, type Permission } from './permissions.ts';
 import { AUTHENTICATED } from '../../../service/kv-service.ts';
 
-/** etcd's name for the user, and for the role, that may do everything. */
+/** etcd's name for the superuser and its role. */
 const ROOT = 'root';
 const EVERYTHING: Permission = {
   permType: 'READWRITE',
@@ -27,7 +27,7 @@ const EVERYTHING: Permission = {
 const MANAGE_USERS = { type: 'admin', action: 'manage-users', isStep: true } as const;
 const NOTHING: Grants = { read: [], write: [], manage: [] };
 
-/** The users and roles of kvraft, as etcd's clients know them. */
+/** Implements etcd's Auth service on kvraft's users and roles. */
 export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> {
   const { header } = backend;
   const { gate } = backend.service;
@@ -46,8 +46,8 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
   };
 
   /**
-   * Changes users or roles by what `make` makes of them as they are; it throws why it cannot be. It is asked again where they have changed
-   * meanwhile, or this server was behind.
+   * Writes the change that `make` derives from the current users and roles; `make` throws if it is invalid.
+   * `make` is called again if they changed in the meantime or this server was lagging.
    */
   function change(
     make: () => UserChange,
@@ -76,7 +76,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     attempt(false);
   }
 
-  /** Reads for who may manage users, or is the one whom it is about. */
+  /** Runs a read that requires an administrator, unless `isAllowed` says that it concerns the caller. */
   function show(call: Asked, isAllowed: () => boolean, answer: () => void): void {
     read(backend, call, () => (isAllowed() ? answer() : ifAllowed(backend, MANAGE_USERS, call, answer)));
   }
@@ -84,7 +84,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     read(backend, call, () => ifAllowed(backend, AUTHENTICATED, call, answer));
   const nobody = (): boolean => false;
 
-  /** Whether somebody who may manage everything has a password, or a token. */
+  /** True if some administrator has a password or a token. */
   const canManagerLogIn = (): boolean =>
     [...access.users].some(
       ([name, { password, tokens }]) =>
@@ -118,13 +118,13 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
         const root = access.users.get(ROOT);
         if (root === undefined) return call.fail(refusal('rootUserNotExist'));
         if (!access.permissionsOf(ROOT).mayAll('manage')) return call.fail(refusal('rootRoleNotExist'));
-        // Where clients show certificates, names are enough.
+        // With client certificates, users need no password to log in.
         if (call.principal.peer.certificate === null && !canManagerLogIn()) return call.fail(LOCKED_OUT);
         const op = {
           op: 'access',
           change: { action: 'switch', on: true, version: access.version },
         } as const;
-        // Whoever can enable it in etcd has not said who he is; root can disable it again.
+        // In etcd, an anonymous client can enable authentication. root can disable it again.
         write(
           backend,
           op,
@@ -166,7 +166,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
         });
       };
       if (access.isOn) return logIn();
-      // It may have been enabled at another server a moment ago.
+      // Authentication may have just been enabled through another server.
       read(backend, call, logIn);
     },
 
@@ -222,7 +222,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
           return { action: 'set-user', user, when: 'present', roles: [...new Set([...roles, role])] };
         }, call);
       if (role !== ROOT || grantsOf(ROOT) !== undefined) return grant();
-      // In etcd, nobody has to make this one.
+      // In etcd, the root role exists without being created.
       const makeRoot = (): UserChange => {
         userOf(user);
         return { action: 'set-role', role: ROOT, grants: ADMIN_GRANTS };
@@ -248,7 +248,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
       if (!isAccessName(name)) return call.fail(badName(name));
       change(() => {
         if (grantsOf(name) !== undefined) throw refusal('roleExists');
-        // The role of this name may do everything in etcd, too.
+        // As in etcd, the root role has all permissions.
         return { action: 'set-role', role: name, grants: name === ROOT ? ADMIN_GRANTS : NOTHING };
       }, call);
     },
@@ -298,11 +298,11 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
 
 const LOCKED_OUT = new EtcdError(
   'failedPrecondition',
-  'kvraft: nobody could log in to manage users: set the password of root first (etcdctl user passwd root)',
+  'kvraft: no administrator could log in: set the password of root first (etcdctl user passwd root)',
 );
 
 const badName = (name: string): EtcdError =>
   new EtcdError(
     'invalidArgument',
-    `kvraft: ${JSON.stringify(name)} cannot be a name: it has up to ${limits.nameCharsMax} characters, without colons, control characters, and spaces around it`,
+    `kvraft: invalid name ${JSON.stringify(name)}: a name has up to ${limits.nameCharsMax} characters, and no colons, control characters, or leading or trailing spaces`,
   );

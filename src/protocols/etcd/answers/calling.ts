@@ -14,11 +14,11 @@ import { EtcdError, refusal } from '../etcd-error.ts';
 import type { Draft, Message } from '../wire/message.ts';
 import { failureOf } from '../../../wire/op-failures.ts';
 
-/** What every call has, whatever it asks for. */
+/** The part of a call that does not depend on its method. */
 export interface Asked {
   readonly principal: Principal;
   readonly deadlineMs: number;
-  /** As in `Call`. */
+  /** See `Call`. */
   readonly isStep?: boolean;
   fail(error: EtcdError | KvraftError): void;
 }
@@ -90,10 +90,10 @@ export function failure(op: WriteOp, result: WriteResult): EtcdError | KvraftErr
   return failureOf(op, result) ?? new KvraftError('INTERNAL', `${op.op} ended with ${result.status}`);
 }
 
-/** A request of which only so much is said. */
+/** Builds a request from some fields, with defaults for the rest. */
 export const filled = <T>({ empty }: Message<T>, said: Partial<T>): T => ({ ...empty, ...said }) as T;
 
-/** A call of the server's own on behalf of another one, which fails with it. */
+/** Creates an internal call on behalf of another call, which fails if the internal one does. */
 export const within = <Response>(
   { clock, requestTimeoutMs }: Pick<EtcdBackend, 'clock' | 'requestTimeoutMs'>,
   call: Pick<Asked, 'principal' | 'fail' | 'isStep'>,

@@ -13,7 +13,7 @@ async function open(t: TestContext) {
   const store = openStore();
   const client = await serve(t, etcdAnswers(backendOf(store)), store);
   for (const ID of [1n, 2n, 3n]) await client.ask(LEASE, 'LeaseGrant', { TTL: 100, ID: ID + 100n });
-  /** Resolves once there are so many candidates. */
+  /** Resolves once there are `count` candidates. */
   const candidates = async (count: number): Promise<void> => {
     const watch = client.open('etcdserverpb.Watch', 'Watch');
     watch.send({ create_request: { key: bytesOf('n/'), range_end: bytesOf('n0'), start_revision: 1 } });
@@ -23,7 +23,7 @@ async function open(t: TestContext) {
   return { client, store, candidates };
 }
 
-test('a lock goes from one to the next in the order in which they came', async (t) => {
+test('a lock is granted in order of arrival', async (t) => {
   const { client, candidates } = await open(t);
   const held: string[] = [];
   const lock = async (lease: bigint): Promise<Uint8Array> => {
@@ -42,10 +42,10 @@ test('a lock goes from one to the next in the order in which they came', async (
   await third;
   assert.deepEqual(held, ['n/65', 'n/66', 'n/67']);
   const again = await client.ask(LOCK, 'Lock', { name, lease: 103n });
-  assert.equal(String(again.key), 'n/67', 'who has it gets it again');
+  assert.equal(String(again.key), 'n/67', 'the holder can acquire the lock again');
 });
 
-test('who waits no longer is no candidate any more, and one whose lease ends loses the lock', async (t) => {
+test('a cancelled waiter is withdrawn, and a holder whose lease ends loses the lock', async (t) => {
   const { client, candidates, store } = await open(t);
   await client.ask(LOCK, 'Lock', { name, lease: 101n });
   const impatient = client.open(LOCK, 'Lock');
@@ -61,7 +61,7 @@ test('who waits no longer is no candidate any more, and one whose lease ends los
   assert.equal(String((await patient).key), 'n/67');
 });
 
-test('one of several is elected, says what it wants, and resigns', async (t) => {
+test('one of several candidates is elected, proclaims a value and resigns', async (t) => {
   const { client, candidates } = await open(t);
   await assert.rejects(client.ask(ELECTION, 'Leader', { name }), /2: election: no leader/);
   const observer = client.open(ELECTION, 'Observe');

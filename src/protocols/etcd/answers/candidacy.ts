@@ -20,37 +20,38 @@ import { type Asked, failure, filled, within, write } from './calling.ts';
 export type Kv = Draft<ValueOf<typeof KeyValue>>;
 type RangeOptions = Partial<ValueOf<typeof RangeRequest>>;
 
-/** Who wants a lock, or to be elected. */
+/** A client that wants a lock or campaigns in an election. */
 export interface Candidate {
-  /** Of the lock or the election. */
+  /** The name of the lock or election. */
   readonly name: string;
-  /** 0: it gets one of a minute. */
+  /** If 0, the candidate gets a new one-minute lease. */
   readonly lease: bigint;
   readonly value: Uint8Array;
 }
 
-/** The key that he has below the name, by which he is known. */
+/** The key that represents a candidate under the name. */
 export interface Standing {
   readonly key: string;
   readonly lease: bigint;
-  /** That made the key. */
+  /** The revision that created the key. */
   readonly revision: number;
 }
 
-/** A call that may take as long as others have what it wants. */
+/** A call that can wait indefinitely for other holders. */
 type Waiting = Asked & Pick<Call<never>, 'onAbandoned'>;
 
 const OWN_LEASE_MS = 60_000;
 
-/** The keys below a name. */
+/** The range of keys under a name. */
 const below = (name: string): RangeOptions => ({
   key: bytesOf(`${name}/`),
   range_end: bytesOf(prefixEnd(`${name}/`) ?? '\0'),
 });
 
 /**
- * Locks and elections as etcd's own clients make them of transactions, so that they meet: who wants one writes a key below its name, called
- * by his lease, and has it once no other key there is older. Each waits for the key before his, and nobody else is woken.
+ * Locks and elections, built from the same transactions as in etcd's client library so that the two
+ * interoperate. A candidate writes a key under the name, named after its lease, and wins once no other key
+ * there is older. Each candidate watches only its predecessor's key, so a release wakes no others.
  */
 export class Candidacy {
   readonly #kv: Required<Answers<'etcdserverpb.KV'>>;
@@ -61,7 +62,9 @@ export class Candidacy {
     this.#backend = backend;
   }
 
-  /** Calls back when nobody is before the candidate. If the call is abandoned until then, he is none any more. */
+  /**
+   * Calls back when the candidate is first in line. If the call is abandoned before that, the candidate is withdrawn.
+   */
   enter(candidate: Candidate, call: Waiting, done: (standing: Standing) => void): void {
     if (candidate.lease !== 0n) return this.#enter(candidate, call, done);
     const op = { op: 'lease-grant', ttlMs: OWN_LEASE_MS } as const;
@@ -71,7 +74,7 @@ export class Candidacy {
     });
   }
 
-  /** Gives the key another value; false: it is gone, or was made anew. */
+  /** Changes the value of a candidate's key. Calls back with false if the key was deleted or recreated. */
   proclaim(
     { key, lease, revision }: Standing,
     value: Uint8Array,
@@ -82,13 +85,13 @@ export class Candidacy {
     this.#ifSame(key, revision, { request_put: put }, call, done);
   }
 
-  /** Calls back once he is no candidate, or was none any more. */
+  /** Withdraws a candidate, if it still exists, and calls back. */
   resign({ key, revision }: Omit<Standing, 'lease'>, call: Asked, done: () => void): void {
     const removal = filled(DeleteRangeRequest, { key: bytesOf(key) });
     this.#ifSame(key, revision, { request_delete_range: removal }, call, done);
   }
 
-  /** Calls back with who is first below the name, or nobody. `isLocal`: as far as this server knows. */
+  /** Calls back with the oldest key under the name, if any. With `isLocal`, the read is served from the local state. */
   first(name: string, isLocal: boolean, call: Asked, done: (first: Kv | undefined) => void): void {
     const order = { sort_target: 'CREATE', sort_order: 'ASCEND', limit: 1 } as const;
     this.#range({ ...below(name), ...order, serializable: isLocal }, call, done);
@@ -113,7 +116,7 @@ export class Candidacy {
     const take = ({ succeeded, responses = [], header }: Draft<TxnResponse>): void => {
       if (succeeded === true)
         return this.#wait(name, { key, lease, revision: header?.revision ?? 0 }, call, done);
-      // He came before, and is there already.
+      // The candidate's key exists from an earlier call.
       const [known] = responses[0]?.response_range?.kvs ?? [];
       const standing = { key, lease, revision: known?.create_revision ?? 0 };
       if (textOf(known?.value ?? value) === textOf(value)) this.#wait(name, standing, call, done);
@@ -169,7 +172,7 @@ export class Candidacy {
     );
   }
 
-  /** Does something if the key is still the one that this revision made. */
+  /** Executes `op` if the key is still the one created at `revision`. */
   #ifSame(key: string, revision: number, op: RequestOp, call: Asked, done: (isDone: boolean) => void): void {
     const isSame = { target: 'CREATE', result: 'EQUAL', create_revision: revision } as const;
     const request = {

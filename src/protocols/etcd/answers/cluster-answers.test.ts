@@ -15,7 +15,7 @@ async function open(t: Parameters<typeof serve>[0]) {
   return { client: await serve(t, answers, store), store, cluster };
 }
 
-test('members are listed, and changed as kvraft changes them', async (t) => {
+test('members are listed, and member requests become kvraft membership changes', async (t) => {
   const { client, cluster } = await open(t);
   const { members } = await client.ask(CLUSTER, 'MemberList', { linearizable: true });
   assert.deepEqual(members, [
@@ -38,7 +38,7 @@ test('members are listed, and changed as kvraft changes them', async (t) => {
   ]);
 });
 
-test('a change that cannot be made is refused in the words of etcd', async (t) => {
+test("an invalid membership change is refused with etcd's error text", async (t) => {
   const { client, cluster } = await open(t);
   const refusals = [
     [client.ask(CLUSTER, 'MemberRemove', { ID: 9 }), '5: etcdserver: member not found'],
@@ -58,7 +58,7 @@ test('a change that cannot be made is refused in the words of etcd', async (t) =
   assert.deepEqual(cluster.changes, []);
 });
 
-test('the status names the leader, how far the log is, and a disk that is full', async (t) => {
+test('the status reports the leader, the log indexes and a full disk', async (t) => {
   const { client, cluster } = await open(t);
   const { header, version, ...status } = await client.ask(MAINTENANCE, 'Status', {});
   assert.match(version, /^3\.5\.\d+$/);
@@ -74,7 +74,7 @@ test('the status names the leader, how far the log is, and a disk that is full',
   await assert.rejects(client.ask(MAINTENANCE, 'Alarm', { action: 'ACTIVATE' }), /^Error: 12: kvraft: /);
 });
 
-test('the hash of the keys is that of what they hold', async (t) => {
+test('HashKV depends on the contents of the keys', async (t) => {
   const { client, store } = await open(t);
   const hash = async (): Promise<number> => (await client.ask(MAINTENANCE, 'HashKV', {})).hash;
   const whole = async (): Promise<number> => (await client.ask(MAINTENANCE, 'Hash', {})).hash;
@@ -88,7 +88,7 @@ test('the hash of the keys is that of what they hold', async (t) => {
   assert.equal(new Set(seen).size, 4);
   assert.equal(new Set(wholes).size, 4);
   assert.equal(await hash(), seen.at(-1));
-  assert.equal((await client.ask(MAINTENANCE, 'HashKV', { revision: 3 })).hash, seen[2], 'as it was then');
+  assert.equal((await client.ask(MAINTENANCE, 'HashKV', { revision: 3 })).hash, seen[2], 'the hash at an earlier revision');
   await assert.rejects(client.ask(MAINTENANCE, 'HashKV', { revision: 1_000 }), /11: .*future revision/);
   await client.ask(MAINTENANCE, 'Defragment', {});
 });

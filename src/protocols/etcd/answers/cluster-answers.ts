@@ -9,7 +9,7 @@ import { read } from './calling.ts';
 
 type Endpoints = NonNullable<ServerEntry['at']>;
 
-/** Makes a unary method of an async function. */
+/** Wraps an async function as a unary method. */
 export const asyncMethod =
   <Request, Response>(run: (request: Request, call: Call<Response>) => Promise<Draft<Response>>) =>
   (request: Request, call: Call<Response>): void =>
@@ -23,7 +23,7 @@ export const asyncMethod =
       )
       .catch((error: unknown) => call.principal.guard.fail(error));
 
-/** etcd has no error texts for the reasons of kvraft's leader. */
+/** Changes the membership. etcd has no error texts for the refusals of kvraft's leader, so they keep their own. */
 export async function changeMembers(
   cluster: EtcdCluster,
   change: MemberChange,
@@ -114,7 +114,7 @@ export function clusterAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Clus
       if (member === undefined) throw refusal('memberNotFound');
       if (!member.isLearner) throw refusal('memberNotLearner');
       // A server that was added as a voter is promoted automatically once it has caught up.
-      const reason = 'a server that only copies never votes: remove it, and add it as one that votes';
+      const reason = 'a read replica cannot be promoted: remove it, and add it again as a voter';
       throw new EtcdError('failedPrecondition', `kvraft: ${reason}`);
     }),
   };

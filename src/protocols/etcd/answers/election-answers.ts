@@ -46,7 +46,7 @@ export function electionAnswers(
       candidacy.resign(standingOf(leader), call, () => call.answer({ header: header() }));
     },
 
-    /** Tells of whoever leads now, and of what he says now: not of all that was between two answers. */
+    /** Streams the current leader and its value. Intermediate changes between two responses are skipped. */
     Observe(stream) {
       let name: string | null = null;
       let last: Kv = {};
@@ -84,7 +84,7 @@ export function electionAnswers(
           look();
         },
         ended() {
-          // It goes on until the client has had enough.
+          // The stream continues until the client cancels it.
         },
         abandoned: end,
         onCapacity: look,

@@ -10,10 +10,10 @@ interface HashAnswer {
   readonly compact_revision: number;
 }
 
-/** So many keys and bytes are read in one turn of the event loop. */
+/** The limits on keys and bytes read in one event-loop iteration. */
 const PAGE = { limit: 1_000, bytesMax: 1024 * 1024 } as const;
 
-/** Computes a hash of all keys as they are at one moment: all servers have the same. */
+/** Computes a hash of all keys at one version, which is the same on all servers. */
 export class HashRun {
   readonly #backend: EtcdBackend;
   readonly #scan: Scan;
@@ -23,7 +23,7 @@ export class HashRun {
   #hash = 0;
   #start = '';
 
-  /** `version`: at which the keys are looked at. */
+  /** `version` is the version at which the keys are read. */
   constructor(backend: EtcdBackend, scan: Scan, call: Call<HashAnswer>, version: number) {
     this.#backend = backend;
     this.#scan = scan;

@@ -36,7 +36,7 @@ class Bench {
   }
 }
 
-/** `key=value`, and its revisions: made, changed, how often. */
+/** Formats `key=value` with its create revision, mod revision and version. */
 const shown = ({
   key,
   value,
@@ -57,7 +57,7 @@ const get = (key: string, end = ''): Draft<RequestOp> => ({
   request_range: { key: bytesOf(key), range_end: bytesOf(end) },
 });
 
-test('an empty store is at revision 1, and every write has the next', async (t) => {
+test('an empty store is at revision 1, and every write increments the revision', async (t) => {
   const bench = await open(t);
   const { header } = await bench.client.ask(KV, 'Range', { key: bytesOf('a') });
   assert.equal(header?.revision, 1);
@@ -67,7 +67,7 @@ test('an empty store is at revision 1, and every write has the next', async (t) 
   assert.equal(await bench.range('a', 'c'), 'a=2@2,4,2 b=1@3,3,1 of 2');
 });
 
-test('a range is sorted, bounded, counted and cut as it is asked for', async (t) => {
+test('a range is sorted, filtered, counted and limited as requested', async (t) => {
   const bench = await open(t);
   for (const [key, value] of Object.entries({ a: '3', b: '1', c: '2' })) await bench.put(key, value);
   await bench.put('a', '4');
@@ -92,7 +92,7 @@ test('a range is sorted, bounded, counted and cut as it is asked for', async (t)
   assert.equal(await bench.range('a', '', { ...all, revision: 3 }), 'a=3@2,2,1 b=1@3,3,1 of 2');
 });
 
-test('a long range is read in turns, and shows one moment', async (t) => {
+test('a large range is read over several iterations at one revision', async (t) => {
   const bench = await open(t);
   const { service } = bench.store;
   const value = Buffer.alloc(100, 'x');
@@ -112,7 +112,7 @@ test('a long range is read in turns, and shows one moment', async (t) => {
   );
 });
 
-test('long ranges are counted right, whatever comes and goes between two questions', async (t) => {
+test('the count of a large range stays correct as keys are created and deleted between requests', async (t) => {
   const bench = await open(t);
   const write = (ops: readonly WriteOp[]): Promise<unknown> =>
     new Promise((resolve) => bench.store.service.write(ops, Infinity, resolve));
@@ -130,14 +130,14 @@ test('long ranges are counted right, whatever comes and goes between two questio
   await write([{ op: 'delete', key: nameOf(10), version: 0 }]);
   assert.equal(await count('k', { count_only: true }), 3_999);
   assert.equal(await count('k', { limit: 500 }), 3_999);
-  // The page behind it: "k", and the first 501 but for two.
+  // The next page excludes "k" and the first 501 keys, two of which were deleted.
   assert.equal(await count(`${nameOf(500)}\0`, { limit: 500 }), 3_499);
   assert.equal(await count('k', { count_only: true, revision: 4_001 }), 4_000);
   await write([{ op: 'flush' }]);
   assert.equal(await count('k', { count_only: true }), 0);
 });
 
-test('what is deleted and replaced is told on request', async (t) => {
+test('deleted and replaced values are returned on request', async (t) => {
   const { client, put, range } = await open(t).then((bench) => ({
     client: bench.client,
     put: bench.put.bind(bench),
@@ -159,7 +159,7 @@ test('what is deleted and replaced is told on request', async (t) => {
   assert.equal((await client.ask(KV, 'DeleteRange', { key: bytesOf('a') })).deleted, 0);
 });
 
-test('a transaction goes one way or the other, and its keys share a revision', async (t) => {
+test('a transaction executes one of its branches, and its keys share a revision', async (t) => {
   const bench = await open(t);
   const request = (version: number): Draft<TxnRequest> => ({
     compare: [{ key: bytesOf('a'), target: 'VERSION', result: 'EQUAL', version }],
@@ -175,11 +175,11 @@ test('a transaction goes one way or the other, and its keys share a revision', a
   assert.deepEqual((await bench.txn(request(0))).slice(0, 2), [false, 3]);
   assert.deepEqual((await bench.txn(request(1))).slice(0, 2), [true, 5]);
   assert.equal(await bench.range('a', 'c'), 'a=1@3,5,2 b=1@3,5,2 of 2');
-  // Nobody sees the half of one.
+  // A read never sees part of a transaction.
   assert.equal(await bench.range('a', 'c', { revision: 4 }), 'a=1@3,3,1 b=1@3,3,1 of 2');
 });
 
-test('keys are compared by all that etcd knows of them', async (t) => {
+test('transactions support all comparison targets of etcd', async (t) => {
   const bench = await open(t);
   await bench.put('a', 'm');
   await bench.put('a', 'n');
@@ -207,7 +207,7 @@ test('keys are compared by all that etcd knows of them', async (t) => {
     );
 });
 
-test('the id of a lease is any number, also one below zero', async (t) => {
+test('a lease id can be any number, including a negative one', async (t) => {
   const { client } = await open(t);
   const key = bytesOf('a');
   for (const lease of [-7n, -(2n ** 63n), 2n ** 63n - 1n]) {
@@ -223,7 +223,7 @@ test('the id of a lease is any number, also one below zero', async (t) => {
   }
 });
 
-test('what cannot be done is refused in the words of etcd', async (t) => {
+test("invalid requests are refused with etcd's error texts", async (t) => {
   const bench = await open(t);
   const { client } = bench;
   await bench.put('a', '1');
@@ -265,7 +265,7 @@ test('what cannot be done is refused in the words of etcd', async (t) => {
   assert.equal(await bench.range('a'), 'a=1@2,2,1 of 1');
 });
 
-test('a transaction reads earlier revisions, too, or refuses to do anything', async (t) => {
+test('a transaction can read earlier revisions, and has no effect if one is unavailable', async (t) => {
   const bench = await open(t);
   for (const value of '123') await bench.put('a', value);
   const at = (revision: number): Draft<RequestOp> => ({ request_range: { key: bytesOf('a'), revision } });
@@ -284,7 +284,7 @@ test('a transaction reads earlier revisions, too, or refuses to do anything', as
   assert.equal(await bench.range('a'), 'a=4@2,5,4 of 1');
 });
 
-test('what was compacted is not answered any more', async (t) => {
+test('a compacted revision cannot be read', async (t) => {
   const bench = await open(t);
   for (const value of '123456') await bench.put('a', value);
   await bench.client.ask(KV, 'Compact', { revision: 5 });
@@ -295,7 +295,7 @@ test('what was compacted is not answered any more', async (t) => {
   await assert.rejects(bench.client.ask(KV, 'Compact', { revision: 50 }), /^Error: 11: .* future revision$/);
 });
 
-test('who loses the right to write before the log has his compaction compacts nothing', async (t) => {
+test('a compaction has no effect if its user loses the permission before it is committed', async (t) => {
   const store = openStore();
   const bench = new Bench(await serve(t, etcdAnswers(backendOf(store)), store), store);
   for (const value of '123') await bench.put('a', value);
@@ -309,7 +309,7 @@ test('who loses the right to write before the log has his compaction compacts no
   assert.equal(store.machine.oldestVersion, oldestVersion);
 });
 
-test('where the history belongs to others, too, a compaction may forget nothing', async (t) => {
+test('Compact can be configured to keep the history that other protocols share', async (t) => {
   const bench = await open(t, false);
   for (const value of '123') await bench.put('a', value);
   await bench.client.ask(KV, 'Compact', { revision: 3 });

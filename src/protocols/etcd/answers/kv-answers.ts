@@ -20,7 +20,7 @@ import type { ValueOf } from '../wire/message.ts';
 import type { RangeRequest, TxnRequest } from '../wire/messages/kv.ts';
 import { attempt, failure, ifAllowed, read, write, type Asked } from './calling.ts';
 
-/** Reads and writes of keys. */
+/** Implements etcd's KV service. */
 export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.KV'>> {
   const { service, header, clock } = backend;
   const { store } = service;
@@ -29,7 +29,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
   const carryOut = (op: WriteOp, call: Asked, done: (result: WriteResult) => void): void =>
     write(backend, op, call, (result) => {
       const { status } = result;
-      // Others of its batch were answered with so much that there was no room.
+      // Other operations in the batch used up the reply size limit, so retry.
       if (status === 'reply-too-large') return carryOut(op, call, done);
       const isRejected = op.op === 'transaction' && status === 'not-applied';
       const isAbsent = op.op !== 'set' && status === 'not-found';
@@ -77,7 +77,10 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     );
   };
 
-  /** Reads what a transaction wants of earlier revisions; what it cannot have refuses all of it. */
+  /**
+   * Reads the ranges that a transaction requests at earlier revisions. If one is unavailable, the whole
+   * transaction fails.
+   */
   const readEarlier = (request: TxnRequest, call: Asked, done: (earlier: EarlierRanges) => void): void => {
     const ranges = [...earlierRangesIn(request)];
     const earlier = new Map<ValueOf<typeof RangeRequest>, Found>();
@@ -98,7 +101,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     else read(backend, call, next);
   };
 
-  /** Another server may have granted a lease that this one has not heard of. */
+  /** Uses a read barrier if a request names an unknown lease, which another server may have just granted. */
   const withLeases = <Request, C extends Asked>(
     named: (request: Request) => Iterable<bigint>,
     answer: (request: Request, call: C) => void,
@@ -115,7 +118,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
 
   return {
     Range: guarded((request, call) => {
-      // What is wrong in itself is refused without the others.
+      // Reject an invalid request without contacting other servers.
       const selection = selectionOf(request);
       const { revision, serializable } = request;
       const answer = (view: ReadView): void => {
@@ -133,7 +136,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
         const put = putOf(request, store);
         const { key, value, lease, withPrevious } = put;
         if (value !== null && lease !== null && !withPrevious) {
-          // Most of them: the same as a write by any other protocol.
+          // The common case is the same write as in the other protocols.
           const op = { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'always' } as const;
           return carryOut(lease === 0 ? op : { ...op, lease }, call, ({ version }) =>
             call.answer({ header: header(revisionOf(version)) }),
@@ -185,7 +188,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
         const version = versionOf(revision);
         const { oldestVersion } = store;
         if (version > store.version) throw refusal('futureRevision');
-        // All of a new store is known: to ask for its first revision is to ask for nothing.
+        // A new store has its full history, so compacting at its first revision is allowed and has no effect.
         if (version < oldestVersion || (version === oldestVersion && version > 1)) throw refusal('compacted');
         if (!backend.compacts) return call.answer({ header: header() });
         service.submit(call.principal, { command: 'compact', version }, call.deadlineMs, (outcome) => {

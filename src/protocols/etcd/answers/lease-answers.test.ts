@@ -5,7 +5,7 @@ import { leaseAnswers } from './lease-answers.ts';
 
 const LEASE = 'etcdserverpb.Lease';
 
-test('a lease has the id that its client has chosen, or one of its own, and lives at least two seconds', async (t) => {
+test('a lease has the id chosen by its client or a generated one, and a TTL of at least two seconds', async (t) => {
   const store = openStore();
   const client = await serve(t, { [LEASE]: leaseAnswers(backendOf(store)) }, store);
   const chosen = 2n ** 63n - 1n;
@@ -17,7 +17,7 @@ test('a lease has the id that its client has chosen, or one of its own, and live
   assert.deepEqual(
     leases.map(({ ID }) => ID),
     [own.ID, chosen],
-    'the first to end comes first',
+    'leases are listed in order of expiry',
   );
   await assert.rejects(
     client.ask(LEASE, 'LeaseGrant', { TTL: 1, ID: chosen }),
@@ -29,7 +29,7 @@ test('a lease has the id that its client has chosen, or one of its own, and live
   );
 });
 
-test('what is left of a lease, and which keys end with it, until it is revoked', async (t) => {
+test('a lease reports its remaining time and its keys until it is revoked', async (t) => {
   const store = openStore();
   const client = await serve(t, { [LEASE]: leaseAnswers(backendOf(store)) }, store);
   const { ID } = await client.ask(LEASE, 'LeaseGrant', { TTL: 100, ID: -7n });
@@ -48,7 +48,7 @@ test('what is left of a lease, and which keys end with it, until it is revoked',
   );
 });
 
-test('one stream keeps many leases alive, and says of which there are none', async (t) => {
+test('one stream renews many leases, and reports those that do not exist', async (t) => {
   const store = openStore();
   const client = await serve(t, { [LEASE]: leaseAnswers(backendOf(store)) }, store);
   for (const ID of [5n, 6n]) await client.ask(LEASE, 'LeaseGrant', { TTL: 10, ID });
@@ -59,13 +59,13 @@ test('one stream keeps many leases alive, and says of which there are none', asy
   const answers = await call.until((responses) => responses.length === 3);
   const ttls = new Map(answers.map(({ ID, TTL }) => [ID, TTL]));
   assert.deepEqual([ttls.get(5n), ttls.get(6n), ttls.get(404n)], [10, 10, 0]);
-  assert.ok((store.machine.lease(1)?.expiresAtMs ?? 0) >= before + 5_000, 'its time begins anew');
+  assert.ok((store.machine.lease(1)?.expiresAtMs ?? 0) >= before + 5_000, 'the lease was renewed');
   call.stream.end();
   await call.closed;
   assert.equal(call.answered.status, 0);
 });
 
-test('a lease that is kept alive and then revoked was alive', async (t) => {
+test('a renewal that is followed by a revocation still reports the TTL', async (t) => {
   const store = openStore();
   const client = await serve(t, { [LEASE]: leaseAnswers(backendOf(store)) }, store);
   const call = client.open(LEASE, 'LeaseKeepAlive');

@@ -5,7 +5,7 @@ import { refusal } from '../etcd-error.ts';
 import { idOfLease, leaseOf, nameOf } from '../kv/lease-ids.ts';
 import { type Asked, failure, ifAllowed, read, write } from './calling.ts';
 
-/** What etcd makes of a shorter time, and the longest that it takes. */
+/** etcd raises shorter TTLs to the minimum, and rejects those above the maximum. */
 const TTL_S_MIN = 2;
 const TTL_S_MAX = 9_000_000_000;
 const MS_PER_S = 1_000;
@@ -14,7 +14,10 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
   const { service, header } = backend;
   const { store } = service;
 
-  /** Does something to the lease of this id. This server may not know yet that it is there, or that another one has its name now. */
+  /**
+   * Applies an operation to the lease with this etcd id. This server may not know the lease yet, or that the
+   * id now names another one.
+   */
   function change(
     ID: bigint,
     op: (lease: number) => WriteOp,
@@ -82,7 +85,8 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
             call,
             (status) => {
               underWay--;
-              // 0 says that there is no such lease. One that somebody has revoked since was there.
+              // A TTL of 0 means that the lease does not exist. Report the TTL read earlier, in case the
+              // lease was revoked after this renewal.
               const TTL = status === 'ok' ? Math.ceil(ttlMs / MS_PER_S) : 0;
               stream.send({ header: header(), ID, TTL });
               if (isEnding && underWay === 0) stream.end();
@@ -94,10 +98,10 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
           if (underWay === 0) stream.end();
         },
         abandoned() {
-          // What was asked for is done all the same.
+          // Renewals that were already received still execute.
         },
         onCapacity() {
-          // The answers are short, and no more than the requests.
+          // Responses are small, and there is at most one per request.
         },
       };
     },

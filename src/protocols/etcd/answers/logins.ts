@@ -5,7 +5,7 @@ import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';
 import type { Principal } from '../../../service/access/principal.ts';
 
-/** A client logs in again when its token has expired. */
+/** The lifetime of a token. A client logs in again when it expires. */
 const TOKEN_MS = 60 * 60_000;
 
 type Done = (token: string | KvraftError | EtcdError) => void;
@@ -22,14 +22,14 @@ interface Issued {
 /** Issues tokens for passwords. Logins of the same user share a token, because a program can open hundreds of connections. */
 export class Logins {
   readonly #backend: EtcdBackend;
-  /** By user. */
+  /** The latest token of each user. */
   readonly #issued = new Map<string, Issued>();
 
   constructor(backend: EtcdBackend) {
     this.#backend = backend;
   }
 
-  /** For a client that has just provided the password with this hash. */
+  /** Calls back with a token for a client that has just provided the password with this hash. */
   tokenFor(principal: Principal, passwordHash: string, callback: Done): void {
     // Clients on other connections may wait for the same write.
     const done: Done = (token) => principal.guard.run(callback, token);

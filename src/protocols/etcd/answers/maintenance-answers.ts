@@ -6,7 +6,7 @@ import { asyncMethod, changeMembers } from './cluster-answers.ts';
 import { HashRun } from './hash-run.ts';
 import { SnapshotStream } from './snapshot-stream.ts';
 
-/** Of etcd, whose API this is: clients ask for it to know what they may use. */
+/** The etcd version that this API matches. Clients use it to detect features. */
 export const API_VERSION = '3.5.16';
 
 export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Maintenance'> {
@@ -23,7 +23,7 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
       await cluster.authorize('alarm', call);
       // An alarm lasts as long as its cause, so there is nothing to deactivate.
       if (action !== 'ACTIVATE') return { header: header(), alarms: [] };
-      const reason = 'kvraft: an alarm comes and goes with its reason, and cannot be activated';
+      const reason = 'kvraft: alarms are raised and cleared automatically, and cannot be activated';
       throw new EtcdError('unimplemented', reason);
     }),
 
@@ -53,7 +53,10 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
       return { header: header() };
     }),
 
-    /** Of the whole state, as `kvraft status` shows it: servers have the same when they have executed the same log entries. */
+    /**
+     * The hash of the whole state, as `kvraft status` shows it. It is equal on servers that have applied the
+     * same log entries.
+     */
     Hash(_request, call) {
       ifManager(backend, 'hash', call, () =>
         call.answer({ header: header(), hash: Number.parseInt(store.stateHash().slice(0, 8), 16) }),

@@ -1,4 +1,4 @@
-/** What roles grant, as etcd's clients say it: READ, WRITE or both, on a key or on keys up to another. */
+/** Converts between kvraft's grants and etcd's permissions: READ, WRITE or both, on a key or a range. */
 import type { Grants, KeyRange, RangeGrant } from '../../../kv/access/access-change.ts';
 import { rangeOf } from '../../../kv/access/permissions.ts';
 import { bytesOf, textOf } from '../kv/key-ranges.ts';
@@ -10,10 +10,10 @@ export type Permission = ValueOf<typeof PermissionMessage>;
 const rights = { READ: 'read', WRITE: 'write', READWRITE: 'both' } as const;
 const permTypes = { read: 'READ', write: 'WRITE', both: 'READWRITE' } as const;
 
-/** In a request: everything from the key on. */
+/** The `range_end` that means all keys from `key` on. */
 const OPEN_END = '\0';
 
-/** The keys of a request or a permission; the first possible key is as good as none. */
+/** The key range of a request or permission. A start at the lowest possible key is treated as unbounded. */
 export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
   const start = textOf(key);
   const end = textOf(rangeEnd);
@@ -26,20 +26,20 @@ function permissionOf({ right, start, end }: RangeGrant): Permission {
   return { permType: permTypes[right], key: bytesOf(start), range_end: bytesOf(rangeEnd) };
 }
 
-/** In the order of their keys. */
+/** The permissions of a role, sorted by key. */
 export const permissionsOf = (grants: Grants): Permission[] =>
   rangesOf(grants)
     .toSorted((a, b) => (a.start < b.start ? -1 : 1))
     .map(permissionOf);
 
-/** Grants with this permission, which takes the place of one on the same keys. */
+/** Adds a permission to the grants, replacing any on the same range. */
 export const withPermission = (grants: Grants, { permType, key, range_end }: Permission): Grants =>
   grantsOf([
     ...othersThan(keysOf(key, range_end), grants),
     { right: rights[permType], ...keysOf(key, range_end) },
   ]);
 
-/** Grants without what they say of exactly these keys; null: they say nothing of them. */
+/** Removes the permission on exactly this range. Returns null if there is none. */
 export function withoutPermission(grants: Grants, keys: KeyRange): Grants | null {
   const others = othersThan(keys, grants);
   return others.length === rangesOf(grants).length ? null : grantsOf(others);
@@ -54,7 +54,7 @@ const rangesOf = ({ read, write, manage, ranges = [] }: Grants): RangeGrant[] =>
 const othersThan = ({ start, end }: KeyRange, grants: Grants): RangeGrant[] =>
   rangesOf(grants).filter((range) => range.start !== start || range.end !== end);
 
-/** As prefixes where that says the same: so everybody else shows and changes them. */
+/** Stores ranges as prefixes where possible, because kvraft's other interfaces show and edit prefixes. */
 function grantsOf(all: readonly RangeGrant[]): Grants {
   const isPrefix = ({ start, end, right }: RangeGrant): boolean =>
     right !== 'write' && end === rangeOf(start).end;

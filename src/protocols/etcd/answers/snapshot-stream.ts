@@ -14,7 +14,9 @@ import type { StateBackup } from '../../../service/kv-service.ts';
 /** All snapshots together use one thread of the libuv pool, which also syncs the log. */
 const compressSerially = oneAtATime(compress);
 
-/** Sends a backup, as `kvraft backup` writes it, to a client that asks for a snapshot: as fast as it takes it. */
+/**
+ * Streams a backup in the format of `kvraft backup` to a client that requests a snapshot, as fast as the client reads.
+ */
 export class SnapshotStream implements Receiver<unknown> {
   readonly #backend: EtcdBackend;
   readonly #stream: Stream<ValueOf<typeof SnapshotResponse>>;
@@ -33,7 +35,7 @@ export class SnapshotStream implements Receiver<unknown> {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     const { clock, service } = this.#backend;
-    // What is in memory has to be written to the disk before.
+    // Allow time for the in-memory state to be written to disk first.
     const deadlineMs = clock.monotonicMs() + limits.pinMsMax;
     const { principal } = this.#stream;
     service.backup(
@@ -45,7 +47,7 @@ export class SnapshotStream implements Receiver<unknown> {
   }
 
   ended(): void {
-    // There is one request, and all of the answer is still to come.
+    // The client half-closes after its only request, and the response continues.
   }
 
   abandoned(): void {
@@ -98,7 +100,7 @@ export class SnapshotStream implements Receiver<unknown> {
     return this.#give(bytes);
   }
 
-  /** Resolves when the client has taken most of what was sent. */
+  /** Sends bytes, and resolves when the client has read enough for more to be sent. */
   #give(bytes: Uint8Array): Promise<void> {
     if (this.#isOver) return Promise.resolve();
     this.#stream.send({ blob: bytes });

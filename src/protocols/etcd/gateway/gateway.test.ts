@@ -30,14 +30,17 @@ const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
 const keys = openTls(await (await Authority.create(folder)).issue('server', { hosts: ['127.0.0.1'] }));
 
-/** What the test that runs now speaks. */
+/** The HTTP version and TLS setting of the current test. */
 let way = { isHttp2: false, withTls: false };
 
-/** Every test runs four times, each with a thread for clients and without: clients choose the version of HTTP by themselves, as a rule by whether there is TLS. */
+/**
+ * Runs a test for both HTTP versions, with and without TLS and a client thread. Clients choose the HTTP
+ * version themselves, usually depending on TLS.
+ */
 function byAnyHttp(name: string, run: (t: TestContext) => Promise<void>): void {
   for (const isHttp2 of [false, true]) {
     for (const withTls of [false, true]) {
-      bothWays(`${name}, by HTTP/${isHttp2 ? '2' : '1.1'}${withTls ? ' with TLS' : ''}`, async (t) => {
+      bothWays(`${name}, over HTTP/${isHttp2 ? '2' : '1.1'}${withTls ? ' with TLS' : ''}`, async (t) => {
         way = { isHttp2, withTls };
         await run(t);
       });
@@ -52,7 +55,7 @@ interface Answered {
   readonly body: Readable;
 }
 
-/** A client that trusts any certificate, as what is told does not depend on it. */
+/** A client that trusts any certificate, because the responses do not depend on it. */
 function clientOf(t: TestContext, port: number) {
   const { isHttp2, withTls } = way;
   const trust = { rejectUnauthorized: false };
@@ -99,12 +102,12 @@ async function open(t: TestContext, store = openStore()) {
   return { ask, post, store, stop, admission, counts, port: listener.port };
 }
 
-byAnyHttp('paths are found by the name that they had in etcd 3.3, too', async (t) => {
+byAnyHttp('the paths of etcd 3.3 work too', async (t) => {
   const { post } = await open(t);
   assert.deepEqual(await post('/v3beta/auth/status', ''), await post('/v3/auth/status', ''));
 });
 
-byAnyHttp('names, numbers and defaults are as in the JSON of etcd', async (t) => {
+byAnyHttp("field names, numbers and defaults match etcd's JSON", async (t) => {
   const { post, store } = await open(t);
   const header = { cluster_id: '11', member_id: '1', revision: '1', raft_term: '2' };
   assert.deepEqual(await post('/v3/lease/grant', { TTL: '5', ID: '9007199254740993' }), {
@@ -127,7 +130,7 @@ byAnyHttp('names, numbers and defaults are as in the JSON of etcd', async (t) =>
   assert.deepEqual((await post('/v3/auth/role/get', { role: 'r' })).json['perm'], [perm]);
 });
 
-byAnyHttp('what is no request is refused with the reason, in the form that clients expect', async (t) => {
+byAnyHttp('an invalid request is refused with a reason, in the format that clients expect', async (t) => {
   const { post, ask } = await open(t);
   const faults = [
     ['/v3/lease/grant', { TTL: 'x' }, 400, 3, /int64 field TTL/],
@@ -155,7 +158,7 @@ byAnyHttp('what is no request is refused with the reason, in the form that clien
   }
 });
 
-byAnyHttp('a stream answers in lines, as many as there were requests', async (t) => {
+byAnyHttp('a stream returns one line per request', async (t) => {
   const { ask, post } = await open(t);
   await post('/v3/lease/grant', { TTL: 7, ID: 1 });
   const body = '{"ID":1}\n{"ID":"404"}';
@@ -169,7 +172,7 @@ byAnyHttp('a stream answers in lines, as many as there were requests', async (t)
 });
 
 byAnyHttp(
-  'the page of another site changes nothing, also not under a name of its own that leads here',
+  'a cross-site request changes nothing, even with DNS rebinding',
   async (t) => {
     const { post, store } = await open(t);
     const others = [
@@ -185,7 +188,7 @@ byAnyHttp(
   },
 );
 
-byAnyHttp('the header Authorization has the token, for pages and methods', async (t) => {
+byAnyHttp('the Authorization header carries the token for pages and methods', async (t) => {
   const { ask, post } = await open(t, new GuardedStore(nodeClock));
   assert.equal((await ask('GET', '/page')).status, 401);
   const { json } = await post('/v3/auth/authenticate', { name: 'ada', password: 'secret' });
@@ -197,7 +200,7 @@ byAnyHttp('the header Authorization has the token, for pages and methods', async
   assert.deepEqual(users, ['ada', 'app']);
 });
 
-byAnyHttp('a request is as long as by gRPC at most, and what was held for it is let go', async (t) => {
+byAnyHttp('a request has the same size limit as over gRPC, and its memory is released', async (t) => {
   const { post, admission } = await open(t);
   const ask = (bytes: number) =>
     post('/v3/kv/range', { key: 'YQ==', range_end: Buffer.alloc(bytes, 'z').toString('base64') });
@@ -211,7 +214,7 @@ byAnyHttp('a request is as long as by gRPC at most, and what was held for it is 
 });
 
 byAnyHttp(
-  'a watch goes on when its request has ended, until the client leaves or the server stops',
+  'a watch continues after its request ends, until the client disconnects or the server stops',
   async (t) => {
     const { ask, store, stop, counts } = await open(t);
     await put(store, 'a', '1');
@@ -235,7 +238,7 @@ byAnyHttp(
   },
 );
 
-test('objects are cut apart wherever their text is cut', () => {
+test('a stream of objects is split correctly at any chunk boundary', () => {
   const objects = [{ a: '}{"\\' }, { b: { c: [{}, { d: 1 }] } }, {}];
   const text = objects.map((object) => JSON.stringify(object)).join('\n ');
   for (let at = 0; at <= text.length; at++) {
@@ -249,7 +252,7 @@ test('objects are cut apart wherever their text is cut', () => {
   }
 });
 
-bothWays('a client who ends his side behind a call is answered, unless he asks for a lock', async (t) => {
+bothWays('a client that half-closes after a call gets a response, unless it requests a lock', async (t) => {
   way = { isHttp2: false, withTls: false };
   const { port, post } = await open(t);
   const answerTo = (path: string, json: object): Promise<string> => {

@@ -9,25 +9,25 @@ import { services, type Method } from '../wire/services.ts';
 import { answerJson, type HttpReply } from './http-reply.ts';
 import { JsonCall } from './json-call.ts';
 
-/** What the server tells at one path to whoever gets it. */
+/** An HTTP page that is served for GET requests at one path. */
 export interface GatewayPage {
-  /** Whether those have to say who they are who are asked for it. */
+  /** True if the page requires a login while authentication is enabled. */
   readonly needsName: boolean;
   /** `principal` is null if the credentials are invalid, which only a page without `needsName` allows. */
   answer(reply: HttpReply, query: URLSearchParams, principal: Principal | null): void;
 }
 
 export interface GatewayOptions {
-  /** By their paths in gRPC. */
+  /** The methods by gRPC path. */
   readonly methods: ReadonlyMap<string, GrpcMethod>;
   readonly clock: { monotonicMs(): number };
   readonly requestTimeoutMs: number;
   readonly pages: ReadonlyMap<string, GatewayPage>;
-  /** The names by which web pages may call the server. */
+  /** The host names by which web pages can address the server. */
   readonly hosts: HttpHosts;
 }
 
-/** Answers etcd's clients that speak JSON, by any version of HTTP: every method has a path. */
+/** etcd's JSON gateway: serves each gRPC method at an HTTP path, over any HTTP version. */
 export class Gateway {
   readonly #options: GatewayOptions;
   readonly #methods: ReadonlyMap<string, GrpcMethod>;
@@ -37,16 +37,16 @@ export class Gateway {
     this.#methods = methodsByPath(options.methods);
   }
 
-  /** A client has begun a request. Its body is for whoever is returned. */
+  /** Starts a request, and returns the receiver for its body. */
   open({ method, url, headers }: HttpHead, reply: HttpReply, host: CallHost): StreamReceiver {
     const { clock, requestTimeoutMs, pages, hosts } = this.#options;
     const { host: name = '', authorization } = headers;
-    // Programs say no origin. A page may have its own name lead here, and still says it.
+    // Only browsers send Origin. A page that uses DNS rebinding still sends its own host name.
     if (
       isFromOtherSite({ method, headers, host: name }) ||
       (headers.origin !== undefined && !hosts.has(name))
     ) {
-      answerJson(reply, 403, { error: 'another site has sent this', code: 7 });
+      answerJson(reply, 403, { error: 'cross-site requests are not allowed', code: 7 });
       return nobody;
     }
     const [path = '', query = ''] = url.split('?', 2);
@@ -82,7 +82,7 @@ const refusalOf = (principal: Principal | Error): Error | null =>
 const answerFault = (reply: HttpReply, status: number, code: number, message: string): void =>
   answerJson(reply, status, { error: message, code, message });
 
-/** Clients written for etcd 3.3 say `/v3beta/`. */
+/** Clients written for etcd 3.3 use `/v3beta/`. */
 const withOlderName = (path: string): string[] => [path, path.replace('/v3/', '/v3beta/')];
 
 function methodsByPath(byName: ReadonlyMap<string, GrpcMethod>): ReadonlyMap<string, GrpcMethod> {

@@ -1,15 +1,15 @@
-/** Names are in small letters. */
+/** Headers, with lowercase names. */
 export type HttpFields = Readonly<Record<string, string>>;
 
-/** What a request by HTTP is answered, whichever version of it the client speaks. Nothing is sent behind the end. */
+/** The response to an HTTP request, for any HTTP version. Nothing is sent after it ends. */
 export interface HttpReply {
-  /** The client was sent something. */
+  /** True once part of the response was sent. */
   readonly hasBegun: boolean;
-  /** The whole answer. */
+  /** Sends a complete response. */
   send(status: number, fields: HttpFields, body: string): void;
-  /** More of an answer in JSON that goes on. */
+  /** Sends part of a streaming JSON response. */
   write(text: string): void;
-  /** That was all of it. */
+  /** Ends a streaming response. */
   end(): void;
 }
 

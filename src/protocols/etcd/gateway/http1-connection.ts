@@ -6,16 +6,16 @@ import { Http1Exchange } from './http1-exchange.ts';
 
 const nothing = (): void => undefined;
 
-/** One client's connection that speaks JSON by HTTP/1.1. */
+/** A connection to the JSON gateway over HTTP/1.1. */
 export class Http1Connection implements ClientConnection {
   readonly #stream: ConnectionStream;
   readonly #gateway: Gateway;
   readonly #principals: EtcdPrincipals;
-  /** Null: none is under way. */
+  /** The request in progress, if any. */
   #exchange: Http1Exchange | null = null;
   #isStopping = false;
 
-  // Its stream brings requests and no bytes: one at a time, and of a limited length.
+  // The stream delivers parsed requests instead of bytes, one at a time and limited in size.
   readonly received = nothing;
   readonly ended = nothing;
   readonly drained = nothing;

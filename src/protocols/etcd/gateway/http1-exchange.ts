@@ -5,7 +5,7 @@ import type { EtcdPrincipals } from '../etcd-principals.ts';
 import type { CallHost, ServedCall } from '../served-call.ts';
 import { JSON_FIELDS, type HttpFields, type HttpReply } from './http-reply.ts';
 
-/** A request by HTTP/1.1 and its answer. */
+/** An HTTP/1.1 request and its response. */
 export class Http1Exchange implements HttpReply, CallHost {
   hasBegun = false;
   readonly #request: Http1Request;
@@ -14,7 +14,7 @@ export class Http1Exchange implements HttpReply, CallHost {
   #isStopping = false;
   #heldBytes = 0;
   #waitForCapacity: (() => void)[] = [];
-  /** Somebody was told that there is no room. */
+  /** True if `hasCapacity` returned false, so the call must be notified when capacity returns. */
   #lackedRoom = false;
 
   constructor(request: Http1Request, principals: EtcdPrincipals) {
@@ -22,13 +22,13 @@ export class Http1Exchange implements HttpReply, CallHost {
     this.#principals = principals;
   }
 
-  /** The server is about to stop: an answer ends that would go on for ever. */
+  /** Called on shutdown. Ends a streaming response. */
   stop(): void {
     this.#isStopping = true;
     if (this.#call?.isStream === true) this.#call.breakOff(refusal('stopped'));
   }
 
-  // Of the answer.
+  // The `HttpReply` interface.
 
   send(status: number, fields: HttpFields, text: string): void {
     const body = Buffer.from(text);
@@ -51,7 +51,7 @@ export class Http1Exchange implements HttpReply, CallHost {
     this.#request.end();
   }
 
-  // Of the call, which has the connection for itself.
+  // The `CallHost` interface. The call has the connection to itself.
 
   get hasCapacity(): boolean {
     const hasCapacity = this.#request.unsentBytes < FULL_BYTES;
@@ -90,10 +90,10 @@ export class Http1Exchange implements HttpReply, CallHost {
   }
 
   awaits(): void {
-    // A body has a limited length.
+    // No accounting is needed, because the body size is limited.
   }
 
-  /** A client that does not read its responses is not read either. */
+  /** Stops reading from a client that does not read its responses. */
   #regulate(): void {
     if (this.#heldBytes + this.#request.unsentBytes > limits.connectionInFlightBytesMax)
       this.#request.pause();

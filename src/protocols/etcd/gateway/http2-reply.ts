@@ -9,7 +9,7 @@ export class Http2Reply implements HttpReply {
   readonly #method: string;
   hasBegun = false;
 
-  /** `method`: of the request. */
+  /** `method` is the HTTP method of the request. */
   constructor(stream: Http2Stream, method: string) {
     this.#stream = stream;
     this.#method = method;

@@ -11,10 +11,10 @@ import { encodeMessage } from '../wire/protobuf.ts';
 import { answerJson, type HttpReply } from './http-reply.ts';
 import { JsonValues } from './json-values.ts';
 
-/** The longest request that etcd takes, in base64, and some room for what is around it. */
+/** etcd's request size limit in base64, plus a margin for the surrounding JSON. */
 const BODY_BYTES_MAX = 2.5 * 1024 * 1024;
 
-/** What gRPC's codes are in HTTP; all others: 500. */
+/** The HTTP status for each gRPC code. All others map to 500. */
 const httpStatuses: Readonly<Record<number, number>> = {
   1: 408,
   3: 400,
@@ -29,12 +29,12 @@ const httpStatuses: Readonly<Record<number, number>> = {
   16: 401,
 };
 
-/** One request in JSON: the same to those who answer as one by gRPC. */
+/** A call through the JSON gateway. Handlers cannot distinguish it from a gRPC call. */
 export class JsonCall extends ServedCall {
   readonly #reply: HttpReply;
   /** Null for a unary call. */
   readonly #values: JsonValues | null;
-  /** Of the request that is incomplete. */
+  /** The bytes of the incomplete request. */
   readonly #body: BodyBuffer;
 
   constructor(method: GrpcMethod, reply: HttpReply, host: CallHost, deadlineMs: number) {
@@ -67,7 +67,7 @@ export class JsonCall extends ServedCall {
     answerJson(this.#reply, 200, json);
   }
 
-  /** Each answer of a stream is a line. */
+  /** Each response of a stream is one line. */
   send(response: Draft<unknown>): void {
     if (this.isOver) return;
     this.#reply.write(`${JSON.stringify({ result: toJson(this.method.response, response as object) })}\n`);
@@ -90,7 +90,7 @@ export class JsonCall extends ServedCall {
     this.#reply.end();
   }
 
-  /** Takes the requests that these texts are. Where one is none, the call fails. */
+  /** Parses and dispatches the requests. The call fails at the first invalid one. */
   #takeAll(texts: readonly string[]): void {
     for (const text of texts) {
       if (this.isOver) return;
@@ -104,7 +104,7 @@ export class JsonCall extends ServedCall {
     const { request: message } = this.method;
     try {
       const request = fromJson(message, parseJson(text));
-      // What is longer as a message is so in JSON, too.
+      // A request that exceeds the limit as protobuf also does so as JSON, so only long texts need encoding.
       const isLong = text.length > limits.etcdRequestBytesMax;
       if (isLong && encodeMessage(message, request as object).length > limits.etcdRequestBytesMax)
         return refusal('requestTooLarge');

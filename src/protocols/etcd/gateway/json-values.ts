@@ -8,7 +8,7 @@ const CLOSE_OBJECT = 0x7d;
 
 /** Splits a stream of JSON objects as it arrives. Looks at each byte once, and drops the white space between objects. */
 export class JsonValues {
-  /** What has arrived after the last complete object. */
+  /** The bytes received after the last complete object. */
   readonly rest = new BodyBuffer();
   #depth = 0;
   #isInString = false;

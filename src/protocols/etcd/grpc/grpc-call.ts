@@ -9,7 +9,7 @@ import type { Draft } from '../wire/message.ts';
 import { encodeMessage, MessageReader } from '../wire/protobuf.ts';
 import type { GrpcMethod } from './grpc-method.ts';
 
-/** What is read of a request that is too long, to say so. */
+/** Requests up to this size are read in full, so that one above etcd's limit gets etcd's error. */
 const READ_BYTES_MAX = limits.etcdRequestBytesMax + 512 * 1024;
 
 /** Approximate heap size of a decoded message or list item. */
@@ -40,15 +40,15 @@ export class GrpcCall extends ServedCall {
       const request = reader.read(this.method.request);
       if (reader.excess !== null) return this.breakOff(new EtcdError('invalidArgument', reader.excess));
       if (request === null)
-        return this.breakOff(new EtcdError('internal', 'grpc: the request cannot be read'));
+        return this.breakOff(new EtcdError('internal', 'grpc: cannot decode the request'));
       this.take(request, message.length + reader.items * ITEM_BYTES);
       if (this.isOver) return;
     }
     if (this.#reader.fault === 'compressed')
-      this.breakOff(new EtcdError('unimplemented', 'grpc: this server takes no compressed requests'));
+      this.breakOff(new EtcdError('unimplemented', 'grpc: compressed requests are not supported'));
     if (this.#reader.fault === 'too-large')
       this.breakOff(
-        new EtcdError('resourceExhausted', `grpc: a request takes at most ${READ_BYTES_MAX} bytes`),
+        new EtcdError('resourceExhausted', `grpc: the request exceeds the limit of ${READ_BYTES_MAX} bytes`),
       );
   }
 

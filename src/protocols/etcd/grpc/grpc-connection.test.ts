@@ -7,7 +7,7 @@ import { bytesOf, serve } from '../etcd.test-support.ts';
 
 const MIB = 1024 * 1024;
 
-/** A store without keys: a put answers the value that it was given, a watch each request. */
+/** Handlers without a store: a put returns its own value, and a watch responds to each request. */
 const echo: AllAnswers = {
   'etcdserverpb.KV': {
     Put({ key, value }, call) {
@@ -25,7 +25,7 @@ const echo: AllAnswers = {
   },
 };
 
-test('requests are answered, refused, and not known', async (t) => {
+test('a call returns a response, an error, or UNIMPLEMENTED', async (t) => {
   const client = await serve(t, echo);
   const { prev_kv: kv } = await client.ask('etcdserverpb.KV', 'Put', {
     key: bytesOf('a'),
@@ -38,7 +38,7 @@ test('requests are answered, refused, and not known', async (t) => {
   await assert.rejects(client.ask('etcdserverpb.KV', 'Compact', {}), /^Error: 12: /);
 });
 
-test('values of any length go both ways, many at once', async (t) => {
+test('values of any size are sent and received concurrently', async (t) => {
   const client = await serve(t, echo);
   const lengths = [0, 1, 16_379, 16_384, 65_535, 100_000, MIB];
   const ask = async (length: number): Promise<void> => {
@@ -49,7 +49,7 @@ test('values of any length go both ways, many at once', async (t) => {
   await Promise.all([...lengths, ...lengths].map(ask));
 });
 
-test('a request that is too long is refused, and the connection goes on', async (t) => {
+test('an oversized request is refused, and the connection stays usable', async (t) => {
   const client = await serve(t, echo);
   const ask = (bytes: number): Promise<unknown> =>
     client.ask('etcdserverpb.KV', 'Put', { key: bytesOf('a'), value: Buffer.alloc(bytes) });
@@ -58,7 +58,7 @@ test('a request that is too long is refused, and the connection goes on', async 
   await ask(1);
 });
 
-test('header fields of any text are read, whether clients pack them or have them remembered', async (t) => {
+test('headers with any text are decoded, whether they are Huffman-coded or indexed', async (t) => {
   const seen: string[] = [];
   const client = await serve(t, {
     'etcdserverpb.KV': {
@@ -83,7 +83,7 @@ test('header fields of any text are read, whether clients pack them or have them
   assert.equal(seen.length, 100);
 });
 
-test('a client may remember fewer header fields than others, and change that', async (t) => {
+test('a client can use a smaller header table, and change its size', async (t) => {
   const client = await serve(t, echo);
   const request = { key: bytesOf('a') };
   for (const headerTableSize of [0, 4_096, 100]) {
@@ -92,7 +92,7 @@ test('a client may remember fewer header fields than others, and change that', a
   }
 });
 
-test('a stream is answered as long as its client asks', async (t) => {
+test('a stream responds for as long as its client sends requests', async (t) => {
   const client = await serve(t, echo);
   const watch = client.open('etcdserverpb.Watch', 'Watch');
   for (const id of [7, 8]) {
@@ -104,7 +104,7 @@ test('a stream is answered as long as its client asks', async (t) => {
   assert.equal(watch.answered.status, 0);
 });
 
-test('who answers a stream hears that it cannot go on', async (t) => {
+test('the handler of a stream is notified when the stream is aborted', async (t) => {
   const abandoned = new Promise<void>((resolve) => {
     void serve(t, {
       'etcdserverpb.Watch': {
@@ -120,7 +120,7 @@ test('who answers a stream hears that it cannot go on', async (t) => {
   await abandoned;
 });
 
-test('a client that does not read gets no further answers made, and then all of them', async (t) => {
+test('no further responses are built for a client that does not read, and all arrive once it does', async (t) => {
   let made = 0;
   const client = await serve(t, {
     'etcdserverpb.KV': {
@@ -137,9 +137,9 @@ test('a client that does not read gets no further answers made, and then all of 
     stream.pause();
     stream.end(Buffer.alloc(5));
   }
-  // Answered while the others are stuck: their client still says what it takes.
+  // This call is answered while the others are blocked, because the connection is still read.
   await client.ask('etcdserverpb.KV', 'Compact', {}).catch(() => undefined);
-  assert.ok(made < 5, `${made} answers were made`);
+  assert.ok(made < 5, `${made} responses were built`);
   for (const { stream } of calls) stream.resume();
   await Promise.all(calls.map(({ closed }) => closed));
   assert.equal(made, 20);

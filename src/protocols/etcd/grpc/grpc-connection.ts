@@ -21,10 +21,10 @@ import { GrpcCall } from './grpc-call.ts';
 import type { GrpcCounts } from './grpc-counts.ts';
 import type { GrpcMethod } from './grpc-method.ts';
 
-/** What the gRPC connections of a server have in common. */
+/** The settings that all gRPC connections of a server share. */
 export interface GrpcConnectionSetup {
   readonly methods: ReadonlyMap<string, GrpcMethod>;
-  /** Answers whatever is not gRPC. */
+  /** Serves the requests that are not gRPC. */
   readonly gateway: Pick<Gateway, 'open'>;
   readonly counts: GrpcCounts;
   readonly gate: Gate;
@@ -37,7 +37,7 @@ const flowLimits: FlowLimits = {
   inFlightBytesMax: limits.connectionInFlightBytesMax,
   unsentBytesMax: 1024 * 1024,
 };
-/** What one connection may have begun to send, over all its requests. */
+/** The limit on the total size of a connection's incomplete requests. */
 const AWAITED_BYTES_MAX = 64 * 1024 * 1024;
 
 const UNKNOWN = encodeFields({
@@ -45,7 +45,10 @@ const UNKNOWN = encodeFields({
   ...{ 'grpc-status': String(grpcCode.unimplemented), 'grpc-message': 'unknown service or method' },
 });
 
-/** One client's connection that speaks HTTP/2: gRPC, or JSON. Knows no socket. Its owner has joined it to the admission. */
+/**
+ * An HTTP/2 connection that carries gRPC or JSON calls. It does not use sockets directly. Its owner registers
+ * it with `Admission`.
+ */
 export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   readonly #setup: GrpcConnectionSetup;
   readonly #stream: ConnectionStream;
@@ -54,13 +57,13 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   readonly #principals: EtcdPrincipals;
   readonly #calls = new Set<ServedCall>();
   #preambleBytes = 0;
-  /** Whether further requests are taken; if not, the connection ends with the last answer. */
+  /** False once no further requests are accepted. The connection then closes after the last response. */
   #isOpen = true;
   #requestBytes = 0;
   #awaitedBytes = 0;
   #sendIsDue = false;
   #waitForCapacity: (() => void)[] = [];
-  /** Somebody was told that there is no room. */
+  /** True if `hasCapacity` returned false, so calls must be notified when capacity returns. */
   #lackedRoom = false;
 
   constructor(setup: GrpcConnectionSetup, stream: ConnectionStream) {
@@ -71,7 +74,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#session = new Http2Session(this, setup.clock);
   }
 
-  // Of the stream.
+  // The `ClientConnection` interface.
 
   received(chunk: Buffer): void {
     this.#flow.received(chunk.length);
@@ -86,7 +89,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   }
 
   ended(): void {
-    // Who has closed his side does not read what is left either: gRPC has no such clients.
+    // gRPC clients never half-close a connection, so treat this as a disconnect.
     this.#session.abandon();
     this.#isOpen = false;
     this.#settle();
@@ -125,7 +128,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#flow.shed(sinceMs);
   }
 
-  // Of the session.
+  // The `Http2Host` interface.
 
   open(stream: Http2Stream, fields: ReadonlyMap<string, string>): StreamReceiver {
     const { clock, requestTimeoutMs, methods, gateway } = this.#setup;
@@ -155,7 +158,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#setup.clock.defer(this.#sendWaiting);
   }
 
-  // Of its calls.
+  // The `CallHost` interface.
 
   get hasCapacity(): boolean {
     const hasCapacity = this.#flow.hasCapacity(this.#session.output.length + this.#session.blockedBytes);
@@ -193,7 +196,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     this.#awaitedBytes += bytes;
   }
 
-  /** What comes behind it; null if the client does not speak HTTP/2. */
+  /** Consumes the connection preface. Returns the rest of the chunk, or null if the client does not speak HTTP/2. */
   #takePreface(chunk: Buffer): Buffer | null {
     const due = PREFACE.subarray(this.#preambleBytes);
     if (due.length === 0) return chunk;
@@ -203,7 +206,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     return chunk.subarray(head.length);
   }
 
-  /** What was answered in one turn leaves together. */
+  /** Sends all output of an event-loop iteration together. */
   readonly #sendWaiting = (): void => {
     this.#sendIsDue = false;
     try {
@@ -234,8 +237,8 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   }
 
   /**
-   * Of what the client does not take now it has to say so on this very connection, when it does: it is read meanwhile, and gets no
-   * further answers.
+   * Updates flow control. A client with blocked responses must still be read, because its window updates
+   * arrive on this connection. No further responses are built for it in the meantime.
    */
   #count(): void {
     const { blockedBytes, output } = this.#session;

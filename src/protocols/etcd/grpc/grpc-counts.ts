@@ -1,20 +1,20 @@
 import { grpcCode } from '../etcd-error.ts';
 
-/** What was asked of one method, and how that ended. */
+/** The number of calls to one method, and their results. */
 export interface MethodCounts {
   readonly service: string;
   readonly method: string;
-  /** As gRPC's metrics name it. */
+  /** The method type, as named in gRPC metrics. */
   readonly type: 'unary' | 'server_stream' | 'bidi_stream';
   started: number;
-  /** By the codes of gRPC. */
+  /** The number of finished calls, indexed by gRPC code. */
   readonly ended: Float64Array;
 }
 
-/** Of the methods that answer many times, these are asked once. */
+/** The streaming methods that take a single request. */
 const askedOnce: ReadonlySet<string> = new Set(['Snapshot', 'Observe']);
 
-/** What clients have asked of this server by gRPC since it began. */
+/** The gRPC calls and traffic since this server started. */
 export class GrpcCounts {
   readonly #methods: MethodCounts[] = [];
   receivedBytes = 0;

@@ -7,12 +7,12 @@ interface Known {
   readonly request: Message;
   readonly response: Message;
   readonly counts: MethodCounts;
-  /** As in a `Method`. */
+  /** See `Method`. */
   readonly waits: boolean;
   readonly answersEach: boolean;
 }
 
-/** What is behind a path; an answer that is null has to be written yet. */
+/** A method and its handler. `answer` is null if the method is unimplemented. */
 export type GrpcMethod =
   | (Known & {
       readonly streams: false;
@@ -40,7 +40,7 @@ export function grpcMethods(answers: AllAnswers, counts = new GrpcCounts()): Rea
         answersEach,
         counts: counts.add(service, name, streams),
       };
-      // The types of both tables say that they fit.
+      // The types of both tables guarantee that the handler matches the method.
       methods.set(`/${service}/${name}`, { ...method, answer: given?.[name] ?? null } as GrpcMethod);
     }
   }

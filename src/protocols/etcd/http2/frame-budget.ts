@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 
-/** Allows so many frames at once, and then so many a second. */
+/** A token bucket that allows a burst of `most` frames, and then `perSecond` per second. */
 export class FrameBudget {
   readonly #clock: Clock;
   readonly #most: number;
@@ -16,7 +16,7 @@ export class FrameBudget {
     this.#seenMs = clock.monotonicMs();
   }
 
-  /** Whether there may be one more. */
+  /** Takes one token. Returns false if none is left. */
   take(): boolean {
     const nowMs = this.#clock.monotonicMs();
     this.#left = Math.min(this.#most, this.#left + ((nowMs - this.#seenMs) / 1_000) * this.#perSecond);

@@ -30,13 +30,13 @@ const { endHeaders, endStream } = frameFlag;
 const nothing = (): void => undefined;
 const ignoring = { received: nothing, ended: nothing, abandoned: nothing, onCapacity: nothing };
 
-/** A client that says what it likes, to a server whose keys are never read to the end. */
+/** A client that sends raw frames to a server whose reads never complete. */
 class Bench {
   readonly clock = new ManualClock();
   readonly stream = new FakeStream();
   readonly connection: GrpcConnection;
   readonly #writer = new FrameWriter();
-  /** Requests that were begun. */
+  /** The number of requests that were started. */
   begun = 0;
 
   constructor() {
@@ -66,7 +66,7 @@ class Bench {
     this.clock.advance(0);
   }
 
-  /** What the server has sent since the last call. */
+  /** The frames that the server has sent since the last call. */
   frames(): Frame[] {
     const reader = new FrameReader();
     reader.push(Buffer.from(this.stream.take(), 'latin1'));
@@ -75,11 +75,11 @@ class Bench {
     return frames;
   }
 
-  /** The code that the server has ended the connection with; null: it goes on. */
+  /** The error code of the server's GOAWAY frame, or null if it sent none. */
   get end(): number | null {
     const frame = this.frames().find(({ type }) => type === goAway);
     if (frame === undefined) return null;
-    assert.ok(this.stream.ended, 'the connection ends with it');
+    assert.ok(this.stream.ended, 'the connection closes after GOAWAY');
     return frame.payload.readUInt32BE(4);
   }
 }
@@ -90,7 +90,7 @@ const uint32 = (value: number): Buffer => {
   return bytes;
 };
 
-test('an answer of any length comes whole to a client that says nothing but that it has room again', () => {
+test('a response of any size arrives in full at a client that sends only window updates', () => {
   for (const length of [10, 65_534, 65_535, 65_536, 200_000]) {
     for (const trailers of [null, encodeFields({ 'grpc-status': '0' })]) {
       let answered: Http2Stream | undefined;
@@ -105,7 +105,7 @@ test('an answer of any length comes whole to a client that says nothing but that
       session.received(Buffer.concat(writer.take()));
       session.output.take();
       answered?.data(Buffer.alloc(length), trailers);
-      assert.ok(hasOutput, `of ${length} bytes, some leave without a word of the client`);
+      assert.ok(hasOutput, `part of ${length} bytes is sent without waiting for the client`);
       const reader = new FrameReader();
       let taken = 0;
       while (session.output.length > 0) {
@@ -121,7 +121,7 @@ test('an answer of any length comes whole to a client that says nothing but that
   }
 });
 
-test('requests that are taken back in a row end the connection, and some now and then do not', () => {
+test('rapid resets close the connection, but occasional ones do not', () => {
   const bench = new Bench();
   const taken = (id: number): void => {
     bench.send(headers, endHeaders, id, FIELDS);
@@ -138,7 +138,7 @@ test('requests that are taken back in a row end the connection, and some now and
   assert.ok(bench.begun < 5_000);
 });
 
-test('frames that bring nothing end the connection where there are too many', () => {
+test('too many frames without effect close the connection', () => {
   for (const frame of [
     [settings, 0, 0],
     [ping, 0, 0, Buffer.alloc(8)],
@@ -155,19 +155,19 @@ test('frames that bring nothing end the connection where there are too many', ()
   }
 });
 
-test('header fields that go on for ever, or unpack to megabytes, end the connection', () => {
+test('an endless header block, or one that expands to megabytes, closes the connection', () => {
   const endless = new Bench();
   endless.send(headers, 0, 1, FIELDS);
   for (let i = 0; i < 40_000 && !endless.stream.ended; i++) endless.send(continuation, 0, 1);
   assert.equal(endless.end, errorCode.calmDown);
   const bomb = new Bench();
-  // One long field that is remembered, and named a thousand times.
+  // One large field in the dynamic table, referenced a thousand times.
   const field = Buffer.concat([Buffer.from([0x40, 1, 0x61, 0x7f, 0x81, 0x17]), Buffer.alloc(3_072, 'x')]);
   bomb.send(headers, endHeaders, 1, Buffer.concat([field, Buffer.alloc(1_000, 0x80 + 62)]));
   assert.equal(bomb.end, errorCode.compression);
 });
 
-test('what breaks the rules ends the connection, and tells by which', () => {
+test('a protocol violation closes the connection with the matching error code', () => {
   const cases: readonly (readonly [number, (bench: Bench) => void])[] = [
     [errorCode.protocol, (bench) => bench.send(headers, endHeaders, 2, FIELDS)],
     [errorCode.protocol, (bench) => bench.send(data, 0, 5, Buffer.from('x'))],

@@ -16,34 +16,43 @@ import {
 import { FrameBudget } from './frame-budget.ts';
 import { Http2Stream, NO_TRAILERS, type StreamHost, type StreamReceiver } from './http2-stream.ts';
 
-/** What a side may send at first, of each stream and of all together. */
+/** The initial flow-control window of each stream and of the connection. */
 const FIRST_WINDOW = 65_535;
 const WINDOW_MAX = 2 ** 31 - 1;
-/** What clients may send ahead: more than the largest request takes. */
+/** The receive windows, which exceed the size of the largest request. */
 const STREAM_WINDOW = 4 * 1024 * 1024;
 const CONNECTION_WINDOW = 16 * 1024 * 1024;
 const HEADER_BYTES_MAX = 32 * 1024;
 const STREAMS_MAX = 10_000;
-/** Streams that a client resets, or makes the server reset, before they are answered: the burst, and the rate per second. */
+/**
+ * The limit on streams that a client resets, or makes the server reset, before they are answered: the burst,
+ * and the rate per second.
+ */
 const RESETS = [1_000, 100] as const;
-/** Likewise for frames that advance no request: pings, settings, empty data, refused streams, and frames on closed streams. */
+/**
+ * The same limit for frames that advance no request: pings, settings, empty data, refused streams, and frames
+ * on closed streams.
+ */
 const IDLE_FRAMES = [10_000, 1_000] as const;
-/** Entries of one SETTINGS frame; the default of nghttp2. */
+/** The limit on entries in one SETTINGS frame, as in nghttp2 by default. */
 const SETTINGS_MAX = 32;
 const SETTING_BYTES = 6;
-/** Responses that wait for a window update. The client is read meanwhile, so it could ask for more without end. */
+/**
+ * The limit on responses that wait for a window update. The client is read meanwhile, so it could otherwise
+ * request more without bound.
+ */
 const BLOCKED_MESSAGES_MAX = 100_000;
 
 export interface Http2Host {
-  /** A client has begun a request with these header fields. */
+  /** Called when a client starts a request with these headers. */
   open(stream: Http2Stream, fields: ReadonlyMap<string, string>): StreamReceiver;
-  /** Something is to be sent: `output` has it. */
+  /** Called when `output` has data to send. */
   hasOutput(): void;
 }
 
 /**
- * The server's side of one HTTP/2 connection (RFC 9113), without a socket. `docs/adr/0026-custom-http2.md` says why this is not
- * Node's.
+ * The server side of one HTTP/2 connection (RFC 9113), without a socket. `docs/adr/0026-custom-http2.md`
+ * explains why `node:http2` is not used.
  */
 export class Http2Session implements StreamHost {
   readonly #host: Http2Host;
@@ -54,26 +63,29 @@ export class Http2Session implements StreamHost {
   readonly #resets: FrameBudget;
   readonly #idleFrames: FrameBudget;
   #lastStream = 0;
-  /** What the client takes of all streams together, and at first of each new one. */
+  /** The connection's send window, and the initial send window of each stream. */
   #window = FIRST_WINDOW;
   #streamWindow = FIRST_WINDOW;
-  /** The client has said how large a table it keeps, and has to hear which size is used. */
+  /** True if the client has set its header table size, so the next header block must start with a size update. */
   #owesTableSize = false;
   #receivedBytes = 0;
   #blockedBytes = 0;
   #blockedMessages = 0;
   /** Frames that may arrive on closed streams for free: a window update for each DATA frame sent, and the rest of a request that failed early. */
   #lateFramesAllowed = 0;
-  /** A window of all streams has grown. They are visited once per chunk of input, not once per frame. */
+  /**
+   * True if a window that affects all streams has grown. The streams are visited once per chunk of input, not
+   * once per frame.
+   */
   #hasMoreWindow = false;
-  /** Header fields of which more is to come. */
+  /** A header block that awaits CONTINUATION frames. */
   #begun: {
     readonly stream: number;
     readonly isEnd: boolean;
     readonly blocks: Buffer[];
     bytes: number;
   } | null = null;
-  /** No further streams are taken. */
+  /** True once no further streams are accepted. */
   #isClosing = false;
   #hasFailed = false;
 
@@ -89,22 +101,22 @@ export class Http2Session implements StreamHost {
     this.output.frame(frameType.windowUpdate, 0, 0, uint32(CONNECTION_WINDOW - FIRST_WINDOW));
   }
 
-  /** Requests that are not answered in whole. */
+  /** The number of requests whose response is not complete. */
   get openStreams(): number {
     return this.#streams.size;
   }
 
-  /** Bytes of answers that the client does not take now. */
+  /** The response bytes that wait for a window update. */
   get blockedBytes(): number {
     return this.#blockedBytes;
   }
 
-  /** Nothing more can be made of what the client sends. */
+  /** True after a connection error. Further input is ignored. */
   get hasFailed(): boolean {
     return this.#hasFailed;
   }
 
-  /** Whatever it leads to at once is in `output` behind it. */
+  /** Processes a chunk of input. Any immediate responses are in `output` when it returns. */
   received(chunk: Buffer): void {
     if (this.#hasFailed) return;
     this.#reader.push(chunk);
@@ -119,20 +131,20 @@ export class Http2Session implements StreamHost {
     }
   }
 
-  /** Takes no further requests; those that are under way go on. */
+  /** Stops accepting requests. Those in progress continue. */
   close(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
     this.#sayGoodbye(errorCode.none, '');
   }
 
-  /** The connection is no more. */
+  /** Called when the connection has closed. */
   abandon(): void {
     this.#isClosing = true;
     for (const stream of this.#streams.values()) stream.abandon();
   }
 
-  // Of its streams.
+  // The `StreamHost` interface.
 
   sendHeaders({ id }: Http2Stream, fields: Buffer, isEnd: boolean): void {
     const flags = frameFlag.endHeaders | (isEnd ? frameFlag.endStream : 0);
@@ -162,7 +174,7 @@ export class Http2Session implements StreamHost {
       this.#window -= bytes;
       sent += bytes;
     }
-    // Also of a part: the client makes room for the rest when it has that.
+    // Flush partial data too, because the client opens its window only after receiving it.
     if (trailers === null || sent < data.length) this.#host.hasOutput();
     else this.sendHeaders(stream, trailers, true);
     return sent;
@@ -176,7 +188,7 @@ export class Http2Session implements StreamHost {
 
   finished({ id, hasEnded }: Http2Stream): void {
     this.#streams.delete(id);
-    // Whatever else the client sends for it is of no use.
+    // The rest of the request is not needed.
     if (!hasEnded && !this.#hasFailed) {
       this.#lateFramesAllowed += 2;
       this.output.frame(frameType.resetStream, 0, id, uint32(errorCode.none));
@@ -188,12 +200,12 @@ export class Http2Session implements StreamHost {
     this.#blockedBytes += bytes;
   }
 
-  // Of the client.
+  // Frames from the client.
 
   #onFrame(frame: Frame): void {
     const { type, stream, payload } = frame;
     if (this.#begun !== null && (type !== frameType.continuation || stream !== this.#begun.stream)) {
-      throw new Http2Error(errorCode.protocol, 'header fields were left off');
+      throw new Http2Error(errorCode.protocol, 'expected a CONTINUATION frame');
     }
     switch (type) {
       case frameType.data:
@@ -208,21 +220,21 @@ export class Http2Session implements StreamHost {
         return this.#onSettings(frame);
       case frameType.ping:
         this.#bringsNothing();
-        if (payload.length !== 8) throw new Http2Error(errorCode.frameSize, 'a ping has eight bytes');
+        if (payload.length !== 8) throw new Http2Error(errorCode.frameSize, 'a PING frame must have 8 bytes');
         if ((frame.flags & frameFlag.ack) === 0) this.output.frame(frameType.ping, frameFlag.ack, 0, payload);
         return;
       case frameType.windowUpdate:
         return this.#onWindow(frame);
       case frameType.pushPromise:
-        throw new Http2Error(errorCode.protocol, 'clients promise nothing');
+        throw new Http2Error(errorCode.protocol, 'a client must not send PUSH_PROMISE');
       default:
-        // Priorities, the client's goodbye, and what may have been added since.
+        // PRIORITY, GOAWAY and unknown frame types are ignored.
         this.#bringsNothing();
     }
   }
 
   #bringsNothing(): void {
-    if (!this.#idleFrames.take()) throw new Http2Error(errorCode.calmDown, 'too many frames bring nothing');
+    if (!this.#idleFrames.take()) throw new Http2Error(errorCode.calmDown, 'too many frames without effect');
   }
 
   #countReset(): void {
@@ -236,10 +248,10 @@ export class Http2Session implements StreamHost {
     stream.abandon();
   }
 
-  /** Null: it is over. */
+  /** Returns the stream, or null if it is closed. Throws if it was never opened. */
   #known(id: number): Http2Stream | null {
     if (id === 0 || id > this.#lastStream)
-      throw new Http2Error(errorCode.protocol, `there is no stream ${id}`);
+      throw new Http2Error(errorCode.protocol, `unknown stream ${id}`);
     return this.#streams.get(id) ?? null;
   }
 
@@ -254,7 +266,7 @@ export class Http2Session implements StreamHost {
     }
     // Large frames cost little per byte, and megabytes of them may be in flight when a request fails.
     if (stream === null) return length < FRAME_BYTES_MAX / 2 ? this.#onLateFrame() : undefined;
-    if (stream.hasEnded) throw new Http2Error(errorCode.streamClosed, 'there is data behind the end');
+    if (stream.hasEnded) throw new Http2Error(errorCode.streamClosed, 'data after the end of a stream');
     const isEnd = (frame.flags & frameFlag.endStream) !== 0;
     stream.receivedBytes += length;
     if (!isEnd && stream.receivedBytes >= STREAM_WINDOW / 2) {
@@ -286,12 +298,12 @@ export class Http2Session implements StreamHost {
 
   #onContinuation({ flags, payload }: Frame): void {
     const begun = this.#begun;
-    if (begun === null) throw new Http2Error(errorCode.protocol, 'there is nothing to go on with');
+    if (begun === null) throw new Http2Error(errorCode.protocol, 'unexpected CONTINUATION frame');
     begun.blocks.push(payload);
-    // An empty one costs something, too.
+    // Count empty frames too, so that their number is bounded.
     begun.bytes += payload.length + 1;
     if (begun.bytes > HEADER_BYTES_MAX)
-      throw new Http2Error(errorCode.calmDown, 'the header fields are too long');
+      throw new Http2Error(errorCode.calmDown, 'the header block is too large');
     if ((flags & frameFlag.endHeaders) === 0) return;
     this.#begun = null;
     this.#onFields(begun.stream, begun.isEnd, Buffer.concat(begun.blocks));
@@ -300,13 +312,13 @@ export class Http2Session implements StreamHost {
   #onFields(id: number, isEnd: boolean, block: Buffer): void {
     const fields = this.#fields.decode(block, HEADER_BYTES_MAX);
     if (id <= this.#lastStream) {
-      // Behind the data; none of them mean anything here.
+      // These are trailers, whose fields are ignored.
       const stream = this.#known(id);
       if (stream?.hasEnded === true)
         throw new Http2Error(errorCode.streamClosed, 'headers after the end of a stream');
       return stream !== null && isEnd ? this.#end(stream) : this.#bringsNothing();
     }
-    if (id % 2 === 0) throw new Http2Error(errorCode.protocol, 'clients begin streams with odd numbers');
+    if (id % 2 === 0) throw new Http2Error(errorCode.protocol, 'a client must use odd stream ids');
     this.#lastStream = id;
     const stream = new Http2Stream(id, this);
     if (this.#isClosing || this.#streams.size >= STREAMS_MAX) {
@@ -325,7 +337,7 @@ export class Http2Session implements StreamHost {
     this.#bringsNothing();
     if ((flags & frameFlag.ack) !== 0) return;
     if (payload.length % SETTING_BYTES !== 0)
-      throw new Http2Error(errorCode.frameSize, `a setting has ${SETTING_BYTES} bytes`);
+      throw new Http2Error(errorCode.frameSize, `each setting must have ${SETTING_BYTES} bytes`);
     if (payload.length > SETTINGS_MAX * SETTING_BYTES)
       throw new Http2Error(
         errorCode.calmDown,
@@ -346,7 +358,7 @@ export class Http2Session implements StreamHost {
   }
 
   #onWindow({ stream: id, payload }: Frame): void {
-    if (payload.length !== 4) throw new Http2Error(errorCode.frameSize, 'a window has four bytes');
+    if (payload.length !== 4) throw new Http2Error(errorCode.frameSize, 'a WINDOW_UPDATE frame must have 4 bytes');
     const more = payload.readUInt32BE(0) & WINDOW_MAX;
     if (more === 0) return this.#bringsNothing();
     if (id === 0) {

@@ -1,18 +1,18 @@
 import { RingQueue } from '../../../base/ring-queue.ts';
 
-/** What is told of a request to who answers it. */
+/** The events that the handler of a stream receives. */
 export interface StreamReceiver {
-  /** The next piece of the body; it aliases what was received. */
+  /** Delivers a chunk of the body, which aliases the receive buffer. */
   received(bytes: Buffer): void;
-  /** The client sends no more, and may still read. */
+  /** Called when the client has finished sending. It may still read. */
   ended(): void;
-  /** The client does not want the answer any more, or is gone. Nothing is told after this. */
+  /** Called when the client cancels the stream or disconnects. No events follow. */
   abandoned(): void;
-  /** Some of what the client did not take has left. */
+  /** Called when some blocked data was sent. */
   drained(): void;
 }
 
-/** Of a body that is of no use to anybody. */
+/** A receiver that discards the body. */
 export const nobody: StreamReceiver = {
   received: () => undefined,
   ended: () => undefined,
@@ -20,36 +20,36 @@ export const nobody: StreamReceiver = {
   drained: () => undefined,
 };
 
-/** In the place of trailers: the answer ends with its data. */
+/** Passed as trailers to end a response with its data. */
 export const NO_TRAILERS: Buffer = Buffer.alloc(0);
 
-/** What a stream asks of its connection. */
+/** The connection interface that a stream uses. */
 export interface StreamHost {
-  /** Sends what the client takes now: returns how many bytes of the data. */
+  /** Sends as much data as the windows allow, and returns the number of bytes sent. */
   sendData(stream: Http2Stream, data: Buffer, trailers: Buffer | null): number;
   sendHeaders(stream: Http2Stream, fields: Buffer, isEnd: boolean): void;
   reset(stream: Http2Stream, code: number): void;
-  /** It has sent all. */
+  /** Called when the stream has finished sending. */
   finished(stream: Http2Stream): void;
-  /** The bytes and the messages that wait for a window update have changed by these amounts. */
+  /** Reports a change in the bytes and messages that wait for a window update. */
   blocked(bytes: number, messages: number): void;
 }
 
-/** One request and its answer. */
+/** One HTTP/2 request and its response. */
 export class Http2Stream {
   readonly id: number;
   readonly #host: StreamHost;
   receiver: StreamReceiver | null = null;
   /** The send window of this stream minus the initial window, which the client can change for all streams at once. */
   credit = 0;
-  /** What the client has sent since it was last told that it may send more. */
+  /** The bytes received since the last window update was sent. */
   receivedBytes = 0;
-  /** The client sends no more. */
+  /** True once the client has finished sending. */
   hasEnded = false;
-  /** Held back, as the client takes no more now. */
+  /** Data that waits for a window update. */
   #blocked: RingQueue<Buffer> | null = null;
   #blockedBytes = 0;
-  /** Behind all data; null: not known yet. */
+  /** The trailers to send after all data, or null if the response is not complete yet. */
   #trailers: Buffer | null = null;
   #isOver = false;
 
@@ -62,7 +62,7 @@ export class Http2Stream {
     return this.#blockedBytes;
   }
 
-  /** Whether nothing more may be sent. */
+  /** True once nothing more can be sent. */
   get isOver(): boolean {
     return this.#isOver;
   }
@@ -71,14 +71,14 @@ export class Http2Stream {
     if (!this.#isOver) this.#host.sendHeaders(this, fields, false);
   }
 
-  /** The answer is nothing but these fields. */
+  /** Sends a response that consists only of headers. */
   endWith(fields: Buffer): void {
     if (this.#isOver) return;
     this.#host.sendHeaders(this, fields, true);
     this.#finish();
   }
 
-  /** `trailers`: this is all. The data must not change until it was sent. */
+  /** Sends data, and ends the response if `trailers` is given. The data must not be modified until it is sent. */
   data(data: Buffer, trailers: Buffer | null = null): void {
     if (this.#isOver) return;
     this.#trailers = trailers;
@@ -90,7 +90,7 @@ export class Http2Stream {
     } else if (trailers !== null) this.#finish();
   }
 
-  /** Nothing comes behind what was sent. */
+  /** Ends the response after any pending data. */
   end(trailers: Buffer): void {
     if (this.#isOver) return;
     this.#trailers = trailers;
@@ -99,7 +99,7 @@ export class Http2Stream {
     this.#finish();
   }
 
-  /** The client may take more. */
+  /** Sends blocked data after a window has grown. */
   goOn(): void {
     const before = this.#blockedBytes;
     const blocked = this.#blocked;
@@ -123,7 +123,7 @@ export class Http2Stream {
     this.abandon();
   }
 
-  /** Nothing more is sent, nor told. */
+  /** Closes the stream without sending anything more, and notifies its receiver. */
   abandon(): void {
     const { receiver } = this;
     this.#finish();

@@ -50,7 +50,7 @@ function contains(ranges: readonly KeyRange[], key: string): boolean {
   return range !== undefined && (range.end === null || key < range.end);
 }
 
-/** Throws if a key could get two values, or one and none, by the same transaction. */
+/** Throws if a transaction could put the same key twice, or both put and delete it. */
 export function checkKeys({ ifHeld, otherwise }: Transaction): void {
   writtenBy(ifHeld);
   writtenBy(otherwise);
@@ -68,7 +68,7 @@ function writtenBy(steps: Transaction['ifHeld']): Written {
     const ifHeld = writtenBy(step.transaction.ifHeld);
     const otherwise = writtenBy(step.transaction.otherwise);
     for (const key of ifHeld.puts) add(key, false);
-    // Only one of the two ways is gone.
+    // Only one of the two branches executes.
     for (const key of otherwise.puts) add(key, ifHeld.puts.has(key));
     if (ifHeld.deletes.length + otherwise.deletes.length > 0)
       deletes = merged([...deletes, ...ifHeld.deletes, ...otherwise.deletes]);

@@ -6,8 +6,9 @@ import type { Found } from './range-reader.ts';
 type Range = ValueOf<typeof RangeRequest>;
 
 /**
- * What the ranges of a transaction found that are about earlier revisions, by their requests. Nothing changes there any more, so the server that
- * is asked reads them itself, before: what all servers do must not depend on how much each remembers.
+ * The results of a transaction's ranges at earlier revisions, by request. Past revisions never change, so the
+ * receiving server reads them before it proposes the transaction. The state machine's result must not depend
+ * on how much history each server keeps.
  */
 export type EarlierRanges = ReadonlyMap<Range, Found>;
 
@@ -21,13 +22,13 @@ export function* earlierRangesIn({ success, failure }: TxnRequest): Generator<Ra
   return undefined;
 }
 
-/** Stands in the transaction for a range that was read before: it finds nothing. */
+/** An empty selection that stands in for a range that was read in advance. */
 export const nothingOf = (selection: Selection): Selection => {
   const { start } = selection.range;
   return { ...selection, range: { start, end: start }, what: 'count' };
 };
 
-/** A copy that is good for longer than a turn. */
+/** Copies the values, so that they stay valid beyond this event-loop iteration. */
 export const kept = ({ found, ...rest }: Found): Found => ({
   ...rest,
   found: found.map((each) => ({ ...each, value: Buffer.from(each.value) })),

@@ -8,25 +8,27 @@ interface Bounds {
   readonly range_end: Uint8Array;
 }
 
-/** Keys as kvraft has them: a character for each byte. */
+/** Converts a key to kvraft's form, one character per byte. */
 export const textOf = (bytes: Uint8Array): string => bufferOf(bytes).toString('latin1');
 
 export const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-/** The keys that a request is about: one, those up to another, or, where that is a zero, all from there on. */
+/**
+ * The range of a request: one key, the keys up to `range_end`, or all keys from `key` on if `range_end` is a zero byte.
+ */
 export function rangeOf({ key, range_end: end }: Bounds): KeyRange {
   const start = boundOf(key);
   if (end.length === 0) return key.length > limits.keyBytesCeiling ? { start, end: start } : oneKey(start);
   return { start, end: end.length === 1 && end[0] === 0 ? null : boundOf(end) };
 }
 
-/** No key is longer than the limit, so behind that it does not matter how a bound goes on. */
+/** Truncates a bound. No key exceeds the length limit, so the bound's later bytes do not matter. */
 function boundOf(bytes: Uint8Array): string {
   if (bytes.length <= limits.keyBytesCeiling) return textOf(bytes);
   return `${textOf(bytes.subarray(0, limits.keyBytesCeiling))}\0`;
 }
 
-/** The key that is to get a value. */
+/** Validates and converts the key of a put. */
 export function keyToPut(key: Uint8Array): string {
   if (key.length === 0) throw refusal('emptyKey');
   if (key.length > limits.keyBytesCeiling) throw refusal('requestTooLarge');

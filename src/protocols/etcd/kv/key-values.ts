@@ -5,7 +5,7 @@ import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import { idOfLease, type LeaseNames } from './lease-ids.ts';
 
-/** A key as etcd tells of it. The value aliases what was found. */
+/** Converts a key to etcd's `KeyValue`. The value is not copied. */
 export const keyValueOf = (
   { key, value, created, changes, modified, lease }: FoundKey,
   names: Pick<LeaseNames, 'leaseName'>,
@@ -18,7 +18,7 @@ export const keyValueOf = (
   lease: idOfLease(names, lease),
 });
 
-/** A record that was read with its history. */
+/** Converts a record that was read with its history. */
 export function foundKeyOf(key: string, { value, version, lease, history }: RecordView): FoundKey {
   const { created, changes, modified } = history ?? { created: version, changes: 1, modified: version };
   return { key, value, created, changes, modified, lease };

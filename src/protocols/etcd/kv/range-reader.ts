@@ -11,7 +11,7 @@ import { foundKeyOf } from './key-values.ts';
 import type { RangePage } from '../../../kv/range.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 
-/** After so long in one turn of the event loop, others go first. */
+/** The time budget for one event-loop iteration. */
 const TURN_MS_MAX = 5;
 const PAGE_KEYS = 1_000;
 const COUNTED_KEYS = 4_000;
@@ -24,8 +24,8 @@ const withoutValue = (found: FoundKey): FoundKey => ({ ...found, value: NOTHING 
 export type Found = Omit<Extract<StepResult, { step: 'get' }>, 'step'>;
 
 /**
- * Reads what a selection takes of the keys as they were at one version. A long range takes more than a turn, so that nobody has to wait
- * for all of it.
+ * Reads a selection of keys at one version. A large range is read over several event-loop iterations, so that
+ * it does not block other clients.
  */
 export class RangeReader {
   readonly #scan: Scan;
@@ -34,7 +34,10 @@ export class RangeReader {
   readonly #at: number;
   readonly #isPlain: boolean;
   readonly #found: FoundKey[] = [];
-  /** So many have values of their own; those of the others belong to the store, and to this turn. */
+  /**
+   * The number of results whose values were copied. The other values belong to the store and are valid only
+   * in this iteration.
+   */
   #copied = 0;
   #start: string;
   #count = 0;
@@ -48,7 +51,10 @@ export class RangeReader {
     this.#start = selection.range.start;
   }
 
-  /** Calls back at once where a turn is enough: values are valid within the call. `failed` is told what the store throws. */
+  /**
+   * Calls `done`, synchronously if one iteration is enough. The values are valid only during that call.
+   * `failed` receives any exception from the store.
+   */
   read(guard: Guard, done: (found: Found) => void, failed: (error: unknown) => void): void {
     let found: Found | null;
     const key = onlyKeyOf(this.#selection.range);
@@ -61,7 +67,7 @@ export class RangeReader {
     else this.#clock.nextTurn(() => guard.run(() => this.read(guard, done, failed)));
   }
 
-  /** Most reads are of one key, and take no walk. */
+  /** The fast path for a single key, which needs no scan. */
   #one(key: string): Found {
     const { what } = this.#selection;
     const record = this.#scan.get(key, { ...this.#moment, withHistory: true });
@@ -70,12 +76,12 @@ export class RangeReader {
     return { found: what === 'keys' ? found.map(withoutValue) : found, isMore, count: all.length };
   }
 
-  /** As the keys are now, there is nothing to take back. */
+  /** The read options. A read of the current version needs no history. */
   get #moment(): { readonly at?: number } {
     return this.#at === this.#scan.version ? {} : { at: this.#at };
   }
 
-  /** Null: it takes another one. */
+  /** Reads for one iteration. Returns null if the range is not finished. */
   #turn(): Found | null {
     const endMs = this.#clock.monotonicMs() + TURN_MS_MAX;
     for (;;) {
@@ -95,7 +101,7 @@ export class RangeReader {
     return null;
   }
 
-  /** What is behind the limit is only counted. */
+  /** True if the remaining keys only need counting, such as those beyond the limit. */
   get #isCounting(): boolean {
     const { what, limit } = this.#selection;
     return what === 'count' || (this.#isPlain && limit > 0 && this.#count >= limit);
@@ -118,12 +124,12 @@ export class RangeReader {
     return page;
   }
 
-  /** `count`: of all keys of the range. */
+  /** `count` is the number of keys in the whole range. */
   #result(count: number): Found {
     const { limit, what } = this.#selection;
     this.#scan.cacheCount(this.#at, count);
     const last = this.#found.at(-1);
-    // The next page begins there.
+    // Also cache the count for the range at which the next page starts.
     if (this.#isPlain && last !== undefined)
       this.#scan.cacheCount(this.#at, count - this.#found.length, `${last.key}\0`);
     if (this.#isPlain)

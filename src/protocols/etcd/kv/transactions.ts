@@ -1,4 +1,4 @@
-/** etcd's requests as transactions of the store, and their results as its answers. */
+/** Converts etcd requests to store transactions, and their results to etcd responses. */
 import type {
   Comparison,
   FoundKey,
@@ -34,12 +34,12 @@ const sortedBy = {
   VALUE: 'value',
 } as const;
 
-/** A bound of revisions as one of versions, where 0 is none. */
+/** Converts a revision bound to a version bound. 0 means unbounded. */
 const bound = (revision: number): number => (revision <= 0 ? 0 : versionOf(revision));
 
 export function selectionOf(request: ValueOf<typeof RangeRequest>): Selection {
   if (request.key.length === 0) throw refusal('emptyKey');
-  // The first key of a store has revision 2.
+  // The first key of a store has revision 2, so a maximum of 1 matches nothing.
   const isNone = request.max_mod_revision === 1 || request.max_create_revision === 1;
   return {
     range: rangeOf(request),
@@ -120,10 +120,10 @@ function comparisonOf(compare: ValueOf<typeof Compare>, names: LeaseNames): Comp
   }
 }
 
-/** No key has it. */
+/** A number that no version or lease id ever has. */
 const NEVER = Number.MAX_SAFE_INTEGER;
 
-/** Where there is no key, both sides have 0 for it; other numbers are `convert`ed. */
+/** Converts a numeric comparison. Both etcd and kvraft use 0 for a missing key; other numbers go through `convert`. */
 function compareTo(
   holds: Comparison['relation'],
   number: number,
@@ -132,7 +132,7 @@ function compareTo(
   if (number === 0) return { relation: holds, operand: 0 };
   const operand = convert(number);
   if (operand > 0) return { relation: holds, operand };
-  // Between no key and the first version, or below both.
+  // The operand lies between a missing key and the first version, or below both.
   if (operand === 0 && holds === 'greater') return { relation: holds, operand: 0 };
   if (operand === 0 && holds === 'less') return { relation: holds, operand: 1 };
   const isTrue = holds === 'not-equal' || holds === 'greater';
@@ -151,9 +151,9 @@ function stepOf(op: RequestOp, names: LeaseNames): TransactionStep {
   throw refusal('keyNotFound');
 }
 
-/** What a transaction is answered with, beside its result. */
+/** The context needed to build a transaction's response. */
 interface TxnContext {
-  /** Of the store, right behind the transaction. */
+  /** The version of the store right after the transaction. */
   readonly version: number;
   readonly names: LeaseNames;
   readonly earlier: EarlierRanges;

@@ -27,13 +27,13 @@ async function open(t: TestContext): Promise<{ client: EtcdClient; store: Guarde
 const put = (client: EtcdClient, key: string, value: string): Promise<unknown> =>
   client.ask('etcdserverpb.KV', 'Put', { key: bytesOf(key), value: bytesOf(value) });
 
-/** `+key=value@revision` and `-key@revision`; behind a bar what was there before. */
+/** Formats an event as `+key=value@revision` or `-key@revision`, with the previous value after a bar. */
 const shown = ({ type, kv, prev_kv: before }: Response['events'][number]): string => {
   const text = type === 'PUT' ? `+${kv?.key.toString()}=${kv?.value.toString()}` : `-${kv?.key.toString()}`;
   return `${text}@${kv?.mod_revision}${before === undefined ? '' : `|${before.value.toString()}`}`;
 };
 
-/** Waits for so many events of a watch, and tells each answer with some in a line of its own. */
+/** Waits for `count` events of a watch, and returns one line per response that has events. */
 async function events(watch: Watch, id: number, count: number): Promise<string[]> {
   const own = (all: readonly Response[]): Response[] =>
     all.filter(({ watch_id: of, events }) => of === id && events.length > 0);
@@ -52,7 +52,7 @@ const create = async (
   await watch.until((all) => all.slice(before).some(({ created }) => created));
 };
 
-test('watches see the changes of their keys, those of a transaction together, and from any revision', async (t) => {
+test('watches get the changes to their keys from any revision, grouped by transaction', async (t) => {
   const { client, watch } = await open(t);
   await put(client, 'a', '1');
   await create(watch, 'a', 'c');
@@ -68,12 +68,12 @@ test('watches see the changes of their keys, those of a transaction together, an
   await client.ask('etcdserverpb.KV', 'DeleteRange', { key: bytesOf('a'), range_end: bytesOf('z') });
   assert.deepEqual((await events(watch, 0, 4)).join(' '), '+a=2@6 +b=2@6 -a@9 -b@9');
   assert.equal((await events(watch, 1, 3)).join(' '), '+a=1@2 +a=2@6|1 -a@9|2');
-  // From within a transaction on, all of it is seen.
+  // A watch that starts within a transaction gets all of it.
   await create(watch, 'a', 'c', { start_revision: 5 });
   assert.equal((await events(watch, 2, 4)).join(' '), '+a=2@6 +b=2@6 -a@9 -b@9');
 });
 
-test('watches leave out what they are told to, and end when they are told to', async (t) => {
+test('watches apply their filters and can be cancelled', async (t) => {
   const { client, watch } = await open(t);
   await create(watch, 'a', 'b', { filters: ['NOPUT'], watch_id: 7 });
   await create(watch, 'a', 'b', { filters: ['NODELETE'] });
@@ -91,7 +91,7 @@ test('watches leave out what they are told to, and end when they are told to', a
   assert.equal((await events(watch, 7, 1)).length, 1);
 });
 
-test('a watch from what is gone is told where there is something', async (t) => {
+test('a watch from a compacted revision is cancelled with the oldest available revision', async (t) => {
   const { client, watch } = await open(t);
   for (const value of '12345') await put(client, 'a', value);
   await client.ask('etcdserverpb.KV', 'Compact', { revision: 4 });
@@ -102,7 +102,7 @@ test('a watch from what is gone is told where there is something', async (t) => 
   assert.equal((await events(watch, 1, 3)).join(' '), '+a=3@4 +a=4@5 +a=5@6');
 });
 
-test('progress is told once all before it was', async (t) => {
+test('progress is reported only after all earlier events', async (t) => {
   const { client, watch } = await open(t);
   await create(watch, 'a', '');
   for (let i = 0; i < 20; i++) {
@@ -114,13 +114,13 @@ test('progress is told once all before it was', async (t) => {
   let told = 0;
   for (const { watch_id: id, header, events } of all) {
     for (const { kv } of events)
-      assert.ok((kv?.mod_revision ?? 0) > told, 'nothing comes behind its progress');
+      assert.ok((kv?.mod_revision ?? 0) > told, 'no event follows a progress notification that covers it');
     if (id === -1) told = header?.revision ?? 0;
   }
   assert.ok(told > 1);
 });
 
-test('the removal of all keys at once is a change of each', async (t) => {
+test('a flush is reported as a delete of each key', async (t) => {
   const { client, store, watch } = await open(t);
   await put(client, 'a', '1');
   await put(client, 'b', '2');

@@ -21,7 +21,7 @@ const NO_WATCH = -1;
 /** The interval of progress notifications for idle watches with `progress_notify`. */
 const PROGRESS_MS = 5_000;
 const PAGE_LIMITS = { changesMax: 1_000, bytesMax: 1024 * 1024 };
-/** Of one response, if the client accepts fragments. */
+/** The limits of one response, if the client accepts fragments. */
 const FRAGMENT_EVENTS = 500;
 const FRAGMENT_BYTES = 1024 * 1024;
 

@@ -1,21 +1,21 @@
 import { AnnouncedBytes } from '../../../wire/announced-bytes.ts';
 
-/** In front of each message: whether it is compressed, and its length. */
+/** The prefix of each message: a compression flag and the length. */
 export const PREFIX_BYTES = 5;
 
-/** A message is longer than one may be, or compressed. */
+/** The reasons for which a message cannot be read. */
 export type GrpcFault = 'too-large' | 'compressed';
 
-/** Cuts the messages of one request out of its body. */
+/** Splits a request body into gRPC messages. */
 export class GrpcMessageReader {
   readonly #bytesMax: number;
-  /** Null: no message has come in pieces yet. */
+  /** Collects a message that spans chunks. It is allocated on first use. */
   #begun: AnnouncedBytes | null = null;
-  /** Of the prefix that has begun. */
+  /** The number of bytes read of the current prefix. */
   #prefixBytes = 0;
   #isCompressed = false;
   #length = 0;
-  /** What was begun and is not whole takes so much. */
+  /** The full size of the incomplete message, or 0. */
   announcedBytes = 0;
   fault: GrpcFault | null = null;
 
@@ -23,7 +23,7 @@ export class GrpcMessageReader {
     this.#bytesMax = bytesMax;
   }
 
-  /** The messages that these bytes complete; they may alias them. */
+  /** Returns the messages that these bytes complete. They may alias the input. */
   read(bytes: Buffer): Buffer[] {
     const messages: Buffer[] = [];
     let at = 0;
@@ -54,7 +54,7 @@ export class GrpcMessageReader {
     return messages;
   }
 
-  /** Returns where the chunk goes on. */
+  /** Returns the offset after the consumed bytes. */
   #readPrefix(bytes: Buffer, start: number): number {
     let at = start;
     for (; at < bytes.length && this.#prefixBytes < PREFIX_BYTES; at++) {
@@ -68,7 +68,7 @@ export class GrpcMessageReader {
   }
 }
 
-/** Writes the prefix of a message, which begins behind it. */
+/** Writes the prefix into the space reserved at the start of a message. */
 export function writePrefix(framed: Buffer): void {
   framed[0] = 0;
   framed.writeUInt32BE(framed.length - PREFIX_BYTES, 1);
@@ -83,7 +83,7 @@ const unitsMs: Readonly<Record<string, number>> = {
   n: 0.000_001,
 };
 
-/** How long the client waits, in milliseconds, as the header field `grpc-timeout` has it; null: it does not say. */
+/** Parses the `grpc-timeout` header into milliseconds. Returns null if it is absent or invalid. */
 export function parseTimeout(field: string | undefined): number | null {
   if (field === undefined) return null;
   const [, digits = '', unit = ''] = /^(\d{1,8})([HMSmun])$/.exec(field) ?? [];
@@ -93,7 +93,7 @@ export function parseTimeout(field: string | undefined): number | null {
 /** An error may quote a long name from the request. A character takes up to nine bytes here, and the header fields must fit into one frame. */
 const STATUS_CHARS_MAX = 1_500;
 
-/** A text for the header field `grpc-message`. */
+/** Percent-encodes a text for the `grpc-message` header. */
 export const encodeStatusText = (text: string): string =>
   Array.from(Buffer.from(text.slice(0, STATUS_CHARS_MAX), 'utf8'), (byte) =>
     byte < 0x20 || byte > 0x7e || byte === 0x25

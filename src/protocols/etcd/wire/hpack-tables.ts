@@ -33,13 +33,13 @@ export interface HeaderField {
   readonly value: string;
 }
 
-/** The first entry has number 1. */
+/** HPACK numbers the entries from 1. */
 export const staticTable: readonly HeaderField[] = names
   .join(' ')
   .split(' ')
   .map((name, i) => ({ name, value: values[i + 1] ?? '' }));
 
-/** How many bits the code of each byte has; behind them, the end of the text. */
+/** The Huffman code length of each byte, followed by that of the end-of-string symbol. */
 // prettier-ignore
 const codeLengths = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,
@@ -55,14 +55,14 @@ const codeLengths = [
 
 export const END_OF_TEXT = 256;
 
-/** The codes of one length follow each other. */
+/** The codes of one length, which are consecutive. */
 export interface CodeGroup {
   readonly firstCode: number;
-  /** In the order of their codes. */
+  /** Sorted by code. */
   readonly symbols: readonly number[];
 }
 
-/** The Huffman code by length: it is a canonical one, so the lengths say all. */
+/** The Huffman codes by length. The code is canonical, so the lengths determine it. */
 export const codeGroups: readonly CodeGroup[] = makeGroups();
 
 function makeGroups(): CodeGroup[] {

@@ -1,24 +1,24 @@
 import { codeGroups, END_OF_TEXT, staticTable, type HeaderField } from './hpack-tables.ts';
 
-/** The size of the table of fields that a client may have us remember, as HTTP/2 begins. */
+/** The maximum size of the dynamic table, which is the HTTP/2 default. */
 const TABLE_BYTES_MAX = 4_096;
 const FIELD_OVERHEAD_BYTES = 32;
 
-/** What cannot be read ends the connection: nothing behind it could be. */
+/** A decoding error. It ends the connection, because later header blocks depend on the decoder's state. */
 export class HpackError extends Error {}
 
-/** Reads the header fields of one direction of a connection (RFC 7541). */
+/** Decodes the header blocks of one direction of a connection (RFC 7541). */
 export class HpackDecoder {
-  /** The newest first. */
+  /** The dynamic table, newest entry first. */
   #remembered: HeaderField[] = [];
   #rememberedBytes = 0;
   #bytesMax = TABLE_BYTES_MAX;
-  /** What was read last, if it can be said again by the same bytes: most clients do that with every request. */
+  /** The last block, if it left the table unchanged. Most clients send identical bytes with every request. */
   #last: { readonly block: Buffer; readonly fields: ReadonlyMap<string, string> } | null = null;
-  /** The table, by what is being read. */
+  /** True if the current block has modified the table. */
   #hasChanged = false;
 
-  /** Throws `HpackError`, also where the fields take more than `bytesMax`. */
+  /** Throws `HpackError` if the block is malformed or its fields exceed `bytesMax`. */
   decode(block: Buffer, bytesMax: number): ReadonlyMap<string, string> {
     if (this.#last?.block.equals(block) === true) return this.#last.fields;
     const fields = new Map<string, string>();
@@ -29,14 +29,14 @@ export class HpackDecoder {
       const field = this.#next(input);
       if (field === null) continue;
       bytes += sizeOf(field);
-      if (bytes > bytesMax) throw new HpackError('the header fields are too long');
+      if (bytes > bytesMax) throw new HpackError('the header fields are too large');
       fields.set(field.name, field.value);
     }
     this.#last = this.#hasChanged ? null : { block: Buffer.from(block), fields };
     return fields;
   }
 
-  /** Null where there is none, but a new size of the table. */
+  /** Decodes the next field. Returns null for a table size update. */
   #next(input: Input): HeaderField | null {
     const first = input.peek();
     if (first >= 0x80) return this.#at(input.integer(7));
@@ -47,7 +47,7 @@ export class HpackDecoder {
     }
     if (first < 0x20) return this.#literal(input, 4);
     const bytesMax = input.integer(5);
-    if (bytesMax > TABLE_BYTES_MAX) throw new HpackError('the table of header fields is too large');
+    if (bytesMax > TABLE_BYTES_MAX) throw new HpackError('the dynamic header table is too large');
     this.#bytesMax = bytesMax;
     this.#hasChanged = true;
     this.#forget();
@@ -62,7 +62,7 @@ export class HpackDecoder {
 
   #at(index: number): HeaderField {
     const field = staticTable[index - 1] ?? this.#remembered[index - 1 - staticTable.length];
-    if (field === undefined) throw new HpackError(`there is no header field ${index}`);
+    if (field === undefined) throw new HpackError(`invalid header table index ${index}`);
     return field;
   }
 
@@ -98,11 +98,11 @@ class Input {
 
   peek(): number {
     const byte = this.#bytes[this.#at];
-    if (byte === undefined) throw new HpackError('the header fields are cut off');
+    if (byte === undefined) throw new HpackError('the header block is truncated');
     return byte;
   }
 
-  /** An integer that begins in the last so many bits of this byte. */
+  /** Decodes an integer that starts in the low `prefixBits` bits of the current byte. */
   integer(prefixBits: number): number {
     const full = 2 ** prefixBits - 1;
     let value = this.peek() & full;
@@ -114,7 +114,7 @@ class Input {
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
-    throw new HpackError('a number in the header fields is too large');
+    throw new HpackError('an integer in the header block is too large');
   }
 
   text(): string {
@@ -122,12 +122,14 @@ class Input {
     const length = this.integer(7);
     const start = this.#at;
     this.#at += length;
-    if (this.#at > this.#bytes.length) throw new HpackError('the header fields are cut off');
+    if (this.#at > this.#bytes.length) throw new HpackError('the header block is truncated');
     return isPacked ? unpack(this.#bytes, start, this.#at) : this.#bytes.toString('latin1', start, this.#at);
   }
 }
 
-/** Reads the Huffman code, bit by bit: most clients send a field once, and then its number. */
+/**
+ * Decodes Huffman code bit by bit. That is fast enough, because most clients send a field once and then use its index.
+ */
 function unpack(bytes: Buffer, start: number, end: number): string {
   let text = '';
   let code = 0;
@@ -138,25 +140,25 @@ function unpack(bytes: Buffer, start: number, end: number): string {
       code = code * 2 + ((byte >> bit) & 1);
       length++;
       const group = codeGroups[length];
-      if (group === undefined) throw new HpackError('a header field has no such code');
+      if (group === undefined) throw new HpackError('invalid Huffman code in a header field');
       const symbol = group.symbols[code - group.firstCode];
       if (symbol === undefined) continue;
-      if (symbol === END_OF_TEXT) throw new HpackError('a header field ends before its end');
+      if (symbol === END_OF_TEXT) throw new HpackError('a header field contains the end-of-string symbol');
       text += String.fromCharCode(symbol);
       code = 0;
       length = 0;
     }
   }
-  // Filled up with the beginning of the longest code, which is all ones.
+  // Padding must be a prefix of the end-of-string code, which is all ones.
   if (length > 7 || code !== 2 ** length - 1)
-    throw new HpackError('a header field is filled up with something');
+    throw new HpackError('invalid Huffman padding in a header field');
   return text;
 }
 
-/** In front of the fields, it says that nothing is remembered: clients that keep a smaller table than usual wait for it. */
+/** A table size update to 0, sent at the start of a header block. Clients that reduce the table size wait for one. */
 export const TABLE_IS_EMPTY: Buffer = Buffer.of(0x20);
 
-/** Fields that are sent as they are, with nothing remembered: their texts are bytes, one per character. */
+/** Encodes headers without Huffman coding or the dynamic table. Their texts are bytes, one per character. */
 export function encodeFields(fields: Readonly<Record<string, string>>): Buffer {
   const parts: Buffer[] = [];
   for (const [name, value] of Object.entries(fields)) {
@@ -172,7 +174,7 @@ export function encodeFields(fields: Readonly<Record<string, string>>): Buffer {
 const encodeText = (text: string): Buffer =>
   Buffer.concat([encodeInteger(text.length, 0x7f), Buffer.from(text, 'latin1')]);
 
-/** `full`: the bits of the first byte that are its own, all set. */
+/** `full` is the bit mask of the integer's prefix in the first byte. */
 function encodeInteger(value: number, full: number): Buffer {
   if (value < full) return Buffer.of(value);
   const bytes = [full];

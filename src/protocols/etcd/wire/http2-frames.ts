@@ -1,9 +1,9 @@
-/** The frames of HTTP/2 (RFC 9113, section 4 and 6). */
+/** HTTP/2 frames (RFC 9113, sections 4 and 6). */
 
 export const PREFACE: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
 export const FRAME_HEADER_BYTES = 9;
-/** What either side may send as long as the other has not said that it takes more. */
+/** The maximum frame payload, unless the peer announces a larger one. */
 export const FRAME_BYTES_MAX = 16_384;
 
 export const frameType = {
@@ -44,13 +44,13 @@ export const errorCode = {
 export interface Frame {
   readonly type: number;
   readonly flags: number;
-  /** 0: the connection itself. */
+  /** 0 refers to the connection itself. */
   readonly stream: number;
-  /** Aliases what was received. */
+  /** Aliases the receive buffer. */
   readonly payload: Buffer;
 }
 
-/** The connection cannot go on. */
+/** A connection error. */
 export class Http2Error extends Error {
   readonly code: number;
 
@@ -62,10 +62,10 @@ export class Http2Error extends Error {
 
 const nothing: Buffer = Buffer.alloc(0);
 
-/** Cuts frames out of what is received. */
+/** Splits input into frames. */
 export class FrameReader {
   #bytes = nothing;
-  /** Where the next frame begins. */
+  /** The offset of the next frame. */
   #at = 0;
 
   push(chunk: Buffer): void {
@@ -74,13 +74,13 @@ export class FrameReader {
     this.#at = 0;
   }
 
-  /** Null: more must come first. Throws `Http2Error`. */
+  /** Returns the next frame, or null if more input is needed. Throws `Http2Error`. */
   next(): Frame | null {
     const bytes = this.#bytes;
     const head = this.#at;
     const start = head + FRAME_HEADER_BYTES;
     if (bytes.length < start) {
-      // Nothing is kept for a client that says nothing.
+      // Release the buffer, so that an idle connection holds no memory.
       if (head === bytes.length) {
         this.#bytes = nothing;
         this.#at = 0;
@@ -88,7 +88,7 @@ export class FrameReader {
       return null;
     }
     const length = bytes.readUIntBE(head, 3);
-    if (length > FRAME_BYTES_MAX) throw new Http2Error(errorCode.frameSize, 'a frame is too long');
+    if (length > FRAME_BYTES_MAX) throw new Http2Error(errorCode.frameSize, 'the frame is too large');
     const end = start + length;
     if (bytes.length < end) return null;
     this.#at = end;
@@ -101,34 +101,34 @@ export class FrameReader {
   }
 }
 
-/** What a frame carries without what it is filled up with, and the priority that nobody goes by. Throws `Http2Error`. */
+/** Returns a frame's payload without padding and priority fields. Throws `Http2Error`. */
 export function contentOf({ type, flags, payload }: Frame): Buffer {
   const isPadded = (flags & frameFlag.padded) !== 0;
   const hasPriority = type === frameType.headers && (flags & frameFlag.priority) !== 0;
   if (!isPadded && !hasPriority) return payload;
   const start = (isPadded ? 1 : 0) + (hasPriority ? 5 : 0);
   const end = payload.length - (isPadded ? (payload[0] ?? 0) : 0);
-  if (end < start) throw new Http2Error(errorCode.protocol, 'a frame has more filling than bytes');
+  if (end < start) throw new Http2Error(errorCode.protocol, 'the padding is longer than the frame');
   return payload.subarray(start, end);
 }
 
 const FIRST_BYTES = 512;
-/** Longer ones are not copied. */
+/** Larger payloads are sent without copying. */
 const COPIED_BYTES_MAX = 16 * 1024;
 
-/** Puts frames together that leave in one turn. */
+/** Batches the frames of one event-loop iteration. */
 export class FrameWriter {
   #pieces: Buffer[] = [];
   #bytes = nothing;
   #length = 0;
   #pieceBytes = 0;
 
-  /** Bytes that wait for `take`. */
+  /** The number of bytes that wait for `take`. */
   get length(): number {
     return this.#pieceBytes + this.#length;
   }
 
-  /** A frame whose payload is these parts, one behind the other. They must not change until they were sent. */
+  /** Appends a frame whose payload is the concatenation of `parts`. They must not be modified until they are sent. */
   frame(type: number, flags: number, stream: number, ...parts: readonly Buffer[]): void {
     let length = 0;
     for (const part of parts) length += part.length;
@@ -144,7 +144,7 @@ export class FrameWriter {
     for (const part of parts) this.#put(part);
   }
 
-  /** All of them, now the caller's. */
+  /** Returns all buffered output, which the caller then owns. */
   take(): readonly Buffer[] {
     this.#cut();
     const pieces = this.#pieces;

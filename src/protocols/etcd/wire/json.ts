@@ -1,11 +1,11 @@
 /**
- * The JSON of messages, as etcd's gateway has it: fields by their names in the message, 64-bit numbers as strings, bytes in base64, and
- * nothing of what has its usual value.
+ * The JSON encoding of etcd's gateway: fields by their protobuf names, 64-bit numbers as strings, bytes in
+ * base64, and default values omitted.
  */
 import { describe } from '../../../base/describe.ts';
 import { isEnum, messageIn, type Draft, type Message, type MessageField } from './message.ts';
 
-/** A request that is no message; its text is for whoever sent it. */
+/** An invalid request. Its message is sent to the client. */
 export class JsonFault extends Error {}
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -47,7 +47,7 @@ function written(field: MessageField, value: unknown): unknown {
 /** Throws a `JsonFault`. Ignores unknown fields, as etcd does. Recurses as deep as the value, which `parseJson` limits. */
 export function fromJson<T>(message: Message<T>, json: unknown): T {
   if (typeof json !== 'object' || json === null || Array.isArray(json))
-    throw new JsonFault(`${message.name} is written as an object`);
+    throw new JsonFault(`${message.name} must be an object`);
   const value: Record<string, unknown> = { ...message.empty };
   const given = json as Fields;
   for (const field of message.fields) {
@@ -56,7 +56,7 @@ export function fromJson<T>(message: Message<T>, json: unknown): T {
     if (said === undefined || said === null) continue;
     if (!isRepeated) value[name] = readAs(field, said);
     else if (Array.isArray(said)) value[name] = said.map((item) => readAs(field, item));
-    else throw new JsonFault(`${name} is written as a list`);
+    else throw new JsonFault(`${name} must be an array`);
   }
   return value as T;
 }
@@ -78,7 +78,7 @@ function readAs(field: MessageField, json: unknown): unknown {
 const choiceOf = (names: readonly string[], json: unknown): string | undefined =>
   typeof json === 'number' ? names[json] : names.find((name) => name === json);
 
-/** Undefined if it is none. */
+/** Returns undefined if the value is not valid for this kind. */
 function scalarOf(kind: string, json: unknown): unknown {
   switch (kind) {
     case 'string':
@@ -86,7 +86,7 @@ function scalarOf(kind: string, json: unknown): unknown {
     case 'bool':
       return typeof json === 'boolean' ? json : undefined;
     case 'bytes':
-      // Both alphabets, with and without padding.
+      // Accept both base64 alphabets, with or without padding.
       return typeof json === 'string' && /^[\w+/-]*={0,2}$/.test(json)
         ? Buffer.from(json, 'base64')
         : undefined;
@@ -96,7 +96,7 @@ function scalarOf(kind: string, json: unknown): unknown {
 }
 
 function numberOf(kind: string, json: unknown): number | bigint | undefined {
-  // A number that was written without quotation marks has lost its last digits where it is too long.
+  // An unquoted number that is too large has already lost precision, so reject it.
   const text = typeof json === 'string' ? json : Number.isSafeInteger(json) ? String(json) : '';
   if (!/^-?\d{1,20}$/.test(text)) return undefined;
   if (kind === 'id') {

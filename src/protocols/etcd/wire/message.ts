@@ -1,34 +1,34 @@
 /**
- * Protocol Buffers messages as data: from it they are read and written (`protobuf.ts`), their types are derived, and others can make their
- * JSON. Names, numbers and kinds of the fields are etcd's.
+ * Protocol Buffers message definitions as data. They drive the binary codec (`protobuf.ts`), the JSON codec
+ * and the TypeScript types. Field names, numbers and kinds are etcd's.
  */
 
 interface Scalars {
   readonly bytes: Uint8Array;
   readonly string: string;
   readonly bool: boolean;
-  /** As a number: exact up to 2^53, which revisions and counts do not reach. */
+  /** Decoded as a number, which is exact up to 2^53. Revisions and counts stay below that. */
   readonly int64: number;
   readonly uint64: number;
   readonly uint32: number;
-  /** An int64 of which every bit counts: of a lease, which clients may name. */
+  /** An int64 that needs all 64 bits, such as a lease id, which clients can choose. */
   readonly id: bigint;
 }
 
 export type Scalar = keyof Scalars;
 
-/** A choice, named by its place in the list. */
+/** An enum. Each name's value is its index. */
 export interface Enum<Name extends string = string> {
   readonly names: readonly Name[];
 }
 
-/** `T`: what the message is, read. */
+/** `T` is the type of the decoded message. */
 export interface Message<T = unknown> {
   readonly name: string;
   readonly fields: readonly MessageField[];
-  /** Of a message without a field in it. */
+  /** The default values of all fields. */
   readonly empty: Readonly<Record<string, unknown>>;
-  /** For the compiler alone. */
+  /** Exists only for type inference. */
   readonly type?: T;
 }
 
@@ -36,7 +36,7 @@ export interface MessageField {
   readonly name: string;
   readonly number: number;
   readonly isRepeated: boolean;
-  /** A function where messages are made of each other. */
+  /** A function is used for recursive messages. */
   readonly kind: Scalar | Enum | Message | (() => Message);
 }
 
@@ -55,7 +55,10 @@ type ReadAs<K> = K extends Scalar
 
 type IsMessage<K> = K extends Message | (() => Message) ? true : false;
 
-/** Scalars that were not sent have the value that Protocol Buffers say: zero, empty, the first choice. Messages are left out. */
+/**
+ * The type of a decoded message. Absent scalars have their protobuf default (zero, empty or the first enum
+ * value), and absent messages are omitted.
+ */
 export type ReadFields<F extends Fields> = {
   readonly [
     N in keyof F as F[N][2] extends 'repeated' ? N : IsMessage<F[N][1]> extends true ? never : N
@@ -66,10 +69,10 @@ export type ReadFields<F extends Fields> = {
   ]?: ReadAs<F[N][1]>;
 };
 
-/** What a message is, read. */
+/** The decoded type of a message. */
 export type ValueOf<M> = M extends Message<infer T> ? T : never;
 
-/** What a message is written from: whatever has its usual value may be left out. */
+/** The input for encoding a message. Fields with their default value can be omitted. */
 export type Draft<T> = unknown extends T
   ? unknown
   : T extends Uint8Array | string | number | bigint | boolean
@@ -107,7 +110,7 @@ export function message<const F extends Fields>(name: string, fields: F): Messag
 
 export const isEnum = (kind: Kind): kind is Enum => typeof kind === 'object' && 'names' in kind;
 
-/** The message that a field holds; null if it holds another thing. */
+/** The message type of a field, or null if it is a scalar or enum. */
 export function messageIn({ kind }: MessageField): Message | null {
   if (typeof kind === 'function') return kind();
   return typeof kind === 'string' || isEnum(kind) ? null : kind;

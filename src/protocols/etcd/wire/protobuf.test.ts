@@ -10,7 +10,7 @@ import { services, type Method } from './services.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
-test('a message is written as other libraries write it', () => {
+test('a message is encoded as other libraries encode it', () => {
   const request = {
     key: Buffer.from('a'),
     range_end: Buffer.from('b'),
@@ -18,21 +18,21 @@ test('a message is written as other libraries write it', () => {
     sort_order: 'DESCEND',
   } as const;
   assert.equal(hex(encodeMessage(RangeRequest, request)), '0a016112016218ac022802');
-  // What counts down from zero takes ten bytes.
+  // A negative number takes ten bytes.
   assert.equal(hex(encodeMessage(LeaseGrantResponse, { TTL: -1 })), '18ffffffffffffffffff01');
   assert.equal(hex(encodeMessage(LeaseGrantResponse, { ID: 2n ** 62n + 1n })), '10818080808080808040');
 });
 
-test('numbers of a list are read one by one and together', () => {
+test('repeated numbers are decoded both packed and unpacked', () => {
   const filters = ['NODELETE', 'NOPUT'];
   for (const text of ['28012800', '2a020100', '28012a0100']) {
     assert.deepEqual(decodeMessage(WatchCreateRequest, Buffer.from(text, 'hex'))?.filters, filters);
   }
 });
 
-test('fields that nobody knows are passed over', () => {
+test('unknown fields are skipped', () => {
   const known = encodeMessage(RangeRequest, { key: Buffer.from('a'), serializable: true });
-  // A number, eight bytes, a text and four bytes.
+  // A varint, a fixed64, a string and a fixed32.
   const unknown = Buffer.from(`a006ff01a106${'00'.repeat(8)}a206026162a506${'00'.repeat(4)}`, 'hex');
   const read = decodeMessage(RangeRequest, Buffer.concat([unknown, known]));
   assert.equal(read?.key.toString(), 'a');
@@ -41,7 +41,7 @@ test('fields that nobody knows are passed over', () => {
 
 const uint = fc.maxSafeNat();
 
-/** What a field may hold, and how it is read. */
+/** Generates values for a field, in their decoded form. */
 function valueFor(field: MessageField, depth: number): fc.Arbitrary<unknown> {
   const { kind } = field;
   if (isEnum(kind)) return fc.constantFrom(...kind.names);
@@ -74,7 +74,7 @@ function messageFor(message: Message, depth: number): fc.Arbitrary<Readonly<Reco
   return fc.record(fields, { requiredKeys: [] }).map((values) => ({ ...message.empty, ...values }));
 }
 
-test('whatever is written of any message is read again', () => {
+test('every message survives an encode and decode round trip', () => {
   const messages = Object.values(services).flatMap((methods) =>
     Object.values<Method>(methods).flatMap(({ request, response }) => [request, response]),
   );
@@ -85,7 +85,7 @@ test('whatever is written of any message is read again', () => {
   }
 });
 
-test('bytes that are no message are refused, however they are cut', () => {
+test('a truncated message is rejected wherever it is cut', () => {
   const whole = encodeMessage(TxnRequest, {
     success: [{ request_put: { key: Buffer.from('a'), value: Buffer.alloc(200), lease: 1n } }],
   });
@@ -98,12 +98,12 @@ test('bytes that are no message are refused, however they are cut', () => {
   );
 });
 
-test('messages that are nested for ever are refused', () => {
+test('messages that are nested too deeply are rejected', () => {
   let nested = Buffer.alloc(0);
   for (let i = 0; i < 200; i++) {
     const length =
       nested.length < 0x80 ? [nested.length] : [(nested.length & 0x7f) | 0x80, nested.length >> 7];
-    // A transaction in the place of a request of one.
+    // Wrap the message in another transaction or request op.
     nested = Buffer.concat([Buffer.from(i % 2 === 0 ? [0x22, ...length] : [0x12, ...length]), nested]);
   }
   assert.equal(decodeMessage(TxnRequest, nested), null);

@@ -1,12 +1,13 @@
 /**
- * Reads and writes messages in the encoding of Protocol Buffers, by their description in `message.ts`. That is done here and not by a
- * library, as leases take integers of 64 bits, revisions must not cost what these do, and every write is read and answered with it.
+ * Encodes and decodes Protocol Buffers, driven by the definitions in `message.ts`. It is not left to a
+ * library because it is on the path of every write, and lease ids need 64-bit integers while revisions must
+ * not pay for them.
  */
 import { bufferOf } from '../../../base/buffer-of.ts';
 import { limits } from '../../../base/limits.ts';
 import { isEnum, messageIn, type Draft, type Message, type MessageField, type Scalar } from './message.ts';
 
-/** How the next field is written: its number, times eight, plus one of these. */
+/** The wire types. A tag is the field number times eight, plus the wire type. */
 const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
 
 const FIRST_BYTES = 256;
@@ -14,19 +15,19 @@ const UINT64 = 2 ** 64;
 
 type Values = Readonly<Record<string, unknown>>;
 
-/** The message, with as many bytes free in front of it as its frame takes. */
+/** Encodes a message, leaving `bytesInFront` bytes free before it for its frame prefix. */
 export function encodeMessage<T>(message: Message<T>, value: Draft<T>, bytesInFront = 0): Buffer {
   const writer = new Writer();
   writer.message(message, value as Values);
   return writer.written(bytesInFront);
 }
 
-/** Null if the bytes are no such message. Bytes in it alias them. */
+/** Returns null if the bytes are not a valid message. Byte fields in the result alias the input. */
 export function decodeMessage<T>(message: Message<T>, bytes: Uint8Array): T | null {
   return new MessageReader(bufferOf(bytes), Infinity).read(message);
 }
 
-/** Writes from the end to the front: so the length of a message is known when it is to be written in front of it. */
+/** Writes back to front, so that a nested message's length is known by the time its prefix is written. */
 class Writer {
   #bytes = Buffer.allocUnsafe(FIRST_BYTES);
   #at = FIRST_BYTES;
@@ -46,7 +47,7 @@ class Writer {
     }
   }
 
-  /** `isItem`: of a list, where the usual value counts, too. */
+  /** `isItem` is true for an element of a repeated field, which is written even if it has the default value. */
   #field(field: MessageField, value: unknown, isItem: boolean): void {
     const { number, kind } = field;
     if (typeof kind === 'string') {
@@ -140,7 +141,7 @@ function fieldsOf(message: Message): ReadonlyMap<number, MessageField> {
   return fields;
 }
 
-/** The empty list of a message is shared, so the first item replaces it. */
+/** Appends to a repeated field. The default empty array is shared, so the first item replaces it. */
 function append(values: Record<string, unknown>, name: string, item: unknown): void {
   const items = values[name] as unknown[];
   if (items.length === 0) values[name] = [item];
@@ -163,7 +164,7 @@ export class MessageReader {
     this.#itemsMax = itemsMax;
   }
 
-  /** Null if the bytes are not such a message, or exceed a limit. Bytes in the result alias the input. */
+  /** Returns null if the bytes are not a valid message or exceed a limit. Byte fields in the result alias the input. */
   read<T>(message: Message<T>): T | null {
     const value = this.#message(message, this.#bytes.length, limits.protobufDepthMax);
     return this.#hasFailed ? null : (value as T);
@@ -193,7 +194,7 @@ export class MessageReader {
     const { name, kind, isRepeated } = field;
     const isBytes = kind === 'bytes' || kind === 'string' || messageIn(field) !== null;
     if (isRepeated && !isBytes && wire === WIRE.bytes) {
-      // Many numbers may stand together.
+      // A packed repeated field.
       const end = this.#end();
       while (this.#at < end && !this.#hasFailed) append(values, name, this.#value(field, end, depth));
       return;
@@ -207,7 +208,7 @@ export class MessageReader {
     else values[name] = value;
   }
 
-  /** `end`: of one that has a length. */
+  /** `end` is the end offset of a length-delimited value. */
   #value(field: MessageField, end: number, depth: number): unknown {
     const { kind } = field;
     if ((field.isRepeated || messageIn(field) !== null) && ++this.items > this.#itemsMax)
@@ -236,7 +237,7 @@ export class MessageReader {
     return name;
   }
 
-  /** Where what begins with its length here ends. */
+  /** Reads a length prefix, and returns the end offset of its value. */
   #end(): number {
     const length = this.#uint();
     if (length <= this.#bytes.length - this.#at) return this.#at + length;
@@ -261,7 +262,7 @@ export class MessageReader {
     const start = this.#at;
     const value = this.#uint();
     if (value < UINT64 / 2) return value;
-    // Close to 2^64: negative.
+    // A value of 2^63 or more is negative.
     this.#at = start;
     return Number(this.#bigint());
   }

@@ -1,4 +1,4 @@
-/** The services of etcd: their methods, what each is asked and answers, and where it stands for those who speak HTTP. */
+/** etcd's services: their methods, with request and response types and JSON gateway paths. */
 import type { Message } from './message.ts';
 import * as auth from './messages/auth.ts';
 import * as cluster from './messages/cluster.ts';
@@ -8,20 +8,20 @@ import * as lease from './messages/lease.ts';
 import * as maintenance from './messages/maintenance.ts';
 import * as watch from './messages/watch.ts';
 
-/** A method that is asked once and answers once. */
+/** A method with one request and one response. */
 export interface Unary<Request = unknown, Response = unknown> {
   readonly streams: false;
   readonly request: Message<Request>;
   readonly response: Message<Response>;
-  /** Paths of its JSON. */
+  /** The method's paths in the JSON gateway. */
   readonly paths: readonly string[];
-  /** It is answered when somebody else lets go, whenever that is. */
+  /** True if the call can wait indefinitely for another client to release something. */
   readonly waits?: boolean;
-  /** Of a stream: each request gets exactly one response, and counts as in flight until then. */
+  /** For a stream: each request gets exactly one response, and counts as in flight until then. */
   readonly answersEach?: boolean;
 }
 
-/** One that answers any number of times, and may be asked any number of times, too. */
+/** A method with any number of responses, and possibly any number of requests. */
 export interface Streaming<Request = unknown, Response = unknown> extends Omit<
   Unary<Request, Response>,
   'streams'
@@ -106,7 +106,7 @@ export const services = {
       maintenance.DefragmentResponse,
       '/v3/maintenance/defragment',
     ),
-    // It shares its path with HashKV, which answers there.
+    // Hash has no gateway path, because HashKV serves the one that they share.
     Hash: unary(maintenance.HashRequest, maintenance.HashResponse),
     HashKV: unary(maintenance.HashKVRequest, maintenance.HashKVResponse, '/v3/maintenance/hash'),
     Snapshot: streaming(

@@ -92,7 +92,7 @@ export const AuthRoleListResponse = message('AuthRoleListResponse', {
   roles: [2, 'string', 'repeated'],
 });
 
-// What says no more than that it is done.
+// Responses that contain only a header.
 
 const done = { header: [1, ResponseHeader] } as const;
 

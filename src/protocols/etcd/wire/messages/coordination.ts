@@ -1,4 +1,4 @@
-/** Of the services for locks and elections, which stand in packages of their own. */
+/** The messages of the lock and election services, which have their own protobuf packages. */
 import { message } from '../message.ts';
 import { KeyValue, ResponseHeader } from './header.ts';
 

@@ -1,6 +1,6 @@
 import { message } from '../message.ts';
 
-/** In front of every answer. */
+/** The header of every response. */
 export const ResponseHeader = message('ResponseHeader', {
   cluster_id: [1, 'uint64'],
   member_id: [2, 'uint64'],

@@ -62,7 +62,7 @@ export const Compare = message('Compare', {
   range_end: [64, 'bytes'],
 });
 
-/** One of them is there. */
+/** Exactly one of the fields is set. */
 export interface RequestOp {
   readonly request_range?: ValueOf<typeof RangeRequest>;
   readonly request_put?: ValueOf<typeof PutRequest>;
@@ -89,7 +89,7 @@ export const TxnRequest: Message<TxnRequest> = message('TxnRequest', {
   failure: [3, RequestOp, 'repeated'],
 });
 
-/** One of them is there. */
+/** Exactly one of the fields is set. */
 export interface ResponseOp {
   readonly response_range?: ValueOf<typeof RangeResponse>;
   readonly response_put?: ValueOf<typeof PutResponse>;

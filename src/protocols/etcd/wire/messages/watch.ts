@@ -22,7 +22,7 @@ const WatchCancelRequest = message('WatchCancelRequest', { watch_id: [1, 'int64'
 
 const WatchProgressRequest = message('WatchProgressRequest', {});
 
-/** One of them is there. */
+/** Exactly one of the fields is set. */
 export const WatchRequest = message('WatchRequest', {
   create_request: [1, WatchCreateRequest],
   cancel_request: [2, WatchCancelRequest],
