@@ -240,7 +240,7 @@ test('who may read nothing is told so at once, by a watch as by a backup', async
   ]) {
     const { code, stderr } = await kvraftIn({ env }, ...words);
     assert.equal(code, 2, stderr);
-    assert.match(stderr, /user "bob" may not/);
+    assert.match(stderr, /user "bob" is not allowed to/);
     assert.doesNotMatch(stderr, /starting over/);
   }
 });

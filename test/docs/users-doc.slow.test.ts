@@ -38,7 +38,7 @@ test('the commands in the documents switch users on, and bring back who has lost
   await shell(switchOn, { ADA_PASSWORD: 'forgotten soon' });
   const asShop = { KVRAFT_TOKEN: readFileSync(join(folder, 'shop.token'), 'utf8').trim() };
   await shell('kvraft put sessions/1 Ada', asShop);
-  await assert.rejects(shell('kvraft put config/color blue', asShop), /may not write/);
+  await assert.rejects(shell('kvraft put config/color blue', asShop), /is not allowed to write/);
   await assert.rejects(shell('kvraft get sessions/1', {}), /authentication required/);
 
   await cluster.kill('SIGTERM', 0);

@@ -28,7 +28,7 @@ export function queryTexts<Name extends string>(
     const name = names.find((name) => name === field);
     const earlier = name === undefined ? undefined : fields.get(name);
     if (name === undefined || (earlier !== undefined && !repeated.includes(name))) {
-      const known = names.length === 0 ? 'nothing' : `${names.join(', ')}`;
+      const known = names.length === 0 ? 'nothing' : names.join(', ');
       throw invalid(`unknown or repeated query parameter ${part}; this request accepts ${known}`);
     }
     const text = unescapeBytes(value.replaceAll('+', ' '));

@@ -65,7 +65,7 @@ test('the root role can be granted without being created', async (t) => {
     await client.ask(AUTH, 'UserAdd', { name, options: { no_password: true } });
     await client.ask(AUTH, 'UserGrantRole', { user: name, role: 'root' });
   }
-  await assert.rejects(client.ask(AUTH, 'AuthEnable', {}), /9: kvraft: nobody could log in/);
+  await assert.rejects(client.ask(AUTH, 'AuthEnable', {}), /9: kvraft: no administrator could log in/);
   assert.equal(store.machine.access.isOn, false);
   await client.ask(AUTH, 'UserChangePassword', { name: 'ada', password: 'secret' });
   await client.ask(AUTH, 'AuthEnable', {});

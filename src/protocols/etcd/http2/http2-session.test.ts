@@ -203,7 +203,7 @@ test('the second message of a unary call is an error, even if it is empty', () =
   assert.ok(bench.frames().every(({ stream }) => stream === 0));
   bench.send(data, 0, 1, EMPTY_MESSAGE);
   const status = bench.frames().find(({ type }) => type === headers);
-  assert.match(String(status?.payload), /the client has to send one request/);
+  assert.match(String(status?.payload), /a unary call requires exactly one request/);
   assert.equal(bench.begun, 0);
 });
 
