@@ -7,10 +7,10 @@ import type { Stat } from './memcached-stats.ts';
 const tooLarge = 'SERVER_ERROR object too large for cache';
 const pastQuota = 'SERVER_ERROR quota exceeded';
 const notNumeric = 'CLIENT_ERROR cannot increment or decrement non-numeric value';
-/** What no operation of this protocol ends with. */
+/** The reply for a status that no operation of this protocol should produce. */
 const unforeseen = 'SERVER_ERROR not executed';
 
-/** The line that answers a request of the commands with long names, by the result of its operation. */
+/** The reply line for a classic (non-meta) command, given the result of its operation. */
 export function lineOf(kind: MemcachedRequest['kind'], { status, value }: WriteResult): string {
   switch (status) {
     case 'ok':
@@ -40,7 +40,7 @@ function doneLine(kind: MemcachedRequest['kind']): string {
   return kind === 'touch' ? 'TOUCHED' : 'STORED';
 }
 
-/** The return code of a meta command, by the status of its operation; or the error line. */
+/** The return code of a meta command for the status of its operation, or an error line. */
 export function metaCodeOf(kind: MemcachedRequest['kind'], isCas: boolean, status: OpStatus): string {
   switch (status) {
     case 'ok':
@@ -64,7 +64,7 @@ export function metaCodeOf(kind: MemcachedRequest['kind'], isCas: boolean, statu
   }
 }
 
-/** The answer to `stats`, without the last line's end; null: there is no such group of them. */
+/** The reply to `stats`, without the last line ending. `stats` is null if the group does not exist. */
 export function statsLines(group: string, stats: readonly Stat[] | null): string {
   if (stats === null) {
     return group.startsWith('detail') ? 'CLIENT_ERROR usage: stats detail dump' : 'ERROR';
@@ -73,10 +73,13 @@ export function statsLines(group: string, stats: readonly Stat[] | null): string
   return [...stats.map(([name, value]) => `STAT ${name} ${value}`), 'END'].join('\r\n');
 }
 
-/** A copy of the request was executed before, and its key has changed since: what it was to answer is not known. */
+/**
+ * The error for a retried request that had already executed, if its key has changed since and the original
+ * reply is lost.
+ */
 export const overtaken = new KvraftError('INTERNAL', 'the key has changed since', { outcome: 'unknown' });
 
-/** The line for a request that was not completed: a client must be able to tell what surely did not happen. */
+/** The reply line for a failed request. It lets the client distinguish "not executed" from an unknown outcome. */
 export function errorLine({ code, outcome }: KvraftError): string {
   if (outcome === 'unknown')
     return `SERVER_ERROR unknown outcome (${code}): it may or may not have been executed`;

@@ -2,17 +2,17 @@ import type { KvraftError } from '../../base/errors.ts';
 import type { OpStatus } from '../../kv/replies.ts';
 import { binaryStatus, type BinaryStatus, type BinaryWrite } from './wire/memcached-binary-requests.ts';
 
-/** Why a request did not do what it was to do: its status, and the same for people. */
+/** A failure status and its human-readable reason. */
 export type BinaryFault = readonly [status: BinaryStatus, reason: string];
 
-/** To who is not known, as memcached says it. */
+/** memcached's reply to an unauthenticated client. */
 export const unauthenticated: BinaryFault = [binaryStatus.unauthenticated, 'Auth failure.'];
 
 const pastQuota: BinaryFault = [binaryStatus.outOfMemory, 'Quota exceeded'];
 
 export const notFound: BinaryFault = [binaryStatus.notFound, 'Not found'];
 
-/** How the operation of a request failed; null: it did not. */
+/** Returns the failure for an operation's status, or null if it succeeded. */
 export function faultOf(kind: BinaryWrite['kind'], status: OpStatus): BinaryFault | null {
   switch (status) {
     case 'ok':
@@ -30,12 +30,12 @@ export function faultOf(kind: BinaryWrite['kind'], status: OpStatus): BinaryFaul
     case 'not-a-number':
       return [binaryStatus.notANumber, 'Non-numeric server-side value for incr or decr'];
     default:
-      // What no operation of this protocol ends with.
+      // No operation of this protocol should produce another status.
       return [binaryStatus.internal, 'Not executed'];
   }
 }
 
-/** Of a request that was not completed: a client must be able to tell what surely did not happen. */
+/** The failure for an error. It lets the client distinguish "not executed" from an unknown outcome. */
 export function faultOfError({ code, outcome }: KvraftError): BinaryFault {
   if (outcome === 'unknown') {
     return [binaryStatus.internal, `Unknown outcome (${code}): it may or may not have been executed`];

@@ -30,10 +30,10 @@ import type { MemcachedHandlerSetup } from './memcached-handler.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
 import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 
-/** The mechanism of SASL that there is. */
+/** The only supported SASL mechanism. */
 const PLAIN = 'PLAIN';
 
-/** The requests of memcached's binary protocol. They do what those in text do, and are answered in packets. */
+/** Handles memcached's binary protocol. Its requests have the same effects as their text equivalents. */
 export class BinaryHandler implements RequestHandler<BinaryRequest> {
   readonly #clock: Clock;
   readonly #stats: MemcachedStats;
@@ -96,7 +96,9 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
     return 'go-on';
   }
 
-  /** As long as nobody is asked who he is, there is no SASL: clients that bring a password then do without. */
+  /**
+   * While authentication is disabled, SASL is reported as unknown, so clients that have a password continue without it.
+   */
   #sasl(request: BinaryRequest, answer: { readonly value: Uint8Array } | null): void {
     if (!this.#gate.access.isOn) {
       const credentials = request.kind === 'sasl-auth' ? credentialsOf(request) : null;
@@ -162,7 +164,10 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
     });
   }
 
-  /** The value must be the one that the operation found: later ones may have been executed before a copy of it was. */
+  /**
+   * Returns the value only if it is still the one that the operation found. If the batch was retried, later
+   * writes may have changed it.
+   */
   #touched(request: BinaryTouch, { status, version, record }: WriteResult): AfterAnswer {
     if (status !== 'not-found' && record?.version !== version) return this.#fail(request, overtaken);
     this.#item(request, record);
@@ -182,7 +187,7 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
     this.#replies.answer(request, kind === 'touch' ? found : { ...found, value });
   }
 
-  /** One packet for each, and an empty one behind the last. */
+  /** Sends one packet per statistic, followed by an empty one. */
   #statistics(request: BinaryStat): void {
     const stats = this.#stats.of(request.group);
     if (stats === null) return this.#refuse(request, notFound);
@@ -192,7 +197,10 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
     this.#replies.answer(request, {});
   }
 
-  /** Behind what may have been executed, or may still be, nothing may follow that could overtake it. */
+  /**
+   * Closes the connection after an unknown outcome, so that no later request can overtake a write that may
+   * still execute.
+   */
   #fail(request: BinaryRequest, error: KvraftError): AfterAnswer {
     this.#refuse(request, faultOfError(error));
     return error.outcome === 'unknown' || isStranger(error) ? 'end' : 'go-on';
@@ -203,7 +211,7 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
   }
 }
 
-/** Clients show who they are when they connect: whoever has to do it has to connect again, as with memcached. */
+/** Clients authenticate when they connect, so an unauthenticated one must reconnect, as with memcached. */
 const isStranger = ({ code }: KvraftError): boolean => code === 'UNAUTHENTICATED';
 
 const credentialsOf = ({ mechanism, value }: BinaryLogin): Credentials | null =>
@@ -211,7 +219,7 @@ const credentialsOf = ({ mechanism, value }: BinaryLogin): Credentials | null =>
 
 const isCas = (request: BinaryRequest): boolean => 'flags' in request && request.version !== 0;
 
-/** A number in digits as one of 8 bytes. */
+/** Converts decimal digits to an 8-byte big-endian integer. */
 function uint64(digits: Uint8Array): Buffer {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64BE(BigInt(Buffer.from(digits).toString('latin1')));

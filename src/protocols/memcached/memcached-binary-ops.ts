@@ -3,7 +3,7 @@ import { ttlOf } from './wire/memcached-requests.ts';
 import type { WriteOp } from '../../service/kv-service.ts';
 import { flushOp, whens } from './memcached-ops.ts';
 
-/** What a request in the binary protocol does to the store: what the command of that name in text does. */
+/** The store operation for a binary request, which is the same as for the text command of that name. */
 export function binaryOpOf(request: BinaryWrite, wallMs: number): WriteOp {
   switch (request.kind) {
     case 'set':

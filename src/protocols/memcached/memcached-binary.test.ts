@@ -42,7 +42,7 @@ const set = (key: string, value: string, more: Partial<Packet> = {}): string =>
   packet(SET, { key, value, extras: never, ...more });
 
 class Bench extends MemcachedBench {
-  /** What answers say, but for texts for people, which stand behind an error. */
+  /** Sends requests and returns the replies, without the human-readable text of errors. */
   says(...requests: readonly string[]): Partial<Packet>[] {
     return packets(this.ask(requests.join(''))).map((answer) => {
       const { magic, opcode, cas, opaque, ...fields } = answer;
@@ -54,7 +54,7 @@ class Bench extends MemcachedBench {
   }
 }
 
-test('a value is set and read, with what its client noted, under its version', () => {
+test('a value is stored and read back with its flags and version', () => {
   const bench = new Bench();
   const asked = [
     set('a', 'one', { extras: numbers(0xdead_beef, 100), opaque: 0x8000_0001 }),
@@ -71,7 +71,7 @@ test('a value is set and read, with what its client noted, under its version', (
   assert.equal(bench.service.get('a')?.expiresAtMs, bench.service.stampMs + 100_000);
 });
 
-test('what is quiet answers what nobody expects, and nothing else', () => {
+test('quiet commands reply only with unexpected outcomes', () => {
   const bench = new Bench();
   const key = { key: 'k' };
   assert.deepEqual(
@@ -100,7 +100,7 @@ test('what is quiet answers what nobody expects, and nothing else', () => {
   ]);
 });
 
-test('a version in the request must be that of the key', () => {
+test('a version in the request must match that of the key', () => {
   const bench = new Bench();
   const [first] = bench.says(set('k', '1'));
   const cas = first?.cas ?? 0n;
@@ -136,7 +136,7 @@ test('a version in the request must be that of the key', () => {
   );
 });
 
-test('a number that is not there is made, unless the client wants none', () => {
+test('incr and decr create a missing key unless the client opts out', () => {
   const bench = new Bench();
   const count = (opcode: number, by: bigint, initial: bigint, exptime: number): string =>
     packet(opcode, { key: 'n', extras: numbers(by, initial, exptime) });
@@ -167,7 +167,7 @@ test('a number that is not there is made, unless the client wants none', () => {
   );
 });
 
-test('touch and its kin give a key another time to live, and tell its version as it was', () => {
+test('touch and gat change the time to live and keep the version', () => {
   const bench = new Bench();
   bench.says(set('k', 'v', { extras: numbers(7, 0) }));
   const touch = (opcode: number, exptime: number): string =>
@@ -183,7 +183,7 @@ test('touch and its kin give a key another time to live, and tell its version as
   ]);
 });
 
-test('the others: append, prepend, flush, version, stat, and what is not there', () => {
+test('append, prepend, flush, version, stat and unknown commands get the expected replies', () => {
   const bench = new Bench();
   const append = [packet(APPEND, { key: 'k', value: 'c' }), packet(PREPEND, { key: 'k', value: 'a' })];
   assert.equal(bench.says(set('k', 'b'), ...append, packet(GET, { key: 'k' })).at(-1)?.value, 'abc');
@@ -195,7 +195,7 @@ test('the others: append, prepend, flush, version, stat, and what is not there',
   const stats = bench.says(packet(STAT));
   const valueOf = (name: string): string | undefined => stats.find(({ key }) => key === name)?.value;
   assert.deepEqual([valueOf('pid'), valueOf('cmd_set'), valueOf('cmd_flush')], ['7', '3', '1']);
-  assert.deepEqual(stats.at(-1), { opcode: STAT }, 'an empty one ends them');
+  assert.deepEqual(stats.at(-1), { opcode: STAT }, 'an empty packet ends the statistics');
   assert.deepEqual(bench.says(packet(STAT, { key: 'items' }), packet(STAT, { key: 'nothing' })), [
     { opcode: STAT, key: 'items:1:number', value: '3' },
     { opcode: STAT },
@@ -206,7 +206,7 @@ test('the others: append, prepend, flush, version, stat, and what is not there',
   ]);
 });
 
-test('quit ends the connection behind what was asked before, with an answer unless it is quiet', () => {
+test('quit closes the connection after earlier requests, and replies unless it is quiet', () => {
   for (const opcode of [QUIT, QUITQ]) {
     const bench = new Bench();
     const answers = bench.says(packet(GETK, { key: 'k' }), packet(opcode), packet(NOOP));
@@ -215,7 +215,7 @@ test('quit ends the connection behind what was asked before, with an answer unle
   }
 });
 
-test('requests that arrive together are one batch of writes and one read', () => {
+test('requests that arrive together form one batch of writes and one read', () => {
   const bench = new Bench();
   bench.send(set('a', '1') + set('b', '2') + packet(GETQ, { key: 'a' }) + packet(NOOP));
   assert.deepEqual(bench.service.waitingWrites, [2]);
@@ -223,7 +223,7 @@ test('requests that arrive together are one batch of writes and one read', () =>
   assert.equal(bench.stream.writes, 2);
 });
 
-test('a client can tell what surely did not happen, also of a quiet request', () => {
+test('a client can distinguish "not executed" from an unknown outcome, even for a quiet request', () => {
   const bench = new Bench();
   const setQuietly = packet(SETQ, { key: 'k', extras: never });
   const answers = (): unknown[] => packets(bench.settle()).map(({ status, value }) => [status, value]);
@@ -242,10 +242,10 @@ test('a client can tell what surely did not happen, also of a quiet request', ()
     answers().map((answer) => (answer as unknown[])[0]),
     [status.internal],
   );
-  assert.equal(bench.stream.ended, true, 'nothing may overtake what may still be executed');
+  assert.equal(bench.stream.ended, true, 'no request may overtake one that can still execute');
 });
 
-test('the first byte tells the protocol, and the port serves both', () => {
+test('the first byte selects the text or the binary protocol', () => {
   const text = new MemcachedBench();
   text.send('set ', '\x80 0 0 1\r\nx\r\n');
   assert.equal(text.settle(), 'STORED\r\n');

@@ -8,7 +8,7 @@ import { ManualClock } from '../text/connection.test-support.ts';
 const unknown = new KvraftError('TIMEOUT', 'no majority', { outcome: 'unknown' });
 const notApplied = new KvraftError('OVERLOADED', 'too much to do', { outcome: 'not-applied' });
 
-test('requests that arrive together are one batch of writes and one read, answered in one piece', () => {
+test('requests that arrive together form one batch of writes and one read, with batched replies', () => {
   const bench = new Bench();
   bench.send('set a 1 0 1\r\nx\r\nset b 2 0 1\r\ny\r\nget a b c\r\nversion\r\nget a\r\n');
   assert.deepEqual(bench.service.waitingWrites, [2]);
@@ -18,10 +18,10 @@ test('requests that arrive together are one batch of writes and one read, answer
     'STORED\r\nSTORED\r\nVALUE a 1 1\r\nx\r\nVALUE b 2 1\r\ny\r\nEND\r\n' +
       'VERSION 1.6.18\r\nVALUE a 1 1\r\nx\r\nEND\r\n',
   );
-  assert.equal(bench.stream.writes, 2, 'one when the writes are answered, one when the reads are');
+  assert.equal(bench.stream.writes, 2, 'one write for the replies to the writes, and one for the reads');
 });
 
-test('what is read back is written apart, so that later requests do not show in it', () => {
+test('an operation that returns a value is written separately, so that later requests do not affect its reply', () => {
   const bench = new Bench();
   bench.ask('set a 0 0 1\r\n1\r\n');
   bench.send('gat 100 a\r\nset a 0 0 1\r\n2\r\ngat 0 a b\r\n');
@@ -29,7 +29,7 @@ test('what is read back is written apart, so that later requests do not show in 
   assert.equal(bench.settle(), 'VALUE a 0 1\r\n1\r\nEND\r\nSTORED\r\nVALUE a 0 1\r\n2\r\nEND\r\n');
 });
 
-test('a key that is read back and gone behind that can be read back once', () => {
+test('a key that a request returns and expires is returned only once', () => {
   const bench = new Bench();
   bench.ask('set a 0 0 1\r\n1\r\n');
   assert.equal(bench.ask('gat -1 a a\r\n'), 'VALUE a 0 1\r\n1\r\nEND\r\n');
@@ -37,7 +37,7 @@ test('a key that is read back and gone behind that can be read back once', () =>
   assert.equal(bench.ask('ma a T-1 t v\r\nma a\r\n'), 'VA 1 t0\r\n2\r\nNF\r\n');
 });
 
-test('it can be read back, too, in the millisecond in which other keys were dropped', () => {
+test('a key is returned by the request that expires it, even in the millisecond in which other keys expired', () => {
   const bench = new Bench();
   bench.ask('set a 0 0 1\r\n1\r\nset b 0 -1 1\r\n2\r\n');
   bench.service.expire();
@@ -46,7 +46,7 @@ test('it can be read back, too, in the millisecond in which other keys were drop
   assert.equal(bench.ask('mg a T-1 v\r\nmg a v\r\n'), 'VA 1\r\n1\r\nEN\r\n');
 });
 
-test('each long value that is read back begins another group, as its operation may wait for another log entry', () => {
+test('each large value that is returned starts a new group, because its operation may wait for another log entry', () => {
   const bench = new Bench();
   bench.ask('set short 0 0 1\r\n1\r\n');
   bench.ask(`set long 0 0 70000\r\n${'x'.repeat(70_000)}\r\n`);
@@ -60,7 +60,7 @@ test('each long value that is read back begins another group, as its operation m
   assert.deepEqual(groups, [2, 1, 2]);
 });
 
-test('a retrieval of which a part could not be read is an error, and does not look like misses', () => {
+test('a partly failed retrieval is reported as an error, not as misses', () => {
   const bench = new Bench({ unsentBytesMax: 1_000 });
   bench.ask(`set a 0 0 900\r\n${'x'.repeat(900)}\r\n`);
   bench.stream.stalled = true;
@@ -68,7 +68,7 @@ test('a retrieval of which a part could not be read is an error, and does not lo
   bench.service.finishOne();
   bench.stream.stalled = false;
   bench.stream.drain(bench.connection);
-  assert.equal(bench.service.waitingReads, 1, 'the rest is read when there is room');
+  assert.equal(bench.service.waitingReads, 1, 'the rest is read when there is capacity');
   bench.service.failOne(notApplied);
   assert.equal(
     bench.settle().replace(/VALUE a 0 900\r\nx*\r\n/g, 'A '),
@@ -76,7 +76,7 @@ test('a retrieval of which a part could not be read is an error, and does not lo
   );
 });
 
-test('behind a write whose outcome is unknown nothing is executed, and the connection ends', () => {
+test('after a write with an unknown outcome, nothing more executes and the connection closes', () => {
   const bench = new Bench();
   bench.send('set a 0 0 1\r\nx\r\n');
   bench.send('set b 0 0 1\r\nx\r\nget b\r\n');
@@ -86,7 +86,7 @@ test('behind a write whose outcome is unknown nothing is executed, and the conne
   assert.equal(bench.service.get('b'), undefined);
 });
 
-test('behind one that was surely not executed the connection goes on', () => {
+test('the connection continues after a write that was not executed', () => {
   const bench = new Bench();
   bench.send('set a 0 0 1\r\nx\r\nset b 0 0 1 noreply\r\nx\r\n');
   bench.service.failOne(notApplied);
@@ -97,7 +97,7 @@ test('behind one that was surely not executed the connection goes on', () => {
   assert.equal(bench.ask('set a 0 0 1\r\nx\r\n'), 'STORED\r\n');
 });
 
-test('a meta get reads as long as it changes nothing', () => {
+test('a meta get that changes nothing is served as a read', () => {
   const bench = new Bench();
   bench.ask('set a 7 100 1\r\nx\r\n');
   bench.send('mg a v t f N30 R5\r\n');
@@ -105,7 +105,7 @@ test('a meta get reads as long as it changes nothing', () => {
   assert.equal(bench.settle(), 'VA 1 t100 f7\r\nx\r\n');
 });
 
-test('of all who find a key missing, stale or near its end, one wins', () => {
+test('exactly one client wins a key that is missing, stale or about to expire', () => {
   const bench = new Bench();
   assert.equal(bench.ask('mg a N30 v t\r\nmg a N30\r\nmg a\r\n'), 'VA 0 t30 W\r\n\r\nHD Z\r\nHD Z\r\n');
   assert.equal(
@@ -118,7 +118,7 @@ test('of all who find a key missing, stale or near its end, one wins', () => {
   );
 });
 
-test('the misses that are to be made are made together', () => {
+test('misses that create their keys are written in one batch', () => {
   const bench = new Bench();
   bench.send('mg a N30\r\nmg b N30\r\nmg b N30\r\nmg c\r\n');
   bench.service.finishOne();
@@ -126,7 +126,7 @@ test('the misses that are to be made are made together', () => {
   assert.equal(bench.settle(), 'HD W\r\nHD W\r\nHD Z\r\nEN\r\n');
 });
 
-test('an absolute time is measured by the wall clock, once', () => {
+test('an absolute expiry time is converted once, using the wall clock', () => {
   const bench = new Bench();
   bench.ask('set a 0 1700000100 1\r\nx\r\n');
   bench.wallMs += 1e9;
@@ -134,7 +134,7 @@ test('an absolute time is measured by the wall clock, once', () => {
   assert.equal(bench.ask('touch a 1700000100\r\nadd a 0 0 1\r\ny\r\n'), 'TOUCHED\r\nSTORED\r\n');
 });
 
-test('a client that does not read gets no more executed', () => {
+test('no further requests execute for a client that does not read', () => {
   const bench = new Bench({ unsentBytesMax: 1_000 });
   bench.ask(`set a 0 0 900\r\n${'x'.repeat(900)}\r\n`);
   bench.stream.stalled = true;
@@ -144,7 +144,7 @@ test('a client that does not read gets no more executed', () => {
   assert.equal(bench.stream.paused, true);
 });
 
-test('statistics count what clients did, until they are reset', () => {
+test('statistics count requests until they are reset', () => {
   const bench = new Bench();
   bench.ask(
     'set a 0 0 1\r\n1\r\nget a b\r\nincr a 1\r\nincr b 1\r\ndelete b\r\ntouch a 0\r\ncas a 0 0 1 99\r\nx\r\n',
@@ -170,7 +170,7 @@ test('statistics count what clients did, until they are reset', () => {
   assert.equal(bench.ask('stats items\r\nstats nothing\r\n'), 'STAT items:1:number 3\r\nEND\r\nERROR\r\n');
 });
 
-test('tools that look into a memcached get all keys, as they read them', () => {
+test('metadump, mgdump and cachedump list all keys in the formats of memcached', () => {
   const bench = new Bench();
   bench.wallMs = 1_700_000_000_000;
   const none = bench.ask('lru_crawler metadump all\r\nlru_crawler mgdump hash\r\nstats cachedump 1 0\r\n');
@@ -190,7 +190,7 @@ test('tools that look into a memcached get all keys, as they read them', () => {
   assert.equal(faults, 'CLIENT_ERROR bad command line\r\nCLIENT_ERROR bad command line format\r\nERROR\r\n');
 });
 
-test('a long list of keys is made in pieces, each when the one before is on its way', () => {
+test('a long key list is built page by page as the client reads it', () => {
   const bench = new Bench();
   const count = 5_000;
   for (let i = 0; i < count; i++) bench.send(`set ${i} 0 0 1 noreply\r\nx\r\n`);
@@ -210,10 +210,10 @@ test('a long list of keys is made in pieces, each when the one before is on its 
     keys.toSorted((a, b) => a - b),
     Array.from({ length: count }, (_, i) => i),
   );
-  assert.ok(received.endsWith('\nEND\r\nMN\r\n'), 'in its place among the answers');
+  assert.ok(received.endsWith('\nEND\r\nMN\r\n'), 'the list keeps its position among the replies');
 });
 
-test('a list that cannot be finished ends the connection, as whoever reads it waits for its end', () => {
+test('a key list that cannot be finished closes the connection, so that the client does not wait for its end', () => {
   const bench = new Bench();
   bench.send('lru_crawler metadump all\r\nmn\r\n');
   bench.service.failOne(notApplied);
@@ -221,14 +221,14 @@ test('a list that cannot be finished ends the connection, as whoever reads it wa
   assert.equal(bench.stream.ended, true);
 });
 
-test('quit ends the connection behind what was asked before', () => {
+test('quit closes the connection after earlier requests', () => {
   const bench = new Bench();
   bench.send('get a\r\nquit\r\nget a\r\n');
   assert.equal(bench.settle(), 'END\r\n');
   assert.equal(bench.stream.ended, true);
 });
 
-test('under pressure a long line is not read on: it may become far more than it takes', () => {
+test('under memory pressure a long line is paused, because it can expand into many requests', () => {
   const admission = new Admission({ clock: new ManualClock(), inFlightBytesMax: 100_000 });
   const half = `et ${'a '.repeat(20_000)}`;
   const benches = Array.from({ length: 4 }, () => new Bench({ admission }));

@@ -10,12 +10,12 @@ import { MemcachedHandler, type MemcachedHandlerSetup } from './memcached-handle
 import { RequestConnection, type RequestConnectionSetup } from '../../listeners/request-connection.ts';
 import { FirstByteConnection } from '../first-byte-connection.ts';
 
-/** What the connections of one listener have in common. */
+/** The settings that all connections of a listener share. */
 export interface MemcachedConnectionSetup extends RequestConnectionSetup, MemcachedHandlerSetup {
   readonly requestLimits: MemcachedLimits;
 }
 
-/** A connection that speaks memcached's text protocol or, if it begins with a packet, the binary one. */
+/** Creates a connection for memcached's text protocol, or for the binary one if the first byte is its magic. */
 export const connectMemcached = (
   setup: MemcachedConnectionSetup,
   stream: ConnectionStream,

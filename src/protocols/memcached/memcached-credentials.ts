@@ -1,10 +1,10 @@
-/** Names and passwords as memcached's clients send them. */
+/** Parses the credentials that memcached clients send. */
 import type { Credentials } from '../../wire/credentials.ts';
 
-/** What one of them takes, at most. */
+/** The size limit for a user name and password together. */
 const CREDENTIALS_BYTES_MAX = 16 * 1_024;
 
-/** Those of a `set` that logs in: the user, a blank and the password. Null: the value is no such thing. */
+/** Parses the value of a login `set`: the user, a space and the password. Returns null if it is malformed. */
 export function credentialsOfSet(value: Uint8Array): Credentials | null {
   const text = textOf(value);
   const blank = text?.indexOf(' ') ?? -1;
@@ -12,8 +12,8 @@ export function credentialsOfSet(value: Uint8Array): Credentials | null {
 }
 
 /**
- * Those of SASL's mechanism PLAIN: whom to act as, the user and the password, with a zero byte between them (RFC 4616). Null: they are
- * none, or somebody wants to act as another.
+ * Parses SASL PLAIN (RFC 4616): the authorization identity, user and password, separated by zero bytes.
+ * Returns null if it is malformed or the client wants to act as another user.
  */
 export function credentialsOfPlain(value: Uint8Array): Credentials | null {
   const [actsAs, user, password, ...more] = textOf(value)?.split('\0') ?? [];

@@ -9,7 +9,7 @@ export interface DumpedKey {
   readonly key: string;
   readonly valueBytes: number;
   readonly version: number;
-  /** By the wall clock, in seconds; 0: never. */
+  /** The expiry time in Unix seconds, or 0 if the key does not expire. */
   readonly expiresAtS: number;
 }
 
@@ -18,15 +18,15 @@ interface Form {
   readonly end: string;
 }
 
-/** What a page holds at most: its values are read, too. */
+/** The limits of one page. The byte limit applies because values are read too. */
 const pageKeysMax = 1_000;
 const pageBytesMax = 1_024 * 1_024;
 
-/** Bytes of keys that would not stand in a line as one word. */
+/** Key bytes that cannot appear within a token of a line. */
 // oxlint-disable-next-line no-control-regex -- these are what it is about
 const unprintable = /[\0-\x20\x7f]/;
 
-/** As memcached writes them, whose classes and times of access mean nothing here. */
+/** memcached's output formats. Slab classes and access times have no meaning here, so they are constants. */
 const forms: { readonly [F in DumpRequest['form']]: Form } = {
   metadump: {
     line: ({ key, valueBytes, version, expiresAtS }) =>
@@ -45,11 +45,14 @@ const forms: { readonly [F in DumpRequest['form']]: Form } = {
   },
 };
 
-/** Lists of all keys that the client may read, for tools that look into a memcached: page by page, as the client reads them. */
+/**
+ * Lists all keys that the client can read, for tools that inspect memcached. Each page is built when the
+ * client has capacity for it.
+ */
 export class MemcachedDump {
   readonly #clock: Clock;
   readonly #replies: MemcachedReplies;
-  /** Where the next page begins, and how many keys have gone before it. */
+  /** The start of the next page, and the number of keys listed so far. */
   #next = '';
   #count = 0;
 
@@ -58,7 +61,7 @@ export class MemcachedDump {
     this.#replies = replies;
   }
 
-  /** Answers with one page. */
+  /** Replies with one page. */
   answer({ form, limit }: DumpRequest, view: ReadView): AfterAnswer {
     const { line, end } = forms[form];
     const query = {

@@ -30,7 +30,7 @@ export interface MemcachedHandlerSetup {
 
 type Retrieval = Extract<MemcachedRequest, { readonly kind: 'get' | 'gat' }>;
 
-/** The requests of memcached's text protocol: what each asks for, and how it is answered. Any server executes them. */
+/** Plans and answers the requests of memcached's text protocol. Any server can execute them. */
 export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
   readonly #clock: Clock;
   readonly #replies: MemcachedReplies;
@@ -39,9 +39,11 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
   readonly #dump: MemcachedDump;
   readonly #principal: Principal;
   readonly #gate: Gate;
-  /** The client has logged in here. If that does not hold any more, its values must not be taken for passwords. */
+  /**
+   * True once the client has logged in. If the login is revoked later, its values must not be mistaken for passwords.
+   */
   #hasLoggedIn = false;
-  /** Why a key of the line that is being answered could not be read: its answer must not end as if all had been. */
+  /** The error for a key of the current retrieval line. The reply must not end as if all keys had been read. */
   #retrievalError: KvraftError | null = null;
 
   constructor(
@@ -66,7 +68,7 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
     return opOf(request, this.#clock.wallMs()) ?? 'read';
   }
 
-  /** Whether a `set` is to show who the client is, as in a memcached that was started with `-Y`. */
+  /** True if a `set` carries credentials, as in a memcached started with `-Y`. */
   get #awaitsLogin(): boolean {
     return this.#gate.access.isOn && this.#principal.userId === 0 && !this.#hasLoggedIn;
   }
@@ -75,8 +77,8 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
     if (request.kind === 'stats') {
       this.#replies.line(statsLines(request.group, this.#stats.of(request.group)));
     } else if (request.kind === 'line' && request.text !== '') this.#replies.line(request.text);
-    // It was no login, and nobody is asked for one any more.
-    else if (request.kind === 'set') return this.#fail(request, unauthenticated('this is no login'));
+    // The `set` was expected to be a login, but had no valid credentials.
+    else if (request.kind === 'set') return this.#fail(request, unauthenticated('the value does not contain credentials'));
     return 'go-on';
   }
 
@@ -120,7 +122,7 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
       this.#endRetrieval(request);
     } else if (request.kind === 'dump') {
       if (outcome.ok) return this.#dump.answer(request, outcome);
-      // A tool that waits for the end of the list sees the connection end instead.
+      // Close the connection, or a tool would wait forever for the end of the list.
       this.#replies.line(errorLine(outcome.error));
       return 'end';
     } else {
@@ -156,7 +158,10 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
     }
   }
 
-  /** Behind what may have been executed, or may still be, nothing may follow that could overtake it. */
+  /**
+   * Closes the connection after an unknown outcome, so that no later request can overtake a write that may
+   * still execute.
+   */
   #fail(request: MemcachedRequest, error: KvraftError): AfterAnswer {
     const after = error.outcome === 'unknown' || this.#isShutOut(error) ? 'end' : 'go-on';
     if ('noreply' in request && request.noreply) return after;
@@ -169,7 +174,7 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
     return after;
   }
 
-  /** Clients log in when they connect: whoever has to do it anew has to connect again. */
+  /** Clients log in when they connect, so one whose login was revoked must reconnect. */
   #isShutOut({ code }: KvraftError): boolean {
     return this.#hasLoggedIn && code === 'UNAUTHENTICATED';
   }
@@ -188,7 +193,7 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
     this.#item(request, record);
   }
 
-  /** Returns whether the key stands as the operation left it. */
+  /** Returns false if the key has changed since the operation executed. */
   #getAndTouch(request: Retrieval, { status, version, record }: WriteResult): boolean {
     if (status !== 'not-found' && record?.version !== version) return false;
     this.#item(request, record);

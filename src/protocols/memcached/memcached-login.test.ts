@@ -15,7 +15,7 @@ const SASL_LIST = 0x20;
 const SASL_AUTH = 0x21;
 const SASL_STEP = 0x22;
 
-/** A connection to a server that asks everybody who he is. */
+/** A server that requires authentication. */
 class Guarded {
   readonly clock = new ManualClock();
   readonly store = new GuardedStore(this.clock);
@@ -25,7 +25,7 @@ class Guarded {
     return new MemcachedBench({ clock: this.clock, service });
   }
 
-  /** What a connection answers, however long that takes. */
+  /** Sends a request and returns the reply, advancing the clock as needed. */
   ask(bench: MemcachedBench, request: string): string {
     bench.send(request);
     return this.settle(bench);
@@ -42,7 +42,7 @@ const set = (key: string, value: string, more = ''): string =>
 const utf8 = (text: string): string => Buffer.from(text, 'utf8').toString('latin1');
 const login = (user: string, password: string): string => set('auth', utf8(`${user} ${password}`));
 
-test('in text, the first set says who a client is, and until then there is nothing for it', () => {
+test('in the text protocol, the first set authenticates the client, and earlier requests are refused', () => {
   const guarded = new Guarded();
   const { store } = guarded;
   const client = guarded.connect();
@@ -53,14 +53,14 @@ test('in text, the first set says who a client is, and until then there is nothi
   assert.equal(guarded.ask(client, login('app', 'wrong')), 'CLIENT_ERROR authentication failure\r\n');
   assert.equal(guarded.ask(client, login('nobody', 'secret')), 'CLIENT_ERROR authentication failure\r\n');
   assert.equal(guarded.ask(client, login('app', 'pässword')), 'STORED\r\n');
-  assert.equal(store.machine.keyCount, 0, 'a password is stored nowhere');
+  assert.equal(store.machine.keyCount, 0, 'the password is not stored');
   assert.equal(
     guarded.ask(client, set('app/1', 'ada secret') + 'get app/1\r\n'),
     'STORED\r\nVALUE app/1 0 10\r\nada secret\r\nEND\r\n',
   );
 });
 
-test('a login and what comes right behind it may arrive together', () => {
+test('a login can be pipelined with the requests after it', () => {
   const guarded = new Guarded();
   const client = guarded.connect();
   const input = `version\r\n${login('app', 'pässword')}${set('app/1', 'x', ' noreply')}get app/1\r\n${set('other', 'x')}`;
@@ -71,7 +71,7 @@ test('a login and what comes right behind it may arrive together', () => {
   assert.equal(guarded.store.valueOf('other'), null);
 });
 
-test('who is known does what he may, and what is refused is not done', () => {
+test('an authenticated client can do what its permissions allow, and denied requests have no effect', () => {
   const guarded = new Guarded();
   const { store } = guarded;
   const admin = guarded.connect();
@@ -98,7 +98,7 @@ test('who is known does what he may, and what is refused is not done', () => {
     keys.map((key) => store.valueOf(key)),
     ['1', '1', '1', '1'],
   );
-  assert.equal(guarded.ask(client, 'get app/1 secrets/a\r\n').endsWith(denied), true, 'no miss is told');
+  assert.equal(guarded.ask(client, 'get app/1 secrets/a\r\n').endsWith(denied), true, 'a denial is not reported as a miss');
   const dump = guarded.ask(client, 'lru_crawler metadump all\r\n');
   assert.deepEqual(
     [...dump.matchAll(/key=(\S+)/g)].map(([, key]) => key),
@@ -109,15 +109,15 @@ test('who is known does what he may, and what is refused is not done', () => {
   assert.match(guarded.ask(client, 'stats\r\n'), /STAT pid/);
 });
 
-test('a token does in the place of a password, until it is removed or ends', () => {
+test('a token works as a password until it is removed or expires', () => {
   for (const ttlMs of [0, 5_000]) {
     const guarded = new Guarded();
     const token = guarded.store.addToken('app', ttlMs);
     const client = guarded.connect();
-    assert.match(guarded.ask(client, login('ada', token.text)), /failure/, 'it is not hers');
+    assert.match(guarded.ask(client, login('ada', token.text)), /failure/, 'the token belongs to another user');
     assert.equal(guarded.ask(client, login('app', token.text) + set('app/1', 'x')), 'STORED\r\nSTORED\r\n');
     token.end();
-    // Taken for a password, a value would be told to whoever looks at failures.
+    // A value that was mistaken for credentials would leak into the log of failed logins.
     assert.equal(guarded.ask(client, set('app/1', 'app pässword')), 'CLIENT_ERROR unauthenticated\r\n');
     assert.equal(client.stream.ended, true, 'clients log in when they connect');
     assert.match(guarded.ask(guarded.connect(), login('app', token.text)), /failure/);
@@ -125,7 +125,7 @@ test('a token does in the place of a password, until it is removed or ends', () 
   }
 });
 
-test('a right that is taken away while a write is under way is not used any more', () => {
+test('a permission that is revoked while a write is in flight no longer applies to it', () => {
   const guarded = new Guarded();
   const client = guarded.connect();
   guarded.ask(client, login('app', 'pässword') + set('app/1', 'old'));
@@ -143,7 +143,7 @@ const plain = (user: string, password: string, actsAs = ''): string =>
   packet(SASL_AUTH, { key: 'PLAIN', value: utf8([actsAs, user, password].join('\0')) });
 const setPacket = (key: string, value: string): string => packet(SET, { key, value, extras: '\0'.repeat(8) });
 
-test('in packets, SASL says who a client is; who does not begin with it is cut off', () => {
+test('the binary protocol authenticates with SASL, and disconnects a client that skips it', () => {
   const guarded = new Guarded();
   const says = (client: MemcachedBench, request: string): unknown[] =>
     packets(guarded.ask(client, request)).map(({ status: code, value }) => (code === 0 ? value : code));
@@ -182,7 +182,7 @@ test('in packets, SASL says who a client is; who does not begin with it is cut o
   assert.equal(guarded.store.valueOf('app/1'), 'x');
 });
 
-test('as long as nobody is asked who he is, passwords do no harm', () => {
+test('credentials are harmless while authentication is disabled', () => {
   const guarded = new Guarded();
   guarded.store.change({ action: 'switch', on: false });
   const client = guarded.connect();
@@ -194,6 +194,6 @@ test('as long as nobody is asked who he is, passwords do no harm', () => {
     [status.unknownCommand, status.unknownCommand, 0],
   );
   assert.equal(guarded.ask(guarded.connect(), login('ada', 'wrong')), 'STORED\r\n');
-  assert.equal(guarded.store.valueOf('auth'), 'ada wrong', 'it is a value like others');
-  assert.equal(guarded.store.gate.unknown.get(''), 1, 'only the second one has shown no name');
+  assert.equal(guarded.store.valueOf('auth'), 'ada wrong', 'the credentials are stored like any other value');
+  assert.equal(guarded.store.gate.unknown.get(''), 1, 'only the second client counts as anonymous');
 });

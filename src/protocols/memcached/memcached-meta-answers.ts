@@ -6,14 +6,14 @@ import type { ReadRecord, ReadView, WriteResult } from '../../service/kv-service
 import { metaCodeOf } from './memcached-answers.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
 
-/** What a meta command answers with, as far as it is known. */
+/** The available data for the reply to a meta command. */
 interface MetaFacts {
-  /** The key as it stands. */
+  /** The key's current record. */
   readonly record?: ReadRecord;
   readonly version?: number;
-  /** When it expires, where the record is not known. */
+  /** The expiry time, if the record is not available. */
   readonly expiresAtMs?: number;
-  /** Log time that what is left to live is counted from. */
+  /** The log time from which the remaining TTL is computed. */
   readonly stampMs?: number;
 }
 
@@ -27,19 +27,19 @@ export class MemcachedMetaAnswers {
     this.#stats = stats;
   }
 
-  /** `me`, where the key can be read. */
+  /** Answers `me`. */
   debug(request: MetaRequest, view: ReadView): void {
     const record = view.get(request.key);
     this.#stats.count('cmd_meta');
     this.#replies.line(record === undefined ? 'EN' : debugLine(request, record, view.stampMs));
   }
 
-  /** `mg`, where the key can be read. */
+  /** Answers an `mg` that only reads. */
   read(request: MetaRequest, view: ReadView): void {
     this.#get(request, view.get(request.key), false, view.stampMs);
   }
 
-  /** `mg` by its operation. Returns whether the value is still the one that this found. */
+  /** Answers an `mg` that executed an operation. Returns false if the value has changed since. */
   visited(request: MetaRequest, result: WriteResult, stampMs: number): boolean {
     const { status, version, record, expiresAtMs = 0, marks = 0 } = result;
     // Creating a missing key needs storage.
@@ -48,13 +48,13 @@ export class MemcachedMetaAnswers {
       return true;
     }
     if (status !== 'not-found' && record?.version !== version) return false;
-    // Later operations may have changed the rest.
+    // Use the operation's expiry and marks, because later operations may have changed them.
     const found = record === undefined ? undefined : { ...record, expiresAtMs, marks };
     this.#get(request, found, status === 'won', stampMs);
     return true;
   }
 
-  /** `ms` and `md`. */
+  /** Answers `ms` and `md`. */
   done(request: MetaRequest | MetaSetRequest, { status, version }: WriteResult): void {
     const { flags } = request;
     const isDone = status === 'ok' || status === 'deleted';
@@ -65,7 +65,7 @@ export class MemcachedMetaAnswers {
     else this.#replies.meta(code, metaFlagsOf(request, { version: isDone ? version : 0 }), null);
   }
 
-  /** `ma` */
+  /** Answers `ma`. */
   counted(request: MetaRequest, result: WriteResult, stampMs: number): void {
     const { status, version, value, expiresAtMs } = result;
     const { flags } = request;
@@ -78,7 +78,7 @@ export class MemcachedMetaAnswers {
     return this.#replies.meta(number === null ? 'HD' : 'VA', metaFlagsOf(request, facts), number);
   }
 
-  /** `wins`: this answer tells so. */
+  /** `wins` is true if this client won the right to recache the key. */
   #get(request: MetaRequest, record: ReadRecord | undefined, wins: boolean, stampMs: number): void {
     this.#stats.count('cmd_get');
     this.#stats.count(record === undefined ? 'get_misses' : 'get_hits');
@@ -92,7 +92,7 @@ export class MemcachedMetaAnswers {
   }
 }
 
-/** The flags of an answer, each behind a blank: those that were asked for, in their order, as far as they apply. */
+/** Formats the requested flags that apply, in request order, each preceded by a space. */
 function metaFlagsOf(request: MetaRequest | MetaSetRequest, facts: MetaFacts): string {
   let text = '';
   for (const flag of request.flags.returns) {
@@ -123,7 +123,7 @@ function flagOf(flag: string, request: MetaRequest | MetaSetRequest, facts: Meta
   }
 }
 
-/** Stale, won by another, won by this one: what a meta get answers without being asked. */
+/** The flags that a meta get returns unasked: `Z` (won by another client), `X` (stale) and `W` (won by this client). */
 function marksOf({ marks = 0 }: ReadRecord, wins: boolean): string {
   let text = '';
   if ((marks & mark.won) !== 0 && !wins) text += ' Z';
@@ -131,18 +131,18 @@ function marksOf({ marks = 0 }: ReadRecord, wins: boolean): string {
   return wins ? `${text} W` : text;
 }
 
-/** As it was asked for. */
+/** The key in the encoding of the request. */
 function keyOf({ key, flags }: MetaRequest | MetaSetRequest): string {
   return flags.base64 ? `${Buffer.from(key, 'latin1').toString('base64')} b` : key;
 }
 
-/** −1 for a key that does not expire, 0 for one that a command has just made expire. */
+/** Returns −1 for a key that does not expire, and 0 for one that the command has just expired. */
 function secondsLeft(expiresAtMs: number, stampMs: number): number {
   if (expiresAtMs === 0) return -1;
   return expiresAtMs <= stampMs ? 0 : remainingSeconds(expiresAtMs, stampMs);
 }
 
-/** The answer to `me`. Times of access are not kept: no read changes anything. */
+/** The reply to `me`. Access times are not tracked, because reads never modify the store. */
 function debugLine(request: MetaRequest, record: ReadRecord, stampMs: number): string {
   const key = request.flags.base64 ? Buffer.from(request.key, 'latin1').toString('base64') : request.key;
   const { version, value, expiresAtMs } = record;

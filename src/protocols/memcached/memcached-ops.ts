@@ -11,8 +11,8 @@ import { ttlOf } from './wire/memcached-requests.ts';
 import type { ReadRecord, WriteOp } from '../../service/kv-service.ts';
 
 /**
- * What a request does to the store; null if it is a read, or does nothing. `wallMs` is the server's wall clock, by
- * which absolute times become durations, here and once.
+ * Returns the store operation for a request, or null if it only reads or does nothing. Absolute expiry times
+ * are converted to durations once, here, using the server's wall clock `wallMs`.
  */
 export function opOf(request: MemcachedRequest, wallMs: number): WriteOp | null {
   switch (request.kind) {
@@ -66,14 +66,16 @@ export function flushOp({ exptime }: Pick<FlushRequest, 'exptime'>, wallMs: numb
   return delayMs > 0 ? { op: 'flush', delayMs } : { op: 'flush' };
 }
 
-/** What a meta get changes, or may. */
+/** The operation for a meta get that may modify its key. */
 function visitOp({ key, flags }: MetaRequest, wallMs: number): WriteOp {
   const ttl = (exptime: number | null): number | null => (exptime === null ? null : ttlOf(exptime, wallMs));
   const recacheMs = Math.max(0, ttl(flags.recache) ?? 0);
   return { op: 'visit', key, ttlMs: ttl(flags.exptime), vivifyTtlMs: ttl(flags.vivify), recacheMs };
 }
 
-/** What a meta get changes after all, by how its key stands at log time `stampMs`; null: it only reads. */
+/**
+ * Returns the operation that a meta get needs given its key's state at log time `stampMs`, or null if it only reads.
+ */
 export function escalatedOp(
   request: MetaRequest,
   record: Pick<ReadRecord, 'expiresAtMs' | 'marks'> | undefined,

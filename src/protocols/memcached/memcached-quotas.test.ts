@@ -6,7 +6,7 @@ import { faultOf } from './memcached-binary-answers.ts';
 import { MemcachedBench } from './memcached.test-support.ts';
 import { binaryStatus } from './wire/memcached-binary-requests.ts';
 
-test('past a quota the server says so, and nothing was done', () => {
+test('a request that exceeds a quota gets an error and has no effect', () => {
   const clock = new ManualClock();
   const store = new GuardedStore(clock);
   store.change(

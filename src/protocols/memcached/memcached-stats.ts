@@ -3,16 +3,16 @@ import type { WriteResult } from '../../service/kv-service.ts';
 
 export type Stat = readonly [name: string, value: number | string];
 
-/** What the server knows of itself, for `stats`. */
+/** The server's data for `stats`. */
 export interface MemcachedFacts {
-  /** The general statistics, in their order. */
+  /** The general statistics, in output order. */
   general(): readonly Stat[];
   settings(): readonly Stat[];
-  /** Keys that are there. */
+  /** The number of keys. */
   items(): number;
 }
 
-/** What is counted since the start or the last `stats reset`, by the names that memcached has for it. */
+/** The counters since startup or the last `stats reset`, under memcached's names. */
 const counterNames = [
   'cmd_get',
   'cmd_set',
@@ -52,7 +52,7 @@ export class MemcachedStats {
     this.#counts.set(counter, (this.#counts.get(counter) ?? 0) + 1);
   }
 
-  /** A request whose operation ended. */
+  /** Counts a request whose operation has completed. */
   countResult({ kind }: Pick<MemcachedRequest, 'kind'>, { status }: WriteResult): void {
     const done = status === 'ok' || status === 'deleted' || status === 'won';
     const missed = status === 'not-found';
@@ -92,7 +92,7 @@ export class MemcachedStats {
     for (const name of counterNames) this.#counts.set(name, 0);
   }
 
-  /** Those of a group, by the name that `stats` has for it; '': the general ones. Null: there is no such group. */
+  /** Returns the statistics of a `stats` group ('' for the general ones), or null if the group does not exist. */
   of(group: string): readonly Stat[] | null {
     const items = this.#facts.items();
     switch (group) {
@@ -121,7 +121,7 @@ export class MemcachedStats {
     }
   }
 
-  /** All keys are in one class, as far as clients ask for classes. */
+  /** All keys are reported in one slab class, which is omitted while it is empty. */
   #hasItems(stat: Stat): Stat[] {
     return this.#facts.items() > 0 ? [stat] : [];
   }

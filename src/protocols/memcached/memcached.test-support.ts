@@ -6,14 +6,14 @@ import { MemcachedStats } from './memcached-stats.ts';
 import { MachineService } from '../../service/machine-service.test-support.ts';
 import { FakeStream, ManualClock } from '../text/connection.test-support.ts';
 
-/** One connection to a memcached port, on a state machine that answers when it is told to. */
+/** A memcached connection to a state machine that responds only when the test triggers it. */
 export class MemcachedBench {
   readonly clock = new ManualClock();
   readonly service = new MachineService();
   readonly stream = new FakeStream();
   readonly connection: ClientConnection;
   readonly admission: Admission;
-  /** What the wall clock shows. */
+  /** The wall clock time. */
   wallMs = 1_700_000_000_000;
 
   constructor(changes: Partial<MemcachedConnectionSetup> = {}) {
@@ -38,7 +38,7 @@ export class MemcachedBench {
     for (const piece of pieces) this.connection.received(Buffer.from(piece, 'latin1'));
   }
 
-  /** Everything is answered; returns what the client received since the last call. */
+  /** Completes all pending requests, and returns what the client received since the last call. */
   settle(): string {
     while (!this.service.isIdle) this.service.finishOne();
     return this.stream.take();

@@ -34,7 +34,7 @@ export const set = (key: string, bytes = 1): Op => ({
   when: 'always',
 });
 
-/** Applies what is proposed when a test says so. */
+/** Applies proposals only when the test triggers it. */
 export class HeldReplicator implements Replicator<Reply>, StateHolder {
   readonly machine = new KvStateMachine(new MemoryStorage());
   readonly proposals: { command: Uint8Array; done: (outcome: ProposeOutcome<Reply>) => void }[] = [];
@@ -76,7 +76,7 @@ export class HeldReplicator implements Replicator<Reply>, StateHolder {
     };
   }
 
-  /** The cluster rises to the newest release. */
+  /** Upgrades the cluster to the newest release. */
   rise(): void {
     this.machine.upgrade(RELEASE, this.#stampMs);
   }
@@ -92,7 +92,7 @@ export class HeldReplicator implements Replicator<Reply>, StateHolder {
   }
 }
 
-/** The client's end: takes what it is sent only when a test lets it. */
+/** A client stream whose reading the test controls. */
 export class HeldStream implements ConnectionStream {
   unsentBytes = 0;
   stalled = false;
@@ -127,7 +127,7 @@ export class HeldStream implements ConnectionStream {
   }
 }
 
-/** The RPC protocol of a server whose replication does as a test says. */
+/** An RPC service over a replicator that the test controls. */
 export class RpcBench {
   readonly clock = new ManualClock();
   readonly replicator = new HeldReplicator();
@@ -154,20 +154,20 @@ export class RpcBench {
     return new RpcTestClient(this);
   }
 
-  /** A client that was welcomed and has a session. */
+  /** A client that has completed the handshake and has a session. */
   welcomed(features = 0): RpcTestClient {
     const client = this.client();
     client.greet('', 1, features);
-    assert(decodeAnswer(client.take()).kind === 'welcome', 'the client is welcome');
+    assert(decodeAnswer(client.take()).kind === 'welcome', 'the handshake succeeds');
     client.ask({ type: 'register' });
     this.answer();
     const { fields } = decodeReply(client.take());
-    assert(fields !== null, 'a session is given');
+    assert(fields !== null, 'a session is registered');
     client.session = parseReply.register(fields).session;
     return client;
   }
 
-  /** Lets the servers agree, and what they answer leave. */
+  /** Applies all proposals, confirms all reads, and flushes the replies. */
   answer(): void {
     this.replicator.apply();
     this.replicator.confirm();
@@ -184,7 +184,7 @@ export class RpcTestClient {
 
   constructor(bench: RpcBench) {
     this.#connection = bench.service.connect(this.stream);
-    assert(bench.admission.join(this.#connection), 'there is room for the client');
+    assert(bench.admission.join(this.#connection), 'the client is admitted');
   }
 
   send(bytes: Buffer): void {
@@ -214,7 +214,7 @@ export class RpcTestClient {
     });
   }
 
-  /** The oldest message that was not taken. */
+  /** Removes and returns the oldest received message. */
   take(): Buffer {
     const payload = this.stream.payloads.shift();
     assert(payload !== undefined, 'the server has answered');

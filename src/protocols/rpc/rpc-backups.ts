@@ -5,21 +5,21 @@ import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService, StateBackup } from '../../service/kv-service.ts';
 
-/** A block that is asked for. */
+/** A pending request for a block. */
 interface Next {
   readonly call: RpcCall;
   readonly backup: number;
 }
 
 /**
- * The backup that one connection reads: one at a time. A block is made when its client has taken those before, so a slow one costs the
- * server no memory.
+ * The backup that a connection is reading, at most one at a time. A block is built only when the client has
+ * read the earlier ones, so a slow client costs no memory.
  */
 export class RpcBackups {
   readonly #service: KvService;
   readonly #principal: Principal;
   readonly #host: RpcExecutionHost;
-  /** By the id of its request; null while the state is not there yet. */
+  /** The open backup, identified by its request id. `backup` is null until the state is available. */
   #open: { readonly id: number; readonly backup: StateBackup | null } | null = null;
   #waiting: Next[] = [];
 
@@ -31,7 +31,7 @@ export class RpcBackups {
 
   start(call: RpcCall, stale: boolean): void {
     if (this.#open !== null)
-      return call.fail(new KvraftError('OVERLOADED', 'this connection reads a backup already'));
+      return call.fail(new KvraftError('OVERLOADED', 'this connection already has a backup in progress'));
     this.#open = { id: call.id, backup: null };
     this.#service.backup(this.#principal, stale, call.deadlineMs, (backup) => this.#opened(call, backup));
   }
@@ -52,7 +52,7 @@ export class RpcBackups {
     }
   }
 
-  /** The client does not want it any more. */
+  /** Closes the backup with this id, if it is open. */
   close(id: number): void {
     if (this.#open?.id !== id) return;
     this.#open.backup?.close();
@@ -67,7 +67,7 @@ export class RpcBackups {
   #opened(call: RpcCall, backup: StateBackup | KvraftError): void {
     if (this.#open?.id !== call.id) {
       if (!(backup instanceof KvraftError)) backup.close();
-      return call.fail(new KvraftError('ABORTED', 'the client does not want the backup any more'));
+      return call.fail(new KvraftError('ABORTED', 'the client cancelled the backup'));
     }
     if (backup instanceof KvraftError) {
       this.#open = null;
@@ -87,11 +87,11 @@ export class RpcBackups {
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
       this.close(id);
-      // Not to be asked for again here: the state is gone.
+      // Not retryable, because the backup's state has been released.
       call.fail(new KvraftError(error.code, error.message, { cause: error }));
     }
   }
 }
 
 const ended = (): KvraftError =>
-  new KvraftError('SNAPSHOT_EXPIRED', 'the state that this backup reads is not held any more: begin anew');
+  new KvraftError('SNAPSHOT_EXPIRED', 'the snapshot for this backup has expired: start the backup again');

@@ -5,7 +5,7 @@ import type { KvService } from '../../service/kv-service.ts';
 import type { RpcServerAddress } from './wire/rpc-handshake.ts';
 import type { Principal } from '../../service/access/principal.ts';
 
-/** What an engine tells of itself. -1 where there is no leader. */
+/** The status of the replication engine. `leaderId` is -1 if there is no leader. */
 export interface EngineStatus {
   readonly clusterId: string;
   readonly leaderId: number;
@@ -19,29 +19,29 @@ export interface RpcServiceOptions {
   readonly service: KvService;
   readonly engine: { status(): EngineStatus; leaderServer(): number | null };
   readonly clock: Clock;
-  /** Shared by all connections of the server, whatever they speak. */
+  /** Shared by all connections of the server, for any protocol. */
   readonly admission: Admission;
   readonly serverId: number;
-  /** All servers, and where they take RPC connections. They may change: see `serversChanged`. */
+  /** Returns all servers and their RPC addresses. They can change: see `serversChanged`. */
   readonly servers: () => readonly RpcServerAddress[];
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
   readonly requestTimeoutMs: number;
-  /** What the server tells the command line. */
+  /** Builds the reply to `describe`, which the CLI uses. */
   readonly describe?: (principal: Principal) => object;
 }
 
-/** What the connection does for the execution of its requests. */
+/** The connection's side of request execution. */
 export interface RpcExecutionHost {
-  /** Whether the client can read what the first release could not: a bit of `clientFeature`. */
+  /** True if the client announced this `clientFeature` bit. */
   canRead(feature: number): boolean;
-  /** Whether replies that may be large may be made now. */
+  /** True if a reply of `replyBytes` (by default, of any size) can be built now. */
   hasCapacity(replyBytes?: number): boolean;
-  /** A request that holds so many bytes is answered; null: without a reply. */
+  /** Completes a request that held `bytes` of memory. `frame` is null if it has no reply. */
   reply(bytes: number, frame: Buffer | null): void;
 }
 
-/** A request under way, as all parts of the execution answer it. */
+/** A request in progress. */
 export interface RpcCall {
   readonly id: number;
   readonly deadlineMs: number;

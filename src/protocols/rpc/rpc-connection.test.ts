@@ -10,7 +10,7 @@ import { MIB, RpcBench, set, type RpcTestClient } from './connection.test-suppor
 
 const touch: Op = { op: 'touch', key: 'k', ttlMs: 0 };
 
-test('requests are answered as they are known, not in their order', () => {
+test('replies are sent as requests complete, not in request order', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const write = client.batch([set('k')]);
@@ -24,7 +24,7 @@ test('requests are answered as they are known, not in their order', () => {
   assert.equal(decodeReply(client.take()).id, write);
 });
 
-test('a hello of another version, and one for another cluster, are refused with the reason', () => {
+test('a hello for another protocol version or cluster is refused with the reason', () => {
   for (const [clusterId, version, code] of [
     ['', 2, 'UNSUPPORTED_VERSION'],
     ['cd'.repeat(16), 1, 'WRONG_CLUSTER'],
@@ -41,7 +41,7 @@ test('a hello of another version, and one for another cluster, are refused with 
   }
 });
 
-test('before its cluster is founded a server asks clients to come again', () => {
+test('a server asks clients to retry until its cluster is bootstrapped', () => {
   const bench = new RpcBench();
   bench.replicator.clusterId = '';
   const client = bench.client();
@@ -50,7 +50,7 @@ test('before its cluster is founded a server asks clients to come again', () => 
   assert(answer.kind === 'refusal' && answer.refusal.retryable);
 });
 
-test('what is no preamble, no frame, no hello, or too long for one, ends the connection', () => {
+test('an invalid preamble, frame or hello, or an oversized hello, closes the connection', () => {
   const garbage: readonly Buffer[] = [
     Buffer.from('\xffKVX', 'latin1'),
     Buffer.concat([RPC_PREAMBLE, Buffer.alloc(8, 1)]),
@@ -67,7 +67,7 @@ test('what is no preamble, no frame, no hello, or too long for one, ends the con
   }
 });
 
-test('a request that is wrong in itself is refused by itself, and the connection goes on', () => {
+test('an invalid request is rejected individually, and the connection continues', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const cases: readonly [() => unknown, string][] = [
@@ -94,10 +94,10 @@ test('a request that is wrong in itself is refused by itself, and the connection
     bench.answer();
     assert.equal(client.takeCode(), code);
   }
-  assert.equal(bench.replicator.proposals.length, 0, 'nothing wrong was proposed');
+  assert.equal(bench.replicator.proposals.length, 0, 'no invalid request was proposed');
 });
 
-test('an operation that the cluster does not know yet is refused, but not by a server that is only behind', () => {
+test('an operation that the cluster version does not support is refused, but not because a server lags', () => {
   const bench = new RpcBench();
   const { replicator } = bench;
   const client = bench.welcomed();
@@ -114,7 +114,7 @@ test('an operation that the cluster does not know yet is refused, but not by a s
   assert.equal(client.takeCode(), 'ok');
 });
 
-test('a batch for a session that is not there is told so, and one whose number was answered is not executed again', () => {
+test('a batch for an unknown session is rejected, and a repeated batch number is not executed again', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const batch = (session: number, number: number, lowest: number): string => {
@@ -133,7 +133,7 @@ test('a batch for a session that is not there is told so, and one whose number w
   assert.equal(batch(client.session + 1, 1, 1), 'session-expired ');
 });
 
-test('a client with more under way than it may is not read until enough is answered', () => {
+test('a client with too many bytes in flight is paused until enough requests are answered', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   for (let i = 0; i < 6; i++) client.batch([set(`k${i}`, MIB)]);
@@ -143,7 +143,7 @@ test('a client with more under way than it may is not read until enough is answe
   assert.equal(client.stream.payloads.length, 6);
 });
 
-test('a client that takes no replies gets no further reads answered, and they wait for it', () => {
+test('reads wait while their client does not read its replies', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   client.batch([set('big', MIB)]);
@@ -161,7 +161,7 @@ test('a client that takes no replies gets no further reads answered, and they wa
   assert.equal(client.stream.payloads.length, 10);
 });
 
-test('a server that holds too much stops reading everybody, and goes on', () => {
+test('a server at its memory limit pauses all clients, and resumes them later', () => {
   const bench = new RpcBench(2 * MIB);
   const [one, other] = [bench.welcomed(), bench.welcomed()];
   for (let i = 0; i < 3; i++) one.batch([set(`k${i}`, MIB)]);
@@ -173,7 +173,7 @@ test('a server that holds too much stops reading everybody, and goes on', () => 
   assert.equal(bench.admission.inFlightBytes, 0);
 });
 
-test('a frame that was announced counts in whole, and can be finished under pressure', () => {
+test('an announced frame is counted in full, and can be finished under memory pressure', () => {
   const bench = new RpcBench(2 * MIB);
   const [one, other, idle] = [bench.welcomed(), bench.welcomed(), bench.welcomed()];
   const frames = [one, other].map(({ session }) =>
@@ -194,15 +194,15 @@ test('a frame that was announced counts in whole, and can be finished under pres
   other.send(second.subarray(0, FRAME_HEADER_BYTES));
   assert.equal(bench.admission.inFlightBytes, first.length + second.length);
   assert(!one.stream.paused && !other.stream.paused, 'both are in the middle of a frame');
-  assert(idle.stream.paused, 'nobody knows how long this one would be');
+  assert(idle.stream.paused, 'the size of its next frame is unknown');
   one.send(first.subarray(100));
-  assert(one.stream.paused, 'nothing new');
+  assert(one.stream.paused, 'no new frame is read');
   bench.answer();
   assert.equal(one.takeCode(), 'ok');
   assert(!one.stream.paused && !other.stream.paused && !idle.stream.paused);
 });
 
-test('under lasting pressure a client that sends a byte now and then is dropped', () => {
+test('under sustained memory pressure, a client that trickles bytes is disconnected', () => {
   const bench = new RpcBench(2 * MIB);
   const client = bench.welcomed();
   const header = Buffer.alloc(FRAME_HEADER_BYTES);
@@ -215,7 +215,7 @@ test('under lasting pressure a client that sends a byte now and then is dropped'
   assert(client.stream.destroyed);
 });
 
-test('one that sends steadily may take its time', () => {
+test('a client that sends steadily is not disconnected under memory pressure', () => {
   const bench = new RpcBench(2 * MIB);
   const client = bench.welcomed();
   const header = Buffer.alloc(FRAME_HEADER_BYTES);
@@ -231,11 +231,11 @@ test('one that sends steadily may take its time', () => {
 const asksForValues: readonly (readonly [string, (client: RpcTestClient) => void])[] = [
   ['reads', (client) => client.ask({ type: 'get', stale: false, keys: ['k'] })],
   ['watches that wait for a change', (client) => client.ask({ type: 'watch', prefix: 'k', from: 2 })],
-  ['watches of what was long ago', (client) => client.ask({ type: 'watch', prefix: 'k', from: 1 })],
-  ['batches that answer with values', (client) => client.batch([touch])],
+  ['watches from an old version', (client) => client.ask({ type: 'watch', prefix: 'k', from: 1 })],
+  ['batches that return values', (client) => client.batch([touch])],
 ];
 for (const [what, ask] of asksForValues) {
-  test(`replies to ${what} are bounded over all clients that do not take them`, () => {
+  test(`replies to ${what} are bounded across all clients that do not read`, () => {
     const bench = new RpcBench(8 * MIB);
     const writer = bench.welcomed();
     writer.batch([set('k', MIB)]);
@@ -258,7 +258,7 @@ for (const [what, ask] of asksForValues) {
   });
 }
 
-test('the values of a batch that is sent again wait for the client, and are gone once it wants them no more', () => {
+test('the values of a resent batch wait for the client to read, and are dropped once it acknowledges them', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   client.batch([set('k', MIB)]);
@@ -287,7 +287,7 @@ test('the values of a batch that is sent again wait for the client, and are gone
   assert.deepEqual(verdicts, ['executed', 'executed', 'stale', 'executed']);
 });
 
-test('values too large for one reply are refused, not cut', () => {
+test('values too large for one reply are rejected, not truncated', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   client.batch([set('big', MIB)]);
@@ -298,7 +298,7 @@ test('values too large for one reply are refused, not cut', () => {
   assert.equal(client.takeCode(), 'TOO_LARGE');
 });
 
-test('a key with a lease has what is left of that, however it is read, unless its own time is over before', () => {
+test('every kind of read reports the remaining time of the lease, unless the key expires earlier', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const answer = (): Fields => {
@@ -316,7 +316,7 @@ test('a key with a lease has what is left of that, however it is read, unless it
   } as const;
   client.batch([{ ...put, key: 'a', ttlMs: 0 }, { ...put, key: 'b', ttlMs: 100 }, set('c')]);
   answer();
-  // Each entry of the log comes a millisecond after the one before.
+  // Log time advances by one millisecond per entry.
   const left = [4_999, 100, 0];
   client.ask({ type: 'get', stale: false, keys: ['a', 'b', 'c'] });
   assert.deepEqual(
@@ -343,7 +343,7 @@ test('a key with a lease has what is left of that, however it is read, unless it
   );
 });
 
-test('a watch is answered when there is something to tell, and not otherwise', () => {
+test('a watch is answered only when it has changes to report', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const watch = client.ask({ type: 'watch', prefix: 'a', from: 1 });
@@ -366,7 +366,7 @@ test('a watch is answered when there is something to tell, and not otherwise', (
   );
 });
 
-test('watches end with a cancel, with the connection, and when there are too many', () => {
+test('watches end on cancel, on disconnect, and when there are too many', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const first = client.ask({ type: 'watch', prefix: '', from: 1 });
@@ -385,7 +385,7 @@ test('watches end with a cancel, with the connection, and when there are too man
   assert(client.stream.ended);
 });
 
-test('a server that stops answers what it was asked first', () => {
+test('a stopping server answers the requests that it has already received', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   client.batch([set('k')]);
@@ -395,10 +395,10 @@ test('a server that stops answers what it was asked first', () => {
   bench.answer();
   assert.equal(client.takeCode(), 'ok');
   assert(client.stream.ended);
-  assert.equal(client.stream.payloads.length, 0, 'what came later is not answered');
+  assert.equal(client.stream.payloads.length, 0, 'later requests are not answered');
 });
 
-test('a client that is gone has its writes executed, and leaves nothing behind', () => {
+test('the writes of a disconnected client still execute, and its resources are released', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   client.batch([set('k')]);
@@ -418,7 +418,7 @@ test('a client that is gone has its writes executed, and leaves nothing behind',
   assert.equal(bench.admission.inFlightBytes, 0);
 });
 
-test('a range of keys alone has many long ones in a page, and moves no values', () => {
+test('a keys-only range fits many keys with large values in a page, and sends no values', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const keys = ['a', 'b', 'c'];
@@ -443,7 +443,7 @@ test('a range of keys alone has many long ones in a page, and moves no values', 
   );
 });
 
-test('a range shows one state page by page, in both directions', () => {
+test('a range reads one version across its pages, in both directions', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   client.batch(['a', 'b', 'c', 'd'].map((key) => set(key)));

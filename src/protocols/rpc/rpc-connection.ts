@@ -22,9 +22,9 @@ import type { ClientConnection, ConnectionStream } from '../../listeners/client-
 import { RpcExecution } from './rpc-execution.ts';
 import type { RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 
-/** What the RPC connections of one server have in common. */
+/** The state that all RPC connections of a server share. */
 export interface RpcConnectionSetup extends RpcServiceOptions {
-  /** Connections whose clients are to be told where the servers are. */
+  /** The connections whose clients are notified when the server list changes. */
   readonly followers: Set<RpcConnection>;
 }
 
@@ -32,14 +32,15 @@ const flowLimits: FlowLimits = {
   inFlightBytesMax: limits.connectionInFlightBytesMax,
   unsentBytesMax: 1024 * 1024,
 };
-/** What a request takes of the heap, about, besides its frame. */
+/** The approximate heap overhead of a request, in addition to its frame. */
 const requestOverheadBytes = 256;
-/** Pieces up to this size are put together before they are written. */
+/** Frames up to this total size are concatenated into one write. */
 const joinBytesMax = 64 * 1024;
 
 /**
- * One client's connection that speaks RPC: frames in, requests to the execution, replies out in whatever order they
- * come, and never more in memory than the limits say. Knows no socket. Its owner has joined it to the admission.
+ * One RPC connection: it decodes frames, passes requests to the execution and writes replies as they
+ * complete, all within the memory limits. It does not use sockets directly. Its owner registers it with
+ * `Admission`.
  */
 export class RpcConnection implements ClientConnection {
   readonly #setup: RpcConnectionSetup;
@@ -51,14 +52,14 @@ export class RpcConnection implements ClientConnection {
   #isWelcome = false;
   /** Bits of `clientFeature`. */
   #clientFeatures = 0;
-  /** Whether anything more is taken from the client; if not, what was received is answered, then it is the end. */
+  /** False once input is closed. The connection then answers the requests already received, and closes. */
   #isOpen = true;
   #out: Buffer[] = [];
   #outBytes = 0;
   #sendIsDue = false;
-  /** Of requests that are not answered. */
+  /** The memory held by unanswered requests. */
   #requestBytes = 0;
-  /** Somebody asked for room since, and there was none. */
+  /** True if `hasCapacity` returned false, so the execution must be notified when capacity returns. */
   #lacksRoom = false;
 
   constructor(setup: RpcConnectionSetup, stream: ConnectionStream) {
@@ -87,7 +88,7 @@ export class RpcConnection implements ClientConnection {
       while (this.#isOpen) {
         const payload = this.#decoder.next();
         if (payload === null) return null;
-        // Only now: else a byte now and then would keep the room that a frame takes.
+        // Only a complete frame resets the stall timer. Otherwise a trickle of bytes could hold a frame's memory.
         this.#flow.clientActed();
         if (this.#isWelcome) this.#onRequest(payload);
         else this.#onHello(decodeHello(payload));
@@ -137,7 +138,7 @@ export class RpcConnection implements ClientConnection {
     this.#flow.shed(sinceMs);
   }
 
-  /** What comes behind the preamble; null if the client does not speak this protocol. */
+  /** Consumes the preamble. Returns the rest of the chunk, or null if the client does not speak this protocol. */
   #takePreamble(chunk: Buffer): Buffer | null {
     const due = RPC_PREAMBLE.subarray(this.#preambleBytes);
     const head = chunk.subarray(0, due.length);
@@ -165,7 +166,7 @@ export class RpcConnection implements ClientConnection {
     if ((hello.features & clientFeature.servers) !== 0) this.#setup.followers.add(this);
   }
 
-  /** The servers are not those of the welcome any more, or have moved. */
+  /** Sends the client the current server list, after it has changed. */
   tellServers(): void {
     if (this.#isOpen) this.#write(encodeReply.servers(this.#setup.servers()));
   }
@@ -173,11 +174,11 @@ export class RpcConnection implements ClientConnection {
   #refusalOf({ version, clusterId }: RpcHello): RpcRefusal | null {
     const own = this.#setup.engine.status().clusterId;
     if (version !== RPC_VERSION) {
-      const message = `this server speaks version ${RPC_VERSION} of the protocol, not ${version}: use a client of its release`;
+      const message = `this server supports protocol version ${RPC_VERSION}, not ${version}: use a client of the same release`;
       return { code: 'UNSUPPORTED_VERSION', message, retryable: false };
     }
     if (own === '') {
-      return { code: 'UNREACHABLE', message: 'the cluster has not been founded yet', retryable: true };
+      return { code: 'UNREACHABLE', message: 'the cluster has not been bootstrapped yet', retryable: true };
     }
     if (clusterId === '' || clusterId === own) return null;
     const message = `this server belongs to cluster ${own}, not ${clusterId}: check the addresses`;
@@ -193,7 +194,7 @@ export class RpcConnection implements ClientConnection {
     this.#reply(bytes, encodeReply.error(decoded.id, error));
   }
 
-  /** A request that held so many bytes is answered; null: it has no reply. */
+  /** Completes a request that held `bytes` of memory. `frame` is null if it has no reply. */
   #reply(bytes: number, frame: Buffer | null): void {
     this.#requestBytes -= bytes;
     if (frame !== null) this.#write(frame);
@@ -205,12 +206,12 @@ export class RpcConnection implements ClientConnection {
     if (frame.length >= longAnswerBytes) this.#setup.admission.longAnswers.spent();
     this.#out.push(frame);
     this.#outBytes += frame.length;
-    // At once: in this turn others may be about to make replies, too.
+    // Count it immediately, because other connections may build replies in the same iteration.
     this.#count();
     this.#scheduleSend();
   }
 
-  /** Says why the connection ends. What was received before is answered, too. */
+  /** Sends the error that closes the connection. Earlier requests are still answered. */
   #lastWords(frame: Buffer): void {
     this.#isOpen = false;
     this.#write(frame);
@@ -223,7 +224,7 @@ export class RpcConnection implements ClientConnection {
     this.#setup.clock.defer(this.#sendWaiting);
   }
 
-  /** What was answered in one turn leaves together. */
+  /** Sends all replies of an event-loop iteration together. */
   readonly #sendWaiting = (): void => {
     this.#sendIsDue = false;
     try {
@@ -256,7 +257,7 @@ export class RpcConnection implements ClientConnection {
     else for (const frame of frames) this.#stream.write(frame);
   }
 
-  /** Whether so much, or anything at all, may be read from the store for this client. */
+  /** True if a reply of `replyBytes` (by default, of any size) can be built for this client. */
   #hasCapacity(replyBytes?: number): boolean {
     const hasCapacity = this.#flow.hasCapacity(this.#outBytes, replyBytes);
     if (!hasCapacity) this.#lacksRoom = true;

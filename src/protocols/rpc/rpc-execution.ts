@@ -18,18 +18,18 @@ import { RpcWatches } from './rpc-watches.ts';
 import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../service/kv-service.ts';
 
 /**
- * The part of its time to live for which a session makes room for no other after each use: 20 seconds of ten minutes. What a client
- * has under way for no longer has an exact outcome.
+ * After each use, a session cannot be evicted for this fraction of its time to live: 20 seconds of ten
+ * minutes. A request that completes within that time has a definite outcome.
  */
 const SPARED_PART = 1 / 30;
 
 /**
- * Whether a request is answered whoever sends it. What others need beside a name is looked at where they are executed: batches by the
- * table of operations, and reads and watches by key.
+ * Whether each request type is allowed without authentication. Further permissions are checked on execution:
+ * by the operation table for batches, and by key for reads and watches.
  */
 export const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   login: true,
-  // Nobody is counted as unknown who asks for that alone.
+  // A client that only asks for this is not counted as anonymous.
   access: true,
   ping: true,
   cancel: true,
@@ -58,8 +58,8 @@ export const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
 };
 
 /**
- * Executes the requests of one connection, each by itself: replies come in the order in which they are known, and
- * between requests under way at once there is no order. The order of writes is their session's business.
+ * Executes the requests of one connection independently. Concurrent requests are unordered, and replies are
+ * sent as they complete. The session is responsible for the order of writes.
  */
 export class RpcExecution {
   readonly #setup: RpcServiceOptions;
@@ -81,12 +81,12 @@ export class RpcExecution {
     this.#results = new RpcResults(host);
   }
 
-  /** Everything that was received is answered. */
+  /** True if all received requests have been answered. */
   get isIdle(): boolean {
     return this.#underWay === 0;
   }
 
-  /** Takes a request that holds `bytes` until it is answered. */
+  /** Starts a request that holds `bytes` of memory until it is answered. */
   start(id: number, request: RpcRequest, bytes: number): void {
     const call = this.#call(id, bytes);
     const { service } = this.#setup;
@@ -166,7 +166,7 @@ export class RpcExecution {
   #status(): RpcStatus {
     const { engine, service, serverId, servers } = this.#setup;
     const { clusterId, leaderId, term, commitIndex, lastApplied, stateHash } = engine.status();
-    // The hash would let a user test guesses of values that it cannot read.
+    // The hash would let a user test guesses of values without having read permission.
     const isAdministrator = this.principal.rights?.mayAll('manage') !== false;
     const { version, keyCount: keys } = service.store;
     return {
@@ -175,12 +175,12 @@ export class RpcExecution {
     };
   }
 
-  /** All requests of this turn were started. */
+  /** Called after all requests of this iteration were started, so that their reads share a barrier. */
   turn(): void {
     if (this.#reads.waiting.length > 0) this.#reads.turn();
   }
 
-  /** The client has taken replies. */
+  /** Called when the client has read replies. */
   onCapacity(): void {
     this.#reads.onCapacity();
     this.#watches.onCapacity();
@@ -188,14 +188,14 @@ export class RpcExecution {
     this.#results.onCapacity();
   }
 
-  /** Ends what would wait for long; nothing more is started. */
+  /** Ends watches, backups and open ranges. No further requests are started. */
   stop(): void {
     this.#watches.stop();
     this.#backups.stop();
     this.#reads.closeRanges();
   }
 
-  /** Nobody hears the replies. Writes that were received are executed all the same. */
+  /** Called when the client has disconnected. Writes that were received still execute. */
   abandon(): void {
     this.#reads.abandon();
     this.#results.abandon();
@@ -263,15 +263,15 @@ export class RpcExecution {
   }
 
   #faultOf({ number, lowest, atomic, ops, bringsBack = false }: BatchRequest): KvraftError | null {
-    if (lowest < 1 || lowest > number) return invalid('the lowest number is from 1 to that of the batch');
+    if (lowest < 1 || lowest > number) return invalid('lowest must be between 1 and the number of the batch');
     if (ops.length < 1 || ops.length > rpcLimits.opsMax) {
-      return invalid(`a batch has from 1 to ${rpcLimits.opsMax} operations, not ${ops.length}`);
+      return invalid(`a batch must have 1 to ${rpcLimits.opsMax} operations, not ${ops.length}`);
     }
     const { keyBytesMax, valueBytesMax } = bringsBack ? ceilings : this.#setup;
     let readBacks = 0;
     for (const op of ops) {
       if (!isKeyOp(op)) {
-        if (atomic) return invalid('an atomic batch holds operations on keys only');
+        if (atomic) return invalid('an atomic batch can contain only operations on keys');
         for (const { key, value } of op.op === 'transaction' ? putsOf(op.transaction) : []) {
           const fault = keyFault(key, keyBytesMax) ?? (value && valueFault(value, valueBytesMax));
           if (fault !== null) return fault;
@@ -283,14 +283,14 @@ export class RpcExecution {
         ('value' in op ? valueFault(op.value, valueBytesMax) : null);
       if (fault !== null) return fault;
       if (readsBack(op) && ++readBacks > rpcLimits.valueOpsMax) {
-        return invalid(`a batch reads back at most ${rpcLimits.valueOpsMax} values`);
+        return invalid(`a batch can return at most ${rpcLimits.valueOpsMax} values`);
       }
     }
     return null;
   }
 }
 
-/** What no store has more of, by whatever protocol it came. */
+/** The largest key and value that any protocol can store. */
 const ceilings = { keyBytesMax: limits.keyBytesCeiling, valueBytesMax: limits.valueBytesCeiling } as const;
 
 function* putsOf(transaction: Transaction | null): Generator<Extract<TransactionStep, { step: 'put' }>> {
@@ -303,15 +303,15 @@ function* putsOf(transaction: Transaction | null): Generator<Extract<Transaction
 const keyFault = ({ length }: string, bytesMax: number = ceilings.keyBytesMax): KvraftError | null =>
   length <= bytesMax
     ? null
-    : new KvraftError('TOO_LARGE', `a key of ${length} bytes, where ${bytesMax} are allowed`);
+    : new KvraftError('TOO_LARGE', `a key of ${length} bytes exceeds the limit of ${bytesMax}`);
 
 const valueFault = ({ length }: Uint8Array, bytesMax: number): KvraftError | null =>
   length <= bytesMax
     ? null
-    : new KvraftError('TOO_LARGE', `a value of ${length} bytes, where ${bytesMax} are allowed`);
+    : new KvraftError('TOO_LARGE', `a value of ${length} bytes exceeds the limit of ${bytesMax}`);
 
 const forgotten = (): KvraftError =>
-  new KvraftError('SESSION_EXPIRED', 'the session is gone, and with it whether this was executed before', {
+  new KvraftError('SESSION_EXPIRED', 'the session has expired, so it is unknown whether this request was executed', {
     outcome: 'unknown',
   });
 

@@ -3,14 +3,14 @@ import type { Listener } from '../../listeners/listener.ts';
 import type { RpcService } from './rpc-service.ts';
 import { SocketListener, type ListenerOptions } from '../../listeners/socket-listener.ts';
 
-/** What a client is told that the server has no room for. */
+/** The refusal sent to a client beyond the connection limit. */
 export const rpcRefusal: Uint8Array = encodeRefusal({
   code: 'OVERLOADED',
-  message: 'this server has as many connections as it may',
+  message: 'the server has reached its connection limit',
   retryable: true,
 });
 
-/** Serves RPC, and nothing else, on one port. */
+/** Serves only RPC on one port. */
 export const rpcListener = (options: ListenerOptions, rpc: RpcService): Listener =>
   new SocketListener({
     ...options,

@@ -12,7 +12,7 @@ function benchWith(limits: QuotaLimits): RpcBench {
   return bench;
 }
 
-test('a client that knows no quotas is told that the value is too large', () => {
+test('a client that predates quotas gets too-large instead', () => {
   const bench = benchWith({ keys: 0 });
   for (const [features, expected] of [
     [0, 'too-large'],
@@ -31,7 +31,7 @@ test('a client that knows no quotas is told that the value is too large', () => 
   }
 });
 
-test('who may not do it takes no requests from those who may', () => {
+test('denied requests consume no rate quota', () => {
   const bench = new RpcBench();
   new AccessScript(bench.replicator.machine).change(
     { action: 'set-quota', prefix: 'a/', requests: 2 },
@@ -60,7 +60,7 @@ test('who may not do it takes no requests from those who may', () => {
   assert.deepEqual(codes, [...Array<string>(4).fill('QUOTA_EXCEEDED'), 'ok', 'ok']);
 });
 
-test('past so many requests a second, reads and writes of the keys are to be tried again', () => {
+test('reads and writes above a rate quota fail with a retryable error', () => {
   const bench = benchWith({ requests: 2 });
   const client = bench.welcomed();
   const askAll = (): string[] => {

@@ -17,15 +17,17 @@ interface OpenRange {
   end: string | null;
 }
 
-/** The ranges that one connection reads, each from a state of the store that is held for it. */
+/** The open ranges of one connection. Each reads from a fixed version of the store. */
 export class RpcRanges {
   readonly #ranges = new Map<number, OpenRange>();
 
-  /** The first page of a range that goes by the id of its request. Throws `OVERLOADED` when too many are open. */
+  /**
+   * Opens a range, identified by its request id, and returns its first page. Throws `OVERLOADED` if too many are open.
+   */
   open(id: number, request: RangeRequest, view: ReadView, at: number | null): RpcRangePage {
     const { start, end, reverse, keysOnly, entriesMax } = request;
     if (this.#ranges.size >= rpcLimits.rangesMax || this.#ranges.has(id)) {
-      const message = `this connection reads ${this.#ranges.size} ranges already: finish some before beginning others`;
+      const message = `this connection already has ${this.#ranges.size} open ranges: finish or close some first`;
       throw new KvraftError('OVERLOADED', message, { retryable: true });
     }
     const scan = view.scan({ start, end }, { action: 'range', isPartial: true });
@@ -35,13 +37,13 @@ export class RpcRanges {
     return this.#page(id, range, entriesMax);
   }
 
-  /** The next page. Throws `SNAPSHOT_EXPIRED` when the state is not held any more. */
+  /** Returns the next page. Throws `SNAPSHOT_EXPIRED` if the range's version is no longer pinned. */
   next(id: number, entriesMax: number): RpcRangePage {
     const range = this.#ranges.get(id);
     if (range === undefined) {
       throw new KvraftError(
         'SNAPSHOT_EXPIRED',
-        'the state that this range reads is not held any more: begin anew',
+        'the snapshot for this range has expired: start the range again',
       );
     }
     return this.#page(id, range, entriesMax);

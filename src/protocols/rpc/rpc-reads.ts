@@ -22,8 +22,8 @@ interface Read {
 }
 
 /**
- * The reads of one connection. Those of one turn share a read barrier, and none is answered while the client does not
- * take the answers that it has.
+ * The reads of one connection. Those of one event-loop iteration share a read barrier, and none is answered
+ * while the client is not reading its replies.
  */
 export class RpcReads {
   readonly #service: KvService;
@@ -31,9 +31,9 @@ export class RpcReads {
   readonly #host: RpcExecutionHost;
   readonly #principal: Principal;
   readonly #ranges = new RpcRanges();
-  /** Came in this turn, or wait for room. Without any, there is no `turn`. */
+  /** The reads that arrived in this iteration or wait for capacity. If it is empty, `turn` need not be called. */
   waiting: Read[] = [];
-  /** Requests for ranges that are not answered. */
+  /** The ids of range requests that have not been answered yet. */
   readonly #opening = new Set<number>();
   #isAbandoned = false;
 
@@ -44,7 +44,7 @@ export class RpcReads {
     this.#principal = principal;
   }
 
-  /** The read begins with `turn`, or when there is room. */
+  /** Queues a read, which starts at the next `turn` or when there is capacity. */
   start(call: RpcCall, request: ReadRequest): void {
     if (request.type === 'range') this.#opening.add(call.id);
     this.waiting.push({ call, request });
@@ -69,7 +69,7 @@ export class RpcReads {
     );
   }
 
-  /** Those that there is room for. */
+  /** Removes and returns the waiting reads whose replies fit. */
   #takeWaiting(): readonly Read[] {
     const waiting = this.waiting;
     this.waiting = [];
@@ -87,7 +87,7 @@ export class RpcReads {
     this.#ranges.close(range);
   }
 
-  /** Nobody wants the range any more that this request began, or is about to. */
+  /** Cancels the range that this request has opened or is about to open. */
   cancel(id: number): void {
     this.#ranges.close(id);
     this.#opening.delete(id);
@@ -116,7 +116,7 @@ export class RpcReads {
     call.fail(error);
   }
 
-  /** Short answers go first. */
+  /** Answers a small read immediately, and queues a large one if this iteration has already built one. */
   #answerInTurn(read: Read, view: ReadView): void {
     const waits = this.#longAnswers.isBusy && this.#bytesOf(read.request) >= longAnswerBytes;
     if (!waits) return this.#answer(read, view);
@@ -126,12 +126,12 @@ export class RpcReads {
     });
   }
 
-  /** A short answer may be made where long ones have to wait. */
+  /** A small reply can fit while large ones have to wait. */
   #hasCapacityFor({ request }: Read): boolean {
     return this.#host.hasCapacity() || this.#host.hasCapacity(this.#bytesOf(request));
   }
 
-  /** Of what is asked for; more where that is not known. */
+  /** The size of the requested values, or Infinity if it is unknown. */
   #bytesOf(request: ReadRequest): number {
     if (request.type !== 'get' || request.past !== undefined) return Infinity;
     return request.keys.reduce((bytes, key) => bytes + this.#service.valueBytes(key), 0);
@@ -158,7 +158,7 @@ export class RpcReads {
         return this.#get(id, request, view);
       case 'range':
         if (!this.#opening.delete(id))
-          throw new KvraftError('ABORTED', 'the client does not want the range any more');
+          throw new KvraftError('ABORTED', 'the client cancelled the range');
         return this.#rangeReply(id, this.#ranges.open(id, request, view, this.#versionOf(request, view)));
       case 'range-next':
         return this.#rangeReply(id, this.#ranges.next(request.range, request.entriesMax));
@@ -188,7 +188,7 @@ export class RpcReads {
         if (i === 0 && bytes > rpcLimits.readBytesMax)
           throw new KvraftError(
             'TOO_LARGE',
-            `the values before and after version ${version} are too long to be told together: get the key at versions ${version - 1} and ${version}`,
+            `the values before and after version ${version} do not fit in one reply: get the key at versions ${version - 1} and ${version}`,
           );
         return i === 0 || bytes <= rpcLimits.pageBytesMax;
       })
@@ -204,7 +204,7 @@ export class RpcReads {
     if (keys.length > rpcLimits.keysMax) {
       throw new KvraftError(
         'INVALID_ARGUMENT',
-        `a read has at most ${rpcLimits.keysMax} keys, not ${keys.length}`,
+        `a read can have at most ${rpcLimits.keysMax} keys, not ${keys.length}`,
       );
     }
     let bytes = 0;
@@ -213,7 +213,7 @@ export class RpcReads {
       if (record === undefined) return null;
       bytes += record.value.length;
       if (bytes > rpcLimits.readBytesMax) {
-        const message = `the values take more than ${rpcLimits.readBytesMax} bytes together: ask for fewer keys`;
+        const message = `the values exceed ${rpcLimits.readBytesMax} bytes in total: request fewer keys`;
         throw new KvraftError('TOO_LARGE', message);
       }
       return at === null ? recordOf(record, view.stampMs) : oldRecordOf(record);

@@ -4,7 +4,7 @@ import type { RpcRecord } from './wire/rpc-replies.ts';
 import type { Past } from './wire/rpc-requests.ts';
 import type { KvService, ReadView, Scan } from '../../service/kv-service.ts';
 
-/** The version that is meant. Throws `COMPACTED` where that is longer ago than what is known. */
+/** Resolves `past` to a version. Throws `COMPACTED` if the time is before the start of the history. */
 export function versionOf(past: Past, view: ReadView, { store }: KvService): number {
   if ('version' in past) return past.version;
   const version = view.versionAt(Math.max(0, view.stampMs - past.agoMs));
@@ -14,12 +14,12 @@ export function versionOf(past: Past, view: ReadView, { store }: KvService): num
   throw new KvraftError('COMPACTED', message, { version: oldestVersion });
 }
 
-/** An earlier record as it is sent. What it had left to live is over, or another record has it. */
+/** Converts an earlier record for sending. Its TTL is omitted, because it has elapsed or passed to a newer record. */
 export const oldRecordOf = ({ version, flags, value }: RecordView): RpcRecord => ({
   ...{ version, flags, value, ttlMs: 0 },
 });
 
-/** A record as it is sent: what has expired is gone, so what is there has time left. */
+/** Converts a current record for sending. Expired keys are never returned, so a TTL is at least 1 ms. */
 export function recordOf(record: RecordView, stampMs: number, scan?: Pick<Scan, 'endsAtMs'>): RpcRecord {
   const { version, flags, value } = record;
   const endsAtMs = scan?.endsAtMs(record) ?? record.expiresAtMs;

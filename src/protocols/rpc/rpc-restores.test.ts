@@ -4,7 +4,7 @@ import { limits } from '../../base/limits.ts';
 import { AccessScript, known } from '../../kv/access/access-script.test-support.ts';
 import { RpcBench } from './connection.test-support.ts';
 
-test('who loses the right to restore while his request is on its way to the log is refused', () => {
+test('a restore is refused if its user loses the permission before it is committed', () => {
   const bench = new RpcBench();
   const { machine } = bench.replicator;
   const script = new AccessScript(machine);
@@ -26,7 +26,7 @@ test('who loses the right to restore while his request is on its way to the log 
   script.change({ action: 'set-role', role: 'other', grants: { read: [], write: [], manage: [] } });
   bench.answer();
   bench.answer();
-  assert.equal(client.takeCode(), 'ok', 'another change is none of his business');
+  assert.equal(client.takeCode(), 'ok', 'an unrelated access change does not affect the request');
   assert.equal(machine.isHalfRestored, true);
   client.ask({ type: 'restore-drop' });
   bench.answer();

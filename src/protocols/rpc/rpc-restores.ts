@@ -10,7 +10,7 @@ import type { KvService } from '../../service/kv-service.ts';
 
 type Request = RestoreRequest | Extract<RpcRequest, { readonly type: 'backup-taken' | 'raise-versions' }>;
 
-/** Executes a step of a restore, or notes a backup, through the log. To repeat a step does no harm. */
+/** Executes a step of a restore, or records a backup, through the log. Steps are idempotent. */
 export function restore(service: KvService, principal: Principal, call: RpcCall, request: Request): void {
   const version =
     request.type === 'raise-versions'
@@ -57,21 +57,21 @@ function commandOf(request: Request): ManagingCommand {
 function refusalOf(reply: Reply, release: number): KvraftError {
   switch (reply.status) {
     case 'not-empty': {
-      const before = reply.isRestored ? 'this backup was restored here before, to its end: ' : '';
-      const message = `the cluster has ${reply.keys} keys, and only an empty one is filled with a whole backup`;
+      const before = reply.isRestored ? 'this backup has already been restored here: ' : '';
+      const message = `the cluster has ${reply.keys} keys, but a full restore requires an empty cluster`;
       return new KvraftError('EXISTS', before + message);
     }
     case 'purging': {
-      const message = `the cluster is still removing ${reply.keys} keys that were deleted: wait a little`;
+      const message = `the cluster is still removing ${reply.keys} deleted keys: try again shortly`;
       return new KvraftError('OVERLOADED', message, { retryable: true });
     }
     case 'other-restore':
-      return new KvraftError('RESTORING', 'a part of another backup has been restored here');
+      return new KvraftError('RESTORING', 'another backup has been partially restored here');
     case 'no-restore':
-      return new KvraftError('NOT_FOUND', 'no restore of this backup is under way');
+      return new KvraftError('NOT_FOUND', 'no restore of this backup is in progress');
     default: {
-      if (release >= 2) return new KvraftError('INVALID_ARGUMENT', `the cluster refused it: ${reply.status}`);
-      const message = 'the cluster stands at release 1, which knows no backups: finish its upgrade';
+      if (release >= 2) return new KvraftError('INVALID_ARGUMENT', `the cluster refused the request: ${reply.status}`);
+      const message = 'the cluster version is 1, which does not support backups: finish the upgrade';
       return new KvraftError('UNSUPPORTED_VERSION', message);
     }
   }

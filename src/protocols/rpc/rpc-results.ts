@@ -5,19 +5,22 @@ import { encodeReply } from './wire/rpc-replies.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
 import type { CommandOutcome } from '../../service/kv-service.ts';
 
-/** For clients that know no quotas, and would take a result that they do not know for damage: also then there is no room. */
+/**
+ * Reports an exceeded quota as `too-large` to clients that predate quotas and would treat an unknown status
+ * as corruption.
+ */
 const olderResult = (result: OpResult): OpResult =>
   result.status === 'quota-exceeded' ? { ...result, status: 'too-large' } : result;
 
-/** A batch that was executed, and what its results are recorded under. */
+/** An executed batch, and a function that rereads its results. */
 interface Executed {
   readonly call: RpcCall;
   readonly recorded: CommandOutcome['recorded'];
 }
 
 /**
- * Answers the executed batches of one connection. Results that carry values wait while the client does not take the answers
- * that it has, and they wait where they are anyway: in its session.
+ * Answers the executed batches of one connection. While the client is not reading, results with values are
+ * not buffered here: they are reread from its session, which stores them anyway.
  */
 export class RpcResults {
   readonly #host: RpcExecutionHost;
@@ -42,7 +45,7 @@ export class RpcResults {
       if (executed === undefined) return;
       const { call, recorded } = executed;
       const results = recorded?.() ?? null;
-      // They are gone where the client has said meanwhile that it does not want them.
+      // The results are gone if the client has acknowledged them in the meantime.
       call.answer(results === null ? encodeReply.batch(call.id, 'stale', []) : this.#reply(call, results));
     }
   }

@@ -2,29 +2,29 @@ import type { ClientConnection, ConnectionStream } from '../../listeners/client-
 import { RpcConnection, type RpcConnectionSetup } from './rpc-connection.ts';
 import type { RpcServiceOptions } from './rpc-call.ts';
 
-/** A connection that counts until it is released. */
+/** A connection that counts toward the limit until it is released. */
 export interface AcceptedConnection {
   readonly connection: ClientConnection;
-  /** The connection was closed. */
+  /** Must be called when the connection has closed. */
   release(): void;
 }
 
-/** The RPC protocol of one server, whatever its connections come through. */
+/** The RPC protocol of one server, independent of the transport. */
 export class RpcService {
   readonly #setup: RpcConnectionSetup;
-  /** Those whose clients want to know where the servers are. */
+  /** The connections whose clients are notified when the server list changes. */
   readonly #followers = new Set<RpcConnection>();
 
   constructor(options: RpcServiceOptions) {
     this.#setup = { ...options, followers: this.#followers };
   }
 
-  /** Servers have come, gone or moved: clients are told that are connected. */
+  /** Notifies connected clients that servers were added, removed or moved. */
   serversChanged(): void {
     for (const connection of this.#followers) connection.tellServers();
   }
 
-  /** Serves a connection that comes through no listener; null when there is no room for it. */
+  /** Serves a connection that does not come from a listener. Returns null if the connection limit is reached. */
   accept(stream: ConnectionStream): AcceptedConnection | null {
     const { admission } = this.#setup;
     const connection = this.connect(stream);
@@ -32,7 +32,7 @@ export class RpcService {
     return { connection, release: () => admission.leave(connection) };
   }
 
-  /** The logic of a connection. Its owner joins it to the admission, and tells it what happens on the stream. */
+  /** Creates a connection. Its owner registers it with `Admission` and delivers the stream's events. */
   connect(stream: ConnectionStream): RpcConnection {
     return new RpcConnection(this.#setup, stream);
   }

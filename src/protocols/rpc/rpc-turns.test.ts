@@ -24,7 +24,7 @@ class Lock {
     this.bench.answer();
   }
 
-  /** A client that waits so many times. */
+  /** Creates a client with `waiters` pending turn requests. */
   queue(waiters: number): RpcTestClient {
     const client = this.bench.welcomed();
     for (let i = 0; i < waiters; i++) client.ask({ type: 'turn', key: 'lock' });
@@ -41,7 +41,7 @@ const told = (client: RpcTestClient): number[] =>
     return id;
   });
 
-test('the end of a key is told to one who waits for it, in the order in which they came', () => {
+test('deleting a key wakes one waiter at a time, in order of arrival', () => {
   const lock = new Lock();
   const client = lock.queue(1_000);
   assert.deepEqual(told(client), []);
@@ -53,7 +53,7 @@ test('the end of a key is told to one who waits for it, in the order in which th
     order.push(...ids);
     lock.do(set('lock'));
     lock.pass(10_000);
-    assert.deepEqual(told(client), [], 'who came has it');
+    assert.deepEqual(told(client), [], 'the woken waiter holds the key');
   }
   assert.deepEqual(
     order,
@@ -61,7 +61,7 @@ test('the end of a key is told to one who waits for it, in the order in which th
   );
 });
 
-test('where whoever was told does not come, others are told: more and more of them', () => {
+test('if a woken waiter does not take the key, increasingly many others are woken', () => {
   const lock = new Lock();
   const client = lock.queue(10);
   lock.do(remove);
@@ -74,7 +74,7 @@ test('where whoever was told does not come, others are told: more and more of th
   assert.deepEqual(counts, [1, 2, 4, 3, 0]);
 });
 
-test('a key that is taken and given back before anybody looks is the next one to be told of', () => {
+test('a key that is created and deleted within one iteration wakes the next waiter', () => {
   const lock = new Lock();
   const client = lock.queue(3);
   lock.do(remove);
@@ -82,10 +82,10 @@ test('a key that is taken and given back before anybody looks is the next one to
   lock.do(set('lock'), remove);
   assert.equal(told(client).length, 1);
   lock.do(set('lock'), { op: 'flush' });
-  assert.equal(told(client).length, 1, 'a flush ends all keys');
+  assert.equal(told(client).length, 1, 'a flush deletes all keys');
 });
 
-test('a key that is not there is told of at once; who gives up, or is gone, is left out', () => {
+test('a turn for a missing key is answered at once, and cancelled or disconnected waiters are skipped', () => {
   const lock = new Lock();
   const [gone, client] = [lock.queue(2), lock.queue(2)];
   const quitter = client.ask({ type: 'turn', key: 'lock' });

@@ -18,7 +18,7 @@ function pageOf(payload: Buffer): RpcWatchPage {
   return parseReply.watch(fields);
 }
 
-test('however many watches begin at versions of their own, a turn reads few changes, and each a few times', () => {
+test('with many watches from different versions, each iteration reads few changes, and each change is read only a few times', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   for (let i = 0; i < 10; i++) {
@@ -38,7 +38,7 @@ test('however many watches begin at versions of their own, a turn reads few chan
     read += events.length;
     return events;
   };
-  // Time passes by the work that is done.
+  // The clock advances with the number of changes read.
   bench.clock.monotonicMs = () => read / 1_000;
 
   const watches = 1_000;
@@ -63,7 +63,7 @@ test('however many watches begin at versions of their own, a turn reads few chan
   assert.equal(client.stream.payloads.length, 1 + watches, 'all have seen the rest');
 });
 
-/** Follows the keys with a prefix from one page to the next, as the typed client does. */
+/** Watches a prefix page by page, as the typed client does. */
 class Follower {
   readonly prefix: string;
   readonly first: number;
@@ -80,7 +80,7 @@ class Follower {
     this.#id = this.#ask();
   }
 
-  /** Goes on where it was, be it through another connection. */
+  /** Resumes from the current position, possibly on another connection. */
   restart(client: RpcTestClient): void {
     this.#client.send(encodeRequest(this.#id, { type: 'cancel' }));
     this.#client = client;
@@ -106,7 +106,7 @@ function follow(seed: number): void {
   const bench = new RpcBench();
   const clients = [bench.welcomed(), bench.welcomed(), bench.welcomed()];
   const pick = <T>(items: readonly T[]): T => items[prng.below(items.length)]!;
-  // A few looks, and the turn is over.
+  // An iteration uses up its time budget after a few clock reads.
   let nowMs = 0;
   bench.clock.monotonicMs = () => (nowMs += prng.below(4));
   const followers: Follower[] = [];
@@ -154,7 +154,7 @@ function follow(seed: number): void {
   }
 }
 
-test('watches that wait for their turn are told every change once and in order', () => {
+test('watches that are scheduled in turns get every change once and in order', () => {
   for (let seed = 1; seed <= (process.env['KVRAFT_TEST_FULL'] === '1' ? 100 : 8); seed++) {
     try {
       follow(seed);
@@ -164,15 +164,15 @@ test('watches that wait for their turn are told every change once and in order',
   }
 });
 
-test('changes of other keys cost a watch nothing', () => {
+test('changes to other keys cost a watch nothing', () => {
   const bench = new RpcBench();
   const [writer, client] = [bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k')]);
   for (let i = 0; i < 1_000; i++) client.ask({ type: 'watch', prefix: `idle-${i}`, from: 2 });
   const { machine } = bench.replicator;
   const changes = machine.changes.bind(machine);
-  machine.changes = () => assert.fail('nobody wants to know');
-  bench.replicator.status = () => assert.fail('nobody wants to know');
+  machine.changes = () => assert.fail('unexpected read of the history');
+  bench.replicator.status = () => assert.fail('unexpected status call');
   write(bench, writer, [set('k'), set('idle'), set('idle-')]);
   machine.changes = changes;
   write(bench, writer, [set('idle-7x')]);
@@ -182,7 +182,7 @@ test('changes of other keys cost a watch nothing', () => {
   );
 });
 
-test('a watch that nothing happens to is told how far it is before it would ask for changes that are gone', () => {
+test('an idle watch gets progress before its position is compacted', () => {
   const bench = new RpcBench();
   const [writer, client] = [bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k')]);
@@ -202,10 +202,10 @@ test('a watch that nothing happens to is told how far it is before it would ask 
       client.ask({ type: 'watch', prefix: 'idle', from });
     }
   }
-  assert(told > 0 && told < 20, `told ${told} times`);
+  assert(told > 0 && told < 20, `${told} progress notifications`);
 });
 
-test('of many such watches few are told at a time, so that writes do not feel them, and each in its turn', () => {
+test('progress for many idle watches is rate limited, so that writes are not delayed, and reaches each in turn', () => {
   const bench = new RpcBench();
   const [writer, client] = [bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k')]);
@@ -224,12 +224,12 @@ test('of many such watches few are told at a time, so that writes do not feel th
   assert.deepEqual(told, ids);
 });
 
-test('a watch that is cancelled, or whose client is gone, before its turn comes reads nothing', () => {
+test('a watch that is cancelled or disconnected before it runs reads nothing', () => {
   const bench = new RpcBench();
   const [writer, client, gone] = [bench.welcomed(), bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k')]);
   const { machine } = bench.replicator;
-  machine.changes = () => assert.fail('nobody wants to know');
+  machine.changes = () => assert.fail('unexpected read of the history');
   const id = client.ask({ type: 'watch', prefix: '', from: 1 });
   client.send(encodeRequest(id, { type: 'cancel' }));
   gone.ask({ type: 'watch', prefix: '', from: 1 });
@@ -240,7 +240,7 @@ test('a watch that is cancelled, or whose client is gone, before its turn comes 
   assert.equal(bench.admission.inFlightBytes, 0);
 });
 
-test('a watch whose changes go while it waits for its turn is told so; a burst of long values leaves what it needs', () => {
+test('a watch fails if its changes are compacted while it waits, but survives a burst of large values', () => {
   for (const [writes, code] of [
     [20, 'ok'],
     [65, 'COMPACTED'],
@@ -255,7 +255,7 @@ test('a watch whose changes go while it waits for its turn is told so; a burst o
   }
 });
 
-test('events tell what was there before where that is wanted, once the cluster keeps it', () => {
+test('events include the previous record on request, once the cluster keeps history', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const { machine } = bench.replicator;
@@ -281,7 +281,7 @@ test('events tell what was there before where that is wanted, once the cluster k
   assert.ok(pageOf(client.take()).events.every((event) => !('previous' in event)));
 });
 
-test('two values that no frame has room for are not told together', () => {
+test('a value and its previous value that exceed one frame are not sent together', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const { machine } = bench.replicator;
@@ -294,7 +294,7 @@ test('two values that no frame has room for are not told together', () => {
   assert.equal(client.takeCode(), 'TOO_LARGE');
 });
 
-test('a watch from a version that the cluster has not come to is told so, not left to wait for it', () => {
+test('a watch from a version beyond that of the cluster fails instead of waiting', () => {
   const bench = new RpcBench();
   const [writer, client] = [bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k'), set('k')]);
@@ -302,12 +302,12 @@ test('a watch from a version that the cluster has not come to is told so, not le
   client.ask({ type: 'watch', prefix: '', from: 4 });
   bench.answer();
   assert.equal(client.takeCode(), 'COMPACTED');
-  assert.equal(client.stream.payloads.length, 0, 'from the next version on it waits');
+  assert.equal(client.stream.payloads.length, 0, 'a watch from the next version waits');
   write(bench, writer, [set('k')]);
   assert.equal(decodeReply(client.take()).id, next);
 });
 
-test('a server that is behind what a watch has seen elsewhere finds out before it says anything', () => {
+test('a lagging server uses a read barrier before it rejects a watch from a later version', () => {
   const bench = new RpcBench();
   const [writer, client] = [bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k')]);
@@ -316,7 +316,7 @@ test('a server that is behind what a watch has seen elsewhere finds out before i
   client.send(encodeRequest(cancelled, { type: 'cancel' }));
   bench.clock.advance(0);
   assert.equal(client.takeCode(), 'ABORTED');
-  // What the others had confirmed arrives here, and only then the answer that it has.
+  // The committed writes are applied here before the read barrier completes.
   writer.batch([set('k'), set('k')]);
   bench.answer();
   assert.equal(client.stream.payloads.length, 0);
@@ -348,7 +348,7 @@ test('a watch counts against a rate quota when it starts, and not for each page'
   }
 });
 
-test('a prefix that no key can have is refused, and takes nothing', () => {
+test('an overlong prefix is rejected and uses no resources', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
   const before = bench.admission.inFlightBytes;
@@ -358,7 +358,7 @@ test('a prefix that no key can have is refused, and takes nothing', () => {
   assert.equal(bench.admission.inFlightBytes, before);
 });
 
-test('a server has so many watches at a time, over all connections', () => {
+test('a server limits the number of watches across all connections', () => {
   const bench = new RpcBench();
   for (let i = 0; i < 32; i++) {
     const client = bench.welcomed();

@@ -21,10 +21,13 @@ export class RpcWatches {
   readonly #clock: Clock;
   readonly #host: RpcExecutionHost;
   readonly #principal: Principal;
-  /** By request id. */
+  /** The pending requests, by id. */
   readonly #waiting = new Map<number, { readonly call: RpcCall; close(): void }>();
   readonly #blocked = new Set<Watch<ChangePage>>();
-  /** How many replies named each position that no request has continued from yet. Such a request is not a new watch. */
+  /**
+   * For each position returned to the client, the number of replies not yet continued from. A request that
+   * continues one is not a new watch.
+   */
   readonly #positions = new Map<string, number>();
 
   constructor(

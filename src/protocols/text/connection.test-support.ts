@@ -14,7 +14,7 @@ import type { ReadOutcome } from '../../replica/replicator.ts';
 import type { Call } from '../../service/calls.ts';
 import { TestService } from '../../service/service.test-support.ts';
 
-/** Time that passes when a test says so. */
+/** A clock that advances only when the test says so. */
 export class ManualClock implements Clock {
   #nowMs = 0;
   #timers: { readonly atMs: number; readonly callback: () => void }[] = [];
@@ -28,7 +28,7 @@ export class ManualClock implements Clock {
     return { cancel: () => (this.#timers = this.#timers.filter((other) => other !== timer)) };
   }
 
-  /** Something is due. */
+  /** True if a timer is due. */
   get isBusy(): boolean {
     return this.#timers.some(({ atMs }) => atMs <= this.#nowMs);
   }
@@ -65,12 +65,12 @@ const timeout = {
   error: new KvraftError('TIMEOUT', 'no majority', { outcome: 'unknown' }),
 } as const;
 
-/** A store in a map that answers when a test says so. */
+/** A store in a map that responds only when the test triggers it. */
 export class FakeService extends TestService {
   readonly writes: PendingWrite[] = [];
   readonly barriers: PendingRead[] = [];
   readonly records: Map<string, ReadRecord>;
-  /** Called when something is asked of it. */
+  /** Called when a write or read is submitted. */
   onWrite: () => void = () => undefined;
   onRead: () => void = () => undefined;
   /** Log time. */
@@ -99,7 +99,7 @@ export class FakeService extends TestService {
     this.onRead();
   }
 
-  /** Executes and answers the write that has waited longest; so do the others. */
+  /** Executes and answers the oldest write. The methods below also act on the oldest call. */
   finishWrite(): void {
     const write = this.#first(this.writes);
     write.done({ ok: true, results: write.ops.map((op) => this.#execute(op)), stampMs: this.stampMs });
@@ -118,7 +118,7 @@ export class FakeService extends TestService {
     this.#first(this.barriers).done(timeout);
   }
 
-  /** Answers everything until nothing is asked any more. */
+  /** Completes calls until none is pending. */
   finishAll(): void {
     while (this.writes.length + this.barriers.length > 0) {
       if (this.writes.length > 0) this.finishWrite();
@@ -126,7 +126,7 @@ export class FakeService extends TestService {
     }
   }
 
-  /** Forgets all keys and versions. */
+  /** Clears all keys and versions. */
   reset(): void {
     this.records.clear();
     this.#version = 0;
@@ -134,7 +134,7 @@ export class FakeService extends TestService {
 
   #first<T>(pending: T[]): T {
     const first = pending.shift();
-    assert(first !== undefined, 'a call waits');
+    assert(first !== undefined, 'a call is pending');
     return first;
   }
 
@@ -156,12 +156,12 @@ export class FakeService extends TestService {
   }
 }
 
-/** A client's end that reads when a test says so. */
+/** A client stream whose reading the test controls. */
 export class FakeStream implements ConnectionStream {
-  /** What the client has received, one character a byte, and in how many writes it left. */
+  /** The received bytes, one per character, and the number of writes that delivered them. */
   received = '';
   writes = 0;
-  /** The client does not read. */
+  /** If true, the client does not read. */
   stalled = false;
   paused = false;
   ended = false;
@@ -198,14 +198,14 @@ export class FakeStream implements ConnectionStream {
     this.destroyed = true;
   }
 
-  /** What came since the last call. */
+  /** Returns the bytes received since the last call. */
   take(): string {
     const taken = this.received;
     this.received = '';
     return taken;
   }
 
-  /** The client reads all that waits. */
+  /** Makes the client read all pending output. */
   drain(connection: ClientConnection): void {
     this.#deliver();
     connection.drained();
@@ -226,7 +226,7 @@ export interface TestServer {
 
 export const requestTimeoutMs = 30_000;
 
-/** What a listener would share between its connections. */
+/** Creates the state that a listener shares between its connections. */
 export function makeServer(
   changes: Partial<TextConnectionSetup> = {},
   inFlightBytesMax?: number,
@@ -257,15 +257,15 @@ export class TestClient {
   constructor(server: TestServer) {
     this.#server = server;
     this.connection = new TextConnection(server.setup, this.stream);
-    assert(server.admission.join(this.connection), 'there is room for the client');
+    assert(server.admission.join(this.connection), 'the client is admitted');
   }
 
-  /** Each piece arrives by itself. */
+  /** Delivers each argument as a separate chunk. */
   send(...pieces: readonly string[]): void {
     for (const piece of pieces) this.connection.received(Buffer.from(piece, 'latin1'));
   }
 
-  /** The socket is gone. */
+  /** Simulates a disconnect. */
   vanish(): void {
     this.#server.admission.leave(this.connection);
     this.connection.closed();

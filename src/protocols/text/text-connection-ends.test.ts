@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { makeServer, TestClient } from './connection.test-support.ts';
 
-test('a client that sends nothing more gets its replies, then the end', () => {
+test('a client that half-closes gets its replies before the connection closes', () => {
   const server = makeServer();
   const client = new TestClient(server);
   client.send('set k 0 1\r\nx\r\nget k\r\nget unfinished');
@@ -15,7 +15,7 @@ test('a client that sends nothing more gets its replies, then the end', () => {
   assert.equal(client.stream.ended, true);
 });
 
-test('an idle connection that its client ends is ended at once', () => {
+test('an idle connection closes as soon as its client half-closes', () => {
   const client = new TestClient(makeServer());
   client.connection.ended();
   assert.equal(client.stream.ended, true);
@@ -31,7 +31,7 @@ test('a value that its client did not finish is not stored', () => {
   assert.equal(server.admission.inFlightBytes, 0);
 });
 
-test('input that cannot be read on is answered in its turn, then the connection ends and takes nothing more', () => {
+test('unparsable input gets its error in order, then the connection closes and ignores further input', () => {
   const server = makeServer();
   const client = new TestClient(server);
   client.send('set k 0 1\r\nx\r\nset l 0 1\r\nyyy\r\ndelete k\r\n');
@@ -43,14 +43,14 @@ test('input that cannot be read on is answered in its turn, then the connection 
   assert.ok(server.service.records.has('k'));
 });
 
-test('the same with noreply: only the end', () => {
+test('unparsable input with noreply closes the connection without an error', () => {
   const client = new TestClient(makeServer());
   client.send('set l 0 1 noreply\r\nyyy\r\n');
   assert.equal(client.stream.take(), '');
   assert.equal(client.stream.ended, true);
 });
 
-test('writes of a client that vanished are executed, its reads are not, and all bytes are released', () => {
+test('the writes of a disconnected client execute, its reads do not, and all memory is released', () => {
   const server = makeServer();
   const { service, admission } = server;
   const client = new TestClient(server);
@@ -67,7 +67,7 @@ test('writes of a client that vanished are executed, its reads are not, and all 
   assert.equal(client.stream.writes, 0);
 });
 
-test('a client that vanished during a barrier hurts nobody', () => {
+test('a client can disconnect during a read barrier without causing an error', () => {
   const server = makeServer();
   const client = new TestClient(server);
   client.send('get a\r\n', 'get b\r\n');
@@ -78,7 +78,7 @@ test('a client that vanished during a barrier hurts nobody', () => {
   assert.equal(server.admission.inFlightBytes, 0);
 });
 
-test('stop answers what was received, takes nothing more and ends', () => {
+test('stop answers received requests, ignores new ones and closes the connection', () => {
   const server = makeServer();
   const client = new TestClient(server);
   client.send('set a 0 1\r\n1\r\n', 'set b 0 1\r\n2\r\n');

@@ -6,7 +6,7 @@ import { TextConnection } from './text-connection.ts';
 
 const setOf = (key: string, bytes: number): string => `set ${key} 0 ${bytes}\r\n${'v'.repeat(bytes)}\r\n`;
 
-test('a connection with too much in flight is not read until it is answered', () => {
+test('a connection with too many bytes in flight is paused until its requests are answered', () => {
   const server = makeServer({ inFlightBytesMax: 1_000 });
   const client = new TestClient(server);
   client.send(setOf('a', 700));
@@ -19,7 +19,7 @@ test('a connection with too much in flight is not read until it is answered', ()
   assert.equal(client.stream.take(), 'OK 1\r\nOK 2\r\n');
 });
 
-test('many tiny requests count as what they take in memory', () => {
+test('many tiny requests are counted by their memory use', () => {
   const server = makeServer({ inFlightBytesMax: 10_000 });
   const client = new TestClient(server);
   client.send('get a\n'.repeat(100));
@@ -39,20 +39,20 @@ test('a client that does not read its replies is neither read nor served until i
   assert.equal(
     client.stream.unsentBytes,
     2 * 'VALUE 600\r\n\r\n'.length + 2 * 600,
-    'as many as fit, and one',
+    'the replies that fit, plus one',
   );
   assert.equal(client.stream.paused, true);
   assert.equal(service.barriers.length + service.writes.length, 0, 'nothing more is executed');
   client.stream.drain(client.connection);
   assert.equal(client.stream.paused, false);
-  assert.equal(service.barriers.length, 1, 'the rest is read at a barrier of its own');
+  assert.equal(service.barriers.length, 1, 'the rest is read behind a separate barrier');
   client.stream.stalled = false;
   service.finishAll();
   const replies = client.stream.take();
   assert.equal(replies, `VALUE 600\r\n${'v'.repeat(600)}\r\n`.repeat(5) + 'OK 2\r\n');
 });
 
-test('what a client asked for that is gone is not read', () => {
+test('the reads of a disconnected client are not executed', () => {
   const server = makeServer({ unsentBytesMax: 1_000 });
   const { service } = server;
   const client = new TestClient(server);
@@ -67,7 +67,7 @@ test('what a client asked for that is gone is not read', () => {
   assert.equal(server.admission.inFlightBytes, 0);
 });
 
-test('when replies leave at once, many large ones go on without waiting for the network', () => {
+test('many large replies proceed without waiting if the network accepts them at once', () => {
   const server = makeServer({ unsentBytesMax: 1_000 });
   const client = new TestClient(server);
   client.send(setOf('k', 600));
@@ -78,7 +78,7 @@ test('when replies leave at once, many large ones go on without waiting for the 
   assert.equal(client.stream.take(), `VALUE 600\r\n${'v'.repeat(600)}\r\n`.repeat(10));
 });
 
-test('the timeout of a request does not count while its client does not read', () => {
+test('the timeout of a request does not run while its client is not reading', () => {
   const server = makeServer({ unsentBytesMax: 10 });
   const { service, clock } = server;
   const client = new TestClient(server);
@@ -90,7 +90,7 @@ test('the timeout of a request does not count while its client does not read', (
   assert.equal(service.barriers[0]?.deadlineMs, requestTimeoutMs * 3);
 });
 
-test('nor does it while requests before it are served', () => {
+test('the timeout of a request does not run while earlier requests are served', () => {
   const server = makeServer();
   const { service, clock } = server;
   const client = new TestClient(server);
@@ -103,10 +103,10 @@ test('nor does it while requests before it are served', () => {
   assert.equal(service.writes[0]?.deadlineMs, deadlineMs);
   clock.advance(requestTimeoutMs);
   service.failWrite();
-  assert.equal(service.barriers[0]?.deadlineMs, deadlineMs, 'nobody waits for one timeout after the other');
+  assert.equal(service.barriers[0]?.deadlineMs, deadlineMs, 'timeouts do not add up');
 });
 
-test('errors alone wait for the client to read, too', () => {
+test('error replies also wait for the client to read', () => {
   const server = makeServer({ unsentBytesMax: 100 });
   const client = new TestClient(server);
   client.stream.stalled = true;
@@ -115,7 +115,7 @@ test('errors alone wait for the client to read, too', () => {
   assert.ok(client.stream.unsentBytes < 200, String(client.stream.unsentBytes));
 });
 
-test('past what all connections may hold, nobody is read until enough is answered', () => {
+test('at the memory limit of the server, all connections pause until enough requests are answered', () => {
   const server = makeServer({}, 2_000);
   const { service, admission } = server;
   const [one, other, idle] = [new TestClient(server), new TestClient(server), new TestClient(server)];
@@ -131,7 +131,7 @@ test('past what all connections may hold, nobody is read until enough is answere
   assert.equal(admission.inFlightBytes, 0);
 });
 
-test('who connects meanwhile is not read either, whatever it is about to speak', () => {
+test('a new connection is paused under memory pressure before its protocol is known', () => {
   const server = makeServer({}, 2_000);
   const { service, admission, setup } = server;
   new TestClient(server).send(setOf('a', 2_500));
@@ -143,7 +143,7 @@ test('who connects meanwhile is not read either, whatever it is about to speak',
   assert.ok(!late.stream.paused && !stream.paused);
 });
 
-test('a value that was announced counts in whole, and can be finished under pressure', () => {
+test('an announced value is counted in full, and can be finished under memory pressure', () => {
   const server = makeServer({}, 2_000);
   const [one, other] = [new TestClient(server), new TestClient(server)];
   one.send('set a 0 1900\r\nab');
@@ -154,13 +154,13 @@ test('a value that was announced counts in whole, and can be finished under pres
   idle.send('get a\r\n');
   assert.equal(idle.stream.paused, true);
   one.send(`${'v'.repeat(1_898)}\r\n`);
-  assert.equal(one.stream.paused, true, 'nothing new');
+  assert.equal(one.stream.paused, true, 'no new request is read');
   server.service.writes[0]?.done({ ok: true, results: [{ status: 'ok', version: 1 }], stampMs: 0 });
   assert.equal(server.admission.underPressure, false);
   assert.ok(!one.stream.paused && !other.stream.paused && !idle.stream.paused);
 });
 
-test('under lasting pressure, connections that only wait for their client are dropped', () => {
+test('under sustained memory pressure, connections that only wait for their client are closed', () => {
   const server = makeServer({}, 2_000);
   const { clock, service, admission } = server;
   const [sleeper, deaf, busy] = [new TestClient(server), new TestClient(server), new TestClient(server)];
@@ -173,7 +173,7 @@ test('under lasting pressure, connections that only wait for their client are dr
   assert.ok(!sleeper.stream.destroyed && !deaf.stream.destroyed);
   clock.advance(250);
   assert.ok(sleeper.stream.destroyed && deaf.stream.destroyed);
-  assert.equal(busy.stream.destroyed, false, 'it waits for the server, not the server for it');
+  assert.equal(busy.stream.destroyed, false, 'this client is waiting for the server');
   sleeper.vanish();
   deaf.vanish();
   assert.equal(admission.underPressure, false);
@@ -184,14 +184,14 @@ test('under lasting pressure, connections that only wait for their client are dr
   assert.equal(busy.stream.destroyed, false);
 });
 
-test('clients that do not read hold no more together than a part of the limit, and others wait until they are dropped', () => {
+test('clients that do not read share a fraction of the memory limit, and others wait until they are disconnected', () => {
   const server = makeServer({}, 4_000);
   const { clock, service, admission } = server;
   const writer = new TestClient(server);
   writer.send(setOf('k', 600));
   service.finishAll();
   const deaf = Array.from({ length: 10 }, () => new TestClient(server));
-  // All are asked before any is answered: none of them could be left unread.
+  // All requests arrive before any is answered, so pausing input cannot help.
   for (const client of deaf) {
     client.stream.stalled = true;
     client.send('get k\r\n');
@@ -214,9 +214,9 @@ test('clients that do not read hold no more together than a part of the limit, a
   assert.ok(deaf.every(({ stream }) => !stream.destroyed));
   slow.send('b');
   clock.advance(1_000);
-  assert.equal(slow.stream.destroyed, false, 'it goes on');
+  assert.equal(slow.stream.destroyed, false, 'this client is making progress');
   const dropped = deaf.filter(({ stream }) => stream.destroyed);
-  assert.equal(dropped.length, 4, 'those that hold replies, and nobody else');
+  assert.equal(dropped.length, 4, 'only the clients with unsent replies');
   for (const client of dropped) client.vanish();
   for (const client of deaf) client.stream.stalled = false;
   clock.advance(0);
@@ -230,7 +230,7 @@ test('clients that do not read hold no more together than a part of the limit, a
   assert.ok(admission.hasCapacity);
 });
 
-test('who asks for little has his answer while long ones wait for clients that do not read', () => {
+test('small replies are sent while large ones wait for clients that do not read', () => {
   const server = makeServer({}, 400_000);
   const { service, admission } = server;
   const writer = new TestClient(server);
@@ -249,11 +249,11 @@ test('who asks for little has his answer while long ones wait for clients that d
   assert.equal(client.stream.take(), `VALUE 10\r\n${'v'.repeat(10)}\r\n`);
   client.send('get long\r\n', 'get short\r\n');
   service.finishAll();
-  assert.equal(client.stream.take(), '', 'answers come in the order of their requests');
-  assert.equal(service.barriers.length, 0, 'what waits for room asks nobody again and again');
+  assert.equal(client.stream.take(), '', 'replies follow the order of their requests');
+  assert.equal(service.barriers.length, 0, 'a request that waits for capacity does not repeat its read barrier');
 });
 
-test('where ever more clients do not read, each lot of them is dropped sooner than the one before', () => {
+test('each successive group of clients that do not read is disconnected sooner', () => {
   const server = makeServer({}, 4_000);
   const { clock, service } = server;
   const writer = new TestClient(server);
@@ -275,10 +275,10 @@ test('where ever more clients do not read, each lot of them is dropped sooner th
   };
   assert.deepEqual([lastsMs(), lastsMs(), lastsMs(), lastsMs(), lastsMs()], [3_000, 1_500, 750, 500, 500]);
   clock.advance(61_000);
-  assert.equal(lastsMs(), 3_000, 'after a while it is forgotten');
+  assert.equal(lastsMs(), 3_000, 'the timeout resets after a calm period');
 });
 
-test('who came later than the pressure is dropped when he has waited as long, not at the next round', () => {
+test('a client that stalls after the pressure began is disconnected after its own timeout', () => {
   const server = makeServer({}, 2_000);
   const { clock } = server;
   const [early, late] = [new TestClient(server), new TestClient(server)];
@@ -294,7 +294,7 @@ test('who came later than the pressure is dropped when he has waited as long, no
   assert.equal(late.stream.destroyed, true);
 });
 
-test('without pressure a slow client may take its time', () => {
+test('a slow client is not disconnected without memory pressure', () => {
   const server = makeServer();
   const client = new TestClient(server);
   client.send('set k 0 3\r\na');

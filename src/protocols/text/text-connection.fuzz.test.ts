@@ -19,7 +19,7 @@ const request = fc.oneof(
   fc.constantFrom('bad\r\n', '\r\n', 'set a x 1 noreply\r\n'),
 );
 
-/** What may happen between two pieces of input. */
+/** The events that can occur between two chunks of input. */
 const event = fc.constantFrom('write', 'read', 'stall', 'drain', 'nothing');
 type Event = 'write' | 'read' | 'stall' | 'drain' | 'nothing';
 
@@ -42,7 +42,7 @@ function oneByOne(requests: readonly string[]): string {
   return client.stream.received;
 }
 
-test('however requests are pipelined, cut and delayed, replies are those of one request after the other', () => {
+test('replies match sequential execution however requests are pipelined, split and delayed', () => {
   fc.assert(
     fc.property(script, ({ requests, pieces }) => {
       const server = makeServer({ inFlightBytesMax: 1_500, unsentBytesMax: 500 }, 3_000);

@@ -7,7 +7,7 @@ import type { WriteOp } from '../../service/kv-service.ts';
 const keysOf = (ops: readonly WriteOp[] | undefined): string[] | undefined =>
   ops?.map((op) => ('key' in op ? op.key : ''));
 
-test('each request gets the reply of its result', () => {
+test('each request gets the reply that matches its result', () => {
   const server = makeServer();
   const { service } = server;
   const client = new TestClient(server);
@@ -31,7 +31,7 @@ test('each request gets the reply of its result', () => {
   assert.equal(exchange('nonsense\r\n'), 'ERR_CMD_ERR\r\n');
 });
 
-test('getm says the whole seconds that are left, rounded up, and never less than one', () => {
+test('getm returns the remaining seconds, rounded up and at least one', () => {
   const server = makeServer();
   const client = new TestClient(server);
   client.send('set k 2 1\r\nx\r\n');
@@ -52,7 +52,7 @@ test('getm says the whole seconds that are left, rounded up, and never less than
   }
 });
 
-test('a create-only dialect says ERR_VERSION for a key that exists', () => {
+test('a create-only dialect returns ERR_VERSION for a key that exists', () => {
   const server = makeServer({ dialect: { ...textDialects.kvraft, setWhen: 'absent' } });
   const client = new TestClient(server);
   client.send('set k 0 1\r\nx\r\nset k 0 1\r\ny\r\n');
@@ -60,7 +60,7 @@ test('a create-only dialect says ERR_VERSION for a key that exists', () => {
   assert.equal(client.stream.take(), 'OK 1\r\nERR_VERSION\r\n');
 });
 
-test('writes go out as one, then one barrier does for the reads behind them, and each answer leaves in one write', () => {
+test('pipelined writes form one batch, the reads after them share one barrier, and each group of replies is one write', () => {
   const server = makeServer();
   const { service } = server;
   const client = new TestClient(server);
@@ -75,7 +75,7 @@ test('writes go out as one, then one barrier does for the reads behind them, and
   assert.equal(client.stream.take(), 'ERR_NOT_FOUND\r\nVALUE 1\r\n2\r\nVALUE 2 0 1\r\n2\r\n');
 });
 
-test('a write behind a read waits for it: the read does not see it', () => {
+test('a write waits for an earlier read, which does not see it', () => {
   const server = makeServer();
   const { service } = server;
   const client = new TestClient(server);
@@ -88,7 +88,7 @@ test('a write behind a read waits for it: the read does not see it', () => {
   assert.equal(client.stream.take(), 'OK 1\r\nVALUE 1\r\nx\r\n');
 });
 
-test('what arrives while a group is under way waits, and is one group after it', () => {
+test('requests that arrive while a group is in progress form the next group', () => {
   const server = makeServer();
   const { service } = server;
   const client = new TestClient(server);
@@ -110,11 +110,11 @@ test('connections do not wait for each other', () => {
   assert.equal(one.stream.take(), '');
 });
 
-test('errors are answered in their turn', () => {
+test('errors are answered in request order', () => {
   const server = makeServer();
   const client = new TestClient(server);
   client.send('bad\r\nset a 0 1\r\n1\r\nbad\r\nget a\r\nbad\r\nset b 0 1\r\n2\r\nbad\r\n');
-  assert.equal(client.stream.take(), '', 'the first one leaves with its group');
+  assert.equal(client.stream.take(), '', 'the first error is sent with its group');
   server.service.finishAll();
   const expected = [
     'ERR_CMD_ERR',
@@ -130,14 +130,14 @@ test('errors are answered in their turn', () => {
   assert.equal(client.stream.take(), expected.join('\r\n'));
 });
 
-test('an error alone is answered at once', () => {
+test('an error with no pending requests is answered at once', () => {
   const client = new TestClient(makeServer());
   client.send('bad\r\nworse\r\n');
   assert.equal(client.stream.take(), 'ERR_CMD_ERR\r\nERR_CMD_ERR\r\n');
   assert.equal(client.stream.writes, 1);
 });
 
-test('noreply: the work is done and nothing is sent, errors included', () => {
+test('a noreply request executes without any reply, even on error', () => {
   const server = makeServer();
   const { service } = server;
   const client = new TestClient(server);
@@ -145,13 +145,13 @@ test('noreply: the work is done and nothing is sent, errors included', () => {
     'set k 0 1 noreply\r\nx\r\nset k x 1 noreply\r\ncas k 0 99 1 noreply\r\ny\r\nset l 0 1\r\nz\r\n',
   );
   service.finishWrite();
-  assert.equal(client.stream.take(), 'OK 2\r\n', 'the reply of the last one');
+  assert.equal(client.stream.take(), 'OK 2\r\n', 'only the last request has a reply');
   client.send('delete k noreply\r\n');
   service.failWrite();
   assert.equal(client.stream.writes, 1);
 });
 
-test('an outcome that is not known is ERR_INTERNAL for every request of the group', () => {
+test('an unknown outcome gives ERR_INTERNAL for every request of the group', () => {
   const server = makeServer();
   const { service } = server;
   const client = new TestClient(server);
@@ -162,10 +162,10 @@ test('an outcome that is not known is ERR_INTERNAL for every request of the grou
   assert.equal(client.stream.take(), 'ERR_INTERNAL\r\nERR_INTERNAL\r\nERR_CMD_ERR\r\n');
   client.send('get k\r\n');
   service.finishRead();
-  assert.equal(client.stream.take(), 'ERR_NOT_FOUND\r\n', 'the connection goes on');
+  assert.equal(client.stream.take(), 'ERR_NOT_FOUND\r\n', 'the connection stays open');
 });
 
-test('the timeout counts from when a request was received, also while others of its connection are before it', () => {
+test('the timeout starts when a request is received, even if earlier requests are pending', () => {
   const server = makeServer();
   const { service, clock } = server;
   const client = new TestClient(server);
@@ -176,13 +176,13 @@ test('the timeout counts from when a request was received, also while others of 
   clock.advance(10_000);
   client.send('set c 0 1\r\n3\r\n');
   service.failWrite();
-  assert.deepEqual(keysOf(service.writes[0]?.ops), ['b'], 'not with one that came much later');
+  assert.deepEqual(keysOf(service.writes[0]?.ops), ['b'], 'a request is not grouped with one that arrived much later');
   assert.equal(service.writes[0]?.deadlineMs, 10_000 + requestTimeoutMs);
   service.failWrite();
   assert.equal(service.writes[0]?.deadlineMs, 20_000 + requestTimeoutMs);
 });
 
-test('a large group is cut, and nothing of it is lost or out of order', () => {
+test('a large group is split without losing or reordering requests', () => {
   const server = makeServer({ inFlightBytesMax: 100_000_000, unsentBytesMax: 100_000_000 });
   const { service } = server;
   const client = new TestClient(server);

@@ -7,7 +7,7 @@ import { RequestConnection, type RequestConnectionSetup } from '../../listeners/
 import type { Redirects } from '../../listeners/redirects.ts';
 import { TextHandler } from './text-handler.ts';
 
-/** What the connections of one listener have in common. */
+/** The settings that all connections of a listener share. */
 export interface TextConnectionSetup extends RequestConnectionSetup {
   readonly dialect: TextDialect;
   /** Null in a dialect that forwards. */

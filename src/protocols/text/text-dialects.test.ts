@@ -8,7 +8,7 @@ import { makeServer, requestTimeoutMs, TestClient, type TestServer } from './con
 const ownId = 1;
 const address = { id: 2, host: 'there', port: 8102 };
 
-/** A server that is told who leads. */
+/** A server whose leader the test sets. */
 class Bench {
   leader: number | null = null;
   readonly server: TestServer;
@@ -27,7 +27,7 @@ class Bench {
     this.client = new TestClient(this.server);
   }
 
-  /** What the input is answered, once everything that is asked of the store is done. */
+  /** Sends input, completes all calls to the store, and returns the replies. */
   exchange(input: string): string {
     this.client.send(input);
     this.server.service.finishAll();
@@ -45,7 +45,7 @@ test('the leader answers in every dialect', () => {
   }
 });
 
-test('another server names the leader to everybody who asks, in the words of the dialect', () => {
+test("a follower redirects every request to the leader, in the dialect's format", () => {
   const words = {
     'raft-golang': 'REDIRECT 2\r\n',
     redirect: 'ERR_REDIRECT there 8102\r\n',
@@ -55,11 +55,11 @@ test('another server names the leader to everybody who asks, in the words of the
     const bench = new Bench(name as TextDialectName);
     bench.leader = address.id;
     assert.equal(bench.exchange(everyRequest), line.repeat(5), name);
-    assert.equal(bench.server.service.records.size, 0, 'and does nothing');
+    assert.equal(bench.server.service.records.size, 0, 'no request is executed');
   }
 });
 
-test('in the dialect of the project itself another server answers like the leader', () => {
+test('in the kvraft dialect, a follower answers like the leader', () => {
   const bench = new Bench('kvraft');
   bench.leader = address.id;
   assert.match(
@@ -68,7 +68,7 @@ test('in the dialect of the project itself another server answers like the leade
   );
 });
 
-test('a set of a key that exists is refused where set only creates, and an expired one counts as absent', () => {
+test('in a create-only dialect, set fails if the key exists, and an expired key counts as absent', () => {
   const bench = new Bench('raft-golang');
   bench.leader = ownId;
   assert.equal(bench.exchange('set k 0 1\r\nx\r\nset k 0 1\r\ny\r\n'), 'OK 1\r\nERR_VERSION\r\n');
@@ -88,7 +88,7 @@ test('errors have the spelling of the dialect', () => {
   }
 });
 
-test('what asks for no reply is forwarded, and takes its place among what is redirected', () => {
+test('a noreply write is forwarded, in order with the redirected requests', () => {
   const bench = new Bench('redirect');
   bench.leader = address.id;
   const line = 'ERR_REDIRECT there 8102\r\n';
@@ -100,7 +100,7 @@ test('what asks for no reply is forwarded, and takes its place among what is red
   assert.ok(bench.server.service.records.has('a'));
 });
 
-test('while nobody is known to lead, requests wait, in their order, for whoever comes to lead', () => {
+test('requests wait in order while no leader is known', () => {
   const bench = new Bench('raft-golang');
   const { clock } = bench.server;
   assert.equal(bench.exchange('get k\r\nbad\r\n'), '');
@@ -110,10 +110,10 @@ test('while nobody is known to lead, requests wait, in their order, for whoever 
   clock.advance(20);
   assert.equal(bench.client.stream.take(), 'REDIRECT 2\r\nERR_CMD_ERR\r\nREDIRECT 2\r\n');
   bench.leader = ownId;
-  assert.equal(bench.exchange('get k\r\n'), 'ERR_NOT_FOUND\r\n', 'each request is asked for anew');
+  assert.equal(bench.exchange('get k\r\n'), 'ERR_NOT_FOUND\r\n', 'the leader is checked again for each request');
 });
 
-test('a request that waited for a leader in vain is answered with an error, and those after it go on waiting', () => {
+test('a request that times out waiting for a leader gets an error, and later ones keep waiting', () => {
   const bench = new Bench('redirect');
   const { clock, service } = bench.server;
   bench.client.send('get k\r\nset k 0 1 noreply\r\nx\r\n');
@@ -123,7 +123,7 @@ test('a request that waited for a leader in vain is answered with an error, and 
   assert.equal(
     service.writes.length,
     1,
-    'the write is asked of the store, which knows whether it is too late',
+    'the write is passed to the store, which enforces its deadline',
   );
   service.failWrite();
   assert.equal(bench.client.stream.take(), 'ERR_INTERNAL\r\n');
@@ -134,7 +134,7 @@ test('a request that waited for a leader in vain is answered with an error, and 
   assert.equal(bench.server.admission.inFlightBytes, 0);
 });
 
-test('a client that vanishes while its requests wait for a leader leaves nothing behind', () => {
+test('a client that disconnects while its requests wait for a leader leaks nothing', () => {
   const bench = new Bench('redirect');
   bench.client.send('get k\r\nset k 0 1\r\nx\r\n');
   bench.client.vanish();
@@ -144,13 +144,13 @@ test('a client that vanishes while its requests wait for a leader leaves nothing
   assert.equal(bench.client.stream.received, '');
 });
 
-test('a leader that the configuration does not name is forwarded to', () => {
+test('requests are forwarded to a leader that is not in the configuration', () => {
   const bench = new Bench('redirect');
   bench.leader = 7;
   assert.equal(bench.exchange('get k\r\n'), 'ERR_NOT_FOUND\r\n');
 });
 
-test('all who wait for a leader are woken at once, or at their own deadline', () => {
+test('all requests that wait for a leader are woken together, or at their own deadline', () => {
   const { clock } = makeServer();
   let leader: number | null = null;
   const watch = new LeaderWatch({ clock, leader: () => leader });

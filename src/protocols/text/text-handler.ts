@@ -27,7 +27,7 @@ export interface TextHandlerSetup {
   readonly redirects: Redirects | null;
 }
 
-/** The requests of the text protocol: what each asks for, and how a dialect answers it. */
+/** Plans the requests of the text protocol, and answers them in one dialect. */
 export class TextHandler implements RequestHandler<TextRequest> {
   readonly #service: KvService;
   readonly #dialect: TextDialect;
@@ -41,7 +41,7 @@ export class TextHandler implements RequestHandler<TextRequest> {
     this.#replies = replies;
   }
 
-  /** Elsewhere, what needs no reply is forwarded: nobody would hear the redirect. */
+  /** A `noreply` write is forwarded instead of redirected, because the client would not see the redirect. */
   plan(request: TextRequest, route: TextRoute | null): Plan {
     if (request.kind === 'error') return 'other';
     if (request.kind === 'auth') return 'login';
@@ -78,7 +78,7 @@ export class TextHandler implements RequestHandler<TextRequest> {
 
   answerLogin(_request: TextRequest, refusal: KvraftError | null): AfterAnswer {
     if (refusal === null) this.#replies.line('OK');
-    // A cluster that never had any users does not know the command, as the stores whose dialects these are.
+    // A cluster that never had users treats `auth` as an unknown command, like the stores whose dialects these are.
     else if (refusal.code === 'UNAUTHENTICATED' && this.#service.gate.access.version === 0)
       this.#replies.line(this.#dialect.malformed);
     else this.#fail(refusal);
@@ -152,8 +152,8 @@ function toWriteOp(request: TextWriteRequest, { setWhen }: TextDialect): WriteOp
 }
 
 /**
- * Whole seconds until the key expires, 0 for one that does not. At least 1: what has expired is gone, and a key
- * that is there for a moment more must not look like one without expiry.
+ * Whole seconds until the key expires, or 0 if it does not expire. The minimum is 1, so that a key that is
+ * about to expire does not look permanent.
  */
 function secondsLeft({ expiresAtMs }: ReadRecord, stampMs: number): number {
   if (expiresAtMs === 0) return 0;

@@ -22,10 +22,10 @@ const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
 const keys = openTls(await (await Authority.create(folder)).issue('server', { hosts: ['127.0.0.1'] }));
 
-/** What the test that runs now speaks. */
+/** The TLS setting of the current test. */
 let tls: Tls | null = null;
 
-/** Every test runs four times: whatever holds for plain sockets holds for those of TLS, and for those of other threads. */
+/** Runs a test four times: with and without TLS, and with and without a client thread. */
 function test(name: string, run: (t: TestContext) => Promise<void>): void {
   for (const withTls of [false, true]) {
     bothWays(withTls ? `${name}, with TLS` : name, async (t) => {
@@ -42,14 +42,14 @@ interface Running {
   readonly admission: Admission;
 }
 
-/** The service answers by itself, a moment after it was asked, unless it is told to be silent. */
+/** Starts a listener whose service responds automatically, unless `silent` is set. */
 async function start(
   t: TestContext,
   options: { connectionsMax?: number; silent?: boolean } = {},
 ): Promise<Running> {
   const { connectionsMax = 100, silent = false } = options;
   const clock = new ManualClock();
-  // Turns pass by themselves, as those of the sockets do.
+  // Deferred callbacks run on the real event loop, like those of the sockets.
   clock.defer = clock.nextTurn = (callback) => void setImmediate(callback);
   const service = new FakeService();
   if (!silent) {
@@ -83,12 +83,12 @@ async function start(
   return { listener, service, clock, admission };
 }
 
-/** Turns of the event loop until the condition holds: with TLS one end is done some of them after the other. */
+/** Yields to the event loop until the condition holds. With TLS, one end finishes a few iterations after the other. */
 async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Resolves when the service is asked for a write. */
+/** Resolves when the service receives a write. */
 const askedToWrite = (service: FakeService): Promise<void> =>
   new Promise((resolve) => {
     service.onWrite = resolve;
@@ -116,7 +116,7 @@ class Client {
     this.socket.write(text, 'latin1');
   }
 
-  /** Waits for this text to have arrived, and nothing else. */
+  /** Waits until exactly this text has arrived. */
   async expect(text: string): Promise<void> {
     while (this.#received.length < text.length) await once(this.socket, 'data');
     assert.equal(this.#received, text);
@@ -128,7 +128,7 @@ class Client {
   }
 }
 
-test('requests are answered over a socket, whole, pipelined and cut', async (t) => {
+test('requests are answered over a socket, whether whole, pipelined or split', async (t) => {
   const { listener } = await start(t);
   const client = await Client.connect(listener.port);
   client.send('set k 0 3\r\nabc\r\n');
@@ -140,7 +140,7 @@ test('requests are answered over a socket, whole, pipelined and cut', async (t) 
   await client.expect('DELETED\r\n');
 });
 
-test('large values go in and out', async (t) => {
+test('large values are written and read back', async (t) => {
   const { listener, admission } = await start(t);
   const client = await Client.connect(listener.port);
   const value = 'v'.repeat(limits.valueBytesMax);
@@ -151,7 +151,7 @@ test('large values go in and out', async (t) => {
   await until(() => admission.inFlightBytes === 0);
 });
 
-test('a client that does not read does not make the server hold its replies, and gets them when it reads', async (t) => {
+test('a client that does not read uses little memory, and gets its replies when it resumes', async (t) => {
   const { listener, service, admission } = await start(t);
   const value = Buffer.alloc(limits.valueBytesMax, 'v');
   service.records.set('k', { value, version: 1, flags: 0, expiresAtMs: 0 });
@@ -164,13 +164,13 @@ test('a client that does not read does not make the server hold its replies, and
   for (let i = 0; i < 5; i++) {
     other.send('get k\r\n');
     await other.expect(reply);
-    assert.ok(admission.inFlightBytes < 4 * value.length, 'others are served, and little is held');
+    assert.ok(admission.inFlightBytes < 4 * value.length, 'other clients are served, and little memory is used');
   }
   client.socket.resume();
   await client.expect(reply.repeat(requests));
 });
 
-test('a client that half-closes gets its replies, then the end', async (t) => {
+test('a client that half-closes gets its replies before the connection closes', async (t) => {
   const { listener } = await start(t);
   const client = await Client.connect(listener.port);
   client.socket.end('set k 0 1\r\nx\r\nget k\r\n');
@@ -178,7 +178,7 @@ test('a client that half-closes gets its replies, then the end', async (t) => {
   await client.closed();
 });
 
-test('a value of another length than announced gets its error, though more input comes, then the end', async (t) => {
+test('a value of the wrong length gets its error before the connection closes, even if more input arrives', async (t) => {
   const { listener, service, clock } = await start(t);
   const client = await Client.connect(listener.port);
   client.send(`set k 0 3\r\n${'x'.repeat(1_000_000)}\r\nset k 0 1\r\nx\r\n`);
@@ -193,7 +193,7 @@ test('a value of another length than announced gets its error, though more input
   other.socket.destroy();
 });
 
-test('a client too many is told so and closed, and there is room again when one leaves', async (t) => {
+test('a client beyond the connection limit gets an error, and another is admitted when one leaves', async (t) => {
   const { listener, admission } = await start(t, { connectionsMax: 1 });
   const first = await Client.connect(listener.port);
   first.send('get k\r\n');
@@ -210,7 +210,7 @@ test('a client too many is told so and closed, and there is room again when one 
   await third.expect('ERR_NOT_FOUND\r\n');
 });
 
-test('a handshake that is never finished takes a place, for a while', async (t) => {
+test('an unfinished handshake holds a connection slot until it times out', async (t) => {
   if (tls === null) return;
   const { listener, clock, admission } = await start(t, { connectionsMax: 1 });
   const silent = connect({ port: listener.port, host: '127.0.0.1' });
@@ -225,7 +225,7 @@ test('a handshake that is never finished takes a place, for a while', async (t) 
   await third.expect('ERR_NOT_FOUND\r\n');
 });
 
-test('a client that breaks off does no harm, and what it sent is executed', async (t) => {
+test('a client can disconnect abruptly, and its writes still execute', async (t) => {
   const { listener, service, admission } = await start(t, { silent: true });
   const client = await Client.connect(listener.port);
   const asked = askedToWrite(service);
@@ -241,7 +241,7 @@ test('a client that breaks off does no harm, and what it sent is executed', asyn
   await until(() => admission.inFlightBytes === 0);
 });
 
-test('stop answers what was received, closes the connections and calls back', async (t) => {
+test('stop answers received requests, closes the connections and calls back', async (t) => {
   const { listener, service } = await start(t, { silent: true });
   const [busy, idle] = [await Client.connect(listener.port), await Client.connect(listener.port)];
   const asked = askedToWrite(service);
@@ -260,7 +260,7 @@ test('stop answers what was received, closes the connections and calls back', as
   assert.equal(listener.connections, 0);
 });
 
-test('stop does not wait for ever for a client that stays', async (t) => {
+test('stop does not wait forever for a client that stays connected', async (t) => {
   const { listener, clock } = await start(t, { silent: true });
   const client = await Client.connect(listener.port);
   client.send('bad\r\nget k\r\n');
@@ -270,7 +270,7 @@ test('stop does not wait for ever for a client that stays', async (t) => {
   await stopped;
 });
 
-test('a port that is taken is an error that names it', async (t) => {
+test('a port in use causes an error that names the port', async (t) => {
   const { listener, clock, service, admission } = await start(t);
   const { port } = listener;
   const second = textListener({

@@ -18,11 +18,11 @@ export interface TextListenerOptions extends RequestListenerOptions {
   readonly dialect: TextDialect;
   /** Null in a dialect that forwards. */
   readonly redirects: Redirects | null;
-  /** What serves connections on the same port that speak RPC; null: they are taken for text. */
+  /** Serves RPC connections on the same port. If null, all connections are treated as text. */
   readonly rpc: RpcService | null;
 }
 
-/** Serves the text protocol on one port, and RPC with it. */
+/** Serves the text protocol, and optionally RPC, on one port. */
 export function textListener(options: TextListenerOptions): Listener {
   const { admission, dialect, keyBytesMax, valueBytesMax, rpc } = options;
   const setup: TextConnectionSetup = {

@@ -6,7 +6,7 @@ import { Redirects } from '../../listeners/redirects.ts';
 import { makeServer, ManualClock, TestClient } from './connection.test-support.ts';
 import { textDialectNames, textDialects } from './wire/text-dialects.ts';
 
-/** A server that asks everybody who he is, in one dialect. */
+/** A server that requires authentication, in one dialect. */
 class Guarded {
   readonly clock = new ManualClock();
   readonly store = new GuardedStore(this.clock);
@@ -39,7 +39,7 @@ class Guarded {
 }
 
 for (const name of textDialectNames) {
-  test(`in the dialect ${name}, every command needs its right, and auth gives a name`, () => {
+  test(`in the dialect ${name}, auth logs in, and every command requires its permission`, () => {
     const guarded = new Guarded(name);
     const client = guarded.connect();
     const all = ['get app/1', 'getm app/1', 'set app/1 0 1\r\nx', 'cas app/1 0 1 1\r\nx', 'delete app/1'];
@@ -72,7 +72,7 @@ for (const name of textDialectNames) {
   });
 }
 
-test('auth is for the server that is asked, whoever leads', () => {
+test('auth is handled by the receiving server, even if it is not the leader', () => {
   for (const [name, redirect] of [
     ['raft-golang', 'REDIRECT 1'],
     ['redirect', 'ERR_REDIRECT there 7'],
@@ -83,7 +83,7 @@ test('auth is for the server that is asked, whoever leads', () => {
       'ERR_AUTH',
       redirect,
     ]);
-    assert.equal(guarded.store.valueOf('app/1'), null, 'what needs no reply is forwarded, and refused');
+    assert.equal(guarded.store.valueOf('app/1'), null, 'the noreply write is forwarded and denied');
     assert.deepEqual(guarded.ask(client, 'auth app pässword', 'set app/1 0 1 noreply\r\nx', 'get app/1'), [
       'OK',
       redirect,
@@ -92,7 +92,7 @@ test('auth is for the server that is asked, whoever leads', () => {
   }
 });
 
-test('a client may become somebody else, and is nobody after a wrong password', () => {
+test('a client can switch users, and is anonymous after a wrong password', () => {
   const guarded = new Guarded();
   const client = guarded.connect();
   const answers = guarded.ask(
@@ -112,7 +112,7 @@ test('a client may become somebody else, and is nobody after a wrong password', 
   ]);
 });
 
-test('a token does in the place of a password, until it is removed or ends', () => {
+test('a token works as a password until it is removed or expires', () => {
   for (const ttlMs of [0, 5_000]) {
     const guarded = new Guarded();
     const token = guarded.store.addToken('app', ttlMs);
@@ -131,7 +131,7 @@ test('a token does in the place of a password, until it is removed or ends', () 
   }
 });
 
-test('a right that is taken away while a write is under way is not used any more', () => {
+test('a permission that is revoked while a write is in flight no longer applies to it', () => {
   const guarded = new Guarded();
   const client = guarded.connect();
   guarded.ask(client, 'auth app pässword', 'set app/1 0 3\r\nold');
@@ -144,7 +144,7 @@ test('a right that is taken away while a write is under way is not used any more
   assert.equal(guarded.store.valueOf('app/1'), 'old');
 });
 
-test('a cluster that never had users does not know the command', () => {
+test('a cluster that never had users treats auth as an unknown command', () => {
   for (const name of textDialectNames) {
     const server = makeServer({ dialect: textDialects[name] });
     const client = new TestClient(server);

@@ -4,7 +4,7 @@ import { GuardedStore } from '../../service/access/guarded-store.test-support.ts
 import { makeServer, ManualClock, TestClient } from './connection.test-support.ts';
 import { textDialects } from './wire/text-dialects.ts';
 
-test('past a quota there is an error of its own, and nothing was done', () => {
+test('a request that exceeds a quota gets ERR_QUOTA and has no effect', () => {
   const clock = new ManualClock();
   const store = new GuardedStore(clock);
   store.change(
@@ -29,11 +29,11 @@ test('past a quota there is an error of its own, and nothing was done', () => {
   assert.match(
     together,
     /^ERR_QUOTA\r\nOK \d+\r\nERR_QUOTA\r\n$/,
-    'one request is no reason to refuse others',
+    'one refused request does not affect the others',
   );
 });
 
-test('who may not do it takes no requests from those who may', () => {
+test('denied requests consume no rate quota', () => {
   const clock = new ManualClock();
   const store = new GuardedStore(clock);
   store.change({ action: 'set-quota', prefix: 'b/', requests: 1 });

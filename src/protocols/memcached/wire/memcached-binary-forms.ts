@@ -1,15 +1,15 @@
 import type { BinaryRequest } from './memcached-binary-requests.ts';
 
-/** What stands behind the header of a request. */
+/** The expected body of a request. */
 export interface BinaryForm {
   readonly kind: Exclude<BinaryRequest['kind'], 'refused'>;
-  /** How many bytes the extras may have. */
+  /** The allowed lengths of the extras. */
   readonly extras: readonly number[];
   readonly key: 'none' | 'needed' | 'optional';
   readonly hasValue: boolean;
-  /** The expected outcome is not answered. */
+  /** True if the usual outcome gets no reply. */
   readonly quiet: boolean;
-  /** The answer names the key. */
+  /** True if the reply includes the key. */
   readonly withKey: boolean;
 }
 
@@ -17,7 +17,7 @@ const plain = { extras: [0], key: 'none', hasValue: false, withKey: false } as c
 const ofKey = { ...plain, key: 'needed' } as const;
 const ofValue = { ...ofKey, hasValue: true } as const;
 
-/** The commands by their opcodes; the second one of some is that of the quiet variant. */
+/** The commands by opcode. A second opcode is the quiet variant. */
 const commands: readonly (readonly [opcodes: readonly number[], form: Omit<BinaryForm, 'quiet'>])[] = [
   [[0x00, 0x09], { ...ofKey, kind: 'get' }],
   [[0x0c, 0x0d], { ...ofKey, kind: 'get', withKey: true }],

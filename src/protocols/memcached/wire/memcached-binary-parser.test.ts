@@ -16,7 +16,7 @@ const smallLimits: MemcachedLimits = {
 
 type Parsed = Record<string, unknown>;
 
-/** With the value as text. */
+/** Converts a request's value to text. */
 const toParsed = (request: BinaryRequest): Parsed =>
   'value' in request ? { ...request, value: Buffer.from(request.value).toString('latin1') } : { ...request };
 
@@ -27,12 +27,12 @@ function parse(pieces: readonly string[]): { readonly requests: Parsed[]; readon
   return { requests: requests.map(toParsed), closed: parser.closed };
 }
 
-/** However the input is cut. */
+/** Asserts the requests for every split of the input. */
 function expect(input: string, requests: readonly Parsed[], closed = false): void {
   for (const pieces of cuts(input)) assert.deepEqual(parse(pieces), { requests, closed });
 }
 
-/** What is refused, with its reason for people left out. */
+/** Returns the status of each rejected request, without its reason. */
 function refused(input: string): (readonly [status: unknown, closed: boolean])[] {
   const { requests, closed } = parse([input]);
   return requests.filter(({ kind }) => kind === 'refused').map(({ status }) => [status, closed]);
@@ -41,7 +41,7 @@ function refused(input: string): (readonly [status: unknown, closed: boolean])[]
 const noop = packet(0x0a);
 const noopRequest: Parsed = { kind: 'noop', opcode: 0x0a, opaque: 0, quiet: false };
 
-test('the fields of each command are where the protocol has them', () => {
+test('the fields of each command are parsed from their specified positions', () => {
   const head = { opaque: 7, quiet: false, key: 'k', version: 5 };
   const more = { opaque: 7, cas: 5n, key: 'k' };
   const set = numbers(0xdead_beef, 7_200);
@@ -70,7 +70,7 @@ test('the fields of each command are where the protocol has them', () => {
   expect(packet(0x10, { key: 'items' }), [{ ...plain, kind: 'stat', opcode: 0x10, group: 'items' }]);
 });
 
-test('what is refused is skipped, and never taken for requests', () => {
+test('a rejected packet is skipped, and its body is never parsed as requests', () => {
   const evil = packet(0x04, { key: 'evil' });
   for (const [input, status] of [
     [packet(0x01, { key: 'k', extras: numbers(0, 0), value: evil }), binaryStatus.tooLarge],
@@ -94,7 +94,7 @@ test('what is refused is skipped, and never taken for requests', () => {
   }
 });
 
-test('what has no known end closes the connection', () => {
+test('a packet whose end is unknown closes the connection', () => {
   const long = packet(0x01, { key: 'k', extras: numbers(0, 0), value: 'v'.repeat(101) });
   assert.deepEqual(refused(long + noop), [[binaryStatus.tooLarge, true]]);
   const bytes = Buffer.from(packet(0x00, { key: 'k' }), 'latin1');
@@ -104,7 +104,7 @@ test('what has no known end closes the connection', () => {
   expect(packet(0x07) + noop, [{ kind: 'quit', opcode: 0x07, opaque: 0, quiet: false }], true);
 });
 
-test('what is over already is over, though times are unsigned', () => {
+test('a negative expiry means already expired, although the field is unsigned', () => {
   assert.deepEqual(
     [0, 1, 0xffff_ffff, 0xffff_ffff - 86_400, 0xf000_0000].map(exptimeOf),
     [0, 1, -1, -86_401, 0xf000_0000],
@@ -130,7 +130,7 @@ function cut(input: string, places: readonly number[]): string[] {
   return [0, ...at].map((from, i) => input.slice(from, at[i] ?? input.length));
 }
 
-test('each packet is one request, or refused, however the bytes are cut', () => {
+test('each packet yields one request or rejection, regardless of chunk boundaries', () => {
   fc.assert(
     fc.property(fc.array(anyPacket, { maxLength: 8 }), places, (packets, places) => {
       const { requests, closed } = parse(cut(packets.join(''), places));
@@ -141,7 +141,7 @@ test('each packet is one request, or refused, however the bytes are cut', () => 
   );
 });
 
-test('whatever the bytes, nothing is thrown, cuts change nothing, limits hold', () => {
+test('arbitrary bytes never throw, parse the same in any chunks, and stay within the limits', () => {
   const input = fc
     .tuple(fc.array(anyPacket, { maxLength: 4 }), bytes(60), fc.array(anyPacket, { maxLength: 2 }))
     .map(([before, middle, after]) => before.join('') + middle + after.join(''));

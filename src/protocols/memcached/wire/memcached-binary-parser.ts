@@ -12,10 +12,10 @@ import {
 import { versionOf } from './memcached-meta-flags.ts';
 import type { MemcachedLimits } from './memcached-requests.ts';
 
-/** `skip`: the rest of a packet that was refused. */
+/** In the `skip` state, the rest of a rejected packet is discarded. */
 type State = 'header' | 'body' | 'skip' | 'closed';
 
-/** The fields of a header. The body holds the extras, the key and the value, one behind the other. */
+/** The fields of a header. The body consists of the extras, the key and the value, in that order. */
 interface Header extends BinaryHead {
   readonly extrasBytes: number;
   readonly keyBytes: number;
@@ -26,14 +26,15 @@ interface Header extends BinaryHead {
 
 type Started = Header & { readonly form: BinaryForm };
 
-/** Why a request is not executed. */
+/** The reason for rejecting a request. */
 type Refusal = readonly [status: BinaryStatus, reason: string];
 
 const noBody = Buffer.alloc(0);
 
 /**
- * Turns the bytes of one connection, in pieces of any size, into requests of memcached's binary protocol. A packet that is refused is
- * answered and skipped, as its header says where the next one begins; only what is none, or far too long, ends the connection.
+ * Parses memcached's binary protocol from chunks of any size. A rejected packet is answered and skipped,
+ * because its header gives the start of the next one. Only a malformed or far too large packet closes the
+ * connection.
  */
 export class BinaryParser {
   readonly #limits: MemcachedLimits;
@@ -41,7 +42,7 @@ export class BinaryParser {
   readonly #header = Buffer.alloc(HEADER_BYTES);
   #headerLength = 0;
   #started: Started | null = null;
-  /** The body of the packet under way, if it comes in pieces. */
+  /** Collects a body that spans chunks. */
   readonly #pieces = new AnnouncedBytes();
   #skipLeft = 0;
 
@@ -49,12 +50,12 @@ export class BinaryParser {
     this.#limits = limits;
   }
 
-  /** Nothing more will come out: the connection is to be closed. */
+  /** True if the parser will produce no more requests, so the connection must close. */
   get closed(): boolean {
     return this.#state === 'closed';
   }
 
-  /** What the packet under way will take is known. */
+  /** True while parsing a body, whose size is known. */
   get isInValue(): boolean {
     return this.#state === 'body';
   }
@@ -64,8 +65,8 @@ export class BinaryParser {
   }
 
   /**
-   * Appends to `out` the requests that `chunk` completes. The chunk belongs to the parser from now on: values
-   * may be views of it.
+   * Appends the requests that `chunk` completes to `out`. The parser takes ownership of the chunk, and values
+   * can be views of it.
    */
   parse(chunk: Buffer, out: BinaryRequest[]): void {
     let at = 0;
@@ -100,7 +101,7 @@ export class BinaryParser {
     return at + taken;
   }
 
-  /** The header of a packet stands at `at`. */
+  /** Starts the packet whose header is at offset `at`. */
   #start(bytes: Buffer, at: number, out: BinaryRequest[]): void {
     if (bytes[at] !== BINARY_REQUEST) {
       this.#state = 'closed';
@@ -127,13 +128,13 @@ export class BinaryParser {
       (form.hasValue ? valueBytes >= 0 : valueBytes === 0);
     if (!hasItsParts) return [binaryStatus.invalid, 'Invalid arguments'];
     if (keyBytes > keyBytesMax)
-      return [binaryStatus.invalid, `Key too long: ${keyBytes} bytes, where ${keyBytesMax} are allowed`];
+      return [binaryStatus.invalid, `Key too long: ${keyBytes} bytes exceeds the limit of ${keyBytesMax}`];
     if (valueBytes > valueBytesMax)
-      return [binaryStatus.tooLarge, `Too large: ${valueBytes} bytes, where ${valueBytesMax} are allowed`];
+      return [binaryStatus.tooLarge, `Too large: ${valueBytes} bytes exceeds the limit of ${valueBytesMax}`];
     return null;
   }
 
-  /** Nobody knows where a packet ends whose lengths contradict each other. */
+  /** Rejects a packet. If its lengths are inconsistent, its end is unknown, so the connection closes. */
   #refuse({ opcode, opaque, bodyBytes, valueBytes }: Header, refusal: Refusal, out: BinaryRequest[]): void {
     const [status, reason] = refusal;
     out.push({ kind: 'refused', opcode, opaque, quiet: false, status, reason });
@@ -142,7 +143,7 @@ export class BinaryParser {
     else if (bodyBytes > 0) this.#state = 'skip';
   }
 
-  /** A body that is whole in the chunk stays there; one in pieces is collected. */
+  /** A body that lies entirely in the chunk is not copied. One that spans chunks is collected. */
   #takeBody(chunk: Buffer, at: number, out: BinaryRequest[]): number {
     const started = this.#started as Started;
     const end = at + started.bodyBytes;
@@ -230,5 +231,5 @@ function requestOf({ form, ...header }: Started, body: Buffer): BinaryRequest {
   }
 }
 
-/** The time of a number that is only counted if it is there. */
+/** The expiry of an `incr` or `decr` which means that a missing key must not be created. */
 const NOT_MADE = 0xffff_ffff;

@@ -7,10 +7,10 @@ import {
 } from './memcached-binary-requests.ts';
 import { ReplyBuffer } from '../../../wire/reply-buffer.ts';
 
-/** What an answer holds besides what it repeats of its request; what is absent is empty, or 0. */
+/** The fields of a reply that are not copied from its request. Absent ones are empty or 0. */
 interface Answer {
   readonly status?: BinaryStatus;
-  /** Of the key, as it was found or left. */
+  /** The key's version after the request. */
   readonly version?: number;
   readonly flags?: number;
   readonly key?: string;
@@ -32,7 +32,7 @@ export class BinaryReplies extends ReplyBuffer {
     this.byte(opcode);
     this.#uint16(key.length);
     this.byte(extrasBytes);
-    // The type of the data, of which there is one.
+    // The data type, which is always 0.
     this.byte(0);
     this.#uint16(status);
     this.#uint32(bodyBytes);
@@ -44,7 +44,7 @@ export class BinaryReplies extends ReplyBuffer {
     this.put(value);
   }
 
-  /** Says why a request did not do what it was to do. */
+  /** Sends an error reply. */
   fail(to: BinaryHead, status: BinaryStatus, reason: string): void {
     this.answer(to, { status, value: Buffer.from(reason, 'latin1') });
   }

@@ -1,13 +1,13 @@
 import { relativeExptimeMax } from './memcached-requests.ts';
 
-/** What a packet of a client begins with, and no line of text; and what one of a server does. */
+/** The magic bytes of requests and responses. No text command starts with the request magic. */
 export const BINARY_REQUEST = 0x80;
 export const BINARY_RESPONSE = 0x81;
 
-/** Bytes in front of the extras, the key and the value of every packet. */
+/** The size of the header that precedes the extras, key and value of every packet. */
 export const HEADER_BYTES = 24;
 
-/** How a request ended, for its client. */
+/** The response status codes. */
 export const binaryStatus = {
   ok: 0x00,
   notFound: 0x01,
@@ -17,7 +17,7 @@ export const binaryStatus = {
   notStored: 0x05,
   notANumber: 0x06,
   unauthenticated: 0x20,
-  /** Of Couchbase; memcached lets everybody do everything who is known. */
+  /** A Couchbase status. memcached has none, because it allows authenticated clients everything. */
   denied: 0x24,
   unknownCommand: 0x81,
   outOfMemory: 0x82,
@@ -27,27 +27,27 @@ export const binaryStatus = {
 
 export type BinaryStatus = (typeof binaryStatus)[keyof typeof binaryStatus];
 
-/** What an answer repeats of its request. */
+/** The request fields that a reply echoes. */
 export interface BinaryHead {
   readonly opcode: number;
-  /** Whatever the client likes. */
+  /** An arbitrary value chosen by the client. */
   readonly opaque: number;
 }
 
 interface Command<Kind> extends BinaryHead {
   readonly kind: Kind;
-  /** The expected outcome is not answered. */
+  /** True if the usual outcome gets no reply. */
   readonly quiet: boolean;
 }
 
 interface KeyCommand<Kind> extends Command<Kind> {
   /** Bytes, one per character. */
   readonly key: string;
-  /** The version that the key must have; 0: whatever it has. */
+  /** The version that the key must have, or 0 for any. */
   readonly version: number;
 }
 
-/** `withKey`: the answer names the key. */
+/** With `withKey`, the reply includes the key. */
 export interface BinaryGet extends KeyCommand<'get'> {
   readonly withKey: boolean;
 }
@@ -71,9 +71,9 @@ export interface BinaryAppend extends KeyCommand<'append' | 'prepend'> {
 export type BinaryDelete = KeyCommand<'delete'>;
 
 export interface BinaryArithmetic extends KeyCommand<'incr' | 'decr'> {
-  /** Unsigned, of 64 bits. */
+  /** An unsigned 64-bit integer. */
   readonly delta: bigint;
-  /** What a key that is not there gets, with `exptime`; null: nothing. */
+  /** The value for a missing key, which is created with `exptime`. If null, the key is not created. */
   readonly initial: bigint | null;
   readonly exptime: number;
 }
@@ -83,11 +83,11 @@ export interface BinaryFlush extends Command<'flush_all'> {
 }
 
 export interface BinaryStat extends Command<'stat'> {
-  /** What statistics; '' for the general ones. */
+  /** The statistics group, or '' for the general one. */
   readonly group: string;
 }
 
-/** The client shows who he is, by a mechanism of SASL. `sasl-step` is for those that take more than one message. */
+/** A SASL authentication request. `sasl-step` is for mechanisms with more than one message. */
 export interface BinaryLogin extends Command<'sasl-auth' | 'sasl-step'> {
   readonly mechanism: string;
   readonly value: Uint8Array;
@@ -95,22 +95,22 @@ export interface BinaryLogin extends Command<'sasl-auth' | 'sasl-step'> {
 
 export type BinaryPlain = Command<'noop' | 'version' | 'quit' | 'sasl-list'>;
 
-/** A request that is not executed, in its place among the others. */
+/** A rejected request, which keeps its position so that replies stay in order. */
 export interface BinaryRefused extends Command<'refused'> {
   readonly status: BinaryStatus;
-  /** Why, for people. */
+  /** The human-readable reason. */
   readonly reason: string;
 }
 
-/** Requests that change something, or may. */
+/** Requests that can modify the store. */
 export type BinaryWrite =
   BinaryTouch | BinarySet | BinaryAppend | BinaryDelete | BinaryArithmetic | BinaryFlush;
 
 export type BinaryRequest = BinaryGet | BinaryWrite | BinaryStat | BinaryLogin | BinaryPlain | BinaryRefused;
 
 /**
- * The time that a field of 32 bits stands for. It is unsigned; but clients write what is over already as so many seconds below 0,
- * and hardly anybody means a Unix time in the last month that it can name, which is in the year 2106.
+ * Converts a 32-bit expiry field. The field is unsigned, but clients send negative values for times in the
+ * past. So the last month of its range, in the year 2106, is treated as negative.
  */
 export const exptimeOf = (field: number): number =>
   field >= 2 ** 32 - relativeExptimeMax ? field - 2 ** 32 : field;

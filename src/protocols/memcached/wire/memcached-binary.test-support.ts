@@ -1,6 +1,6 @@
 import { BINARY_REQUEST, HEADER_BYTES } from './memcached-binary-requests.ts';
 
-/** What a packet holds; of a request `status` is reserved. Texts are bytes, one per character. */
+/** The fields of a packet. `status` is reserved in a request. Strings hold one byte per character. */
 export interface Packet {
   readonly magic: number;
   readonly opcode: number;
@@ -23,7 +23,7 @@ const empty: Packet = {
   value: '',
 };
 
-/** A request as its client sends it, as text. */
+/** Encodes a request packet as a Latin-1 string. */
 export function packet(opcode: number, fields: Partial<Packet> = {}): string {
   const { magic, status, opaque, cas, extras, key, value } = { ...empty, ...fields };
   const header = Buffer.alloc(HEADER_BYTES);
@@ -38,7 +38,7 @@ export function packet(opcode: number, fields: Partial<Packet> = {}): string {
   return header.toString('latin1') + extras + key + value;
 }
 
-/** Numbers of 4 bytes, and bigints of 8, as they stand in extras. */
+/** Encodes extras: numbers as 4 bytes, and bigints as 8. */
 export const numbers = (...values: readonly (number | bigint)[]): string =>
   values
     .map((value) => {
@@ -49,7 +49,7 @@ export const numbers = (...values: readonly (number | bigint)[]): string =>
     })
     .join('');
 
-/** The packets that were received, each whole. */
+/** Decodes the received packets, which must be complete. */
 export function packets(received: string): Packet[] {
   const bytes = Buffer.from(received, 'latin1');
   const found: Packet[] = [];
@@ -58,7 +58,7 @@ export function packets(received: string): Packet[] {
     const keyAt = extrasAt + bytes.readUInt8(at + 4);
     const valueAt = keyAt + bytes.readUInt16BE(at + 2);
     const end = extrasAt + bytes.readUInt32BE(at + 8);
-    if (end > bytes.length || valueAt > end) throw new Error(`a packet is cut: ${received.slice(at)}`);
+    if (end > bytes.length || valueAt > end) throw new Error(`truncated packet: ${received.slice(at)}`);
     found.push({
       magic: bytes.readUInt8(at),
       opcode: bytes.readUInt8(at + 1),

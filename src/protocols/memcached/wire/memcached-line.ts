@@ -11,7 +11,7 @@ import { TokenLine } from './memcached-tokens.ts';
 import { packWord } from '../../../wire/packed-word.ts';
 import type { Follow } from '../../../wire/request-framer.ts';
 
-/** A command whose value follows; what of it stands in the line. */
+/** The parsed line of a command whose value follows. */
 export type StartedRequest =
   | {
       readonly kind: 'set' | 'add' | 'replace' | 'append' | 'prepend' | 'cas';
@@ -28,15 +28,15 @@ type Parse = (line: MemcachedLine, out: Out) => Follow;
 const badFormat = 'CLIENT_ERROR bad command line format';
 const uint32Max = 0xffff_ffff;
 
-/** Values longer than this are no values in memcached, and their length says nothing about where they end. */
+/** memcached treats a larger length as malformed, so it does not determine where a value ends. */
 const announcedBytesMax = 2 ** 31 - 3;
 
-/** Tokens that a meta command may have. */
+/** The maximum number of tokens in a meta command. */
 const metaTokensMax = 19;
 
 type Out = MemcachedRequest[];
 
-/** Reads command lines: what the commands are, how many tokens each has, and what memcached says of bad ones. */
+/** Parses command lines, and rejects invalid ones with memcached's error texts. */
 export class MemcachedLine {
   /** All commands, by their first word. */
   static readonly commands: ReadonlyMap<string, Parse> = new Map(
@@ -71,7 +71,7 @@ export class MemcachedLine {
     }),
   );
 
-  /** The request whose value follows the line that was read last, and the length of what follows, wanted or not. */
+  /** The request whose value follows the last line, and the length of that value, whether or not it is accepted. */
   started: StartedRequest | null = null;
   valueBytes = 0;
   readonly #limits: MemcachedLimits;
@@ -81,7 +81,7 @@ export class MemcachedLine {
     this.#limits = limits;
   }
 
-  /** Appends the requests of the line to `out`, but for one whose value follows. */
+  /** Appends the line's requests to `out`, except a request whose value is still to come. */
   read(bytes: Buffer, start: number, end: number, out: Out): Follow {
     const line = this.#line;
     line.split(bytes, start, end);
@@ -185,7 +185,7 @@ export class MemcachedLine {
     return 'line';
   }
 
-  /** What lists keys; all the rest is about a cache. */
+  /** Only the `lru_crawler` subcommands that list keys are supported. The others manage cache eviction. */
   #crawl(out: Out): Follow {
     const line = this.#line;
     const form = (['metadump', 'mgdump'] as const).find((name) => line.is(1, name));
@@ -194,7 +194,7 @@ export class MemcachedLine {
     return 'line';
   }
 
-  /** `stats cachedump <class> <limit>`: as `stats items` says, all keys are in class 1. */
+  /** `stats cachedump <class> <limit>`. All keys are in class 1, as `stats items` reports. */
   #cacheDump(out: Out): Follow {
     const line = this.#line;
     if (line.count < 4) return fixed(out, 'CLIENT_ERROR bad command line');
@@ -257,7 +257,7 @@ export class MemcachedLine {
     return 'line';
   }
 
-  /** What is wrong with a meta command whatever its flags; '' if nothing. */
+  /** Checks a meta command apart from its flags. Returns the error line, or '' if it is valid. */
   #metaFault(tooMany: string): string {
     const { count } = this.#line;
     if (count < 2) return 'ERROR';
@@ -270,7 +270,7 @@ export class MemcachedLine {
     return base64 ? decodeBase64Key(key) : key;
   }
 
-  /** Answers a request whose value is of no use. */
+  /** Rejects a request and discards its value. */
   #drop(out: Out, text: string, noreply: boolean, bytes: number): Follow {
     this.valueBytes = bytes;
     const close = bytes > this.#limits.skippedBytesMax;
@@ -282,7 +282,7 @@ export class MemcachedLine {
     return this.#line.length(1) <= this.#limits.keyBytesMax;
   }
 
-  /** Whatever else a last token might be, only this word means something. */
+  /** True if the last token is `noreply`. Any other extra token is ignored. */
   #endsWithNoreply(): boolean {
     return this.#line.is(this.#line.count - 1, 'noreply');
   }
@@ -295,7 +295,7 @@ const maModes: readonly string[] = ['', 'I', '+', 'D', '-'];
 
 const base64Flag: MetaFlags = { ...noMetaFlags, base64: true };
 
-/** memcached names the fault of a flag to `mg` and `ms` alone. */
+/** memcached reports specific flag errors only for `mg` and `ms`. */
 const metaFlagFault = (kind: 'mg' | 'md' | 'ma', fault: string): string =>
   kind === 'mg' ? fault : 'CLIENT_ERROR invalid or duplicate flag';
 
@@ -306,7 +306,7 @@ function fixed(out: Out, text: string, close = false): Follow {
 
 const refused = (out: Out, text: string, noreply: boolean): Follow => fixed(out, noreply ? '' : text);
 
-/** Commands of up to six letters, which are found without making a string. */
+/** Commands of up to six letters, which are looked up without creating a string. */
 const shortWords = new Map(
   `get gets gat gats set add append cas delete incr decr touch mg ms md ma me mn stats quit`
     .split(' ')

@@ -1,32 +1,32 @@
 import type { TokenLine } from './memcached-tokens.ts';
 
-/** The flags of a meta command. Times are as clients give them: see `ttlOf`. */
+/** The flags of a meta command. Times are in the client's format: see `ttlOf`. */
 export interface MetaFlags {
-  /** The flags that are answered, in the order of the request: single letters, and `O` with its token. */
+  /** The flags to return, in request order: single letters, and `O` with its token. */
   readonly returns: readonly string[];
-  /** `b`: the key stands in the request, and in the answer, as base64. */
+  /** `b`: the key is base64-encoded in the request and the reply. */
   readonly base64: boolean;
-  /** `q`: the expected outcome is not answered. */
+  /** `q`: the usual outcome gets no reply. */
   readonly quiet: boolean;
-  /** `v`: the value is asked for. */
+  /** `v`: return the value. */
   readonly value: boolean;
-  /** `I` */
+  /** `I`: mark the key as stale. */
   readonly invalidate: boolean;
   /** `T`: the time to live to set. */
   readonly exptime: number | null;
-  /** `N`: a key that is not there is made, with this time to live. */
+  /** `N`: create a missing key with this time to live. */
   readonly vivify: number | null;
-  /** `R`: a key with less than this to live is to be made anew by the one who asks. */
+  /** `R`: if the key's remaining time to live is below this, the client wins the right to recache it. */
   readonly recache: number | null;
   /** `C`: the version that the key must have. */
   readonly version: number | null;
-  /** `F` */
+  /** `F`: the client flags to store. */
   readonly clientFlags: number;
-  /** `M`: one letter, '' without the flag. */
+  /** `M`: the mode letter, or '' if the flag is absent. */
   readonly mode: string;
-  /** `D` */
+  /** `D`: the amount to add or subtract. */
   readonly delta: bigint;
-  /** `J` */
+  /** `J`: the initial value of a counter that is created. */
   readonly initial: bigint;
 }
 
@@ -37,10 +37,12 @@ const letterMax = 127;
 const opaqueBytesMax = 32;
 const uint32Max = 0xffff_ffff;
 
-/** Stands for all versions that no key can have: 0, which means none here, and what is past 2^53 − 1. */
+/**
+ * Stands for every version that no key can have: 0, which the store treats as no condition, and those above 2^53 − 1.
+ */
 const unheldVersion = Number.MAX_SAFE_INTEGER;
 
-/** The version that a client's 64-bit number means. */
+/** Converts a client's 64-bit CAS value to a version. */
 export function versionOf(unique: bigint): number {
   return unique === 0n || unique > BigInt(unheldVersion) ? unheldVersion : Number(unique);
 }
@@ -62,8 +64,9 @@ export const noMetaFlags: MetaFlags = {
 };
 
 /**
- * The flags from token `first` on, of a command that answers the letters of `returned`; or the error line. As in
- * memcached, an unknown or repeated flag ends the reading, and of several bad arguments the last is the one named.
+ * Parses the flags from token `first` on, for a command that can return the letters in `returned`. Returns
+ * the flags or an error line. As in memcached, an unknown or repeated flag stops parsing, and of several bad
+ * arguments the last is reported.
  */
 export function readMetaFlags(line: TokenLine, first: number, returned: string): MetaFlags | string {
   const returns: string[] = [];
@@ -85,7 +88,7 @@ export function readMetaFlags(line: TokenLine, first: number, returned: string):
 
 const unknown = 'CLIENT_ERROR invalid flag';
 
-/** Returns the error line, '' if there is none. */
+/** Parses one flag. Returns an error line, or '' on success. */
 function readFlag(line: TokenLine, token: number, letter: string, flags: Writable<MetaFlags>): string {
   switch (letter) {
     case 'b':
@@ -125,7 +128,7 @@ function readFlag(line: TokenLine, token: number, letter: string, flags: Writabl
       return isNumeric((flags.initial = line.uint64(token, 1) ?? -1n), 'initial');
     case 'O':
       return line.length(token) > opaqueBytesMax ? 'CLIENT_ERROR opaque token too long' : '';
-    // What is only returned, and what means nothing here: hints for proxies, and for a cache that evicts.
+    // Flags that only select output, and hints for proxies or eviction, which have no meaning here.
     case 'k':
     case 's':
     case 't':
@@ -147,7 +150,7 @@ const isNumber = (value: number): string => (Number.isNaN(value) ? badToken : ''
 const isNumeric = (value: bigint, name: string): string =>
   value < 0n ? `CLIENT_ERROR invalid numeric ${name} value` : '';
 
-/** The bytes that a key in base64 stands for, one per character; null if it is none. */
+/** Decodes a base64 key to one byte per character. Returns null if it is invalid. */
 export function decodeBase64Key(encoded: string): string | null {
   const bytes = Buffer.from(encoded, 'base64');
   return bytes.length > 0 && bytes.toString('base64') === encoded ? bytes.toString('latin1') : null;

@@ -16,7 +16,7 @@ const smallLimits: MemcachedLimits = {
 
 type Parsed = Record<string, unknown>;
 
-/** With the value as text. */
+/** Converts a request's value to text. */
 const toParsed = (request: MemcachedRequest): Parsed =>
   'value' in request ? { ...request, value: Buffer.from(request.value).toString('latin1') } : { ...request };
 
@@ -27,7 +27,7 @@ function parse(pieces: readonly string[]): { readonly requests: Parsed[]; readon
   return { requests: requests.map(toParsed), closed: parser.closed };
 }
 
-/** However the input is cut. */
+/** Asserts the requests for every split of the input. */
 function expect(input: string, requests: readonly Parsed[], closed = false): void {
   for (const pieces of cuts(input))
     assert.deepEqual(parse(pieces), { requests, closed }, JSON.stringify(pieces));
@@ -41,7 +41,7 @@ const get = (key: string, isLast: boolean, withVersion = false): Parsed => ({
   isLast,
 });
 
-test('a line with several keys is as many requests, the last of which ends the answer', () => {
+test('a line with several keys yields one request per key, and the last ends the reply', () => {
   expect('get a  b \r\n', [get('a', false), get('b', true)]);
   expect('gets a\r\n', [get('a', true, true)]);
   expect('gat -1 a b\r\n', [
@@ -63,7 +63,7 @@ test('a retrieval may be longer than other lines, up to a limit of its own', () 
   expect(`${'x'.repeat(61)}\r\nmn\r\n`, [line('CLIENT_ERROR line too long', true)], true);
 });
 
-test('what a long line takes is told', () => {
+test('the memory used by a long line is reported', () => {
   const parser = new MemcachedParser(smallLimits);
   parser.parse(Buffer.from(`get ${'k '.repeat(28)}`), []);
   assert.equal(parser.announcedBytes, 0);
@@ -79,7 +79,7 @@ test('storage commands take flags, time, length and value', () => {
   expect('cas k 5 -1 4 77 noreply\r\na\r\nb\r\n', [{ ...set, kind: 'cas', version: 77, noreply: true }]);
 });
 
-test('versions that no key can have are one number', () => {
+test('all versions that no key can have map to one number', () => {
   const parsed = ['0', '9007199254740993', '18446744073709551615'].map(
     (unique) => parse([`cas k 0 0 0 ${unique}\r\n\r\n`]).requests[0]?.['version'],
   );
@@ -99,14 +99,14 @@ test('a value that is refused is not taken for commands', () => {
   expect('ms k 4 y\r\nmn\r\n\r\nmn\r\n', [line('CLIENT_ERROR invalid flag'), line('MN')]);
 });
 
-test('a value of another length than announced ends the connection', () => {
+test('a value whose length differs from the announced one closes the connection', () => {
   const bad = line('CLIENT_ERROR bad data chunk', true);
   expect('set k 0 0 2\r\nabc\r\nmn\r\n', [bad], true);
   expect('set k 0 0 2 noreply\r\nabc\r\nmn\r\n', [line('', true)], true);
   expect('ms k 2 q\r\nabc\r\nmn\r\n', [bad], true);
 });
 
-test('numbers are decimal, with a sign at most', () => {
+test('numbers are decimal, with an optional sign', () => {
   const exptime = (text: string): unknown => parse([`touch k ${text}\r\n`]).requests[0]?.['exptime'];
   assert.deepEqual(['0', '-0', '+5', '-7', '9007199254740991'].map(exptime), [0, 0, 5, -7, 2 ** 53 - 1]);
   for (const bad of ['', 'x', '-', '1x', '1.5', '0x1', '9007199254740992', '1\t']) {
@@ -142,7 +142,7 @@ test('meta commands have flags in any order', () => {
   expect('md AP8= b\r\n', [{ kind: 'md', key: '\0\xff', flags: { ...noMetaFlags, base64: true } }]);
 });
 
-test('what is wrong with a flag is said as memcached says it', () => {
+test("invalid flags get memcached's error texts", () => {
   const errors: Record<string, string> = {
     'mg k v v': 'duplicate flag',
     'mg k y': 'invalid flag',
@@ -163,7 +163,7 @@ test('what is wrong with a flag is said as memcached says it', () => {
   }
 });
 
-test('commands that are none, and lines of blanks, are errors, each in its place', () => {
+test('unknown commands and blank lines each get an error, in order', () => {
   expect(
     'GET k\r\n\r\n  \r\nget\tk\r\nm\r\nmx k\r\nget\r\n',
     Array.from({ length: 7 }, () => line('ERROR')),
@@ -174,7 +174,7 @@ test('HTTP and TLS close the connection before anything that they carry is read 
   const evil = 'set k 0 0 0\r\n\r\n';
   for (const start of ['POST / HTTP/1.1', 'Get / HTTP/1.0 ', 'Host: there', '\x16\x03\x01\x02\0\x01'])
     expect(`${start}\r\n${evil}`, [line('', true)], true);
-  // A retrieval as memcached has it; but no request comes without the line behind it.
+  // This is a valid memcached retrieval, but every HTTP request also has the Host line after it.
   expect(
     `get / HTTP/1.1\r\nhost: there\r\n${evil}`,
     [get('/', false), get('HTTP/1.1', true), line('', true)],
@@ -182,7 +182,7 @@ test('HTTP and TLS close the connection before anything that they carry is read 
   );
 });
 
-test('an empty line says nothing of the line before it', () => {
+test('an empty line does not repeat the previous command', () => {
   expect('mn\r\n\r\nmn\n \n', [line('MN'), line('ERROR'), line('MN'), line('ERROR')]);
 });
 
@@ -190,7 +190,7 @@ test('quit is the last request', () => {
   expect('mn\r\nquit\r\nmn\r\n', [line('MN'), line('', true)], true);
 });
 
-test('a time is relative up to 30 days, absolute above, and over when it is negative or past', () => {
+test('an expiry is relative up to 30 days, absolute above that, and expired if negative or past', () => {
   const nowMs = 1_700_000_000_500;
   const month = 30 * 24 * 3_600;
   assert.deepEqual(

@@ -11,7 +11,7 @@ const retrievals = new Set(
   ['get', 'gets', 'gat', 'gats'].map((word) => packWord(Buffer.from(word, 'latin1'), 0, word.length)),
 );
 
-/** Turns the bytes of one connection, in pieces of any size, into requests of memcached's text protocol. */
+/** Parses memcached's text protocol from chunks of any size. */
 export class MemcachedParser extends RequestFramer<MemcachedRequest> {
   readonly #limits: MemcachedLimits;
   readonly #line: MemcachedLine;
@@ -42,7 +42,9 @@ export class MemcachedParser extends RequestFramer<MemcachedRequest> {
     }
   }
 
-  /** memcached goes on with what follows; but that is the client's data, and not to be taken for commands. */
+  /**
+   * memcached keeps parsing here. kvraft closes the connection, so that the client's data is not taken for commands.
+   */
   protected refuseValueEnd(accepted: boolean, out: MemcachedRequest[]): void {
     const { started } = this.#line;
     const silent = !accepted || (started !== null && started.kind !== 'ms' && started.noreply);
@@ -59,7 +61,7 @@ export class MemcachedParser extends RequestFramer<MemcachedRequest> {
       : this.#limits.lineBytesMax;
   }
 
-  /** Whatever follows such a line is not known: it may be a value. */
+  /** Closes the connection, because an overlong line may be followed by a value of unknown length. */
   protected refuseLine(_bytes: Buffer, _start: number, _end: number, out: MemcachedRequest[]): 'close' {
     out.push({ kind: 'line', text: 'CLIENT_ERROR line too long', close: true });
     return 'close';

@@ -1,6 +1,6 @@
 import { digitsMax, ReplyBuffer } from '../../../wire/reply-buffer.ts';
 
-/** What is answered of a key. */
+/** The returned fields of a key. */
 interface Item {
   readonly value: Uint8Array;
   readonly flags: number;
@@ -30,13 +30,13 @@ export class MemcachedReplies extends ReplyBuffer {
     this.#data(value);
   }
 
-  /** Lines with their ends. */
+  /** Appends text that already has its line endings. */
   lines(text: string): void {
     this.reserve(text.length);
     this.text(text);
   }
 
-  /** Behind the last item of a retrieval. */
+  /** Appends the `END` line of a retrieval. */
   end(): void {
     this.reserve(endLine.length);
     this.put(endLine);
@@ -47,7 +47,7 @@ export class MemcachedReplies extends ReplyBuffer {
     this.put(storedLine);
   }
 
-  /** A meta command's return code with flags, and, when it is given, the value: its length stands behind the code. */
+  /** Appends a meta command's return code and flags. If there is a value, its length follows the code. */
   meta(code: string, flags: string, value: Uint8Array | null): void {
     this.reserve(code.length + 1 + digitsMax + flags.length + 2 + (value?.length ?? 0) + 2);
     this.text(code);

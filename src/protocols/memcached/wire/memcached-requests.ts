@@ -4,12 +4,12 @@ import type { MetaFlags } from './memcached-meta-flags.ts';
 /** A key as bytes, one per character ("latin1"). */
 type Key = string;
 
-/** A time as clients give it, in seconds: see `ttlOf`. */
+/** An expiry time as clients send it, in seconds: see `ttlOf`. */
 type Exptime = number;
 
 /**
- * One key of a retrieval: a line with many keys is as many requests, so that each is answered when there is room for
- * it. `isLast` ends the answer of the line.
+ * One key of a retrieval. A line with many keys becomes one request per key, so that each is answered when
+ * there is capacity. `isLast` ends the line's reply.
  */
 export interface GetRequest {
   readonly kind: 'get';
@@ -32,7 +32,7 @@ export interface StoreRequest {
   readonly key: Key;
   readonly flags: number;
   readonly exptime: Exptime;
-  /** Of `cas`, else 0. */
+  /** The expected version for `cas`, otherwise 0. */
   readonly version: number;
   readonly value: Uint8Array;
   readonly noreply: boolean;
@@ -47,7 +47,7 @@ export interface DeleteRequest {
 export interface ArithmeticRequest {
   readonly kind: 'incr' | 'decr';
   readonly key: Key;
-  /** Unsigned, of 64 bits. */
+  /** An unsigned 64-bit integer. */
   readonly delta: bigint;
   readonly noreply: boolean;
 }
@@ -61,7 +61,7 @@ export interface TouchRequest {
 
 export interface FlushRequest {
   readonly kind: 'flush_all';
-  /** When it is to happen; 0 and what is past mean now. */
+  /** When to flush. 0 or a time in the past means now. */
   readonly exptime: Exptime;
   readonly noreply: boolean;
 }
@@ -82,25 +82,27 @@ export interface MetaSetRequest {
 
 export interface StatsRequest {
   readonly kind: 'stats';
-  /** What statistics; '' for the general ones. */
+  /** The statistics group, or '' for the general one. */
   readonly group: string;
 }
 
-/** A list of all keys. */
+/** A request to list all keys. */
 export interface DumpRequest {
   readonly kind: 'dump';
-  /** Of `lru_crawler metadump`, `lru_crawler mgdump` and `stats cachedump`. */
+  /** Identifies `lru_crawler metadump`, `lru_crawler mgdump` or `stats cachedump`. */
   readonly form: 'metadump' | 'mgdump' | 'cachedump';
-  /** Keys, at most. */
+  /** The maximum number of keys. */
   readonly limit: number;
 }
 
-/** Something whose answer is known, in its place among the requests: an error, or a command that does nothing here. */
+/**
+ * A request with a fixed reply, queued so that replies stay in order: an error, or a command that has no effect here.
+ */
 export interface FixedRequest {
   readonly kind: 'line';
-  /** Without its end; '' for no answer. */
+  /** The reply without its line ending, or '' for no reply. */
   readonly text: string;
-  /** The connection ends after this. It is the last that is parsed. */
+  /** If true, this is the last request, and the connection closes after it. */
   readonly close: boolean;
 }
 
@@ -118,15 +120,15 @@ export type MemcachedRequest =
   | DumpRequest
   | FixedRequest;
 
-/** What a request may be. */
+/** The size limits of a request. */
 export interface MemcachedLimits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Longest line, without its `\n`. */
+  /** The maximum line length, excluding the LF. */
   readonly lineBytesMax: number;
-  /** The same for one that retrieves keys. */
+  /** The maximum length of a retrieval line. */
   readonly keysLineBytesMax: number;
-  /** What of one refused value is read and dropped; past it, the connection ends. */
+  /** The maximum bytes discarded for one rejected value. Beyond that, the connection closes. */
   readonly skippedBytesMax: number;
 }
 
@@ -139,22 +141,23 @@ export const memcachedLimits: MemcachedLimits = {
 };
 
 /**
- * What `version` answers: which memcached's protocol this is. Clients choose by it what they use, and some fail at
- * anything but numbers.
+ * The reply to `version`: the memcached release whose protocol this implements. Clients use it to detect
+ * features, and some fail on anything but numbers.
  */
 export const memcachedVersion = '1.6.18';
 
-/** Absolute times start here: what is less is seconds from now. */
+/** Larger expiry values are Unix times. Values up to this are seconds from now. */
 export const relativeExptimeMax = 60 * 60 * 24 * 30;
 
-/** A time to live that is over already. */
+/** The time to live of a key that has already expired. */
 export const expiredTtlMs = -1;
 
 const MS_PER_S = 1_000;
 
 /**
- * The time to live that an exptime stands for, in milliseconds: 0 for none, `expiredTtlMs` for one that is over. Up to
- * 30 days it counts from now, above that it is a Unix time, measured by the server's wall clock `wallMs`.
+ * Converts an exptime to a time to live in milliseconds: 0 for none, or `expiredTtlMs` if it is in the past.
+ * Up to 30 days it is relative. Above that it is a Unix time, measured against the server's wall clock
+ * `wallMs`.
  */
 export function ttlOf(exptime: Exptime, wallMs: number): number {
   if (exptime === 0) return 0;

@@ -1,4 +1,4 @@
-/** The words of a memcached command line, and the numbers among them. */
+/** Splits a memcached command line into tokens, and parses the numbers among them. */
 
 const SPACE = 0x20;
 const PLUS = 0x2b;
@@ -6,28 +6,28 @@ const MINUS = 0x2d;
 const ZERO = 0x30;
 const NINE = 0x39;
 
-/** More than any command but a retrieval has. */
+/** More tokens than any command has, except a retrieval. */
 const tokensMax = 24;
 
-/** Where the tokens of the line that is being read start and end. */
+/** The start and end offsets of the current line's tokens. */
 const starts = new Int32Array(tokensMax);
 const ends = new Int32Array(tokensMax);
 
-/** Digits that always make an exact number. */
+/** Any number with this many digits is exact as a double. */
 const exactDigitsMax = 15;
 const uint64Max = 2n ** 64n - 1n;
 
 /**
- * A command line, split at its blanks (nothing else separates). There is one at a time in a thread: the positions of
- * its tokens are valid until the next one is split.
+ * A command line split at spaces, the only separator. The token offsets are shared within a thread, so they
+ * are valid only until the next line is split.
  */
 export class TokenLine {
   bytes: Buffer = Buffer.alloc(0);
-  /** How many tokens there are; counting stops at 24. */
+  /** The number of tokens, capped at `tokensMax`. */
   count = 0;
   #end = 0;
 
-  /** The line is `bytes` from `start` to `end`, without its end. */
+  /** Splits the line in `bytes` from `start` to `end`, which excludes the line ending. */
   split(bytes: Buffer, start: number, end: number): void {
     this.bytes = bytes;
     this.#end = end;
@@ -54,12 +54,12 @@ export class TokenLine {
     return this.end(token) - this.start(token);
   }
 
-  /** The token's bytes, one per character; '' if there is none. */
+  /** The token's bytes, one per character, or '' if there is no such token. */
   text(token: number): string {
     return token < this.count ? this.bytes.toString('latin1', this.start(token), this.end(token)) : '';
   }
 
-  /** The token's bytes from its second one on, as `text`. */
+  /** The token's text after its first byte. */
   argument(token: number): string {
     return this.bytes.toString('latin1', this.start(token) + 1, this.end(token));
   }
@@ -71,7 +71,7 @@ export class TokenLine {
     return true;
   }
 
-  /** All tokens from `first` on, also those that are not counted; null if one has more than `bytesMax` bytes. */
+  /** All tokens from `first` on, including those beyond `tokensMax`. Returns null if one exceeds `bytesMax` bytes. */
   texts(first: number, bytesMax: number): string[] | null {
     const texts: string[] = [];
     const end = this.#end;
@@ -86,7 +86,10 @@ export class TokenLine {
     return texts;
   }
 
-  /** The token, from its byte `skipped` on, as an integer with or without a sign; NaN if it is none or not exact. */
+  /**
+   * Parses the token after `skipped` bytes as an integer with an optional sign. Returns NaN if it is invalid
+   * or not a safe integer.
+   */
   integer(token: number, skipped = 0): number {
     let at = this.start(token) + skipped;
     const sign = this.bytes[at];
@@ -98,7 +101,7 @@ export class TokenLine {
     return signed && sign === MINUS ? 0 - magnitude : magnitude;
   }
 
-  /** The token, from its byte `skipped` on, as an unsigned 64-bit integer; null if it is none. */
+  /** Parses the token after `skipped` bytes as an unsigned 64-bit integer. Returns null if it is invalid. */
   uint64(token: number, skipped = 0): bigint | null {
     let at = this.start(token) + skipped;
     if (at < this.end(token) && this.bytes[at] === PLUS) at++;
@@ -108,7 +111,9 @@ export class TokenLine {
     return value <= uint64Max ? value : null;
   }
 
-  /** Plain decimal digits: as a number when there are few, else as they stand. Null for anything else. */
+  /**
+   * Returns decimal digits as a number if they are few, otherwise as a string. Returns null for anything but digits.
+   */
   #digits(start: number, end: number): number | string | null {
     if (start >= end) return null;
     let number = 0;

@@ -20,7 +20,7 @@ const key = fc
 const text = fc.oneof(fc.constant(''), key);
 const nullable = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | null> =>
   fc.option(arbitrary, { nil: null });
-/** Increments of up to 2^53 − 1 can be said. */
+/** Increments of up to 2^53 − 1 can be encoded. */
 const by = uint.map(BigInt);
 const op = publicOps({
   key,
@@ -80,7 +80,7 @@ const request: fc.Arbitrary<RpcRequest> = fc.oneof(
 
 const payloadOf = (frame: Buffer): Buffer => frame.subarray(FRAME_HEADER_BYTES);
 
-/** Decoded values with their bytes as plain text, to compare. */
+/** Converts the bytes in a decoded value to text, for comparison. */
 const plain = (value: unknown): unknown =>
   JSON.parse(
     JSON.stringify(value, (_, field: unknown) => {
@@ -91,7 +91,7 @@ const plain = (value: unknown): unknown =>
     ),
   );
 
-test('requests come out as they went in', () => {
+test('requests survive an encode and decode round trip', () => {
   fc.assert(
     fc.property(id, request, (id, request) => {
       assert.deepEqual(plain(decodeRequest(payloadOf(encodeRequest(id, request)))), plain({ id, request }));
@@ -100,7 +100,7 @@ test('requests come out as they went in', () => {
   );
 });
 
-test('replies come out as they went in', () => {
+test('replies survive an encode and decode round trip', () => {
   const record = fc.record({ version: uint, ttlMs: uint, flags: fc.nat(), value: bytes });
   const entries = fc.array(
     fc.tuple(text, record).map(([key, record]) => ({ key, ...record })),
@@ -152,7 +152,7 @@ test('replies come out as they went in', () => {
   );
 });
 
-test('errors, refusals and statuses come out as they went in', () => {
+test('errors, refusals and statuses survive an encode and decode round trip', () => {
   const error = {
     code: 'TIMEOUT',
     message: 'why',
@@ -185,12 +185,12 @@ test('errors, refusals and statuses come out as they went in', () => {
   assert.deepEqual(parseReply.status(fields), status);
 });
 
-test('of another version of the protocol only the version is read', () => {
+test('only the version is decoded from a hello of another protocol version', () => {
   const hello = payloadOf(encodeHello({ version: 9, features: 0, clusterId: '' }));
   assert.equal(decodeHello(hello).version, 9);
 });
 
-/** Runs a decoder on bytes that may be anything: it gives a value or says `PROTOCOL`, nothing else. */
+/** Runs a decoder on arbitrary bytes. It must return a value or throw `PROTOCOL`. */
 function harmless(decode: () => unknown): void {
   try {
     decode();
@@ -199,7 +199,7 @@ function harmless(decode: () => unknown): void {
   }
 }
 
-test('no bytes do harm: random ones, and messages with bytes changed, added and taken away', () => {
+test('random bytes and mutated messages either decode or throw PROTOCOL', () => {
   const welcome = encodeWelcome({
     features: 0,
     clusterId: 'ab'.repeat(16),
@@ -246,7 +246,7 @@ test('no bytes do harm: random ones, and messages with bytes changed, added and 
   );
 });
 
-test('frames are cut out of a stream however it comes in pieces', () => {
+test('frames are decoded correctly at any chunk boundaries', () => {
   fc.assert(
     fc.property(
       fc.array(request, { minLength: 1, maxLength: 6 }),

@@ -1,6 +1,6 @@
 /**
- * How a connection begins: the client sends the preamble and a hello, the server answers with a welcome or a
- * refusal. Of every version of the protocol the preamble, and the first two fields of the messages here, are the same.
+ * The handshake: the client sends the preamble and a hello, and the server replies with a welcome or a
+ * refusal. The preamble and the first two fields of these messages are the same in every protocol version.
  */
 import { Fields } from '../../../base/fields.ts';
 import { packFrame } from '../../../base/frame.ts';
@@ -9,33 +9,33 @@ import { protocolError } from '../../../base/protocol-error.ts';
 import { limits } from '../../../base/limits.ts';
 import { rpcLimits } from './rpc-limits.ts';
 
-/** No request of a text protocol begins with its first byte, which is no byte of UTF-8 either. */
+/** The first byte starts no text protocol request, and never occurs in UTF-8. */
 export const RPC_PREAMBLE: Buffer = Buffer.of(0xff, 0x4b, 0x56, 0x43);
 export const RPC_VERSION = 1;
 
 const KIND = { hello: 1, welcome: 2, refusal: 3 } as const;
 
-/** Bits that say in a welcome what the server can do beyond the first release. */
+/** Bits in a welcome that announce the server features added after the first release. */
 export const feature = {
-  /** A range without the values. */
+  /** Ranges can omit values. */
   keysOnly: 1,
-  /** Clients may say who they are. */
+  /** Clients can authenticate. */
   login: 2,
-  /** Backups. */
+  /** Backup requests are supported. */
   backups: 4,
-  /** A watch goes on only as long as its client may read the same keys. */
+  /** A watch continues only while its client's read scope is unchanged. */
   scope: 8,
-  /** A batch that brings back what the store had, whatever the limits of new keys and values. */
+  /** A batch can restore keys and values that exceed the limits for new ones. */
   bringsBack: 16,
 } as const;
 
-/** Bits that say in a hello what the client can read beyond the first release. */
+/** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */
 export const clientFeature = {
-  /** Notices of where the servers are. */
+  /** Notifications of changes to the server list. */
   servers: 1,
-  /** Which operation is refused, and whether a range leaves keys out that its reader may not see. */
+  /** The index of a refused operation, and whether a range omits keys that the client cannot read. */
   refusalDetails: 2,
-  /** That a quota left no room for an operation. */
+  /** The `quota-exceeded` status. */
   quotas: 4,
 } as const;
 
@@ -47,9 +47,9 @@ export const allClientFeatures: number = allOf(clientFeature);
 
 export interface RpcHello {
   readonly version: number;
-  /** Bits of `clientFeature`, and of what only newer servers know. */
+  /** Bits of `clientFeature`, possibly with unknown bits from a newer client. */
   readonly features: number;
-  /** The cluster that the client means, empty for any. */
+  /** The cluster that the client expects, or empty for any. */
   readonly clusterId: string;
 }
 
@@ -60,11 +60,11 @@ export interface RpcServerAddress {
 }
 
 export interface RpcWelcome {
-  /** Bits of `feature`, and of what only newer clients know. */
+  /** Bits of `feature`, possibly with unknown bits from a newer server. */
   readonly features: number;
   readonly clusterId: string;
   readonly serverId: number;
-  /** Null while none is known. */
+  /** Null if no leader is known. */
   readonly leaderId: number | null;
   /** All servers, this one included. */
   readonly servers: readonly RpcServerAddress[];
@@ -75,23 +75,23 @@ export interface RpcWelcome {
 export interface RpcRefusal {
   readonly code: string;
   readonly message: string;
-  /** Whether this server may take the client later. */
+  /** True if this server may accept the client later. */
   readonly retryable: boolean;
 }
 
 export type RpcAnswer =
   | { readonly kind: 'welcome'; readonly welcome: RpcWelcome }
   | { readonly kind: 'refusal'; readonly refusal: RpcRefusal }
-  /** Of a server that speaks another version only. */
+  /** The server supports only another protocol version. */
   | { readonly kind: 'other-version'; readonly version: number };
 
 export const encodeHello = ({ version, features, clusterId }: RpcHello): Buffer =>
   packFrame([KIND.hello, version, features, clusterId]);
 
-/** Throws `PROTOCOL`. Of another version nothing but the version is read. */
+/** Throws `PROTOCOL`. For another protocol version, only the version is decoded. */
 export function decodeHello(payload: Buffer): RpcHello {
   const fields = new Fields(unpack(payload), 'hello');
-  if (fields.uint() !== KIND.hello) throw protocolError('a connection begins with a hello');
+  if (fields.uint() !== KIND.hello) throw protocolError('a connection must start with a hello');
   const version = fields.uint();
   if (version !== RPC_VERSION) return { version, features: 0, clusterId: '' };
   const hello = { version, features: fields.uint(), clusterId: fields.hex(0, 32) };
@@ -120,7 +120,7 @@ export function decodeAnswer(payload: Buffer): RpcAnswer {
   const fields = new Fields(unpack(payload), 'answer');
   const kind = fields.uint();
   const version = fields.uint();
-  if (kind !== KIND.welcome && kind !== KIND.refusal) throw protocolError('no answer to a hello');
+  if (kind !== KIND.welcome && kind !== KIND.refusal) throw protocolError('expected a welcome or a refusal');
   if (version !== RPC_VERSION) return { kind: 'other-version', version };
   return kind === KIND.welcome
     ? { kind: 'welcome', welcome: parseWelcome(fields) }
@@ -153,12 +153,12 @@ export const serverFields = (servers: readonly RpcServerAddress[]): unknown[] =>
   servers.map(({ id, host, port }) => [id, host, port]);
 
 export function parseServers(list: readonly unknown[]): RpcServerAddress[] {
-  if (list.length > 2 * limits.serversMax) throw protocolError('more servers than a cluster has');
+  if (list.length > 2 * limits.serversMax) throw protocolError('the server list is too long');
   return list.map((row) => {
     const fields = new Fields(row, 'server');
     const server = { id: fields.uint(), host: fields.text(rpcLimits.hostCharsMax), port: fields.uint() };
     fields.end();
-    if (server.port < 1 || server.port > 65_535) throw protocolError('a server without a port');
+    if (server.port < 1 || server.port > 65_535) throw protocolError('a server has an invalid port');
     return server;
   });
 }

@@ -4,32 +4,32 @@ import { limits } from '../../../base/limits.ts';
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The limits of the RPC protocol, beside those of `limits`. */
+/** The limits of the RPC protocol, in addition to those in `limits`. */
 export const rpcLimits = {
-  /** Payload of a frame, in both directions. */
+  /** The payload of a frame, in both directions. */
   frameBytesMax: 20 * MIB,
-  /** Payload of the first frame that a client sends. */
+  /** The payload of a client's first frame. */
   helloBytesMax: 4 * KIB,
-  /** Operations of one batch. */
+  /** Operations per batch. */
   opsMax: limits.rpcBatchOpsMax,
-  /** Operations of one batch whose results carry values. */
+  /** Operations per batch whose results carry values. */
   valueOpsMax: limits.rpcBatchValueOpsMax,
-  /** Keys of one read. */
+  /** Keys per read. */
   keysMax: limits.rpcReadKeysMax,
-  /** Changes of one key that are told at once. */
+  /** Changes per history reply. */
   historyChangesMax: 100,
-  /** What the records of one read may take together, so that its reply fits into a frame. */
+  /** The total size of the records of one read, so that its reply fits in a frame. */
   readBytesMax: 18 * MIB,
   /** A page of a range or a watch: at least one entry, then as many as fit. */
   pageBytesMax: 1 * MIB,
   pageEntriesMax: 4_096,
-  /** Watches that wait for changes, and ranges that are held, on one connection. */
+  /** Pending watches and open ranges per connection. */
   watchesMax: limits.rpcWatchesMax,
   rangesMax: 64,
-  /** Characters of an error's message. */
+  /** The length of an error message. */
   messageCharsMax: 1_000,
   hostCharsMax: 255,
-  /** Of what a server tells the command line. */
+  /** The length of the reply to `describe`. */
   descriptionCharsMax: 64 * KIB,
 } as const;
 

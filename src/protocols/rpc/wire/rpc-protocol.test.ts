@@ -8,7 +8,7 @@ import { encodeRequest } from './rpc-requests.ts';
 
 const PAGE = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'rpc-protocol.md');
 
-/** The messages of the page's example: lines of bytes, each message begun by who says it. */
+/** The messages in the specification's example: lines of bytes, each message prefixed with its sender. */
 function example(): string[] {
   const [, block = ''] = /## An example[\s\S]*?```\n([\s\S]*?)```/.exec(readFileSync(PAGE, 'utf8')) ?? [];
   const messages: string[] = [];
@@ -20,7 +20,7 @@ function example(): string[] {
   return messages;
 }
 
-test('the example of the specification is what the code sends', () => {
+test('the example in the specification matches what the code sends', () => {
   const batch = { type: 'batch', session: 7, number: 1, lowest: 1, atomic: false, fence: null } as const;
   const set = { op: 'set', key: 'k', value: Buffer.from('hi'), flags: 0, ttlMs: 0, when: 'always' } as const;
   const said = [

@@ -1,6 +1,6 @@
 /**
- * What a server answers. A reply is an array of 0 or 1, the id of its request, and the fields of the request's type,
- * or of an error. With the id 0, it replies to no request. Bytes of a decoded reply alias its frame.
+ * Encodes and decodes replies. A reply is an array: 0 (success) or 1 (error), the request id, and the fields
+ * of the request's type or of the error. Id 0 marks a notification. Bytes in a decoded reply alias its frame.
  */
 import type { Outcome } from '../../../base/errors.ts';
 import { Fields } from '../../../base/fields.ts';
@@ -19,7 +19,7 @@ export type { OpResult } from '../../../kv/replies.ts';
 const OK = 0;
 const ERROR = 1;
 
-/** What the replicated state said of a batch; only `executed` comes with results. The place is the number sent. */
+/** The state machine's verdicts on a batch, sent as their index. Only `executed` comes with results. */
 export const batchVerdicts = ['executed', 'session-expired', 'stale', 'window-full'] as const;
 export type BatchVerdict = (typeof batchVerdicts)[number];
 
@@ -28,15 +28,15 @@ export interface RpcError {
   readonly message: string;
   readonly outcome: Outcome;
   readonly retryable: boolean;
-  /** Who leads, where the server knows somebody better to ask. */
+  /** The leader's id, if the server knows one that the client should use instead. */
   readonly leaderId: number | null;
-  /** Of a batch: the place of the operation that is refused. Only for a client that can read `clientFeature.refusalDetails`. */
+  /** For a batch: the index of the refused operation. Sent only to clients with `clientFeature.refusalDetails`. */
   readonly index?: number;
 }
 
 export interface RpcRecord {
   readonly version: number;
-  /** What is left, at least 1; 0: does not expire. */
+  /** The remaining time to live, at least 1, or 0 if the key does not expire. */
   readonly ttlMs: number;
   readonly flags: number;
   readonly value: Uint8Array;
@@ -48,12 +48,15 @@ export interface RpcRangeEntry extends RpcRecord {
 }
 
 export interface RpcRangePage {
-  /** What to ask for the next page with; 0 if this is the last one. */
+  /** The id with which to request the next page, or 0 if this page is the last. */
   readonly range: number;
-  /** Of the store, in the state that the range shows. */
+  /** The store version that the range reads. */
   readonly version: number;
   readonly entries: readonly RpcRangeEntry[];
-  /** Whether the client may not see all keys there. Only for one that can read `clientFeature.refusalDetails`. */
+  /**
+   * True if the range may omit keys that the client cannot read. Sent only to clients with
+   * `clientFeature.refusalDetails`.
+   */
   readonly isPartial?: boolean;
 }
 
@@ -62,45 +65,45 @@ const eventTypes = ['put', 'delete', 'expire', 'flush'] as const;
 export interface RpcEvent {
   readonly version: number;
   readonly type: (typeof eventTypes)[number];
-  /** Empty for `flush`, by which all keys are gone. */
+  /** Empty for `flush`, which deletes all keys. */
   readonly key: string;
-  /** The key's new record, with `put`. */
+  /** The key's new record, for a `put`. */
   readonly record: RpcRecord | null;
-  /** Where it was asked for, and of no flush: what the key had before; null: it was not there. */
+  /** The key's previous record, or null if it did not exist. Present only on request, and never for a flush. */
   readonly previous?: RpcRecord | null;
 }
 
 /** A change of one key. */
 export interface RpcKeyChange extends Omit<RpcEvent, 'key' | 'previous'> {
-  /** How long ago it was made, by the cluster's time. */
+  /** The age of the change, in log time. */
   readonly agoMs: number;
-  /** What the key had before; null: it was not there. */
+  /** The key's previous record, or null if it did not exist. */
   readonly previous: RpcRecord | null;
 }
 
 export interface RpcWatchPage {
-  /** Where to go on. */
+  /** The version from which to continue. */
   readonly next: number;
   readonly events: readonly RpcEvent[];
-  /** Stands for what the client may read of the keys. Only for one that has sent its own. */
+  /** Identifies the client's read scope. Sent only to a client that sent its own. */
   readonly scope?: number;
 }
 
-/** What a server says of a backup that begins. */
+/** The reply that opens a backup. */
 export interface RpcBackup {
-  /** What to ask for its blocks with. */
+  /** The id with which to request its blocks. */
   readonly backup: number;
-  /** Of the last change that it shows. */
+  /** The version of the last change in the backup. */
   readonly version: number;
-  /** About how many keys it has. */
+  /** The approximate number of keys. */
   readonly keys: number;
-  /** The cluster's time that the ends of keys are counted from. */
+  /** The log time to which the expiry times of keys refer. */
   readonly logTimeMs: number;
 }
 
-/** How far a restore has come. */
+/** The progress of a restore. */
 export interface RpcRestore {
-  /** The number of the block that comes next, or how many there were. */
+  /** The number of the next block, or the total once the restore is complete. */
   readonly next: number;
   readonly isOver: boolean;
 }
@@ -127,7 +130,7 @@ const recordFields = ({ version, ttlMs, flags, value }: RpcRecord): unknown[] =>
   value,
 ];
 
-/** The reply to a request, by its type. */
+/** The encoders of replies, by request type. */
 export const encodeReply = {
   register: (id: number, session: number, ttlMs: number): Buffer => ok(id, session, ttlMs),
   keepAlive: (id: number, alive: boolean): Buffer => ok(id, alive),
@@ -165,11 +168,11 @@ export const encodeReply = {
   ping: (id: number, leaderId: number | null): Buffer => ok(id, leaderId),
   describe: (id: number, description: string): Buffer => ok(id, description),
   access: (id: number, page: AccessPage): Buffer => ok(id, JSON.stringify(page)),
-  /** To no request: where the servers are now. */
+  /** A notification of the current server list. */
   servers: (servers: readonly RpcServerAddress[]): Buffer => ok(0, serverFields(servers)),
   backup: (id: number, { backup, version, keys, logTimeMs }: RpcBackup): Buffer =>
     ok(id, backup, version, keys, logTimeMs),
-  /** Null: there are no more. */
+  /** `block` is null after the last block. */
   backupBlock: (id: number, block: Uint8Array | null): Buffer => ok(id, block),
   restore: (id: number, { next, isOver }: RpcRestore): Buffer => ok(id, next, isOver),
   history: (id: number, changes: readonly RpcKeyChange[]): Buffer =>
@@ -199,13 +202,13 @@ export type DecodedReply =
   | { readonly id: number; readonly fields: Fields; readonly error: null }
   | { readonly id: number; readonly fields: null; readonly error: RpcError };
 
-/** Throws `PROTOCOL`. What the fields are says the request: see `parseReply`. */
+/** Throws `PROTOCOL`. The fields depend on the request type: see `parseReply`. */
 export function decodeReply(payload: Buffer): DecodedReply {
   const fields = new Fields(unpack(payload), 'reply');
   const kind = fields.uint();
   const id = fields.uint();
   if (kind === OK) return { id, fields, error: null };
-  if (kind !== ERROR) throw protocolError(`there is no reply of kind ${kind}`);
+  if (kind !== ERROR) throw protocolError(`unknown reply kind ${kind}`);
   const error = {
     code: fields.text(64),
     message: fields.text(rpcLimits.messageCharsMax),
@@ -218,7 +221,7 @@ export function decodeReply(payload: Buffer): DecodedReply {
   return { id, fields: null, error };
 }
 
-/** The fields of a reply, by the type of its request. All throw `PROTOCOL`. */
+/** The decoders of reply fields, by request type. All throw `PROTOCOL`. */
 export const parseReply = {
   register: (fields: Fields): { readonly session: number; readonly ttlMs: number } =>
     whole(fields, () => ({ session: fields.uint(), ttlMs: fields.uint() })),
@@ -228,7 +231,7 @@ export const parseReply = {
       verdict: fields.choice(batchVerdicts),
       results: fields.list().map((encoded) => {
         const result = parseResult(encoded);
-        if (result === null) throw protocolError('a result that is none');
+        if (result === null) throw protocolError('invalid operation result');
         return result;
       }),
     })),
@@ -311,7 +314,7 @@ function parseAccessPage(text: string): AccessPage {
   try {
     return JSON.parse(text) as AccessPage;
   } catch {
-    throw protocolError('users and roles that are no JSON');
+    throw protocolError('the list of users and roles is not valid JSON');
   }
 }
 

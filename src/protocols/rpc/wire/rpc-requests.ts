@@ -1,6 +1,6 @@
 /**
- * What a client asks. A request is an array of a type, an id that the client chose, and the fields of the type.
- * `docs/rpc-protocol.md` says what they mean. Bytes of a decoded request alias its frame.
+ * Encodes and decodes requests. A request is an array: its type, an id chosen by the client, and the fields
+ * of the type. `docs/rpc-protocol.md` specifies them. Bytes in a decoded request alias its frame.
  */
 import { Fields } from '../../../base/fields.ts';
 import { packFrame } from '../../../base/frame.ts';
@@ -34,11 +34,14 @@ export interface BatchRequest {
   readonly atomic: boolean;
   readonly ops: readonly Op[];
   readonly fence: Fence | null;
-  /** Whether the store, or one like it, had these keys and values before: those of other protocols may be longer than `keyBytesMax`. */
+  /**
+   * True if the batch restores keys and values that a store held before. Those written through other
+   * protocols can exceed `keyBytesMax`.
+   */
   readonly bringsBack?: boolean;
 }
 
-/** Which earlier state is meant: that of a version, or of so many milliseconds ago by the cluster's time. */
+/** An earlier state, identified by its version or by its age in log time. */
 export type Past = { readonly version: number } | { readonly agoMs: number };
 
 /** Keys are bytes, one per character. */
@@ -46,15 +49,15 @@ export interface GetRequest {
   readonly type: 'get';
   readonly stale: boolean;
   readonly keys: readonly string[];
-  /** Absent: the keys as they are. */
+  /** If absent, the current state is read. */
   readonly past?: Past;
 }
 
-/** The last changes of a key, with what was there before each. */
+/** Requests the latest changes to a key, each with its previous record. */
 export interface HistoryRequest {
   readonly type: 'history';
   readonly key: string;
-  /** Only those of lower versions; 0: all. */
+  /** Return only lower versions. 0 means no bound. */
   readonly before: number;
   readonly changesMax: number;
 }
@@ -63,44 +66,46 @@ export interface RangeRequest {
   readonly type: 'range';
   readonly stale: boolean;
   readonly start: string;
-  /** The first key behind the range; null: none. */
+  /** The exclusive end of the range, or null if it is unbounded. */
   readonly end: string | null;
   readonly reverse: boolean;
   readonly entriesMax: number;
-  /** Without the values: they are empty. A server that does not know `feature.keysOnly` sends them all the same. */
+  /** Return empty values. A server without `feature.keysOnly` still sends them. */
   readonly keysOnly: boolean;
-  /** Absent: the keys as they are. */
+  /** If absent, the current state is read. */
   readonly past?: Past;
 }
 
 export interface WatchRequest {
   readonly type: 'watch';
   readonly prefix: string;
-  /** The first version of interest; 0: of the next change. */
+  /** The first version to return, or 0 to start at the next change. */
   readonly from: number;
-  /** As the last page of this watch says; 0: it begins. Absent from clients that do not know it. */
+  /** The scope from the watch's previous page, or 0 for a new watch. Older clients omit it. */
   readonly scope?: number;
-  /** Whether events tell what their keys had before. Absent: they do not. */
+  /** If true, events include the previous record. */
   readonly previous?: boolean;
 }
 
-/** Is answered once there is no such key, when those who came before at the same server have been told. */
+/** Waits until the key does not exist and earlier waiters on the same server have been woken. */
 export interface TurnRequest {
   readonly type: 'turn';
   readonly key: string;
 }
 
-/** The client shows who he is. */
+/** Authenticates the connection. */
 export type LoginRequest = { readonly type: 'login' } & Credentials;
 
-/** Users and roles, as far as the client may know them. */
+/** Requests the users and roles that the client is allowed to see. */
 export interface AccessRequest {
   readonly type: 'access';
-  /** Where the page begins, as the one before says; empty: from the start. */
+  /** The cursor from the previous page, or empty for the first page. */
   readonly after: string;
 }
 
-/** What brings a backup back into an empty cluster; see `RestoreCommand`. The id is that of the backup, in hexadecimal digits. */
+/**
+ * The steps that restore a backup into an empty cluster; see `RestoreCommand`. `backup` is the backup's hexadecimal id.
+ */
 export type RestoreRequest =
   | {
       readonly type: 'restore-begin';
@@ -135,31 +140,34 @@ export type RpcRequest =
   | { readonly type: 'status' }
   | { readonly type: 'ping' }
   | { readonly type: 'describe' }
-  /** Holds the state for a backup, which goes by the id of this request. */
+  /** Pins the state for a backup, which is identified by this request's id. */
   | { readonly type: 'backup'; readonly stale: boolean }
   | { readonly type: 'backup-next'; readonly backup: number }
   | { readonly type: 'backup-close'; readonly backup: number }
-  /** Somebody has a backup of what there was at this wall time. */
+  /** Records that a backup was taken at this wall clock time. */
   | { readonly type: 'backup-taken'; readonly takenAtMs: number }
-  /** Keys of another cluster are about to come: versions are to go on above this one. */
+  /** Raises the store's version above `above`, before keys are imported from another cluster. */
   | { readonly type: 'raise-versions'; readonly above: number }
   | RestoreRequest
-  /** Has no reply of its own; the request that it names is answered with `ABORTED`, unless it was answered before. */
+  /**
+   * Cancels the request with the same id, which fails with `ABORTED` unless it was already answered. It has
+   * no reply of its own.
+   */
   | { readonly type: 'cancel' };
 
 export type RpcRequestType = RpcRequest['type'];
 
 interface Codec<R> {
-  /** Never given to another type. */
+  /** The type's number on the wire, which is never reused. */
   readonly code: number;
-  /** For a server with these features. */
+  /** Encodes the request for a server with these features. */
   encode(request: R, features: number): unknown[];
   /** Throws `PROTOCOL`. */
   decode(fields: Fields): R;
 }
 
 const credentialCharsMax = 1_024;
-/** A letter and a name, or the beginning of keys. */
+/** The limit on an access cursor: one letter followed by a name or key prefix. */
 const placeCharsMax = 1_025;
 
 const bytesOf = (fields: Fields): string => Buffer.from(fields.bytes()).toString('latin1');
@@ -244,7 +252,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
     code: 9,
     encode({ prefix, from, scope, previous }, features) {
       const fields = [encodeKey(prefix), from];
-      // A server that does not know what was before refuses the request: it must not leave that out.
+      // Always send `previous`, so that an older server rejects the request instead of omitting previous records.
       if (previous !== undefined) return [...fields, scope ?? 0, previous];
       return scope !== undefined && (features & feature.scope) !== 0 ? [...fields, scope] : fields;
     },
@@ -343,7 +351,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
 };
 
-/** A server that knows no past refuses the request for them: it must not answer with the present. */
+/** Always sent, so that an older server rejects the request instead of returning the current state. */
 function pastFields(past: Past | undefined): unknown[] {
   if (past === undefined) return [];
   return 'version' in past ? [past.version, false] : [past.agoMs, true];
@@ -357,7 +365,7 @@ function pastOf(fields: Fields): { readonly past?: Past } {
 
 function opOf(encoded: unknown): Op {
   const op = decodeSentOp(encoded);
-  if (op === null) throw protocolError('an operation that is none');
+  if (op === null) throw protocolError('invalid operation');
   return op;
 }
 
@@ -372,25 +380,25 @@ const byCode = new Map<number, Codec<RpcRequest>>(
   Object.values(codecs).map((codec) => [codec.code, codec as unknown as Codec<RpcRequest>]),
 );
 
-/** `features` are those of the server that it goes to: what it does not know is left out. */
+/** `features` are those of the receiving server. Fields that it does not support are omitted. */
 export function encodeRequest(id: number, request: RpcRequest, features = allFeatures): Buffer {
   const codec = codecs[request.type] as unknown as Codec<RpcRequest>;
   return packFrame([codec.code, id, ...codec.encode(request, features)]);
 }
 
-/** A request, or what is wrong with one whose id could be read. */
+/** A decoded request, or the error for a malformed one whose id could be read. */
 export type DecodedRequest =
   | { readonly id: number; readonly request: RpcRequest }
   | { readonly id: number; readonly request: null; readonly fault: string };
 
-/** Throws `PROTOCOL` where the frame holds no request at all. */
+/** Throws `PROTOCOL` if not even the request id can be read. */
 export function decodeRequest(payload: Buffer): DecodedRequest {
   const fields = new Fields(unpack(payload), 'request');
   const code = fields.uint();
   const id = fields.uint();
   const codec = byCode.get(code);
-  if (id === 0) throw protocolError('the ids of requests begin at 1');
-  if (codec === undefined) return { id, request: null, fault: `there is no request of type ${code}` };
+  if (id === 0) throw protocolError('request ids must start at 1');
+  if (codec === undefined) return { id, request: null, fault: `unknown request type ${code}` };
   const request = decoded(() => {
     const request = codec.decode(fields);
     fields.end();

@@ -1,29 +1,29 @@
-/** The dialects of the text protocol, by the names that configurations and people use. */
+/** The dialects of the text protocol, as named in the configuration. */
 export type TextDialectName = 'kvraft' | 'raft-golang' | 'redirect' | 'redirect-legacy';
 
-/** A server as a client is told of it. */
+/** The server that a redirect names. */
 export interface RedirectTarget {
-  /** As configured. */
+  /** The server's configured id. */
   readonly id: number;
   readonly host: string;
   readonly port: number;
 }
 
-/** What differs between the stores whose clients the text protocol serves. */
+/** The differences between the stores whose clients the text protocol serves. */
 export interface TextDialect {
   readonly name: TextDialectName;
-  /** What a server that does not lead answers, naming the one that does; null if it forwards the request instead. */
+  /** Formats the redirect with which a follower names the leader. Null if followers forward requests instead. */
   readonly redirect: ((leader: RedirectTarget) => string) | null;
-  /** What `set` asks of its key: nothing, or that there is none yet. */
+  /** Whether `set` always writes, or only creates a key that does not exist. */
   readonly setWhen: 'always' | 'absent';
-  /** How the errors are spelled. */
+  /** The error lines. */
   readonly malformed: string;
   readonly notFound: string;
   readonly versionMismatch: string;
   readonly internal: string;
-  /** To who is not known, or may not do what he wants. */
+  /** The error for an unauthenticated client or a denied request. */
   readonly refused: string;
-  /** There is no room under the quota of the key. */
+  /** The error for an exceeded quota. */
   readonly pastQuota: string;
 }
 
@@ -39,7 +39,6 @@ const errors = {
 const redirectById = ({ id }: RedirectTarget): string => `REDIRECT ${id}`;
 const redirectByAddress = ({ host, port }: RedirectTarget): string => `ERR_REDIRECT ${host} ${port}`;
 
-/** One row a dialect. */
 export const textDialects: Readonly<Record<TextDialectName, TextDialect>> = {
   kvraft: { name: 'kvraft', redirect: null, setWhen: 'always', ...errors },
   'raft-golang': { name: 'raft-golang', redirect: redirectById, setWhen: 'absent', ...errors },
@@ -54,7 +53,7 @@ export const textDialects: Readonly<Record<TextDialectName, TextDialect>> = {
   },
 };
 
-/** Whether the leader is named by host and port, so that a client needs to know no more. */
+/** True if redirects give the leader's host and port, so that clients need no server list. */
 export const redirectsByAddress = ({ redirect }: TextDialect): boolean => redirect === redirectByAddress;
 
 export const textDialectNames = Object.keys(textDialects) as readonly TextDialectName[];

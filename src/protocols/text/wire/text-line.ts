@@ -7,23 +7,23 @@ const ZERO = 0x30;
 const NINE = 0x39;
 const DELETE = 0x7f;
 
-/** One more than any command has, so that a field too many shows. */
+/** One more than any command has, so that an extra field is detected. */
 const fieldsMax = 7;
 
-/** Where the fields of the line that is being read start and end: of use only within one call of `read`. */
+/** The start and end offsets of the current line's fields. They are valid only within one call of `read`. */
 const fieldStarts = new Int32Array(fieldsMax);
 const fieldEnds = new Int32Array(fieldsMax);
 
 const startOf = (field: number): number => fieldStarts[field] ?? 0;
 const endOf = (field: number): number => fieldEnds[field] ?? 0;
 
-/** How each command's line is made: which field stands where, counted from the command itself. */
+/** The layout of a command's line. Field positions count from the command itself. */
 interface Command {
   readonly kind: 'get' | 'getm' | 'set' | 'cas' | 'delete' | 'auth';
-  /** Fields with the command and without `noreply`. */
+  /** The number of fields, including the command and excluding `noreply`. */
   readonly fields: number;
   readonly takesNoreply: boolean;
-  /** Positions of numbers; 0 where the command has none. */
+  /** The positions of the numeric fields, or 0 if the command lacks one. */
   readonly exptimeAt: number;
   readonly versionAt: number;
   readonly numbytesAt: number;
@@ -47,7 +47,7 @@ const commandsByWord = new Map<number, Command>(
 
 const noreplyWord = Buffer.from('noreply', 'latin1');
 
-/** Finds the fields between blanks, and returns how many there are; it stops counting at `fieldsMax`. */
+/** Splits a line at blanks, and returns the number of fields, capped at `fieldsMax`. */
 function splitFields(bytes: Uint8Array, start: number, end: number): number {
   let count = 0;
   let at = start;
@@ -62,7 +62,10 @@ function splitFields(bytes: Uint8Array, start: number, end: number): number {
   return count;
 }
 
-/** Plain decimal digits as a number, −1 for anything else. Inexact, and then larger, above 2^53 − 1. */
+/**
+ * Parses decimal digits, or returns −1 for anything else. A number above 2^53 − 1 is inexact, but stays above
+ * that limit.
+ */
 function readNumber(bytes: Uint8Array, field: number): number {
   const end = endOf(field);
   let number = 0;
@@ -93,27 +96,27 @@ function hasControlByte(bytes: Uint8Array, start: number, end: number): boolean 
 }
 
 /**
- * What a line turned out to be. `refused` has the right form, so that where its value ends is known, but is past
- * a limit; `malformed` has not, and the next line is the next request.
+ * The result of parsing a line. A `refused` line is well formed but exceeds a limit, so the end of its value
+ * is known. After a `malformed` line, the next line is the next request.
  */
 export type LineVerdict = 'empty' | 'accepted' | 'refused' | 'malformed';
 
 /**
- * Reads one command line. The result stands in its fields until the next one is read: a line makes no garbage
- * but its key.
+ * Parses one command line. The result stays in this object's fields until the next line, so that parsing
+ * allocates only the key.
  */
 export class TextLine {
   kind: Command['kind'] = 'get';
   key = '';
-  /** Of `auth`. */
+  /** The credentials of `auth`. */
   user = '';
   password = '';
   exptimeS = 0;
   version = 0;
-  /** Whether a value follows the line, and its length as the line says it: any number, also an infinite one. */
+  /** Whether a value follows the line, and its announced length, which can be any number, even Infinity. */
   hasValue = false;
   valueBytes = 0;
-  /** Also of a refused or malformed line, when the word stood in its place. */
+  /** Also set for a refused or malformed line, if `noreply` was in the right position. */
   noreply = false;
   readonly #limits: TextRequestLimits;
 
@@ -121,7 +124,7 @@ export class TextLine {
     this.#limits = limits;
   }
 
-  /** The line is `bytes` from `start` to `end`, without its end. */
+  /** Parses the line in `bytes` from `start` to `end`, which excludes the line ending. */
   read(bytes: Buffer, start: number, end: number): LineVerdict {
     this.noreply = false;
     const count = splitFields(bytes, start, end);
@@ -167,8 +170,8 @@ export class TextLine {
 }
 
 /**
- * Whether a line of which only the beginning is known may be followed by a value: then what follows the line must
- * not be read as commands.
+ * True if a line of which only the start is known may be followed by a value. The input after it must then
+ * not be parsed as commands.
  */
 export function mayAnnounceValue(bytes: Uint8Array, start: number, end: number): boolean {
   let from = start;

@@ -83,7 +83,7 @@ test('a key that is too long or has control characters is an error', () => {
   }
 });
 
-test('the value behind a line of the right form is skipped when a limit is passed, and never read as commands', () => {
+test('the value after a well-formed line that exceeds a limit is skipped, never parsed as commands', () => {
   const lines = [
     'set xxxxxxxxxxx 0 21',
     'set k 1000000000000 21',
@@ -98,7 +98,7 @@ test('the value behind a line of the right form is skipped when a limit is passe
   expectRequests('set a\x01 0 0\r\n\r\nget k\r\n', [error, get]);
 });
 
-test('the error of a value too large does not wait for the value', () => {
+test('an oversized value is rejected before it arrives', () => {
   assert.deepEqual(parsePieces(['set k 0 21\r\n']), [error]);
 });
 
@@ -122,7 +122,7 @@ test('a value that is not followed by a line end closes the connection', () => {
   }
 });
 
-test('after a line that ended by \\r\\n, a bare newline does not end a value', () => {
+test('a bare newline does not end a value whose line ended with \\r\\n', () => {
   expectRequests('set k 0 3\r\nabc\nget evil\r\n', [closing]);
 });
 
@@ -130,7 +130,7 @@ test('a skipped value that is not followed by a line end closes without a second
   expectRequests('set k 0 21\r\nxxxxxxxxxxxxxxxxxxxxxxget evil\r\n', [error, silentClosing]);
 });
 
-test('noreply silences the errors of a line that it stands in the right place of', () => {
+test('noreply in its proper position silences the errors of a line', () => {
   expectRequests('set k x 3 noreply\r\nget k\r\n', [silent, get]);
   expectRequests('cas k 0 x 3 noreply\r\nget k\r\n', [silent, get]);
   expectRequests('delete xxxxxxxxxxx noreply\r\nget k\r\n', [silent, get]);
@@ -142,7 +142,7 @@ test('noreply of one line does not silence the next', () => {
   expectRequests('set k x 3 noreply\r\nnonsense\r\n', [silent, error]);
 });
 
-test('a line that is too long is one error, and dropped up to its end', () => {
+test('an overlong line gives one error and is discarded up to its end', () => {
   expectRequests(`get ${'x'.repeat(60)}\r\nget k\r\n`, [error, get]);
   expectRequests(`${'y'.repeat(61)}\nget k\r\n`, [error, get]);
 });
@@ -160,7 +160,7 @@ test('a line that is too long closes the connection if a value may follow', () =
   expectRequests(`${' '.repeat(61)}set k 0 8\r\nget evil\r\n`, [closing]);
 });
 
-test('a line without end is dropped up to a limit, then the connection is closed', () => {
+test('an endless line is discarded up to a limit, then the connection is closed', () => {
   const { lineBytesMax, skippedBytesMax } = smallLimits;
   expectRequests('x'.repeat(lineBytesMax), []);
   expectRequests('x'.repeat(lineBytesMax + 1), [error]);
@@ -170,7 +170,7 @@ test('a line without end is dropped up to a limit, then the connection is closed
   expectRequests(`${'x'.repeat(lineBytesMax + skippedBytesMax)}\nget k\n`, [error, silentClosing]);
 });
 
-test('nothing comes out of a closed parser', () => {
+test('a closed parser produces no more requests', () => {
   const parser = new TextParser(smallLimits);
   const requests: object[] = [];
   parser.parse(Buffer.from('set k 0 3\r\nabcd'), requests as never);

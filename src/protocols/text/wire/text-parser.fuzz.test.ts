@@ -6,13 +6,13 @@ import { TextParser } from './text-parser.ts';
 
 const run = { seed: 20_251, numRuns: 400 };
 
-/** The input cut at these places. */
+/** Splits the input at these offsets. */
 function cut(input: string, places: readonly number[]): string[] {
   const at = places.map((place) => place % (input.length + 1)).toSorted((a, b) => a - b);
   return [0, ...at].map((from, i) => input.slice(from, at[i] ?? input.length));
 }
 
-/** Input and what it means. */
+/** Some input and the requests that it should produce. */
 interface Piece {
   readonly input: string;
   readonly requests: readonly Parsed[];
@@ -28,7 +28,7 @@ const lineEnd = fc.constantFrom('\r\n', '\n');
 const blank = fc.constantFrom(' ', '  ', '\t', ' \t ');
 const key = text('abcxyz0123\xe4\xff!~', 1, smallLimits.keyBytesMax);
 
-/** Bytes that would do harm if they were read as commands. */
+/** Values that would do harm if they were parsed as commands. */
 const value = fc.oneof(
   text('\r\n\0 s3', 0, smallLimits.valueBytesMax),
   fc.constantFrom('delete evil\r\n', 'get evil\r\nget evil\r\n', '\r\nget evil\n', 'set evil 0 1\r\nx\r\n'),
@@ -62,7 +62,7 @@ const write: fc.Arbitrary<Piece> = fc
     };
   });
 
-/** Of the right form, but its value is too large to store and small enough to skip. */
+/** A well-formed request whose value is too large to store but small enough to skip. */
 const refused: fc.Arbitrary<Piece> = fc
   .record({ key, noreply: fc.boolean(), lineEnd, value: fc.constantFrom('get evil\r\n', 'delete evil\n\r') })
   .map(({ key, noreply, lineEnd, value }) => ({
@@ -85,7 +85,7 @@ const stream = fc
     requests: pieces.flatMap(({ requests }) => requests),
   }));
 
-test('a stream means the same however it is cut, and no value is taken for commands', () => {
+test('a stream parses the same at any chunk boundaries, and no value is parsed as commands', () => {
   fc.assert(
     fc.property(stream, places, ({ input, requests }, places) => {
       assert.deepEqual(parsePieces(cut(input, places)), requests);
@@ -94,7 +94,7 @@ test('a stream means the same however it is cut, and no value is taken for comma
   );
 });
 
-test('whatever the bytes, nothing is thrown, and cuts change nothing', () => {
+test('arbitrary bytes never throw, and parse the same in any chunks', () => {
   const bytes = text('setgcadlnorpy 0123456789\r\n\t\0\xff', 0, 300);
   fc.assert(
     fc.property(bytes, places, (input, places) => {
@@ -104,7 +104,7 @@ test('whatever the bytes, nothing is thrown, and cuts change nothing', () => {
   );
 });
 
-test('whatever is changed in a stream, nothing is thrown, cuts change nothing, limits hold', () => {
+test('a mutated stream never throws, parses the same in any chunks, and stays within the limits', () => {
   const change = fc.record({ at: fc.nat(2_000), drop: fc.nat(3), insert: text('\r\n 09sx\0', 0, 3) });
   fc.assert(
     fc.property(stream, fc.array(change, { maxLength: 3 }), places, ({ input }, changes, places) => {
@@ -124,7 +124,7 @@ test('whatever is changed in a stream, nothing is thrown, cuts change nothing, l
   );
 });
 
-test('a value of another length than announced closes the connection, and is never taken for commands', () => {
+test('a value of the wrong length closes the connection, and is never parsed as commands', () => {
   const body = fc.constantFrom('get evil', 'delete evil', 'set evil 0 1', 'xxxxxxxxxxxxxxxxx');
   const wrong = fc.record({ before: stream, body, length: fc.nat(30), places });
   fc.assert(
@@ -142,7 +142,7 @@ test('a value of another length than announced closes the connection, and is nev
   );
 });
 
-test('random bytes of every value are survived, at full limits, too', () => {
+test('random bytes cause no exception, even with the default limits', () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 3_000, size: 'max' }), { maxLength: 5, size: 'max' }),

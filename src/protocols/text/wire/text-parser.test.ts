@@ -4,7 +4,7 @@ import { cuts, parsePieces, type Parsed } from '../../../wire/parse.test-support
 import { TextParser } from './text-parser.ts';
 import { exptimeSMax, type TextRequest, type TextRequestLimits } from './text-requests.ts';
 
-/** However the input is cut, it is these requests. */
+/** Asserts the requests for every split of the input. */
 function expectRequests(input: string, expected: readonly Parsed[], limits?: TextRequestLimits): void {
   for (const pieces of cuts(input)) {
     assert.deepEqual(parsePieces(pieces, limits), expected, `cut as ${JSON.stringify(pieces)}`);
@@ -14,7 +14,7 @@ function expectRequests(input: string, expected: readonly Parsed[], limits?: Tex
 const set = { kind: 'set', key: 'k', exptimeS: 0, value: 'abc', noreply: false };
 const get = { kind: 'get', key: 'k' };
 
-test('every command is read, whole, cut anywhere and byte by byte', () => {
+test('every command is parsed whole, split anywhere, and byte by byte', () => {
   expectRequests('get k\r\n', [get]);
   expectRequests('getm k\r\n', [{ kind: 'getm', key: 'k' }]);
   expectRequests('set k 0 3\r\nabc\r\n', [set]);
@@ -24,7 +24,7 @@ test('every command is read, whole, cut anywhere and byte by byte', () => {
   expectRequests('delete k\r\n', [{ kind: 'delete', key: 'k', noreply: false }]);
 });
 
-test('noreply is taken after set, cas and delete', () => {
+test('noreply is accepted after set, cas and delete', () => {
   expectRequests('set k 0 3 noreply\r\nabc\r\n', [{ ...set, noreply: true }]);
   expectRequests('cas k 0 1 3 noreply\r\nabc\r\n', [
     { kind: 'cas', key: 'k', exptimeS: 0, version: 1, value: 'abc', noreply: true },
@@ -32,14 +32,14 @@ test('noreply is taken after set, cas and delete', () => {
   expectRequests('delete k noreply\r\n', [{ kind: 'delete', key: 'k', noreply: true }]);
 });
 
-test('noreply where a key stands is a key', () => {
+test('noreply in the key position is a key', () => {
   expectRequests('delete noreply\r\nget noreply\r\n', [
     { kind: 'delete', key: 'noreply', noreply: false },
     { kind: 'get', key: 'noreply' },
   ]);
 });
 
-test('pipelined requests come out in their order', () => {
+test('pipelined requests are parsed in order', () => {
   expectRequests('set k 0 3\r\nabc\r\nget k\r\ndelete k\r\n', [
     set,
     get,
@@ -57,17 +57,17 @@ test('a value may hold line ends, commands, zero bytes and every other byte', ()
   expectRequests(`set k 0 256\r\n${everyByte}\r\nget k\r\n`, [{ ...set, value: everyByte }, get], limits);
 });
 
-test('an empty value is a value', () => {
+test('a value can be empty', () => {
   expectRequests('set k 0 0\r\n\r\nget k\r\n', [{ ...set, value: '' }, get]);
 });
 
-test('lines may end by a bare newline, and then values may, too', () => {
+test('a line can end with a bare newline, and then its value can too', () => {
   expectRequests('get k\n', [get]);
   expectRequests('set k 0 3\nabc\nget k\n', [set, get]);
   expectRequests('set k 0 3\nabc\r\nget k\n', [set, get]);
 });
 
-test('runs of blanks are one blank, also before and behind the fields', () => {
+test('runs of blanks are treated as one, including leading and trailing ones', () => {
   expectRequests('  get \t k \t\r\n', [get]);
   expectRequests('set  k 0   3 \r\nabc\r\n', [set]);
   expectRequests('set k 0 3 noreply  \nabc\n', [{ ...set, noreply: true }]);
@@ -77,7 +77,7 @@ test('empty and blank lines between requests are ignored', () => {
   expectRequests('\r\n\n \t\r\nget k\r\n\r\n\r\nget k\r\n', [get, get]);
 });
 
-test('a key may be of any bytes but blanks and control characters, up to the limit', () => {
+test('a key can contain any bytes except blanks and control characters, up to the limit', () => {
   for (const key of ['a', '!~', 'x'.repeat(10), 'k\xc3\xa4\x80\xff', '0', 'set']) {
     expectRequests(`get ${key}\r\n`, [{ kind: 'get', key }]);
   }
@@ -91,13 +91,13 @@ test('numbers may have leading zeros, and reach their limits', () => {
   ]);
 });
 
-test('the rest of a line or value that never comes makes no request', () => {
+test('an incomplete line or value produces no request', () => {
   for (const input of ['get k', 'get k\r', 'set k 0 3\r\nab', 'set k 0 3\r\nabc', 'set k 0 3\r\nabc\r']) {
     expectRequests(input, []);
   }
 });
 
-test('a large value in small pieces is put together', () => {
+test('a large value is assembled from small chunks', () => {
   const parser = new TextParser();
   const requests: TextRequest[] = [];
   const value = Buffer.alloc(300_000);
@@ -115,7 +115,7 @@ test('a large value in small pieces is put together', () => {
   assert.ok(value.equals(request.value));
 });
 
-test('a value that came in pieces does not alias them', () => {
+test('a value assembled from chunks does not alias them', () => {
   const parser = new TextParser();
   const requests: TextRequest[] = [];
   const pieces = ['set k 0 6\r\nab', 'cdef', '\r\n'].map((piece) => Buffer.from(piece));
@@ -128,10 +128,10 @@ test('a value that came in pieces does not alias them', () => {
   assert.equal(Buffer.from(request.value).toString(), 'abcdef');
 });
 
-test('an announced value takes memory only as it comes', () => {
+test('an announced value uses memory only as it arrives', () => {
   const parsers = Array.from({ length: 200 }, () => new TextParser());
   const before = process.memoryUsage().arrayBuffers;
   for (const parser of parsers) parser.parse(Buffer.from('set k 0 1000000\r\nab'), []);
   const each = (process.memoryUsage().arrayBuffers - before) / parsers.length;
-  assert.ok(each < 100_000, `${each} bytes for two`);
+  assert.ok(each < 100_000, `${each} bytes allocated for two received`);
 });

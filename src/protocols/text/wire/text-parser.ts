@@ -7,7 +7,7 @@ import { textRequestLimits, type TextRequest, type TextRequestLimits } from './t
 const malformed: TextRequest = { kind: 'error', noreply: false, close: false };
 const foreign: TextRequest = { kind: 'error', noreply: true, close: true };
 
-/** Turns the bytes of one connection, in pieces of any size, into requests of the text protocol. */
+/** Parses the text protocol from chunks of any size. */
 export class TextParser extends RequestFramer<TextRequest> {
   readonly #limits: TextRequestLimits;
   readonly #line: TextLine;
@@ -71,7 +71,7 @@ export class TextParser extends RequestFramer<TextRequest> {
     return close ? 'close' : 'skip';
   }
 
-  /** The error was reported where the line became too long. */
+  /** Closes silently, because the error was already reported when the line became too long. */
   protected refuseEndlessLine(out: TextRequest[]): void {
     out.push({ kind: 'error', noreply: true, close: true });
   }

@@ -4,7 +4,7 @@ import { TextReplies } from './text-replies.ts';
 
 const taken = (replies: TextReplies): string => Buffer.from(replies.take()).toString('latin1');
 
-test('each reply has its form', () => {
+test('each reply has the specified format', () => {
   const replies = new TextReplies();
   const cases: [encode: () => void, expected: string][] = [
     [() => replies.ok(17), 'OK 17\r\n'],
@@ -22,7 +22,7 @@ test('each reply has its form', () => {
   }
 });
 
-test('a number has all its digits', () => {
+test('numbers are written with all their digits', () => {
   const replies = new TextReplies();
   const numbers = [0, 9, 10, 99, 100, 4_294_967_296, Number.MAX_SAFE_INTEGER];
   for (let exponent = 1; exponent < 16; exponent++) {
@@ -35,7 +35,7 @@ test('a number has all its digits', () => {
   }
 });
 
-test('the replies of a turn are one piece of bytes, in their order', () => {
+test('the replies of an iteration form one buffer, in order', () => {
   const replies = new TextReplies();
   let expected = '';
   for (let i = 0; i < 1_000; i++) {
@@ -47,14 +47,14 @@ test('the replies of a turn are one piece of bytes, in their order', () => {
   assert.equal(taken(replies), expected);
 });
 
-test('every byte of a value is sent as it is', () => {
+test('every byte of a value is sent unchanged', () => {
   const replies = new TextReplies();
   const value = Uint8Array.from({ length: 256 }, (_, byte) => byte);
   replies.value(value);
   assert.deepEqual([...replies.take().subarray('VALUE 256\r\n'.length, -2)], [...value]);
 });
 
-test('what was taken is not touched by later replies', () => {
+test('a buffer that was taken is not modified by later replies', () => {
   const replies = new TextReplies();
   replies.ok(1);
   const first = replies.take();

@@ -12,7 +12,7 @@ export interface TextReadRequest {
 export interface TextSetRequest {
   readonly kind: 'set';
   readonly key: TextKey;
-  /** Seconds from now until the key expires; 0: never. */
+  /** Seconds from now until the key expires, or 0 for never. */
   readonly exptimeS: number;
   readonly value: Uint8Array;
   readonly noreply: boolean;
@@ -22,7 +22,7 @@ export interface TextCasRequest {
   readonly kind: 'cas';
   readonly key: TextKey;
   readonly exptimeS: number;
-  /** The version that the key must have; any number up to 2^53 − 1, also one that no key ever has. */
+  /** The version that the key must have. Any number up to 2^53 − 1 is valid, even one that no key ever has. */
   readonly version: number;
   readonly value: Uint8Array;
   readonly noreply: boolean;
@@ -34,7 +34,7 @@ export interface TextDeleteRequest {
   readonly noreply: boolean;
 }
 
-/** The client shows who he is. */
+/** Authenticates the connection. */
 export interface TextAuthRequest {
   readonly kind: 'auth';
   readonly user: string;
@@ -43,28 +43,28 @@ export interface TextAuthRequest {
 
 export type TextWriteRequest = TextSetRequest | TextCasRequest | TextDeleteRequest;
 
-/** Input that is not a request. It takes its place among the requests, so that its error is sent in its turn. */
+/** Invalid input. It is queued with the requests, so that its error is sent in order. */
 export interface TextErrorRequest {
   readonly kind: 'error';
-  /** Nothing is to be sent for it. */
+  /** If true, no error is sent. */
   readonly noreply: boolean;
-  /** Where the next request starts is not known: the connection ends after this. It is the last that is parsed. */
+  /** True if the start of the next request is unknown. Parsing stops, and the connection closes after this error. */
   readonly close: boolean;
 }
 
 export type TextRequest = TextReadRequest | TextWriteRequest | TextAuthRequest | TextErrorRequest;
 
-/** What a request may be. */
+/** The size limits of a request. */
 export interface TextRequestLimits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Longest line, without its `\n`. */
+  /** The maximum line length, excluding the LF. */
   readonly lineBytesMax: number;
-  /** What of one refused value, or of one line that is too long, is read and dropped; past it, the connection ends. */
+  /** The maximum bytes discarded for one rejected value or overlong line. Beyond that, the connection closes. */
   readonly skippedBytesMax: number;
 }
 
-/** About 31,700 years: as milliseconds, added to any log time, it is still an exact number. */
+/** About 31,700 years. In milliseconds, added to any log time, it is still a safe integer. */
 export const exptimeSMax = 999_999_999_999;
 
 export const textRequestLimits: TextRequestLimits = {
@@ -74,11 +74,11 @@ export const textRequestLimits: TextRequestLimits = {
   skippedBytesMax: 64 * 1_024 * 1_024,
 };
 
-/** What a line has besides its key, at most: command, numbers, `noreply`, some blanks. */
+/** The maximum length of a line apart from its key: the command, numbers, `noreply` and some blanks. */
 const lineOverheadBytes = 256;
 
 assert(
   limits.keyBytesCeiling + lineOverheadBytes <= textRequestLimits.lineBytesMax,
   'a line holds the longest key',
 );
-assert(limits.valueBytesCeiling <= textRequestLimits.skippedBytesMax, 'a value one too long can be skipped');
+assert(limits.valueBytesCeiling <= textRequestLimits.skippedBytesMax, 'a value just above the limit can be skipped');
