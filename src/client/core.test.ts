@@ -439,7 +439,7 @@ test('a connection failure reports its reason', () => {
   assert.match(down.message, /fake:8000 is unreachable: connection refused/);
   const unfounded = failure((cluster) => (cluster.clusterId = ''));
   assert.equal(unfounded?.code, 'UNREACHABLE');
-  assert.match(unfounded.message, /has not been founded yet/);
+  assert.match(unfounded.message, /has not been bootstrapped yet/);
   const frozen = failure((cluster) => cluster.servers.forEach((server) => (server.isFrozen = true)));
   assert.match(frozen?.message ?? '', /did not complete the handshake/);
   assert.equal(

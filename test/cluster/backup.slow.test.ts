@@ -140,7 +140,7 @@ test('single keys come back beside others, and none is replaced unasked', async 
   await client.put('other', 'stays');
   const whole = await run(cluster, 'restore', backup);
   assert.equal(whole.code, 1);
-  assert.match(whole.stderr, /has 2 keys, and only an empty one/);
+  assert.match(whole.stderr, /has 2 keys, but a full restore requires an empty cluster/);
   const asked = await run(cluster, 'restore', backup, '--prefix', 'key/10');
   assert.equal(asked.code, 1);
   assert.match(asked.stderr, /1 now have a different value, such as "key\/100": nothing was restored/);

@@ -15,7 +15,8 @@ const OVERHEAD_BYTES = 512;
  */
 const STREAM_BYTES_MAX = 8 * limits.connectionInFlightBytesMax;
 
-const notOneRequest = (): EtcdError => new EtcdError('internal', 'grpc: a unary call requires exactly one request');
+const notOneRequest = (): EtcdError =>
+  new EtcdError('internal', 'grpc: a unary call requires exactly one request');
 
 /** The connection interface that a call uses. */
 export interface CallHost {
@@ -89,7 +90,8 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     if (principal instanceof Error) return this.fail(principal);
     this.#principal = principal;
     const { streams, answer } = this.method;
-    if (answer === null) return this.fail(new EtcdError('unimplemented', 'kvraft does not implement this method'));
+    if (answer === null)
+      return this.fail(new EtcdError('unimplemented', 'kvraft does not implement this method'));
     if (streams) this.#receiver = answer(this);
     this.#goOn();
   }

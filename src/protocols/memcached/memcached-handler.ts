@@ -78,7 +78,8 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
       this.#replies.line(statsLines(request.group, this.#stats.of(request.group)));
     } else if (request.kind === 'line' && request.text !== '') this.#replies.line(request.text);
     // The `set` was expected to be a login, but had no valid credentials.
-    else if (request.kind === 'set') return this.#fail(request, unauthenticated('the value does not contain credentials'));
+    else if (request.kind === 'set')
+      return this.#fail(request, unauthenticated('the value does not contain credentials'));
     return 'go-on';
   }
 

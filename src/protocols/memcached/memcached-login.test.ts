@@ -98,7 +98,11 @@ test('an authenticated client can do what its permissions allow, and denied requ
     keys.map((key) => store.valueOf(key)),
     ['1', '1', '1', '1'],
   );
-  assert.equal(guarded.ask(client, 'get app/1 secrets/a\r\n').endsWith(denied), true, 'a denial is not reported as a miss');
+  assert.equal(
+    guarded.ask(client, 'get app/1 secrets/a\r\n').endsWith(denied),
+    true,
+    'a denial is not reported as a miss',
+  );
   const dump = guarded.ask(client, 'lru_crawler metadump all\r\n');
   assert.deepEqual(
     [...dump.matchAll(/key=(\S+)/g)].map(([, key]) => key),
@@ -114,7 +118,11 @@ test('a token works as a password until it is removed or expires', () => {
     const guarded = new Guarded();
     const token = guarded.store.addToken('app', ttlMs);
     const client = guarded.connect();
-    assert.match(guarded.ask(client, login('ada', token.text)), /failure/, 'the token belongs to another user');
+    assert.match(
+      guarded.ask(client, login('ada', token.text)),
+      /failure/,
+      'the token belongs to another user',
+    );
     assert.equal(guarded.ask(client, login('app', token.text) + set('app/1', 'x')), 'STORED\r\nSTORED\r\n');
     token.end();
     // A value that was mistaken for credentials would leak into the log of failed logins.

@@ -311,8 +311,12 @@ const valueFault = ({ length }: Uint8Array, bytesMax: number): KvraftError | nul
     : new KvraftError('TOO_LARGE', `a value of ${length} bytes exceeds the limit of ${bytesMax}`);
 
 const forgotten = (): KvraftError =>
-  new KvraftError('SESSION_EXPIRED', 'the session has expired, so it is unknown whether this request was executed', {
-    outcome: 'unknown',
-  });
+  new KvraftError(
+    'SESSION_EXPIRED',
+    'the session has expired, so it is unknown whether this request was executed',
+    {
+      outcome: 'unknown',
+    },
+  );
 
 const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);

@@ -157,8 +157,7 @@ export class RpcReads {
       case 'get':
         return this.#get(id, request, view);
       case 'range':
-        if (!this.#opening.delete(id))
-          throw new KvraftError('ABORTED', 'the client cancelled the range');
+        if (!this.#opening.delete(id)) throw new KvraftError('ABORTED', 'the client cancelled the range');
         return this.#rangeReply(id, this.#ranges.open(id, request, view, this.#versionOf(request, view)));
       case 'range-next':
         return this.#rangeReply(id, this.#ranges.next(request.range, request.entriesMax));

@@ -70,7 +70,8 @@ function refusalOf(reply: Reply, release: number): KvraftError {
     case 'no-restore':
       return new KvraftError('NOT_FOUND', 'no restore of this backup is in progress');
     default: {
-      if (release >= 2) return new KvraftError('INVALID_ARGUMENT', `the cluster refused the request: ${reply.status}`);
+      if (release >= 2)
+        return new KvraftError('INVALID_ARGUMENT', `the cluster refused the request: ${reply.status}`);
       const message = 'the cluster version is 1, which does not support backups: finish the upgrade';
       return new KvraftError('UNSUPPORTED_VERSION', message);
     }

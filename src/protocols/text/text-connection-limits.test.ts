@@ -250,7 +250,11 @@ test('small replies are sent while large ones wait for clients that do not read'
   client.send('get long\r\n', 'get short\r\n');
   service.finishAll();
   assert.equal(client.stream.take(), '', 'replies follow the order of their requests');
-  assert.equal(service.barriers.length, 0, 'a request that waits for capacity does not repeat its read barrier');
+  assert.equal(
+    service.barriers.length,
+    0,
+    'a request that waits for capacity does not repeat its read barrier',
+  );
 });
 
 test('each successive group of clients that do not read is disconnected sooner', () => {

@@ -176,7 +176,11 @@ test('the timeout starts when a request is received, even if earlier requests ar
   clock.advance(10_000);
   client.send('set c 0 1\r\n3\r\n');
   service.failWrite();
-  assert.deepEqual(keysOf(service.writes[0]?.ops), ['b'], 'a request is not grouped with one that arrived much later');
+  assert.deepEqual(
+    keysOf(service.writes[0]?.ops),
+    ['b'],
+    'a request is not grouped with one that arrived much later',
+  );
   assert.equal(service.writes[0]?.deadlineMs, 10_000 + requestTimeoutMs);
   service.failWrite();
   assert.equal(service.writes[0]?.deadlineMs, 20_000 + requestTimeoutMs);

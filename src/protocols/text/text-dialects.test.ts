@@ -110,7 +110,11 @@ test('requests wait in order while no leader is known', () => {
   clock.advance(20);
   assert.equal(bench.client.stream.take(), 'REDIRECT 2\r\nERR_CMD_ERR\r\nREDIRECT 2\r\n');
   bench.leader = ownId;
-  assert.equal(bench.exchange('get k\r\n'), 'ERR_NOT_FOUND\r\n', 'the leader is checked again for each request');
+  assert.equal(
+    bench.exchange('get k\r\n'),
+    'ERR_NOT_FOUND\r\n',
+    'the leader is checked again for each request',
+  );
 });
 
 test('a request that times out waiting for a leader gets an error, and later ones keep waiting', () => {
@@ -120,11 +124,7 @@ test('a request that times out waiting for a leader gets an error, and later one
   clock.advance(requestTimeoutMs - 5_000);
   bench.client.send('get k\r\n');
   clock.advance(5_000);
-  assert.equal(
-    service.writes.length,
-    1,
-    'the write is passed to the store, which enforces its deadline',
-  );
+  assert.equal(service.writes.length, 1, 'the write is passed to the store, which enforces its deadline');
   service.failWrite();
   assert.equal(bench.client.stream.take(), 'ERR_INTERNAL\r\n');
   bench.leader = ownId;

@@ -164,7 +164,10 @@ test('a client that does not read uses little memory, and gets its replies when 
   for (let i = 0; i < 5; i++) {
     other.send('get k\r\n');
     await other.expect(reply);
-    assert.ok(admission.inFlightBytes < 4 * value.length, 'other clients are served, and little memory is used');
+    assert.ok(
+      admission.inFlightBytes < 4 * value.length,
+      'other clients are served, and little memory is used',
+    );
   }
   client.socket.resume();
   await client.expect(reply.repeat(requests));

@@ -88,7 +88,11 @@ test('HashKV depends on the contents of the keys', async (t) => {
   assert.equal(new Set(seen).size, 4);
   assert.equal(new Set(wholes).size, 4);
   assert.equal(await hash(), seen.at(-1));
-  assert.equal((await client.ask(MAINTENANCE, 'HashKV', { revision: 3 })).hash, seen[2], 'the hash at an earlier revision');
+  assert.equal(
+    (await client.ask(MAINTENANCE, 'HashKV', { revision: 3 })).hash,
+    seen[2],
+    'the hash at an earlier revision',
+  );
   await assert.rejects(client.ask(MAINTENANCE, 'HashKV', { revision: 1_000 }), /11: .*future revision/);
   await client.ask(MAINTENANCE, 'Defragment', {});
 });

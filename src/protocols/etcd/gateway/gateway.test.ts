@@ -171,22 +171,19 @@ byAnyHttp('a stream returns one line per request', async (t) => {
   ]);
 });
 
-byAnyHttp(
-  'a cross-site request changes nothing, even with DNS rebinding',
-  async (t) => {
-    const { post, store } = await open(t);
-    const others = [
-      { origin: 'http://evil.example' },
-      { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' },
-    ];
-    for (const headers of others)
-      assert.equal(
-        (await post('/v3/lease/grant', { TTL: 5 }, { 'content-type': 'text/plain', ...headers })).status,
-        403,
-      );
-    assert.equal(store.machine.leaseCount, 0);
-  },
-);
+byAnyHttp('a cross-site request changes nothing, even with DNS rebinding', async (t) => {
+  const { post, store } = await open(t);
+  const others = [
+    { origin: 'http://evil.example' },
+    { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' },
+  ];
+  for (const headers of others)
+    assert.equal(
+      (await post('/v3/lease/grant', { TTL: 5 }, { 'content-type': 'text/plain', ...headers })).status,
+      403,
+    );
+  assert.equal(store.machine.leaseCount, 0);
+});
 
 byAnyHttp('the Authorization header carries the token for pages and methods', async (t) => {
   const { ask, post } = await open(t, new GuardedStore(nodeClock));

@@ -250,8 +250,7 @@ export class Http2Session implements StreamHost {
 
   /** Returns the stream, or null if it is closed. Throws if it was never opened. */
   #known(id: number): Http2Stream | null {
-    if (id === 0 || id > this.#lastStream)
-      throw new Http2Error(errorCode.protocol, `unknown stream ${id}`);
+    if (id === 0 || id > this.#lastStream) throw new Http2Error(errorCode.protocol, `unknown stream ${id}`);
     return this.#streams.get(id) ?? null;
   }
 
@@ -358,7 +357,8 @@ export class Http2Session implements StreamHost {
   }
 
   #onWindow({ stream: id, payload }: Frame): void {
-    if (payload.length !== 4) throw new Http2Error(errorCode.frameSize, 'a WINDOW_UPDATE frame must have 4 bytes');
+    if (payload.length !== 4)
+      throw new Http2Error(errorCode.frameSize, 'a WINDOW_UPDATE frame must have 4 bytes');
     const more = payload.readUInt32BE(0) & WINDOW_MAX;
     if (more === 0) return this.#bringsNothing();
     if (id === 0) {

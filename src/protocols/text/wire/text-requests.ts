@@ -81,4 +81,7 @@ assert(
   limits.keyBytesCeiling + lineOverheadBytes <= textRequestLimits.lineBytesMax,
   'a line holds the longest key',
 );
-assert(limits.valueBytesCeiling <= textRequestLimits.skippedBytesMax, 'a value just above the limit can be skipped');
+assert(
+  limits.valueBytesCeiling <= textRequestLimits.skippedBytesMax,
+  'a value just above the limit can be skipped',
+);
