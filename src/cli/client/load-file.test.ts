@@ -76,7 +76,8 @@ test('an oversized value is reported with its line number, after the preceding l
   const long = 'x'.repeat(limits.valueBytesCeiling + 1);
   await assert.rejects(load({ key: 'short', value: 'x' }, { key: 'long', value: long }), {
     code: 'TOO_LARGE',
-    message: /lines\.jsonl:2: a value of 16777217 bytes, where 16777216 are allowed; .*loaded up to line 1$/,
+    message:
+      /lines\.jsonl:2: a value of 16777217 bytes exceeds the limit of 16777216; .*loaded up to line 1$/,
   });
   assert.equal((await client.get('short'))?.string(), 'x');
 });
