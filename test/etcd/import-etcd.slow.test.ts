@@ -206,7 +206,7 @@ test(
     await etcdctl(etcd.port, ['compact', '3']);
     assert.match(
       await copyOnce(etcd, kvraft),
-      /not copied, now or later: k; --existing replace .*\n.*compacted/,
+      /not copied, now or later: k; use --existing replace .*\n.*compacted/,
     );
     await copyOnce(etcd, kvraft, '--existing', 'replace');
     assert.equal((await etcdctl(kvraft.ports[0] ?? 0, ['get', 'k'])).stdout, 'k\nnew\n');
