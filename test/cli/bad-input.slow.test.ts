@@ -122,7 +122,7 @@ describe('a damaged data directory', () => {
     restore();
     rmSync(join(folder, 'log'), { recursive: true });
     mkdirSync(join(folder, 'log'));
-    assertRefused(await startServer(), 3, /log is gone/);
+    assertRefused(await startServer(), 3, /log is missing or empty/);
   });
 
   test('is rejected if its state is missing and the log has been compacted', async () => {
