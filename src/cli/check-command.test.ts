@@ -96,7 +96,7 @@ test('--model selects the model to check against', (t) => {
   const file = join(directoryWith(t, illegal), 'history.jsonl');
   assert.match(run(t, file, '--model', 'append', '--json').printed, /"model":"append"/);
   const { error } = run(t, file, '--model', 'versioned');
-  assert.match((error as KvraftError).message, /the model versioned knows no put/);
+  assert.match((error as KvraftError).message, /the versioned model does not support put/);
   assert.equal((error as KvraftError).code, 'INVALID_ARGUMENT');
 });
 

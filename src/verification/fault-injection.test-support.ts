@@ -220,7 +220,7 @@ export class Trial<Interruption extends string = string> {
     }
   }
 
-  /** The same for an operation that returns a promise. */
+  /** Like `step`, for an operation that returns a promise. */
   promisedStep<T>(label: string, perform: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const start = (finish: (deliver: () => void) => void): void => {
@@ -327,7 +327,7 @@ export class Trial<Interruption extends string = string> {
       try {
         return this.pathOf(fs.readlinkSync(`/proc/self/fd/${descriptor}`)) ?? [];
       } catch {
-        // The descriptor of the listing itself.
+        // This was the descriptor of the directory listing itself, which is closed by now.
         return [];
       }
     });
@@ -363,7 +363,7 @@ const CALLBACK_CALLS = ['open', 'writev', 'fsync', 'fdatasync', 'ftruncate', 'st
 const PROMISE_CALLS = ['open', 'stat', 'rename', 'rm'];
 const HANDLE_CALLS = ['write', 'appendFile', 'read', 'stat', 'sync'];
 
-/** Makes steps of the calls of node:fs that concern the active trial. Returns a function that undoes it. */
+/** Turns the node:fs calls that concern the active trial into steps. Returns a function that undoes this. */
 async function interceptFileSystem(): Promise<() => void> {
   const handle = await fs.promises.open(process.execPath);
   await handle.close();

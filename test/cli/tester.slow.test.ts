@@ -134,5 +134,5 @@ test('the tester reports invalid arguments and unreachable servers', async () =>
     ...quick,
   );
   assert.equal(missing.code, 1);
-  assert.match(reportOf(missing).results[0]?.message ?? '', /server 0 ended by itself \(exit code 127\)/);
+  assert.match(reportOf(missing).results[0]?.message ?? '', /server 0 exited unexpectedly \(exit code 127\)/);
 });

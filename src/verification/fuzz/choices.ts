@@ -1,27 +1,30 @@
 import type { Prng } from '../../base/prng.ts';
 
-/** What means something to every protocol of lines: it separates, ends, counts, names, or must not be there. */
+/**
+ * Tokens that are significant in every line-based protocol: separators, line endings, digits, names and
+ * forbidden bytes.
+ */
 export const lineWords: readonly string[] = [' ', '\t', '\r', '\n', '\r\n', '0', '9', 'a', '\0', 'noreply'];
 
-/** One of the list, each as likely. */
+/** Picks a uniformly random item. */
 export function pick<T>(prng: Prng, list: readonly T[]): T {
   return list[prng.below(list.length)] as T;
 }
 
-/** One of the list, as likely as its weight says. */
+/** Picks an item with a probability proportional to its weight. */
 export function pickWeighted<T>(prng: Prng, list: readonly (readonly [weight: number, item: T])[]): T {
   let at = prng.below(list.reduce((sum, [weight]) => sum + weight, 0));
   for (const [weight, item] of list) {
     if (at < weight) return item;
     at -= weight;
   }
-  throw new RangeError('weights are whole numbers above 0');
+  throw new RangeError('weights must be positive integers');
 }
 
 export const repeat = <T>(count: number, make: (i: number) => T): T[] =>
   Array.from({ length: count }, (_, i) => make(i));
 
-/** Changes some bytes: drops, doubles, replaces and inserts them, mostly such as mean something to the protocol. */
+/** Drops, duplicates, replaces and inserts some bytes, favouring those that are significant in the protocol. */
 export function mutate(prng: Prng, input: string, meaningful: readonly string[]): string {
   let text = input;
   for (let changes = 1 + prng.below(4); changes > 0; changes--) {
@@ -38,7 +41,7 @@ export function mutate(prng: Prng, input: string, meaningful: readonly string[])
   return text;
 }
 
-/** Cuts the bytes at places by chance: often not at all, sometimes byte by byte. */
+/** Splits the bytes into random chunks, from a single chunk down to one byte each. */
 export function* pieces(prng: Prng, input: Buffer): Generator<Buffer> {
   const longest = pickWeighted(prng, [
     [2, input.length + 1],
@@ -48,7 +51,7 @@ export function* pieces(prng: Prng, input: Buffer): Generator<Buffer> {
   ]);
   for (let at = 0; at < input.length;) {
     const end = Math.min(input.length, at + 1 + prng.below(longest));
-    // Of its own, as it comes from a socket: who reads it may keep or change it.
+    // Copy the chunk, as a socket would, because the receiver may keep or modify it.
     yield Buffer.from(input.subarray(at, end));
     at = end;
   }

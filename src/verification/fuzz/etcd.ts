@@ -22,16 +22,16 @@ const GRPC_FIELDS = encodeFields({
   ...{ 'content-type': 'application/grpc', te: 'trailers' },
 });
 const JSON_FIELDS = encodeFields({ ':method': 'POST', ':scheme': 'http', ':path': '/v3/kv/put' });
-/** Bytes that mean something to HTTP/2 and its header fields. */
+/** Bytes that are significant in HTTP/2 and its header encoding. */
 const meaningful = ['\0', '\x01', '\x04', '\x09', '\x40', '\x7f', '\x80', '\xbe', '\xff'];
 const heldBytesMax = 1_000_000;
 
-/** A store that answers each put with what it was to put. */
+/** A store that echoes each put's key and value. */
 const methods = grpcMethods({
   'etcdserverpb.KV': { Put: ({ key, value }, call) => call.answer({ prev_kv: { key, value } }) },
 });
 
-/** Requests, one after the other, with frames between them that clients may send at any time, or must not. */
+/** Generates a sequence of requests, interleaved with random legal and illegal frames. */
 function makeInput(prng: Prng): string {
   const writer = new FrameWriter();
   for (const stream of repeat(1 + prng.below(4), (i) => 2 * i + 1)) {
@@ -68,7 +68,7 @@ function makeInput(prng: Prng): string {
   return prng.chance(0.5) ? mutate(prng, input, meaningful) : input;
 }
 
-/** What a client is answered that sends these pieces. */
+/** Returns the server's output for a client that sends these chunks. */
 function answersTo(input: Iterable<Buffer>): string {
   const clock = new ManualClock();
   const admission = new Admission({ clock });
@@ -83,7 +83,7 @@ function answersTo(input: Iterable<Buffer>): string {
     requestTimeoutMs: 30_000,
   };
   const connection = new GrpcConnection(setup, stream);
-  assert(admission.join(connection), 'there is room');
+  assert(admission.join(connection), 'the connection must be admitted');
   for (const piece of input) {
     if (stream.ended || stream.destroyed) break;
     connection.received(piece);
@@ -93,13 +93,13 @@ function answersTo(input: Iterable<Buffer>): string {
   admission.leave(connection);
   connection.closed();
   while (clock.isBusy) clock.advance(0);
-  assert(admission.inFlightBytes === 0, 'a connection that is gone holds nothing');
+  assert(admission.inFlightBytes === 0, 'a closed connection must hold no bytes');
   return stream.received;
 }
 
 export const etcdProtocol: FuzzProtocol = {
   name: 'etcd',
-  about: 'gRPC and JSON over HTTP/2: frames by chance, cut by chance, against the same input in one piece',
+  about: 'gRPC and JSON over HTTP/2: random frames give the same responses however they are split',
   run(prng) {
     const input = makeInput(prng);
     const bytes = Buffer.from(input, 'latin1');

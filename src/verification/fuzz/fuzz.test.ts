@@ -13,7 +13,7 @@ import { usersProtocol } from './users.ts';
 const full = process.env['KVRAFT_TEST_FULL'] === '1';
 const seed = 1;
 
-/** Of protocols that are slower than the others. */
+/** Smaller sample sizes for the slower protocols. */
 const samples: Readonly<Record<string, number>> = {
   http: 100,
   memcached: 200,
@@ -25,13 +25,16 @@ const samples: Readonly<Record<string, number>> = {
 
 for (const protocol of protocols) {
   const inputs = (samples[protocol.name] ?? 500) * (full ? 50 : 1);
-  test(`${inputs} inputs by chance break no rule of ${protocol.name}`, async () => {
+  test(`${protocol.name} passes ${inputs} random inputs`, async () => {
     const failure = await fuzz(protocol, { inputs, seed });
     assert.equal(failure?.error, undefined, `seed ${failure?.seed}`);
   });
 }
 
-/** The seed of the first input that shows what `plant` does to the code; `plant` gives back how to undo it. */
+/**
+ * Returns the seed of the first input that detects the bug injected by `plant`, which returns a function that
+ * removes it.
+ */
 async function foundBy(protocol: FuzzProtocol, plant: () => () => void): Promise<number | undefined> {
   const undo = plant();
   const failure = await fuzz(protocol, { inputs: 2_000, seed });
@@ -40,11 +43,11 @@ async function foundBy(protocol: FuzzProtocol, plant: () => () => void): Promise
   const again = plant();
   const repeated = await fuzz(protocol, { inputs: 1, seed: failure.seed });
   again();
-  assert.equal(String(repeated?.error), String(failure.error), 'its seed makes the same input again');
+  assert.equal(String(repeated?.error), String(failure.error), 'the seed reproduces the failure');
   return failure.seed;
 }
 
-test('a reply that differs is found, and its seed makes it again', async () => {
+test('the fuzzer detects a wrong reply, and the seed reproduces it', async () => {
   const found = await foundBy(textProtocol, () => {
     // oxlint-disable-next-line typescript/unbound-method -- put back as it was
     const { deleted } = TextReplies.prototype;
@@ -58,7 +61,7 @@ test('a reply that differs is found, and its seed makes it again', async () => {
   assert.notEqual(found, undefined);
 });
 
-test('a line that is read too kindly is found, too', async () => {
+test('the fuzzer detects a line parser that is too lenient', async () => {
   const found = await foundBy(textProtocol, () => {
     // oxlint-disable-next-line typescript/unbound-method -- put back as it was
     const { read } = TextLine.prototype;
@@ -73,7 +76,7 @@ test('a line that is read too kindly is found, too', async () => {
   assert.notEqual(found, undefined);
 });
 
-test('data that are taken for requests are found, in the memcached protocol, too', async () => {
+test('the fuzzer detects memcached values that are parsed as requests', async () => {
   const found = await foundBy(memcachedProtocol, () => {
     // oxlint-disable-next-line typescript/unbound-method -- put back as it was
     const { read } = MemcachedLine.prototype;
@@ -88,7 +91,7 @@ test('data that are taken for requests are found, in the memcached protocol, too
   assert.notEqual(found, undefined);
 });
 
-test('a right that nobody asks for is found', async () => {
+test('the fuzzer detects a missing permission check', async () => {
   const found = await foundBy(usersProtocol, () => {
     // oxlint-disable-next-line typescript/unbound-method -- put back as it was
     const { isIdle } = Policy.prototype;

@@ -1,31 +1,31 @@
 import { createPrng, type Prng } from '../../base/prng.ts';
 
-/** A protocol that inputs are made for. */
+/** A protocol that can be fuzzed. */
 export interface FuzzProtocol {
   readonly name: string;
-  /** What is checked, for people. */
+  /** A human-readable description of what is checked. */
   readonly about: string;
-  /** Makes one input by chance, plays it, and throws if a rule was broken. Everything comes from the generator. */
+  /** Generates one input, runs it, and throws if a check fails. All randomness must come from `prng`. */
   run(prng: Prng, seed: number): void | Promise<void>;
-  /** Lets go of what `run` keeps between inputs. */
+  /** Releases whatever `run` keeps between inputs. */
   close?(): Promise<void>;
 }
 
 export interface FuzzOptions {
   readonly inputs: number;
-  /** The first input is made from it, the next ones from the numbers behind it. */
+  /** The seed of the first input. Later inputs use consecutive seeds. */
   readonly seed: number;
   /** Called before each input. */
   readonly onInput?: (seed: number) => void;
 }
 
 export interface FuzzFailure {
-  /** With it alone the input is made again. */
+  /** The seed that regenerates the failing input. */
   readonly seed: number;
   readonly error: unknown;
 }
 
-/** Plays inputs until one breaks a rule; null if none does. The same seed makes the same input. */
+/** Runs inputs until one fails, and returns that failure or null. The same seed gives the same input. */
 export async function fuzz(
   protocol: FuzzProtocol,
   { inputs, seed, onInput = () => undefined }: FuzzOptions,
@@ -35,7 +35,7 @@ export async function fuzz(
       onInput(at);
       try {
         const played = protocol.run(createPrng(at), at);
-        // Not for every input: waiting for nothing costs more than most inputs.
+        // Await only real promises, because an `await` costs more than most inputs.
         if (played !== undefined) await played;
       } catch (error) {
         return { seed: at, error };

@@ -15,7 +15,7 @@ import type { FuzzProtocol } from './fuzz.ts';
 
 const patienceMs = 10_000;
 
-/** `app` may change what begins with `app/`, and read what begins with `config/`. */
+/** The initial keys. The user `app` can write keys with the prefix `app/`, and read those with `config/`. */
 const seeds = { 'config/a': 'may-read', 'secrets/a': 'may-not-see' } as const;
 
 const keys = [
@@ -106,7 +106,7 @@ const fields = [
   'Content-Encoding: gzip',
 ] as const;
 
-/** A value of the kinds that bodies have, sound or not. */
+/** Generates a request body of one of the usual shapes, valid or not. */
 function json(prng: Prng, depth = 0): unknown {
   const key = (): string => pick(prng, keys);
   return pickWeighted(prng, [
@@ -138,7 +138,7 @@ function request(prng: Prng): string {
   return `${head.join('\r\n')}\r\n\r\n${body}`;
 }
 
-/** A server that asks everybody who he is. */
+/** A server that requires authentication. */
 class Bench {
   readonly store = new GuardedStore(nodeClock);
   readonly listener: HttpListener;
@@ -173,18 +173,18 @@ async function started(): Promise<Bench> {
   return made;
 }
 
-/** Sends all, and gives back what came until the server ended, or began a stream that does not end. */
+/** Sends the input and returns everything received until the server closes or starts an event stream. */
 async function exchange(port: number, input: Iterable<Buffer>): Promise<string> {
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true, noDelay: true });
   const patience = nodeClock.setTimer(patienceMs, () =>
-    socket.destroy(new Error('the server does not answer')),
+    socket.destroy(new Error('the server did not respond')),
   );
   let received = '';
   socket.on('data', (chunk) => {
     received += chunk.toString('latin1');
     if (received.includes('text/event-stream')) socket.destroy();
   });
-  // A server may end while it is still sent something.
+  // The server may close the connection while the client is still sending.
   let failure: Error | null = null;
   socket.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'ECONNRESET' && error.code !== 'EPIPE') failure = error;
@@ -201,22 +201,21 @@ async function exchange(port: number, input: Iterable<Buffer>): Promise<string> 
 
 export const httpProtocol: FuzzProtocol = {
   name: 'http',
-  about:
-    'HTTP where users are asked for: every request is answered, and nobody does or sees more than he may',
+  about: 'HTTP with authentication: every request is answered, and no user exceeds their permissions',
   async run(prng: Prng): Promise<void> {
     bench ??= started();
     const { store, listener } = await bench;
     const input = repeat(1 + prng.below(5), () => request(prng)).join('');
     const received = await exchange(listener.port, pieces(prng, Buffer.from(input, 'latin1')));
     const told = JSON.stringify(input);
-    assert(received === '' || received.startsWith('HTTP/1.1 '), `no answer to ${told}`);
-    assert(!received.includes('"code":"INTERNAL"'), `a fault of the server shows in ${received} to ${told}`);
-    assert(!received.includes(seeds['secrets/a']), `what nobody may see was told to ${told}`);
+    assert(received === '' || received.startsWith('HTTP/1.1 '), `no valid response to ${told}`);
+    assert(!received.includes('"code":"INTERNAL"'), `internal error in the response ${received} to ${told}`);
+    assert(!received.includes(seeds['secrets/a']), `a forbidden value was returned for ${told}`);
     for (const [key, value] of Object.entries(seeds))
       assert(store.valueOf(key) === value, `${key} was changed by ${told}`);
     const { entries } = store.machine.range({ start: '', end: null, limit: 1_000, bytesMax: Infinity });
     const others = entries.filter(({ key }) => !key.startsWith('app/') && !Object.hasOwn(seeds, key));
-    assert(others.length === 0, `${others[0]?.key} was made by ${told}`);
+    assert(others.length === 0, `${others[0]?.key} was created by ${told}`);
   },
   async close(): Promise<void> {
     const running = await bench;

@@ -16,10 +16,12 @@ const warmUpInputs = 20_000;
 
 const usage = `npm run fuzz -- --protocol <name> [--inputs 100000] [--seed 1]
 
-Plays inputs made by chance until one breaks a rule, and says how to make it again. Protocols:
+Runs random inputs until one fails a check, and prints how to reproduce it. Protocols:
 ${protocols.map(({ name, about }) => `  ${name.padEnd(16)}${about}`).join('\n')}`;
 
-/** Ends the process when one input takes too long, as the thread that plays it cannot. */
+/**
+ * Starts a watchdog thread that kills the process when one input takes too long, since the main thread is then stuck.
+ */
 function watch(current: Float64Array, name: string): Worker {
   const code = `
     const { workerData: { current, name, hangMsMax } } = require('node:worker_threads');
@@ -65,7 +67,7 @@ async function run(protocol: FuzzProtocol, inputs: number, seed: number): Promis
       protocol instanceof ServerFuzzer
         ? `--seed ${seed} --inputs ${failure.seed - seed + 1}`
         : `--seed ${failure.seed} --inputs 1`;
-    console.log(`again: npm run fuzz -- --protocol ${protocol.name} ${again}`);
+    console.log(`to reproduce: npm run fuzz -- --protocol ${protocol.name} ${again}`);
     return false;
   }
   const grown = Number.isFinite(grownBytes)
@@ -73,14 +75,14 @@ async function run(protocol: FuzzProtocol, inputs: number, seed: number): Promis
     : '';
   const peakMib = Math.round(process.resourceUsage().maxRSS / 1_024);
   console.log(
-    `${protocol.name}: ${inputs} inputs from seed ${seed} in ${seconds.toFixed(1)} s (${Math.round(inputs / seconds)} a second), no rule was broken; ${peakMib} MiB of memory at most${grown}`,
+    `${protocol.name}: ${inputs} inputs from seed ${seed} in ${seconds.toFixed(1)} s (${Math.round(inputs / seconds)} per second), no failures; peak memory ${peakMib} MiB${grown}`,
   );
   if (globalThis.gc === undefined || grownBytes <= heapGrowthBytesMax) return true;
-  console.log(`${protocol.name} failed: that is more than ${heapGrowthBytesMax / 1_024} KiB`);
+  console.log(`${protocol.name} failed: the heap grew by more than ${heapGrowthBytesMax / 1_024} KiB`);
   return false;
 }
 
-/** What the command line asks for; a text if it makes no sense. */
+/** Parses the command line. Returns an error message if it is invalid, or an empty string for `--help`. */
 function parse():
   { readonly protocol: FuzzProtocol; readonly inputs: number; readonly seed: number } | string {
   let values;
@@ -98,10 +100,10 @@ function parse():
   }
   if (values.help === true) return '';
   const protocol = protocols.find(({ name }) => name === values.protocol);
-  if (protocol === undefined) return '--protocol is to name one of those below';
+  if (protocol === undefined) return '--protocol must be one of the protocols listed below';
   const [inputs, seed] = [Number(values.inputs), Number(values.seed)];
   if (!Number.isSafeInteger(inputs + seed) || inputs < 1 || seed < 0) {
-    return '--inputs and --seed are whole numbers, --inputs above 0';
+    return '--inputs must be a positive integer, and --seed a non-negative integer';
   }
   return { protocol, inputs, seed };
 }

@@ -10,12 +10,12 @@ import { evilKey } from './memcached-input.ts';
 
 const keys = ['a', 'b', 'c', '\x80\0\r\n', ''] as const;
 const noop = packet(0x0a);
-/** A request that would do harm if it were taken for one. */
+/** A request that is embedded in values and must never be executed. */
 const evil = packet(0x01, { key: evilKey, extras: numbers(0, 0) });
 const times = [0, 0, 100, -1, 2_592_001, 2_000_000_000] as const;
 const words = ['\x80', '\0', '\x01', noop, evil, '\x80\0\0\0'];
 
-/** Streams of packets by chance, most of them well-formed. */
+/** Generates random streams of packets, most of them well-formed. */
 export class BinaryInput {
   readonly #prng: Prng;
   readonly #limits: MemcachedLimits;
@@ -25,10 +25,10 @@ export class BinaryInput {
     this.#limits = limits;
   }
 
-  /** The bytes, one per character, and whether no packet was changed after it was made. */
+  /** Returns the bytes, one per character, and whether the stream was left unmutated. */
   stream(): { readonly input: string; readonly isWhole: boolean } {
     const prng = this.#prng;
-    // With the first byte of another one this would be text.
+    // Start with a valid packet, because any other first byte selects the text protocol.
     const input = noop + repeat(1 + prng.below(25), () => this.#packet()).join('');
     if (prng.chance(0.6)) return { input, isWhole: true };
     return { input: noop + mutate(prng, input.slice(noop.length), words), isWhole: false };

@@ -2,7 +2,10 @@ import type { Prng } from '../../base/prng.ts';
 import type { MemcachedLimits } from '../../protocols/memcached/wire/memcached-requests.ts';
 import { lineWords, mutate, pick, pickWeighted, repeat } from './choices.ts';
 
-/** A key that no request of unchanged input sets; values that hold requests for it would do harm as commands. */
+/**
+ * A key that only requests embedded in values set. If it exists after unmutated input, a value was executed
+ * as a command.
+ */
 export const evilKey = 'evil';
 
 const keys = ['a', 'b', 'c', 'k\xe9\xff', 'get', '\x01'] as const;
@@ -67,7 +70,7 @@ const bad = [
   'stats cachedump 1 2\r\n',
 ] as const;
 
-/** Streams of requests by chance, most of them well-formed. */
+/** Generates random streams of requests, most of them well-formed. */
 export class MemcachedInput {
   readonly #prng: Prng;
   readonly #limits: MemcachedLimits;
@@ -77,7 +80,7 @@ export class MemcachedInput {
     this.#limits = limits;
   }
 
-  /** The bytes, one per character, and whether no request was changed after it was made. */
+  /** Returns the bytes, one per character, and whether the stream was left unmutated. */
   stream(): { readonly input: string; readonly isWhole: boolean } {
     const prng = this.#prng;
     const input = repeat(1 + prng.below(25), () => this.#request()).join('');
@@ -122,7 +125,7 @@ export class MemcachedInput {
     return this.#prng.chance(0.2) ? ' noreply' : '';
   }
 
-  /** The length of a value, more of the line, and the value. */
+  /** Returns a value's length, the rest of the command line, and the value. */
   #value(more: string): string {
     const value = pick(this.#prng, values);
     return `${value.length}${more}\r\n${value}\r\n`;
@@ -151,7 +154,7 @@ export class MemcachedInput {
     return `ms ${this.#key()} ${this.#value(`${flags}${pick(prng, ['', ' ME', ' MA', ' MP', ' MR', ' MX'])}`)}`;
   }
 
-  /** Requests that are refused, but whose value has a known end. */
+  /** Returns a request that is rejected, but whose value has a known end. */
   #refused(): string {
     const prng = this.#prng;
     const longKey = 'k'.repeat(this.#limits.keyBytesMax + 1);

@@ -16,7 +16,7 @@ import { BinaryInput } from './memcached-binary-input.ts';
 import { evilKey, MemcachedInput } from './memcached-input.ts';
 import { expectSame } from './text.ts';
 
-/** Small ones, so that little input passes them. */
+/** Small limits, so that short inputs exceed them. */
 const requestLimits = {
   ...memcachedLimits,
   keyBytesMax: 12,
@@ -25,10 +25,10 @@ const requestLimits = {
   keysLineBytesMax: 300,
   skippedBytesMax: 200,
 };
-/** One input and what it makes of heap, over all limits. */
+/** The most memory that a connection may hold: its limits plus the cost of one input. */
 const heldBytesMax = 60_000;
 
-/** One server, on which a connection is played. */
+/** One server with one connection under test. */
 class Stage {
   readonly service = new MachineService();
   readonly stream = new FakeStream();
@@ -54,11 +54,11 @@ class Stage {
 
   #connect(stream: FakeStream): ClientConnection {
     const connection = connectMemcached(this.#setup, stream);
-    assert(this.#admission.join(connection), 'there is room');
+    assert(this.#admission.join(connection), 'the connection must be admitted');
     return connection;
   }
 
-  /** Everything is answered, and read by the client. */
+  /** Runs until every request is answered and the client has read all replies. */
   settle(stream = this.stream, connection = this.connection): void {
     stream.stalled = false;
     do {
@@ -68,7 +68,7 @@ class Stage {
     stream.drain(connection);
   }
 
-  /** Takes the pieces as a socket would; `between` is called after each. */
+  /** Delivers the chunks as a socket would, calling `between` after each. */
   play(input: Iterable<Buffer>, between: () => void): void {
     for (const piece of input) {
       while (this.stream.paused && !this.stream.ended) this.settle();
@@ -79,13 +79,13 @@ class Stage {
     this.settle();
   }
 
-  /** A new connection is served as if nothing had been; the old one leaves nothing behind. */
+  /** Checks that the old connection leaves nothing behind and that a new one is served normally. */
   expectSound(): void {
     if (!this.stream.ended) this.connection.ended();
-    assert(this.stream.ended, 'the connection ends when its client does');
+    assert(this.stream.ended, 'the connection must close when its client does');
     this.#admission.leave(this.connection);
     this.connection.closed();
-    assert(this.#admission.inFlightBytes === 0, 'a connection that is gone holds nothing');
+    assert(this.#admission.inFlightBytes === 0, 'a closed connection must hold no bytes');
     const stream = new FakeStream();
     const connection = this.#connect(stream);
     connection.received(Buffer.from('set sound 3 0 2\r\nok\r\nget sound\r\n'));
@@ -108,7 +108,7 @@ function happen(prng: Prng, { service, stream, connection }: Stage): void {
   ])();
 }
 
-/** However the bytes are cut, and whenever what happens, the answers are those to the whole, one after the other. */
+/** Checks that the replies to randomly split and timed input equal those to the same input in one chunk. */
 function play(prng: Prng, { input, isWhole }: ReturnType<MemcachedInput['stream']>): void {
   const bytes = Buffer.from(input, 'latin1');
   const whole = new Stage();
@@ -118,23 +118,23 @@ function play(prng: Prng, { input, isWhole }: ReturnType<MemcachedInput['stream'
   expectSame(input, whole.stream.received, cut.stream.received);
   assert(
     whole.stream.ended === cut.stream.ended,
-    'the connection ends, or does not, however the input is cut',
+    'whether the connection closes must not depend on how the input is split',
   );
   for (const stage of [whole, cut]) {
-    if (isWhole) assert(stage.service.get(evilKey) === undefined, `data were taken for a request: ${input}`);
+    if (isWhole)
+      assert(stage.service.get(evilKey) === undefined, `a value was executed as a request: ${input}`);
     stage.expectSound();
   }
 }
 
 export const memcachedProtocol: FuzzProtocol = {
   name: 'memcached',
-  about:
-    "memcached's text protocol: connections without sockets, cut by chance, against the same input in one piece",
+  about: 'the memcached text protocol, without sockets: the replies are the same however the input is split',
   run: (prng) => play(prng, new MemcachedInput(prng, requestLimits).stream()),
 };
 
 export const memcachedBinaryProtocol: FuzzProtocol = {
   name: 'memcached-binary',
-  about: 'the same in packets',
+  about: 'the memcached binary protocol, with the same checks',
   run: (prng) => play(prng, new BinaryInput(prng, requestLimits).stream()),
 };

@@ -13,9 +13,9 @@ import { mutate, pick, pickWeighted, pieces, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 
 const serverBytesMax = 20_000;
-/** One input and what it makes of heap: far over what one connection may send before it is not read. */
+/** The most memory that a connection may hold, far above what it can send before backpressure starts. */
 const heldBytesMax = 200_000;
-/** The header of a frame may claim so much, which is counted. */
+/** The largest size that a frame header can declare. The server counts it as held. */
 const claimedBytesMax = rpcLimits.frameBytesMax;
 
 const makeKey = (prng: Prng): string => pick(prng, ['a', 'ab', 'b', '\0', '\xff', 'k'.repeat(300)]);
@@ -105,7 +105,7 @@ function makeRequest(prng: Prng): RpcRequest {
   ]);
 }
 
-/** What may happen between two pieces of the input. */
+/** Performs a random event between two chunks of the input. */
 function happen(prng: Prng, bench: RpcBench, client: RpcTestClient): void {
   pickWeighted(prng, [
     [3, () => bench.replicator.apply()],
@@ -126,7 +126,7 @@ function settle(bench: RpcBench, client: RpcTestClient): void {
   }
 }
 
-/** A conversation by the rules: each request has one answer, whatever is asked and whenever it is answered. */
+/** Runs a valid conversation and checks that each request gets exactly one reply, whatever the timing. */
 function playByTheRules(prng: Prng): void {
   const bench = new RpcBench(serverBytesMax);
   const client = bench.client();
@@ -139,15 +139,18 @@ function playByTheRules(prng: Prng): void {
   play(prng, bench, client, input, heldBytesMax);
   client.stop();
   settle(bench, client);
-  assert(decodeAnswer(client.take()).kind === 'welcome', 'the client is welcome');
+  assert(decodeAnswer(client.take()).kind === 'welcome', 'the server must accept the handshake');
   const answered = client.stream.payloads.map((payload) => decodeReply(payload).id).sort((a, b) => a - b);
   const expected = requests.flatMap(({ type }, i) => (type === 'cancel' ? [] : [i + 1]));
-  assert(answered.join() === expected.join(), `asked ${expected.join()}, answered ${answered.join()}`);
-  assert(client.stream.ended, 'a server that stops ends the connection when all is answered');
+  assert(
+    answered.join() === expected.join(),
+    `sent requests ${expected.join()}, got replies ${answered.join()}`,
+  );
+  assert(client.stream.ended, 'a stopping server must close the connection once all requests are answered');
   leave(bench, client);
 }
 
-/** Anything at all: it must not throw, nor stay in memory. */
+/** Sends arbitrary bytes and checks that the server neither throws nor retains memory. */
 function playGarbage(prng: Prng): void {
   const bench = new RpcBench(serverBytesMax);
   const client = bench.client();
@@ -172,11 +175,12 @@ function play(prng: Prng, bench: RpcBench, client: RpcTestClient, input: Buffer,
 function leave(bench: RpcBench, client: RpcTestClient): void {
   client.vanish();
   bench.answer();
-  assert(bench.admission.inFlightBytes === 0, `${bench.admission.inFlightBytes} bytes are left behind`);
+  assert(bench.admission.inFlightBytes === 0, `${bench.admission.inFlightBytes} bytes were leaked`);
 }
 
 export const rpcProtocol: FuzzProtocol = {
   name: 'rpc',
-  about: 'each request has one answer; no bytes do harm, are kept, or end more than their connection',
+  about:
+    'RPC: each request gets one reply, and invalid bytes leak no memory and affect only their connection',
   run: (prng) => (prng.chance(0.5) ? playByTheRules(prng) : playGarbage(prng)),
 };

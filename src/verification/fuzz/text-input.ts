@@ -4,7 +4,7 @@ import { lineWords, mutate, pick, pickWeighted, repeat } from './choices.ts';
 
 const keys = ['a', 'b', 'c', 'k\xe9\xff', 'get', 'noreply', '0', '~!@#$%^&*'] as const;
 const badKeys = ['\x01', 'a\0', 'b\x7f', 'c\r', 'k'.repeat(11), 'k'.repeat(12), 'k'.repeat(300)] as const;
-/** What would do harm if it were read as requests. */
+/** Values that would do harm if they were parsed as requests. */
 const values = [
   '',
   'x',
@@ -66,7 +66,7 @@ const noise = [
   '\x16\x03\x01',
 ] as const;
 
-/** Makes streams of requests, sound and unsound, with the limits in view. */
+/** Generates streams of valid and invalid requests, with sizes near the limits. */
 export class TextInput {
   readonly #prng: Prng;
   readonly #limits: TextRequestLimits;

@@ -9,13 +9,14 @@ interface Stored {
 
 export interface Expected {
   readonly replies: string;
-  /** Nothing behind some place of the input was read. */
+  /** True if the server closes the connection and ignores the rest of the input. */
   readonly closed: boolean;
 }
 
 /**
- * What a server answers to a whole input, written down a second time from docs/text-protocol.md: slowly, with the
- * input and the state at hand in whole. One byte a character. `redirect` is what a server that does not lead says.
+ * An independent, simple implementation of docs/text-protocol.md that computes the expected replies to a
+ * whole input. Strings have one character per byte. `redirect` is the reply of a server that is not the
+ * leader.
  */
 export class TextReference {
   readonly #limits: TextRequestLimits;
@@ -24,7 +25,7 @@ export class TextReference {
   readonly #stored = new Map<string, Stored>();
   #version = 0;
   #replies = '';
-  /** `noreply` stood in its place in the last line. */
+  /** True if the last line had `noreply` in a valid position. */
   #isSilent = false;
 
   constructor(limits: TextRequestLimits, dialect: TextDialect, redirect: string | null) {
@@ -39,7 +40,10 @@ export class TextReference {
     return { replies: this.#replies, closed: at === null };
   }
 
-  /** Where the next request starts; past the end if the input ends within this one; null if nothing more is read. */
+  /**
+   * Handles one request and returns the offset of the next: past the end if this one is incomplete, or null
+   * if the connection closes.
+   */
   #request(input: string, start: number): number | null {
     const { lineBytesMax, skippedBytesMax } = this.#limits;
     const lineFeed = input.indexOf('\n', start);
@@ -72,7 +76,7 @@ export class TextReference {
   ): number | 'malformed' | null {
     const [word = '', key = '', ...rest] = fields;
     if (word === 'auth' && fields.length === 3) {
-      // There are no users here, and without them the command is none.
+      // This server has no users, so `auth` is an unknown command.
       this.#error();
       return next;
     }
@@ -125,7 +129,7 @@ export class TextReference {
     if (!noreply) this.#replies += `${line}\r\n`;
   }
 
-  /** Whether the request is answered elsewhere; what needs no reply is done all the same. */
+  /** Replies with a redirect if needed, and returns whether it did. A noreply request is executed instead. */
   #isRedirected(noreply: boolean): boolean {
     if (this.#redirect === null || noreply) return false;
     this.#reply(this.#redirect, false);
@@ -170,14 +174,14 @@ export class TextReference {
   }
 }
 
-/** Whether a line that starts like this, and is too long, may be followed by a value. */
+/** Whether an overlong line that starts with this text may be followed by a value. */
 function announces(start: string): boolean {
   const [word = ''] = /[^ \t]*$|[^ \t]+/.exec(start.replace(/^[ \t]+/, '')) ?? [];
   const isCut = start.endsWith(word) && !/[ \t]/.test(start.replace(/^[ \t]+/, '')) && word.length < 6;
   return isCut || word === 'set' || word === 'cas';
 }
 
-/** Whether a line that is no command is one of HTTP, or TLS. */
+/** Whether an invalid line looks like HTTP or TLS. */
 function isForeign(line: string): boolean {
   const words = line.toLowerCase().split(/[ \t]+/);
   const last = words.findLastIndex((word) => word !== '');

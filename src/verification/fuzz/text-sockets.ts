@@ -19,7 +19,7 @@ import { TextReference } from './text-reference.ts';
 const patienceMs = 10_000;
 const dialect = textDialects.kvraft;
 
-/** A listener whose store answers a moment later. */
+/** A listener whose store responds asynchronously. */
 class Bench {
   readonly service = new FakeService();
   readonly listener: Listener;
@@ -55,11 +55,11 @@ async function started(): Promise<Bench> {
   return bench;
 }
 
-/** Sends the pieces, ends, and gives back everything that came until the server ended, too. */
+/** Sends the chunks, half-closes, and returns everything received until the server closes. */
 async function exchange(port: number, stream: Iterable<Buffer>): Promise<string> {
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true, noDelay: true });
   const patience = nodeClock.setTimer(patienceMs, () =>
-    socket.destroy(new Error('the server does not answer')),
+    socket.destroy(new Error('the server did not respond')),
   );
   let received = '';
   socket.on('data', (chunk) => (received += chunk.toString('latin1')));
@@ -77,7 +77,7 @@ async function exchange(port: number, stream: Iterable<Buffer>): Promise<string>
 
 export const textSocketsProtocol: FuzzProtocol = {
   name: 'text-sockets',
-  about: 'the text protocol over real sockets, with the limits as shipped',
+  about: 'the text protocol over real sockets, with the default limits',
   async run(prng: Prng): Promise<void> {
     const { service, listener } = await started();
     const input = new TextInput(prng, { ...textRequestLimits, skippedBytesMax: 5_000 }).stream();

@@ -10,7 +10,7 @@ import type { FuzzProtocol } from './fuzz.ts';
 import { TextInput } from './text-input.ts';
 import { TextReference } from './text-reference.ts';
 
-/** Small ones, so that little input passes them. */
+/** Small limits, so that short inputs exceed them. */
 const fuzzLimits: TextRequestLimits = {
   ...textRequestLimits,
   keyBytesMax: 10,
@@ -21,18 +21,20 @@ const fuzzLimits: TextRequestLimits = {
 const inFlightBytesMax = 1_500;
 const unsentBytesMax = 500;
 const serverBytesMax = 3_000;
-/** One input and what it makes of heap, over all limits: they are looked at after a piece was taken. */
+/**
+ * The most memory that a connection may hold. It exceeds the limits, which are checked only after a chunk is processed.
+ */
 const heldBytesMax = 40_000;
 
 const ownId = 1;
 const otherId = 2;
 const address = { id: otherId, host: 'there', port: 8_102 };
 
-/** What is the same for all connections of one input. */
+/** The state shared by all connections of one input. */
 interface Stage {
   readonly server: TestServer;
   readonly dialect: TextDialect;
-  /** Who leads by now; null while nobody does. */
+  /** The current leader, or null if there is none. */
   leader: number | null;
 }
 
@@ -50,7 +52,7 @@ function makeStage(dialect: TextDialect): Stage {
   return stage;
 }
 
-/** What may happen between two pieces of the input. */
+/** Performs a random event between two chunks of the input. */
 function happen(prng: Prng, { server }: Stage, { stream, connection }: TestClient): void {
   const { service } = server;
   pickWeighted(prng, [
@@ -67,7 +69,7 @@ function happen(prng: Prng, { server }: Stage, { stream, connection }: TestClien
   ])();
 }
 
-/** Everything that can be answered is; the client reads all. */
+/** Runs until every answerable request is answered and the client has read all replies. */
 function settle({ server }: Stage, { stream, connection }: TestClient): void {
   stream.stalled = false;
   do {
@@ -93,7 +95,7 @@ function play(prng: Prng): void {
   const { stream, connection } = client;
   const rest = pieces(prng, Buffer.from(input, 'latin1'));
   for (let piece = rest.next(); !piece.done;) {
-    // A socket that is not read keeps what comes; once the connection has ended, it is read and dropped.
+    // A paused socket buffers its input. After the connection has ended, input is read and dropped.
     if (stream.paused && !stream.ended) {
       stage.leader = leader;
       settle(stage, client);
@@ -110,24 +112,24 @@ function play(prng: Prng): void {
   expectSame(input, expected.replies, stream.received);
   assert(stream.ended === expected.closed, `the connection has ${stream.ended ? '' : 'not '}ended`);
   if (!stream.ended) connection.ended();
-  assert(stream.ended, 'the connection ends when its client does');
+  assert(stream.ended, 'the connection must close when its client does');
   client.vanish();
-  assert(server.admission.inFlightBytes === 0, 'a connection that is gone holds nothing');
+  assert(server.admission.inFlightBytes === 0, 'a closed connection must hold no bytes');
   expectSound(stage);
 }
 
-/** A new connection is served as if nothing had been. */
+/** Checks that a new connection is served normally. */
 function expectSound(stage: Stage): void {
   stage.leader = ownId;
   const next = new TestClient(stage.server);
   next.send('delete sound noreply\r\nset sound 0 2\r\nok\r\nget sound\r\n');
   settle(stage, next);
   const isSound = /^OK \d+\r\nVALUE 2\r\nok\r\n$/.test(next.stream.received);
-  assert(isSound, `a new connection is answered ${JSON.stringify(next.stream.received)}`);
+  assert(isSound, `a new connection received ${JSON.stringify(next.stream.received)}`);
   next.vanish();
 }
 
-/** Throws if the replies are not those expected, with the input. */
+/** Throws an error that includes the input if the replies differ from the expected ones. */
 export function expectSame(input: string, expected: string, received: string): void {
   if (received === expected) return;
   const lines = [`input    ${JSON.stringify(input)}`, `expected ${JSON.stringify(expected)}`];
@@ -136,7 +138,6 @@ export function expectSame(input: string, expected: string, received: string): v
 
 export const textProtocol: FuzzProtocol = {
   name: 'text',
-  about:
-    'the text protocol in all dialects: connections without sockets, against a second reading of the input',
+  about: 'the text protocol in all dialects, without sockets, compared with a reference implementation',
   run: play,
 };

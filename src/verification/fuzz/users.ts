@@ -17,17 +17,17 @@ import { BinaryInput } from './memcached-binary-input.ts';
 import { MemcachedInput } from './memcached-input.ts';
 import { TextInput } from './text-input.ts';
 
-/** What the keys of all inputs hold at first: `app` may change the first one, read the second, and knows nothing of the third. */
+/** The initial keys. The user `app` can write the first and read the second, and has no access to the third. */
 const seeds = { a: 'may-change', b: 'may-read', c: 'may-not-see' } as const;
 
-/** Little input passes them. */
+/** A small limit, so that short inputs exceed it. */
 const skippedBytesMax = 1_000;
 const linesOfMemcached = { ...memcachedLimits, skippedBytesMax };
 const linesOfText = { ...textRequestLimits, skippedBytesMax };
 
 interface Language {
   readonly input: (prng: Prng) => string;
-  /** A login, with the right password or another one. */
+  /** Builds a login request with the given password. */
   readonly login: (password: string) => string;
 }
 
@@ -46,7 +46,7 @@ const languages: Readonly<Record<'memcached' | 'packets' | 'text', Language>> = 
   },
 };
 
-/** A server that asks everybody who he is, and one connection to it. */
+/** A server that requires authentication, and one connection to it. */
 class Stage {
   readonly clock = new ManualClock();
   readonly store = new GuardedStore(this.clock);
@@ -84,19 +84,19 @@ class Stage {
             },
             stream,
           );
-    assert(admission.join(this.connection), 'there is room');
+    assert(admission.join(this.connection), 'the connection must be admitted');
   }
 
-  /** Time for a few things that lead to one another. */
+  /** Advances the clock enough for a short chain of callbacks to run. */
   pass(): void {
     for (let turns = 0; turns < 10; turns++) this.clock.advance(1);
   }
 
-  /** The client has sent all, and reads what is answered: wrong passwords are answered late. */
+  /** Half-closes and waits for all replies. Replies to wrong passwords are delayed. */
   finish(): void {
     if (!this.stream.ended) this.connection.ended();
     for (let turns = 0; !this.stream.ended; turns++) {
-      assert(turns < 1_000, 'everything is answered');
+      assert(turns < 1_000, 'every request must be answered');
       this.pass();
       this.clock.advance(1_000);
     }
@@ -120,16 +120,15 @@ function play(prng: Prng): void {
   const told = JSON.stringify(text);
   const kept = isKnown ? (['b', 'c'] as const) : (['a', 'b', 'c'] as const);
   for (const key of kept) assert(store.valueOf(key) === seeds[key], `${key} was changed by ${told}`);
-  assert(!seen.includes(seeds.c), `what nobody may see was told to ${told}`);
-  assert(isKnown || !seen.includes(seeds.b), `a stranger was told something: ${told}`);
+  assert(!seen.includes(seeds.c), `a forbidden value was returned for ${told}`);
+  assert(isKnown || !seen.includes(seeds.b), `a value was returned to an unauthenticated client: ${told}`);
   const { entries } = store.machine.range({ start: '', end: null, limit: 100, bytesMax: Infinity });
   const others = entries.filter(({ key }) => !key.startsWith('a') && !Object.hasOwn(seeds, key));
-  assert(others.length === 0, `${others[0]?.key} was made by ${told}`);
+  assert(others.length === 0, `${others[0]?.key} was created by ${told}`);
 }
 
 export const usersProtocol: FuzzProtocol = {
   name: 'users',
-  about:
-    'the text protocol and those of memcached where users are asked for: nobody does or sees more than he may',
+  about: 'the text and memcached protocols with authentication: no user exceeds their permissions',
   run: play,
 };

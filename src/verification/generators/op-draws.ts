@@ -3,10 +3,10 @@ import type { FieldKind } from '../../kv/fields.ts';
 import type { AnyRow, NamedField } from '../../kv/operations.ts';
 import type { Op } from '../../kv/ops.ts';
 
-/** What operations that are drawn by chance are made of: a value for each kind of field. */
+/** The sources of values for random operations, one for each kind of field. */
 export type Draws = Readonly<Record<'key' | Exclude<FieldKind, 'boolean' | 'choice'>, () => unknown>>;
 
-/** An operation of this row, with any fields that it may have. */
+/** Draws an operation of the given table row, with a random choice of its optional fields. */
 export function drawOp(prng: Prng, { name, hasKey, fields }: AnyRow, draws: Draws): Op {
   const op: Record<string, unknown> = { op: name };
   if (hasKey) op['key'] = draws.key();

@@ -2,14 +2,14 @@ import { assert } from '../../base/assert.ts';
 import type { MemberId } from '../../raft/types.ts';
 
 /**
- * The terms of one member's log as they were seen last, so that a check after each step costs what the step
- * changed and not the length of the log.
+ * A copy of the terms in one member's log as last observed, so that the check after each step costs time
+ * proportional to the change and not to the log's length.
  */
 export class LogMirror {
   readonly member: MemberId;
-  /** Index before the first one kept. */
+  /** The index just before the first retained entry. */
   #base: number;
-  /** Term of index `#base + 1 + i` at `#head + i`; what compaction left behind is cut off now and then. */
+  /** The term of index `#base + 1 + i` is at `#head + i`. The compacted prefix is removed periodically. */
   #terms: number[] = [];
   #head = 0;
   /** Ascending indexes of the configuration entries in the log. */
@@ -39,12 +39,12 @@ export class LogMirror {
 
   /** Drops every entry above `index`. */
   truncate(index: number): void {
-    assert(index >= this.#base, `mirror of ${this.member}: cut to ${index} below ${this.#base}`);
+    assert(index >= this.#base, `mirror of ${this.member}: truncated to ${index}, below ${this.#base}`);
     this.#terms.length = this.#head + index - this.#base;
     while ((this.#confIndexes.at(-1) ?? 0) > index) this.#confIndexes.pop();
   }
 
-  /** Drops every entry up to `index`; past the end, the log starts anew there. */
+  /** Drops every entry up to `index`. If that is past the end, the log restarts there. */
   compact(index: number): void {
     if (index > this.lastIndex) {
       this.#terms = [];
@@ -61,7 +61,7 @@ export class LogMirror {
     this.#base = index;
   }
 
-  /** The last configuration entry before `index`, 0 if there is none in the log. */
+  /** Returns the index of the last configuration entry before `index`, or 0 if the log has none. */
   confIndexBefore(index: number): number {
     return this.#confIndexes.findLast((at) => at < index) ?? 0;
   }

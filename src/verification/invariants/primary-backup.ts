@@ -16,34 +16,34 @@ interface Known {
 }
 
 /**
- * What must hold over all servers and view servers of a cluster at all times, checked after every step: one primary a
- * view, a log that is one log, nothing committed that is lost, and views that only follow when they may.
+ * Cluster-wide invariants of the primary-backup engine, checked after every step: each view has one primary,
+ * all logs agree, no committed operation is lost, and every view change is legal.
  */
 export class PrimaryBackupInvariants {
-  /** Every view that was ever made. */
+  /** Every view ever created, by number. */
   readonly #views = new Map<number, View>();
-  /** Of every committed operation, by its number: its view and data. */
+  /** The view and checksum of every committed operation, by operation number. */
   readonly #committed: Known[] = [];
-  /** By server: its commit number and view when it was seen last, and up to where its log was checked. */
+  /** Each server's commit number and view when it was last observed. */
   readonly #seen = new Map<MemberId, { committed: number; view: number }>();
   #highest: ViewState | null = null;
 
-  /** The latest operation number that any server knew to be committed. */
+  /** The highest operation number that any server has known to be committed. */
   get commitIndex(): number {
     return this.#committed.length;
   }
 
-  /** A server after a step. */
+  /** Checks a server after a step. */
   observe(node: PrimaryBackup): void {
     const seen = this.#seen.get(node.id) ?? { committed: 0, view: 0 };
     assert(
       node.view.number === 0 || node.term === node.view.number,
-      'a server lives in the last view that it knows',
+      "a server's term must be the number of its latest view",
     );
     assert(node.term >= seen.view, `server ${node.id} went back from view ${seen.view} to ${node.term}`);
     assert(
       node.commitIndex >= seen.committed,
-      `server ${node.id} forgot that ${seen.committed} is committed`,
+      `the commit number of server ${node.id} fell below ${seen.committed}`,
     );
     this.#checkView(node.view);
     const took = node.viewRole === 'primary' && node.view.number !== seen.view;
@@ -52,17 +52,17 @@ export class PrimaryBackupInvariants {
     this.#seen.set(node.id, { committed: node.commitIndex, view: node.term });
   }
 
-  /** A server's process started: what it did not have on disk it may have forgotten, and what it said holds. */
+  /** Records a restart. The server may have lost state that was not on disk. */
   restarted(node: PrimaryBackup): void {
     this.#seen.set(node.id, { committed: node.commitIndex, view: node.term });
   }
 
-  /** A message leaves: what it promises must be durable. */
+  /** Checks that whatever an outgoing message promises is durable. */
   sent(message: ServerMessage, durable: { readonly term: number; readonly lastIndex: number }): void {
     if (message.type === 'PrepareOk') this.#checkAcceptance(message, durable);
   }
 
-  /** A view server after a step: views follow one another, each only when it may. */
+  /** Checks a monitor after a step: every view change must be legal. */
   observeViews(state: ViewState): void {
     const before = this.#highest;
     this.#checkView(state.view);
@@ -70,7 +70,7 @@ export class PrimaryBackupInvariants {
       if (before !== null) this.#checkSuccession(before, state);
       this.#highest = state;
     } else if (state.view.number === before.view.number) {
-      // A view server that lags does not yet know what the one seen before knew.
+      // A lagging monitor may know less than one that was observed earlier.
       const more = state.inSync || isAcknowledged(state);
       if (more) this.#highest = { ...state, inSync: state.inSync || before.inSync };
     }
@@ -84,12 +84,12 @@ export class PrimaryBackupInvariants {
       return;
     }
     const same = sameIncarnation(known.primary, view.primary) && sameIncarnation(known.backup, view.backup);
-    assert(same, `there are two views ${view.number}`);
+    assert(same, `two different views have the number ${view.number}`);
   }
 
-  /** The rule of the specification, said again without the code that is to keep it. */
+  /** Checks the specification's rule for view changes, independently of the production code. */
   #checkSuccession(before: ViewState, { view }: ViewState): void {
-    if (view.number !== before.view.number + 1) return; // Not all steps were seen.
+    if (view.number !== before.view.number + 1) return; // Some views were not observed.
     const { primary, backup } = before.view;
     if (primary === null || view.primary === null) return;
     const restarts = (life: Incarnation | null): boolean =>
@@ -104,21 +104,21 @@ export class PrimaryBackupInvariants {
     }
     const stays = sameIncarnation(primary, view.primary) || restarts(primary);
     const promoted = before.inSync && (sameIncarnation(backup, view.primary) || restarts(backup));
-    assert(stays || promoted, `view ${view.number} has a primary that was not in sync in the view before`);
+    assert(stays || promoted, `the primary of view ${view.number} was not in sync in the previous view`);
   }
 
-  /** Who takes office holds everything that was ever committed. */
+  /** Checks that a new primary has every committed operation. */
   #checkTakeover(node: PrimaryBackup): void {
     const { number } = node.view;
     assert(
       node.lastIndex >= this.#committed.length,
-      `the primary of view ${number} has ${node.lastIndex} operations of ${this.#committed.length} committed ones`,
+      `the primary of view ${number} has only ${node.lastIndex} of ${this.#committed.length} committed operations`,
     );
     for (let index = node.firstIndex; index <= this.#committed.length; index++) {
       const known = this.#committed[index - 1];
       assert(
         node.termAt(index) === known?.view,
-        `the primary of view ${number} has another operation ${index}`,
+        `the primary of view ${number} has a different operation ${index}`,
       );
     }
   }
@@ -126,27 +126,30 @@ export class PrimaryBackupInvariants {
   #checkCommitted(node: PrimaryBackup, from: number): void {
     for (let index = Math.max(from + 1, node.firstIndex); index <= node.commitIndex; index++) {
       const [entry] = node.entries(index, index + 1);
-      assert(entry !== undefined, `operation ${index} is in the log of server ${node.id}`);
+      assert(entry !== undefined, `operation ${index} is missing from the log of server ${node.id}`);
       const checksum = entry.data.reduce((sum, byte) => Math.imul(sum, 31) + byte, entry.stampMs) | 0;
       const known = this.#committed[index - 1];
       if (known === undefined) {
-        assert(index === this.#committed.length + 1, `operation ${index} is committed before those below it`);
+        assert(
+          index === this.#committed.length + 1,
+          `operation ${index} was committed before its predecessors`,
+        );
         this.#committed.push({ view: entry.term, checksum });
         continue;
       }
       assert(
         known.view === entry.term && known.checksum === checksum,
-        `server ${node.id} has committed another operation ${index} than was committed before`,
+        `server ${node.id} committed an operation ${index} that differs from the one committed earlier`,
       );
     }
   }
 
   #checkAcceptance(message: PrepareOk, durable: { readonly term: number; readonly lastIndex: number }): void {
-    assert(durable.term >= message.view, `server ${message.from} answers in a view that is not on its disk`);
+    assert(durable.term >= message.view, `server ${message.from} replied in a view that is not on its disk`);
     if (!message.accepted) return;
     assert(
       durable.lastIndex >= message.index,
-      `server ${message.from} accepts ${message.index} and has ${durable.lastIndex} on its disk`,
+      `server ${message.from} accepted ${message.index} but has only ${durable.lastIndex} on its disk`,
     );
   }
 }

@@ -15,7 +15,7 @@ import type { DurableState, NodeSummary, ObservedNode } from './raft-node.ts';
 import { LogMirror } from './log-mirror.ts';
 import type { AppendEntriesResponse, Entry, MemberId, Message } from '../../raft/types.ts';
 
-/** What was seen of a member when it was observed last. A crashed one keeps its last sight. */
+/** A member's state when it was last observed. A crashed member keeps its last observation. */
 interface Sight {
   summary: NodeSummary | null;
   readonly log: LogMirror;
@@ -23,7 +23,7 @@ interface Sight {
   appliedIndex: number;
 }
 
-/** An entry as the first member that held it showed it. Index and term name it (paper §5.3, log matching). */
+/** An entry as first observed on any member. Index and term identify it (paper §5.3, log matching). */
 interface SeenEntry {
   readonly term: number;
   readonly previousTerm: number;
@@ -35,7 +35,7 @@ interface AppliedEntry {
   readonly checksum: number;
 }
 
-/** FNV-1a over everything of an entry that must be the same everywhere. */
+/** FNV-1a over the parts of an entry that must be identical on all members. */
 export function checksumOf(entry: Entry): number {
   let hash = Math.imul(0x811c9dc5 ^ (entry.type === 'normal' ? 1 : 2), 0x01000193) ^ entry.stampMs;
   const { data } = entry;
@@ -44,30 +44,34 @@ export function checksumOf(entry: Entry): number {
 }
 
 /**
- * Raft's promises over a whole cluster and all its history (paper, figure 3): election safety, leader
- * append-only, log matching, leader completeness, state machine safety; and besides, that a leader commits
- * only what is durable on a quorum, that configurations change one at a time, and that reads are not stale.
+ * Checks Raft's guarantees across a whole cluster and its history (paper, figure 3): election safety, leader
+ * append-only, log matching, leader completeness and state machine safety. It also checks that a leader
+ * commits only entries that are durable on a quorum, that configurations change one at a time, and that reads
+ * are not stale.
  *
- * To be fed after every step: `observe` after each call of a core, `sent` when a message leaves, `applied` for
- * what goes to a state machine. The cost is that of what the step changed.
+ * Call `observe` after each call into a core, `sent` when a message is sent, and `applied` for each entry
+ * passed to a state machine. The cost is proportional to what the step changed.
  */
 export class ClusterInvariants {
   #sights = new Map<MemberId, Sight>();
-  /** The last sight of members that lost all they held, and vote no more: who elects a leader is a majority without them. */
+  /**
+   * The last observation of members that lost all their data. They no longer vote, so a leader needs a
+   * majority without them.
+   */
   #emptied = new Map<MemberId, Sight>();
   #leaders = new Map<number, MemberId>();
-  /** Votes that left their voter, by term. */
+  /** The votes that have been sent, by term. */
   #votes = new Map<number, Map<MemberId, MemberId>>();
   /** The highest index that each member acknowledged in its last term. */
   #acknowledged = new Map<MemberId, { readonly term: number; readonly index: number }>();
   #seen = new Map<number, SeenEntry[]>();
-  /** Term of every committed entry, and the term in which it was first seen committed; [0] stands for index 0. */
+  /** The term of every committed entry, and the term in which it was first seen committed, by log index. */
   #committedTerms: (number | undefined)[] = [0];
   #committedIn: number[] = [0];
   #applied = new Map<number, AppliedEntry>();
   #readFloors = new Map<number, number>();
 
-  /** The highest index that any member ever knew as committed. */
+  /** The highest index that any member has known to be committed. */
   get commitIndex(): number {
     return this.#committedTerms.length - 1;
   }
@@ -77,7 +81,7 @@ export class ClusterInvariants {
     return this.#leaders.get(term);
   }
 
-  /** Checks a member after a call of its core. */
+  /** Checks a member after a call into its core. */
   observe(node: ObservedNode): void {
     checkNode(node);
     const sight = this.#sights.get(node.id) ?? this.#firstSight(node);
@@ -97,8 +101,8 @@ export class ClusterInvariants {
   }
 
   /**
-   * A member started again from its disk: what it had only in memory may be gone. `node` is its new core. What a member
-   * acknowledged that lost its disk since counts all the same.
+   * Records that a member restarted from its disk with the new core `node`. State held only in memory may be
+   * lost. If the member lost its disk, its earlier acknowledgements still count.
    */
   restarted(node: ObservedNode, isEmptied = false): void {
     const before = this.#sights.get(node.id);
@@ -108,10 +112,7 @@ export class ClusterInvariants {
     this.observe(node);
   }
 
-  /**
-   * Reads a member's whole log, for the ends of runs: `observe` takes a tail that looks the same for unchanged,
-   * and all before it with it.
-   */
+  /** Checks a member's whole log at the end of a run. `observe` assumes that the log is unchanged if its tail is. */
   checkWhole(node: ObservedNode): void {
     checkLog(node);
     const log = this.#sights.get(node.id)?.log;
@@ -134,7 +135,7 @@ export class ClusterInvariants {
     return sight;
   }
 
-  /** Brings the mirror up to date, and checks what is new in the log and that only a tail was replaced. */
+  /** Updates the mirror, checks the new entries, and checks that only a suffix of the log was replaced. */
   #followLog(sight: Sight, node: ObservedNode): void {
     const { log } = sight;
     if (node.firstIndex > log.firstIndex) log.compact(node.firstIndex - 1);
@@ -162,7 +163,7 @@ export class ClusterInvariants {
     const entries = node.entries(kept + 1, node.lastIndex + 1);
     check(
       entries.length === node.lastIndex - kept,
-      () => `${describeState(node)}: gives ${entries.length} entries`,
+      () => `${describeState(node)}: returned ${entries.length} entries`,
     );
     let previous: Entry | null = kept >= node.firstIndex ? (node.entries(kept, kept + 1)[0] ?? null) : null;
     for (const entry of entries) {
@@ -176,7 +177,7 @@ export class ClusterInvariants {
     }
   }
 
-  /** §5.3: index and term name one entry, and the one before it; so by induction all before are the same. */
+  /** §5.3: index and term identify an entry and its predecessor, so by induction all earlier entries match. */
   #checkLogMatching(node: ObservedNode, entry: Entry): void {
     const previousTerm = entry.index === 1 ? 0 : node.termAt(entry.index - 1);
     if (previousTerm === undefined) return;
@@ -201,11 +202,11 @@ export class ClusterInvariants {
     for (let index = from + 1; index <= node.commitIndex; index++) {
       this.#committed(node, index, sight.log.termAt(index));
     }
-    // A member may be seen first when its log is cut already, by nobody's commit that was seen.
+    // A member may first be observed with a compacted log, whose commits were never observed.
     while (before === null && this.commitIndex < node.commitIndex) this.#push(undefined, node.term);
     check(
       node.commitIndex <= this.commitIndex,
-      () => `${describeState(node)}: took a commit index that nobody had reached (${this.commitIndex})`,
+      () => `${describeState(node)}: adopted a commit index that no member had reached (${this.commitIndex})`,
     );
     if (node.role === 'leader' && before !== null && node.commitIndex > before.commitIndex) {
       this.#leaderCommitted(node);
@@ -229,7 +230,7 @@ export class ClusterInvariants {
     this.#committedIn.push(Math.max(inTerm, this.#committedIn.at(-1) ?? 0));
   }
 
-  /** §5.4.2 and thesis §10.2.1: an entry of its own term, durable on a quorum of its configuration. */
+  /** §5.4.2 and thesis §10.2.1: a leader commits only an entry of its own term that is durable on a quorum. */
   #leaderCommitted(node: ObservedNode): void {
     const index = node.commitIndex;
     check(
@@ -253,11 +254,11 @@ export class ClusterInvariants {
     check(
       other === undefined || other === node.id,
       () =>
-        `election safety: ${describeMember(node.id)} and ${describeMember(other ?? node.id)} lead t${node.term}`,
+        `election safety: ${describeMember(node.id)} and ${describeMember(other ?? node.id)} both lead t${node.term}`,
     );
     this.#leaders.set(node.term, node.id);
     let index = this.commitIndex;
-    // Entries that a later term committed may be missing from a leader whom its votes reached late.
+    // A leader whose votes arrived late may lack entries that were committed in a later term.
     while (index > 0 && (this.#committedIn[index] as number) >= node.term) index--;
     const term = this.#committedTerms[index];
     if (index < node.firstIndex || term === undefined) return;
@@ -267,7 +268,7 @@ export class ClusterInvariants {
     );
   }
 
-  /** Checks a message as it leaves its sender, whose disk holds `disk`. */
+  /** Checks an outgoing message against the sender's durable state. */
   sent(message: Message, disk: DurableState): void {
     checkDurable(message, disk);
     switch (message.type) {
@@ -298,7 +299,7 @@ export class ClusterInvariants {
     const isNews =
       before === undefined || term > before.term || (term === before.term && index > before.index);
     if (isNews) this.#acknowledged.set(from, { term, index });
-    // It may die before it is looked at again; what it acknowledged was durable, see `checkDurable`.
+    // The member may crash before it is observed again. `checkDurable` verified that the entry is durable.
     const sight = this.#sights.get(from);
     if (sight !== undefined && sight.log.termAt(index) === term) {
       sight.persistedIndex = Math.max(sight.persistedIndex, index);
@@ -318,7 +319,7 @@ export class ClusterInvariants {
     votes.set(voter, candidate);
   }
 
-  /** State machine safety (§5.4.3): every member applies the same entry at an index, one after the other. */
+  /** State machine safety (§5.4.3): all members apply the same entries in index order. */
   applied(member: MemberId, entry: Entry): void {
     const sight = this.#sights.get(member);
     check(
@@ -335,12 +336,12 @@ export class ClusterInvariants {
     const twin = this.#applied.get(entry.index);
     check(
       twin === undefined || (twin.term === entry.term && twin.checksum === checksum),
-      () => `state machine safety: ${describeMember(member)} applies another entry at ${entry.index}`,
+      () => `state machine safety: ${describeMember(member)} applies a different entry at ${entry.index}`,
     );
     if (twin === undefined) this.#applied.set(entry.index, { term: entry.term, checksum });
   }
 
-  /** A member's state was replaced by a snapshot of `index`. */
+  /** Records that a member installed a snapshot at `index`. */
   installed(member: MemberId, index: number): void {
     const sight = this.#sights.get(member);
     check(
@@ -350,19 +351,19 @@ export class ClusterInvariants {
     sight.appliedIndex = index;
   }
 
-  /** A client asks for a read; `context` is never used twice. */
+  /** Records a read request. Each `context` must be unique. */
   readAsked(context: number): void {
-    check(!this.#readFloors.has(context), () => `read ${context} is asked twice`);
+    check(!this.#readFloors.has(context), () => `read ${context} was requested twice`);
     this.#readFloors.set(context, this.commitIndex);
   }
 
   /**
-   * Thesis §6.4: a confirmed read sees everything that was committed anywhere before it was asked. A follower may
-   * see the answer twice, when the network repeats a message.
+   * Thesis §6.4: a confirmed read sees everything that was committed before it was requested. A follower may
+   * receive the confirmation twice if the network duplicates a message.
    */
   readConfirmed(context: number, index: number): void {
     const floor = this.#readFloors.get(context);
-    check(floor !== undefined, () => `read ${context} was never asked`);
+    check(floor !== undefined, () => `read ${context} was never requested`);
     check(
       index >= floor,
       () => `stale read ${context}: index ${index}, but ${floor} was committed before it`,
@@ -370,7 +371,10 @@ export class ClusterInvariants {
   }
 }
 
-/** One change at a time (thesis §4.1), and none before the leader committed an entry of its own term. */
+/**
+ * Checks that configuration changes happen one at a time (thesis §4.1), and only after the leader has
+ * committed an entry of its own term.
+ */
 function checkConfAppended(log: LogMirror, node: ObservedNode, index: number): void {
   check(
     log.confIndexBefore(index) <= node.commitIndex,

@@ -4,12 +4,12 @@ import type { ConfState, Entry, MemberId, Message, Role } from '../../raft/types
 import { NO_MEMBER } from '../../raft/types.ts';
 
 /**
- * What must always hold of one core: of its state, of its log, of a step from one state to the next, and of
- * what it sends compared with what its disk holds. What several cores must agree on stands in
- * cluster-invariants.ts. Every check throws an AssertionError that names the member and the numbers.
+ * Invariants of a single Raft core: its state, its log, each state transition, and its messages compared with
+ * its disk. Cluster-wide invariants are in raft-cluster.ts. Every check throws an AssertionError that names
+ * the member and its state.
  */
 
-/** What the checks read of a core; RawNode has all of it. */
+/** The part of a core that the checks read. RawNode implements it. */
 export interface ObservedNode {
   readonly id: MemberId;
   readonly term: number;
@@ -38,7 +38,7 @@ export interface ObservedNode {
   }[];
 }
 
-/** The part of a state that the next one is compared with. */
+/** The part of a core's state that is compared across a step. */
 export interface NodeSummary {
   readonly term: number;
   readonly votedFor: MemberId;
@@ -65,7 +65,7 @@ export function summaryOf(node: ObservedNode): NodeSummary {
   };
 }
 
-/** Throws unless `condition`; the message is made only then, because these checks run after every event. */
+/** Throws unless `condition` holds. The message is built lazily, because these checks run after every event. */
 export function check(condition: boolean, message: (rule: string) => string, rule = ''): asserts condition {
   if (!condition) assert(false, message(rule));
 }
@@ -73,41 +73,53 @@ export function check(condition: boolean, message: (rule: string) => string, rul
 const isSortedSet = (list: readonly MemberId[]): boolean =>
   list.every((member, i) => i === 0 || (list[i - 1] as MemberId) < member);
 
-/** Configurations that were found right: nobody changes one. */
+/** Configurations that have passed the checks. They are immutable, so one check is enough. */
 const checkedConfs = new WeakSet<ConfState>();
 
-/** The rules of thesis §4.3 and §4.2.1 for a configuration. One without members stands for "not a member yet". */
+/** Checks a configuration against thesis §4.3 and §4.2.1. An empty configuration means "not a member yet". */
 export function checkConfState(conf: ConfState): void {
   if (checkedConfs.has(conf)) return;
   const { voters, votersOutgoing, learners, learnersNext } = conf;
   const tell = (rule: string) => `configuration ${describeConfState(conf)}: ${rule}`;
-  check([voters, votersOutgoing, learners, learnersNext].every(isSortedSet), tell, 'lists are sorted sets');
+  check(
+    [voters, votersOutgoing, learners, learnersNext].every(isSortedSet),
+    tell,
+    'member lists must be sorted sets',
+  );
   const isEmpty = votersOutgoing.length + learners.length + learnersNext.length === 0;
-  check(voters.length > 0 || isEmpty, tell, 'there is a voter');
-  check(!learners.some((m) => voters.includes(m)), tell, 'no learner votes');
-  check(!learners.some((m) => votersOutgoing.includes(m)), tell, 'no learner votes in the old half');
+  check(voters.length > 0 || isEmpty, tell, 'there must be a voter');
+  check(!learners.some((m) => voters.includes(m)), tell, 'a learner must not be a voter');
+  check(!learners.some((m) => votersOutgoing.includes(m)), tell, 'a learner must not be an outgoing voter');
   check(
     learnersNext.every((m) => votersOutgoing.includes(m) && !voters.includes(m)),
     tell,
-    'a learner to be is a voter of the old half alone',
+    'a future learner must be an outgoing voter only',
   );
   checkedConfs.add(conf);
 }
 
-/** One step of the membership: two configurations in a row have no two disjoint majorities (thesis §4.1, §4.3). */
+/** Checks a membership change: consecutive configurations must not have disjoint majorities (thesis §4.1, §4.3). */
 export function checkConfStep(before: ConfState, after: ConfState): void {
   const tell = (rule: string) => `${describeConfState(before)} → ${describeConfState(after)}: ${rule}`;
   const same = (a: readonly MemberId[], b: readonly MemberId[]) => a.join() === b.join();
   if (before.votersOutgoing.length > 0) {
-    check(after.votersOutgoing.length === 0, tell, 'a joint configuration is left before the next change');
-    check(same(before.voters, after.voters), tell, 'leaving a joint configuration keeps its new half');
+    check(
+      after.votersOutgoing.length === 0,
+      tell,
+      'a joint configuration must be left before the next change',
+    );
+    check(
+      same(before.voters, after.voters),
+      tell,
+      'leaving a joint configuration must keep its incoming voters',
+    );
     return;
   }
   if (after.votersOutgoing.length > 0) {
     check(
       same(before.voters, after.votersOutgoing),
       tell,
-      'a joint configuration starts from the voters before',
+      'a joint configuration must start from the previous voters',
     );
     return;
   }
@@ -116,7 +128,7 @@ export function checkConfStep(before: ConfState, after: ConfState): void {
   check(added + removed <= 1, tell, 'more than one voter changes without a joint configuration');
 }
 
-/** Whether both majorities (or the one, when not joint) hold the property. */
+/** Whether `holds` is true for a majority of the voters (of both halves, in a joint configuration). */
 export function holdsQuorum(conf: ConfState, holds: (member: MemberId) => boolean): boolean {
   const majority = (voters: readonly MemberId[]) => voters.filter(holds).length * 2 > voters.length;
   return majority(conf.voters) && (conf.votersOutgoing.length === 0 || majority(conf.votersOutgoing));
@@ -125,17 +137,17 @@ export function holdsQuorum(conf: ConfState, holds: (member: MemberId) => boolea
 const hasVote = (conf: ConfState, member: MemberId): boolean =>
   conf.voters.includes(member) || conf.votersOutgoing.includes(member);
 
-/** Relations within one state. Costs the size of the configuration, not of the log. */
+/** Checks that one state is consistent. The cost depends on the size of the configuration, not of the log. */
 export function checkNode(node: ObservedNode): void {
   const tell = (rule: string) => `${describeState(node)}: ${rule}`;
-  check(node.commitIndex <= node.lastIndex, tell, 'commit index is within the log');
-  check(node.appliedIndex <= node.commitIndex, tell, 'only committed entries are applied');
-  check(node.persistedIndex <= node.lastIndex, tell, 'persisted index is within the log');
-  check(node.firstIndex <= node.appliedIndex + 1, tell, 'only applied entries are compacted');
-  check(node.lastIndex >= node.firstIndex - 1, tell, 'the log ends behind its start');
-  check(node.termAt(node.lastIndex) === node.lastTerm, tell, 'last term is that of the last entry');
-  check(node.lastTerm <= node.term, tell, 'no entry has a term above the current one');
-  check(node.logBytes >= 0 && node.uncommittedBytes >= 0, tell, 'sizes are not negative');
+  check(node.commitIndex <= node.lastIndex, tell, 'commit index must be within the log');
+  check(node.appliedIndex <= node.commitIndex, tell, 'only committed entries may be applied');
+  check(node.persistedIndex <= node.lastIndex, tell, 'persisted index must be within the log');
+  check(node.firstIndex <= node.appliedIndex + 1, tell, 'only applied entries may be compacted');
+  check(node.lastIndex >= node.firstIndex - 1, tell, 'the log must not end before it starts');
+  check(node.termAt(node.lastIndex) === node.lastTerm, tell, 'last term must be the term of the last entry');
+  check(node.lastTerm <= node.term, tell, 'no entry may have a term above the current one');
+  check(node.logBytes >= 0 && node.uncommittedBytes >= 0, tell, 'sizes must not be negative');
   checkConfState(node.confState());
   checkRole(node);
 }
@@ -145,8 +157,8 @@ function checkRole(node: ObservedNode): void {
   const conf = node.confState();
   switch (node.role) {
     case 'leader':
-      check(node.leaderId === node.id, tell, 'a leader knows itself as leader');
-      check(node.votedFor === node.id, tell, 'a leader has its own vote');
+      check(node.leaderId === node.id, tell, 'a leader must know itself as leader');
+      check(node.votedFor === node.id, tell, 'a leader must have its own vote');
       checkProgress(node, conf);
       return;
     case 'candidate':
@@ -157,17 +169,17 @@ function checkRole(node: ObservedNode): void {
         '§5.2 a candidate votes for itself',
       );
       check(node.leaderId === NO_MEMBER, tell, 'a candidate has no leader');
-      // Also one that only an uncommitted change leaves out: it may be the one that must commit it (thesis §4.2.2).
+      // A member removed by an uncommitted change may campaign: it may be needed to commit the change (thesis §4.2.2).
       check(
         hasVote(conf, node.id) || hasVote(node.confStateAt(node.commitIndex), node.id),
         tell,
-        'only voters campaign',
+        'only voters may campaign',
       );
       break;
     case 'follower':
-      check(node.leaderId !== node.id, tell, 'a follower does not follow itself');
+      check(node.leaderId !== node.id, tell, 'a follower must not follow itself');
   }
-  check(node.transferee === NO_MEMBER, tell, 'only a leader hands its leadership over');
+  check(node.transferee === NO_MEMBER, tell, 'only a leader may transfer leadership');
   check(node.progress().length === 0, tell, 'only a leader tracks progress');
 }
 
@@ -176,13 +188,17 @@ function checkProgress(node: ObservedNode, conf: ConfState): void {
   for (const { member, matchIndex, nextIndex, isLearner } of progress) {
     const tell = (rule: string) =>
       `${describeState(node)}: progress of ${describeMember(member)} match ${matchIndex} next ${nextIndex}: ${rule}`;
-    check(matchIndex >= 0 && matchIndex < nextIndex, tell, 'match index is below next index');
-    check(nextIndex <= node.lastIndex + 1, tell, 'next index is at most one past the log');
-    check(isLearner === conf.learners.includes(member), tell, 'learners are marked');
+    check(matchIndex >= 0 && matchIndex < nextIndex, tell, 'match index must be below next index');
+    check(nextIndex <= node.lastIndex + 1, tell, 'next index must be at most one past the log');
+    check(
+      isLearner === conf.learners.includes(member),
+      tell,
+      'the learner flag must match the configuration',
+    );
     check(
       member !== node.id || matchIndex <= node.persistedIndex,
       tell,
-      'a leader counts of its own log what is durable',
+      'a leader may count only its durable entries',
     );
   }
   const expected = trackedIn(conf);
@@ -194,7 +210,7 @@ function checkProgress(node: ObservedNode, conf: ConfState): void {
   );
 }
 
-/** Of each configuration, those that are sent the log. */
+/** Caches the members that receive the log in each configuration. */
 const tracked = new WeakMap<ConfState, readonly MemberId[]>();
 
 function trackedIn(conf: ConfState): readonly MemberId[] {
@@ -206,7 +222,10 @@ function trackedIn(conf: ConfState): readonly MemberId[] {
   return list;
 }
 
-/** Reads the whole log: contiguous, terms and stamps never fall. For ends of runs and small logs. */
+/**
+ * Checks that the whole log is contiguous and that terms and timestamps never decrease. For small logs and
+ * the end of a run.
+ */
 export function checkLog(node: ObservedNode): void {
   const entries = node.entries(node.firstIndex, node.lastIndex + 1);
   check(
@@ -218,60 +237,64 @@ export function checkLog(node: ObservedNode): void {
     checkEntry(node, entry, node.firstIndex + i, previous);
     check(
       node.termAt(entry.index) === entry.term,
-      () => `${describeState(node)}: term at ${entry.index} is not that of the entry`,
+      () => `${describeState(node)}: the term at ${entry.index} differs from the entry's term`,
     );
     previous = entry;
   });
 }
 
-/** One entry against its place and the entry before it (null: none in the log). */
+/** Checks an entry against its index and the previous entry (null if the log has none). */
 export function checkEntry(node: ObservedNode, entry: Entry, index: number, previous: Entry | null): void {
   const tell = (rule: string) => `${describeState(node)}: entry ${entry.index}/${entry.term}: ${rule}`;
-  check(entry.index === index, tell, `stands at index ${index}`);
+  check(entry.index === index, tell, `found at index ${index}`);
   const previousTerm = previous?.term ?? node.termAt(index - 1) ?? 0;
-  check(entry.term >= previousTerm, tell, `term falls from ${previousTerm}`);
+  check(entry.term >= previousTerm, tell, `term decreased from ${previousTerm}`);
   check(entry.term <= node.term, tell, 'term is above the current one');
   check(
     previous === null || entry.stampMs >= previous.stampMs,
     tell,
-    `stamp falls from ${previous?.stampMs} to ${entry.stampMs}`,
+    `timestamp decreased from ${previous?.stampMs} to ${entry.stampMs}`,
   );
 }
 
-/** One call of the core: `before` was taken ahead of it, with no restart in between. */
+/** Checks one call into the core. `before` was captured before the call, with no restart in between. */
 export function checkStep(before: NodeSummary, after: ObservedNode): void {
   const tell = (rule: string) =>
     `${describeState(after)}: ${rule} (before: ${before.role} t${before.term} vote ${describeMember(before.votedFor)}` +
     ` log ${before.firstIndex}..${before.lastIndex} commit ${before.commitIndex} applied ${before.appliedIndex})`;
-  check(after.term >= before.term, tell, 'term falls');
-  check(after.commitIndex >= before.commitIndex, tell, 'commit index falls');
-  check(after.appliedIndex >= before.appliedIndex, tell, 'applied index falls');
-  check(after.firstIndex >= before.firstIndex, tell, 'the log starts earlier than before');
+  check(after.term >= before.term, tell, 'term decreased');
+  check(after.commitIndex >= before.commitIndex, tell, 'commit index decreased');
+  check(after.appliedIndex >= before.appliedIndex, tell, 'applied index decreased');
+  check(after.firstIndex >= before.firstIndex, tell, 'first index decreased');
   if (after.term > before.term) {
-    check(after.role !== 'leader', tell, 'nobody leads a term in the step in which it starts');
+    check(after.role !== 'leader', tell, 'became leader in the step that started the term');
     return;
   }
   check(
     before.votedFor === NO_MEMBER || after.votedFor === before.votedFor,
     tell,
-    '§5.2 a vote is given once a term',
+    '§5.2 a member votes at most once per term',
   );
   check(
     before.leaderId === NO_MEMBER || after.leaderId === NO_MEMBER || after.leaderId === before.leaderId,
     tell,
-    'the leader of a term changes',
+    'the leader of a term changed',
   );
   if (before.role !== 'leader') {
-    check(after.role !== 'leader' || before.role === 'candidate', tell, 'a leader was a candidate');
+    check(
+      after.role !== 'leader' || before.role === 'candidate',
+      tell,
+      'became leader without being a candidate',
+    );
     return;
   }
-  check(after.role === 'leader' || after.role === 'follower', tell, 'a leader steps down as follower');
+  check(after.role === 'leader' || after.role === 'follower', tell, 'a leader must step down to follower');
   if (after.role !== 'leader') return;
   check(after.lastIndex >= before.lastIndex, tell, '§5.3 a leader never deletes from its log');
-  check(after.lastStampMs >= before.lastStampMs, tell, 'the stamp of a leader falls');
+  check(after.lastStampMs >= before.lastStampMs, tell, "the leader's timestamp decreased");
 }
 
-/** What a server's disk holds at the moment in which a message leaves it. */
+/** The state on a server's disk at the moment it sends a message. */
 export interface DurableState {
   readonly term: number;
   readonly votedFor: MemberId;
@@ -280,13 +303,13 @@ export interface DurableState {
 }
 
 /**
- * The promises of a message are durable before it leaves (paper figure 2, thesis §10.2.1): term and vote
- * before votes and requests for votes, entries before their acknowledgement, the term before a leader is
- * confirmed. Promises of a term that the disk has left behind were checked when they could be.
+ * Checks that a message's promises are durable before it is sent (paper figure 2, thesis §10.2.1): term and
+ * vote before votes and vote requests, entries before their acknowledgement, and the term before a heartbeat
+ * response. If the disk is already at a later term, only the term is checked.
  */
 export function checkDurable(message: Message, disk: DurableState): void {
   const tell = (rule: string) =>
-    `${message.type} t${message.term} of ${describeMember(message.from)} leaves before ${rule} is durable` +
+    `${message.type} t${message.term} from ${describeMember(message.from)} was sent before ${rule} was durable` +
     ` (term ${disk.term} vote ${describeMember(disk.votedFor)} last ${disk.lastIndex})`;
   const hasTerm = disk.term >= message.term;
   const isCurrent = disk.term === message.term;
@@ -311,7 +334,7 @@ export function checkDurable(message: Message, disk: DurableState): void {
   }
 }
 
-/** One line for messages of failed checks. */
+/** Describes a member's state on one line, for failure messages. */
 export function describeState(node: ObservedNode): string {
   return (
     `member ${describeMember(node.id)} ${node.role} t${node.term} vote ${describeMember(node.votedFor)}` +

@@ -26,7 +26,7 @@ import {
 import type { ConfState, Entry } from '../../raft/types.ts';
 import { NO_MEMBER } from '../../raft/types.ts';
 
-/** A state that a core might show, right or wrong. */
+/** Builds a fake core state, valid or not. */
 function fake(
   fields: Partial<ObservedNode> & { log?: readonly Entry[]; conf?: ConfState } = {},
 ): ObservedNode {
@@ -82,30 +82,33 @@ const leader = (fields: Parameters<typeof fake>[0] = {}): ObservedNode => {
 const fails = (run: () => void, message: RegExp): void =>
   assert.throws(run, (error: unknown) => error instanceof AssertionError && message.test(error.message));
 
-test('a sound state passes', () => {
+test('a valid state passes', () => {
   checkNode(fake({ commitIndex: 2, appliedIndex: 1 }));
   checkNode(leader());
   checkLog(fake());
 });
 
 const brokenStates: Record<string, [ObservedNode, RegExp]> = {
-  'a commit past the log': [fake({ commitIndex: 4 }), /commit index is within/],
+  'a commit past the log': [fake({ commitIndex: 4 }), /commit index must be within/],
   'applied past the commit': [fake({ commitIndex: 1, appliedIndex: 2 }), /only committed/],
   'persisted past the log': [fake({ persistedIndex: 4 }), /persisted index/],
   'compacted, but not applied': [fake({ firstIndex: 3, log: [entry(3, 2)] }), /only applied entries/],
   'a wrong last term': [fake({ lastTerm: 1 }), /last term/],
-  'an entry of the future': [fake({ term: 1 }), /above the current/],
+  'an entry from a future term': [fake({ term: 1 }), /above the current/],
   'negative bytes': [fake({ logBytes: -1 }), /negative/],
-  'a leader without own vote': [leader({ votedFor: 2 }), /own vote/],
+  'a leader without its own vote': [leader({ votedFor: 2 }), /own vote/],
   'a leader that follows': [leader({ leaderId: 2 }), /as leader/],
-  'a candidate for another': [fake({ role: 'candidate', votedFor: 2 }), /votes for itself/],
-  'a candidate that is no voter': [fake({ role: 'pre-candidate', conf: conf([2, 3]) }), /only voters/],
+  'a candidate that voted for another member': [fake({ role: 'candidate', votedFor: 2 }), /votes for itself/],
+  'a candidate that is not a voter': [fake({ role: 'pre-candidate', conf: conf([2, 3]) }), /only voters/],
   'a candidate that follows': [fake({ role: 'pre-candidate', leaderId: 2 }), /has no leader/],
   'a follower that follows itself': [fake({ leaderId: 1 }), /itself/],
-  'a follower that hands over': [fake({ transferee: 2 }), /hands its leadership/],
+  'a follower that transfers leadership': [fake({ transferee: 2 }), /transfer leadership/],
   'a follower with progress': [fake({ progress: () => [progressOf(2, 0, 1)] }), /tracks progress/],
-  'a match at next': [leader({ progress: () => [1, 2, 3].map((id) => progressOf(id, 1, 1)) }), /below next/],
-  'a next past the log': [
+  'a match index equal to the next index': [
+    leader({ progress: () => [1, 2, 3].map((id) => progressOf(id, 1, 1)) }),
+    /below next/,
+  ],
+  'a next index past the log': [
     leader({ progress: () => [1, 2, 3].map((id) => progressOf(id, 0, 5)) }),
     /one past/,
   ],
@@ -113,48 +116,48 @@ const brokenStates: Record<string, [ObservedNode, RegExp]> = {
     leader({ progress: () => [progressOf(1, 0, 1), progressOf(2, 0, 1)] }),
     /tracks/,
   ],
-  'an own match that is not durable': [
+  'a leader that counts its own unsynced entries': [
     leader({ persistedIndex: 1, progress: () => [1, 2, 3].map((id) => progressOf(id, 2, 4)) }),
-    /what is durable/,
+    /only its durable entries/,
   ],
 };
 for (const [name, [node, message]] of Object.entries(brokenStates)) {
-  test(`a broken state is found: ${name}`, () => fails(() => checkNode(node), message));
+  test(`detects an invalid state: ${name}`, () => fails(() => checkNode(node), message));
 }
 
-test('a broken log is found', () => {
+test('detects an invalid log', () => {
   const of = (...log: Entry[]) => fake({ log, term: 9, lastIndex: 2 });
   fails(() => checkLog(of(entry(1, 1))), /holds 1 entries/);
-  fails(() => checkLog(fake({ log: [entry(1, 2), entry(2, 1)], term: 9 })), /term falls/);
-  fails(() => checkLog(fake({ log: [{ ...entry(1, 1), stampMs: 5 }, entry(2, 1)] })), /stamp falls/);
+  fails(() => checkLog(fake({ log: [entry(1, 2), entry(2, 1)], term: 9 })), /term decreased/);
+  fails(() => checkLog(fake({ log: [{ ...entry(1, 1), stampMs: 5 }, entry(2, 1)] })), /timestamp decreased/);
 });
 
 const brokenConfs: Record<string, ConfState> = {
   'unsorted voters': conf([2, 1]),
-  'a voter twice': conf([1, 1]),
+  'a duplicate voter': conf([1, 1]),
   'learners without voters': conf([], { learners: [1] }),
-  'a voter that learns': conf([1, 2], { learners: [2] }),
-  'an old voter that learns': conf([1], { votersOutgoing: [1, 2], learners: [2] }),
-  'a learner to be that was no voter': conf([1], { votersOutgoing: [1, 2], learnersNext: [3] }),
+  'a voter that is also a learner': conf([1, 2], { learners: [2] }),
+  'an outgoing voter that is also a learner': conf([1], { votersOutgoing: [1, 2], learners: [2] }),
+  'a future learner that was not a voter': conf([1], { votersOutgoing: [1, 2], learnersNext: [3] }),
 };
 for (const [name, broken] of Object.entries(brokenConfs)) {
-  test(`a broken configuration is found: ${name}`, () =>
+  test(`detects an invalid configuration: ${name}`, () =>
     fails(() => checkConfState(broken), /configuration/));
 }
 
-test('steps of the membership are one voter or joint', () => {
+test('a membership change affects one voter or uses a joint configuration', () => {
   const joint = conf([1, 2, 4, 5], { votersOutgoing: [1, 2, 3] });
   checkConfStep(conf([1, 2, 3]), conf([1, 2, 3, 4]));
   checkConfStep(conf([1, 2, 3]), conf([1, 2], { learners: [3] }));
   checkConfStep(conf([1, 2, 3]), joint);
   checkConfStep(joint, conf([1, 2, 4, 5]));
   fails(() => checkConfStep(conf([1, 2, 3]), conf([1, 2, 4])), /more than one voter/);
-  fails(() => checkConfStep(conf([1, 2]), joint), /voters before/);
-  fails(() => checkConfStep(joint, conf([1, 2])), /keeps its new half/);
-  fails(() => checkConfStep(joint, joint), /is left/);
+  fails(() => checkConfStep(conf([1, 2]), joint), /previous voters/);
+  fails(() => checkConfStep(joint, conf([1, 2])), /keep its incoming voters/);
+  fails(() => checkConfStep(joint, joint), /must be left/);
 });
 
-test('a quorum is a majority of every half', () => {
+test('a joint quorum needs a majority of both halves', () => {
   const held =
     (...ids: number[]) =>
     (member: number) =>
@@ -166,7 +169,7 @@ test('a quorum is a majority of every half', () => {
   assert.equal(holdsQuorum(joint, held(1, 2, 4)), true);
 });
 
-test('a broken step is found', () => {
+test('detects an invalid state transition', () => {
   const before = summaryOf(fake({ term: 3, votedFor: 2, leaderId: 2, commitIndex: 2, appliedIndex: 1 }));
   const step = (fields: Parameters<typeof fake>[0]) => () =>
     checkStep(
@@ -175,19 +178,19 @@ test('a broken step is found', () => {
     );
   step({})();
   step({ term: 4, votedFor: 3, leaderId: 3 })();
-  fails(step({ term: 2 }), /term falls/);
-  fails(step({ commitIndex: 1 }), /commit index falls/);
-  fails(step({ appliedIndex: 0 }), /applied index falls/);
-  fails(step({ votedFor: 3 }), /once a term/);
+  fails(step({ term: 2 }), /term decreased/);
+  fails(step({ commitIndex: 1 }), /commit index decreased/);
+  fails(step({ appliedIndex: 0 }), /applied index decreased/);
+  fails(step({ votedFor: 3 }), /once per term/);
   fails(step({ leaderId: 3 }), /leader of a term/);
-  fails(step({ role: 'leader' }), /was a candidate/);
-  fails(step({ role: 'leader', term: 4 }), /in which it starts/);
+  fails(step({ role: 'leader' }), /without being a candidate/);
+  fails(step({ role: 'leader', term: 4 }), /that started the term/);
   const led = summaryOf(leader({ term: 3 }));
   fails(() => checkStep(led, leader({ term: 3, log: logOf([1, 1]) })), /never deletes/);
-  fails(() => checkStep(led, fake({ term: 3, votedFor: 1, role: 'candidate' })), /steps down/);
+  fails(() => checkStep(led, fake({ term: 3, votedFor: 1, role: 'candidate' })), /must step down/);
 });
 
-test('what is promised before it is durable is found', () => {
+test('detects a message sent before its state is durable', () => {
   const disk = { term: 3, votedFor: 2, lastIndex: 5 };
   checkDurable(vote(1, 2, 3), disk);
   checkDurable(appended(1, 2, 3, 5), disk);
@@ -201,13 +204,13 @@ test('what is promised before it is durable is found', () => {
   fails(() => checkDurable(heartbeatResponse(1, 2, 4), disk), /its term/);
 });
 
-test('election safety: two leaders of a term are found', () => {
+test('election safety: detects two leaders in one term', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(leader({ id: 1 }));
   fails(() => cluster.observe(leader({ id: 2 })), /election safety/);
 });
 
-test('log matching: two entries of one index and term are found', () => {
+test('log matching: detects two entries with the same index and term', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake({ id: 1 }));
   fails(
@@ -216,51 +219,51 @@ test('log matching: two entries of one index and term are found', () => {
   );
 });
 
-test('log matching: one entry with two predecessors is found', () => {
+test('log matching: detects an entry with two different predecessors', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake({ id: 1, log: logOf([1, 1, 3]) }));
   fails(() => cluster.observe(fake({ id: 2, log: logOf([1, 2, 3]) })), /log matching/);
 });
 
-test('a committed entry that is replaced is found', () => {
+test('detects that a committed entry was replaced', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake({ commitIndex: 2 }));
   cluster.observe(fake({ commitIndex: 2, log: logOf([1, 1, 3]) }));
   fails(() => cluster.observe(fake({ commitIndex: 2, log: logOf([1, 3]) })), /committed entry 2/);
 });
 
-test('an entry that is replaced below an unchanged end is found by the check of the whole log', () => {
+test('the whole-log check detects a replaced entry below an unchanged tail', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake());
   cluster.checkWhole(fake());
   fails(() => cluster.checkWhole(fake({ log: logOf([1, 2, 2]) })), /unnoticed/);
 });
 
-test('a leader that replaces its own entry is found', () => {
+test('detects a leader that replaces its own entry', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(leader({ term: 5 }));
   fails(() => cluster.observe(leader({ term: 5, log: logOf([1, 1, 3]) })), /a leader replaced/);
 });
 
-test('two different commits of an index are found', () => {
+test('detects two different entries committed at one index', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake({ id: 1, commitIndex: 3 }));
   fails(() => cluster.observe(fake({ id: 2, commitIndex: 3, log: logOf([1, 1, 3]) })), /was committed there/);
 });
 
-test('leader completeness: a leader without a committed entry is found', () => {
+test('leader completeness: detects a leader that lacks a committed entry', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake({ id: 1, commitIndex: 3 }));
   fails(() => cluster.observe(leader({ id: 2, term: 4, log: logOf([1, 1]) })), /leader completeness/);
 });
 
-test('§5.4.2 a leader that counts an entry of an old term is found', () => {
+test('§5.4.2 detects a leader that commits an old-term entry by counting replicas', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(leader({ term: 4 }));
   fails(() => cluster.observe(leader({ term: 4, commitIndex: 3 })), /by counting/);
 });
 
-test('a commit that no quorum holds durably is found', () => {
+test('detects a commit that is not durable on a quorum', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(leader());
   cluster.observe(fake({ id: 2, persistedIndex: 2 }));
@@ -271,17 +274,17 @@ test('a commit that no quorum holds durably is found', () => {
   sound.observe(leader({ commitIndex: 3 }));
 });
 
-test('state machine safety: an entry that is applied out of order, differently or early is found', () => {
+test('state machine safety: detects an entry applied out of order, differently or before its commit', () => {
   const cluster = new ClusterInvariants();
   for (const id of [1, 2]) cluster.observe(fake({ id, commitIndex: 2 }));
   fails(() => cluster.applied(1, entry(2, 1)), /applies 2 after 0/);
   cluster.applied(1, entry(1, 1));
-  fails(() => cluster.applied(2, entry(1, 1, 'other')), /another entry/);
+  fails(() => cluster.applied(2, entry(1, 1, 'other')), /a different entry/);
   cluster.applied(1, entry(2, 1));
   fails(() => cluster.applied(1, entry(3, 2)), /not committed/);
 });
 
-test('a member that loses what it acknowledged is found, also over a restart', () => {
+test('detects a member that loses acknowledged entries, even across a restart', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake());
   cluster.sent(appended(1, 2, 2, 3), { term: 2, votedFor: 2, lastIndex: 3 });
@@ -290,7 +293,7 @@ test('a member that loses what it acknowledged is found, also over a restart', (
   cluster.restarted(fake({ log: logOf([1, 1]), term: 3 }));
 });
 
-test('a member that votes twice in a term is found, also over a restart', () => {
+test('detects a member that votes twice in a term, even across a restart', () => {
   const cluster = new ClusterInvariants();
   const disk = { term: 3, votedFor: 2, lastIndex: 0 };
   cluster.sent(vote(1, 2, 3), disk);
@@ -298,7 +301,7 @@ test('a member that votes twice in a term is found, also over a restart', () => 
   fails(() => cluster.sent(vote(1, 3, 3), { ...disk, votedFor: 3 }), /votes for/);
 });
 
-test('a message of a leader from somebody else is found', () => {
+test('detects a leader message from a member that is not the leader', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(leader());
   const disk = { term: 2, votedFor: 1, lastIndex: 0 };
@@ -306,15 +309,15 @@ test('a message of a leader from somebody else is found', () => {
   fails(() => cluster.sent(heartbeat(3, 2, 2), disk), /does not lead/);
 });
 
-test('a stale read is found', () => {
+test('detects a stale read', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake({ commitIndex: 2 }));
   cluster.readAsked(7);
   fails(() => cluster.readConfirmed(7, 1), /stale read/);
-  fails(() => cluster.readConfirmed(8, 1), /never asked/);
+  fails(() => cluster.readConfirmed(8, 1), /never requested/);
 });
 
-test('what only memory held may be gone after a restart, what was committed may not change', () => {
+test('a restart may lose volatile state but must not change committed entries', () => {
   const cluster = new ClusterInvariants();
   cluster.observe(fake({ term: 4, commitIndex: 2 }));
   cluster.restarted(fake({ term: 2, commitIndex: 1 }));

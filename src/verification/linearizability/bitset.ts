@@ -1,9 +1,8 @@
 const FULL = -1;
 
 /**
- * A set of small numbers with a hash that is kept up to date, tuned for sets that hold every number up to some
- * point and few beyond it: only the words between the first that is not full and the last that is not empty make
- * its encoding.
+ * A set of small integers with an incremental hash. It is tuned for sets that contain every number up to some
+ * point and few beyond it: only the words from the first non-full to the last non-empty one are encoded.
  */
 export class Bitset {
   readonly #words: Int32Array;
@@ -17,7 +16,7 @@ export class Bitset {
     this.#words = new Int32Array((size + 31) >>> 5);
   }
 
-  /** Of the members, whatever their order; as a signed 32-bit number. */
+  /** An order-independent hash of the members, as a signed 32-bit integer. */
   get hash(): number {
     return this.#hash;
   }
@@ -44,7 +43,10 @@ export class Bitset {
     while (this.#end > 0 && this.#words[this.#end - 1] === 0) this.#end--;
   }
 
-  /** Writes the set into `target` from `offset` on, at most `size / 32 + 3` words; returns the offset behind it. Equal encodings are equal sets. */
+  /**
+   * Encodes the set into `target` at `offset`, in at most `size / 32 + 3` words, and returns the end offset.
+   * Equal encodings mean equal sets.
+   */
   encode(target: Int32Array, offset: number): number {
     target[offset++] = this.#full;
     target[offset++] = this.#end;
@@ -52,13 +54,13 @@ export class Bitset {
     return offset;
   }
 
-  /** The greatest length of an encoding, in words. */
+  /** The maximum length of an encoding, in words. */
   get encodedLengthMax(): number {
     return this.#words.length + 2;
   }
 }
 
-/** Scatters a number over 32 bits (the finalizer of MurmurHash3), so that the exclusive or of several is a good hash. */
+/** Mixes a number over 32 bits (the MurmurHash3 finalizer), so that the XOR of several results is a good hash. */
 export function mix(number: number): number {
   let h = Math.imul(number + 0x9e3779b9, 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);

@@ -15,14 +15,14 @@ import {
 import { history } from './handmade.test-support.ts';
 import { kinds } from './kinds.ts';
 
-/** The state of one key, as written down from the documents, with nothing shared with the models under test. */
+/** The state of one key, implemented from the documentation and sharing no code with the models under test. */
 interface Cell {
   readonly value: string | null;
   readonly version: number;
   readonly lastVersion: number;
   readonly ttlMs: number;
   readonly expiryFromMs: number;
-  /** Changes have a version from 1 to this; 0: none. */
+  /** The highest version that a write can have, or 0 if writes have no versions. */
   readonly versions: number;
 }
 
@@ -36,7 +36,10 @@ const nothing: Cell = {
 };
 const TOLERANCE_MS = 1;
 
-/** Whether some order is legal: tries every order, every choice of optional operations, of expiries and of unknown versions. */
+/**
+ * Decides linearizability by trying every order, and every choice of optional operations, expiries and
+ * unknown versions.
+ */
 function isLegal(operations: readonly Operation[], versions: number): boolean {
   const left = operations.filter(
     ({ outcome, kind }) => outcome === 'ok' || (outcome === 'unknown' && kind !== 'get' && kind !== 'getm'),
@@ -68,7 +71,7 @@ function place(left: readonly Operation[], cell: Cell, nowMs: number): boolean {
 const returnOf = ({ outcome, returnMs }: Operation): number =>
   outcome === 'ok' ? (returnMs as number) : Infinity;
 
-/** The states that the operation can lead to with the answer that it got, if it got one. */
+/** Returns the states that the operation can produce, given its result if it has one. */
 function outcomesOf(operation: Operation, cell: Cell): Cell[] {
   const { kind, value = '', result, callMs, ttlMs = 0, version, when = 'always', ops } = operation;
   if (ops !== undefined) return batchOutcomes(operation, ops, cell);
@@ -114,7 +117,7 @@ function outcomesOf(operation: Operation, cell: Cell): Cell[] {
     case 'increment':
     case 'decrement':
       if (!found && operation.initial === undefined) return says('not-found') ? [cell] : [];
-      // Which of two faults is told first is left open.
+      // If two errors apply, either may be reported.
       if (found && result?.status === 'not-a-number' && !/^\d+$/.test(cell.value)) return [cell];
       break;
     default:
@@ -154,14 +157,14 @@ function outcomesOf(operation: Operation, cell: Cell): Cell[] {
   }
 }
 
-/** FNV-1a by the numbers of its specification, with whole numbers of any size. */
+/** Computes FNV-1a directly from its specification, using bigints. */
 function hashOf(text: string): bigint {
   let hash = 2166136261n;
   for (const byte of Buffer.from(text)) hash = ((hash ^ BigInt(byte)) * 16777619n) % 2n ** 32n;
   return hash;
 }
 
-/** Each operation of a batch in turn, all of them or, if one cannot be done, none. */
+/** Applies the operations of a batch in order: all of them, or none if one fails. */
 function batchOutcomes(batch: Operation, ops: readonly KeyInvocation[], cell: Cell): Cell[] {
   const status = batch.result?.status;
   const isUndone = status === 'not-applied';
@@ -176,7 +179,7 @@ function batchOutcomes(batch: Operation, ops: readonly KeyInvocation[], cell: Ce
         const isIdle = op.kind === 'delete' && op.version === undefined && each.value === null;
         const done = outcomesOf({ ...part, result: { status: 'ok' } }, each);
         if (isUndone)
-          // Nobody sees a version that was not made after all.
+          // No client sees the version of a write that was not applied.
           return isIdle
             ? [each]
             : done
@@ -207,7 +210,7 @@ const span = fc.record({
 });
 const text = fc.constantFrom('a', 'b', 'ab', '');
 
-/** Random answers are nearly always wrong, so reads repeat what short orders of the writes could lead to. */
+/** Random results are almost always illegal, so reads return values that short sequences of the writes can produce. */
 function operations(kinds: readonly OperationKind[]): fc.Arbitrary<Operation[]> {
   const versioned = kinds.includes('set');
   const one = fc
@@ -290,7 +293,7 @@ const suites: [name: string, kinds: OperationKind[], runs: number][] = [
 ];
 
 for (const [name, kinds, numRuns] of suites) {
-  test(`${name}: the verdict is that of trying every order, on thousands of small histories`, () => {
+  test(`${name}: the verdict matches brute force on thousands of small histories`, () => {
     const verdicts = { ok: 0, illegal: 0 };
     fc.assert(
       fc.property(operations(kinds), (sample) => {
@@ -312,7 +315,7 @@ for (const [name, kinds, numRuns] of suites) {
 
 const RUNS = 3_000;
 
-test('every kind: the verdict on short legal histories, and on those with one other answer, is that of trying every order', () => {
+test('all operation kinds: the verdict matches brute force on short legal histories and on ones with one altered result', () => {
   const verdicts = { ok: 0, illegal: 0 };
   const met = new Set<string>();
   for (let seed = 0; seed < RUNS; seed++) {
@@ -342,7 +345,7 @@ test('every kind: the verdict on short legal histories, and on those with one ot
     if (models.includes('versioned') && kind !== 'transaction') assert.ok(met.has(kind), kind);
 });
 
-/** The history with one answer that says something else, as far as such an operation may be answered so. */
+/** Returns the history with one result altered, keeping it well-formed. */
 function otherAnswer(operations: readonly Operation[], prng: Prng): readonly Operation[] {
   const values = operations.flatMap(({ value, result }) => [value ?? '', result?.value ?? '1']);
   for (let tries = 0; tries < 20; tries++) {

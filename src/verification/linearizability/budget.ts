@@ -1,12 +1,12 @@
 import type { Search, SearchVerdict } from './search.ts';
 
-/** What a check ran out of. */
+/** The resource that a check ran out of. */
 export type Limit = 'steps' | 'time' | 'memory';
 
-/** Between two questions whether to stop; a step takes less than a microsecond. */
+/** The number of steps between calls to `shouldStop`. A step takes less than a microsecond. */
 const SLICE_STEPS = 4_096;
 
-/** The steps that a check may take, and whether it was told to stop. */
+/** Tracks the steps that a check may still take, and whether it has been asked to stop. */
 export class Budget {
   #stepsLeft: number;
   #stepsTaken = 0;
@@ -22,7 +22,7 @@ export class Budget {
     return this.#stepsTaken;
   }
 
-  /** What ran out, if something did. */
+  /** The limit that was reached, if any. */
   get limit(): Limit | undefined {
     return this.#limit;
   }

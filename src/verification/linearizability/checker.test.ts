@@ -5,7 +5,7 @@ import type { ModelName, Operation } from './history.ts';
 import { generateHistory } from './generator.test-support.ts';
 import { append, get, history, operation, put } from './handmade.test-support.ts';
 
-/** Overlapping appends of which all orders have to be tried: the read needs one append more than there are. */
+/** Overlapping appends that force an exhaustive search, because the read needs one more append than exists. */
 function hardKey(key: string): Operation[] {
   const appends = Array.from({ length: 14 }, (_, i) => append(`c${i}`, [0, 10], i % 2 === 0 ? 'ab' : 'a'));
   const text = `${'ab'.repeat(6)}${'a'.repeat(7)}bb`;
@@ -20,7 +20,7 @@ test('an empty history is linearizable', () => {
   assert.deepEqual({ verdict, keys, checked }, { verdict: 'ok', keys: [], checked: 0 });
 });
 
-test('each key is decided by itself', () => {
+test('each key is checked independently', () => {
   const stale = [put('a', [0, 1], '1'), get('b', [2, 3], null)];
   const other = stale.map((each) => ({ ...each, key: 'y' }));
   const result = checkHistory(
@@ -36,7 +36,7 @@ test('each key is decided by itself', () => {
   );
 });
 
-test('a legal order is told, with the states that it leads to', () => {
+test('the result includes a legal order and its states', () => {
   const operations = [
     get('b', [0, 9], '1'),
     put('a', [0, 9], '1'),
@@ -49,7 +49,7 @@ test('a legal order is told, with the states that it leads to', () => {
   assert.equal(key?.blocked, undefined);
 });
 
-test('of an illegal history, the first operation without a place is told, and an order of what came before', () => {
+test('the result for an illegal history has the first blocked operation and the order before it', () => {
   const operations = [
     put('a', [0, 1], '1'),
     put('a', [2, 3], '2'),
@@ -63,7 +63,7 @@ test('of an illegal history, the first operation without a place is told, and an
   assert.deepEqual(key?.blocked, { operation: 2, reason, state: '"2"', isFirst: true });
 });
 
-test('in the order before the blocked operation, what had only been called may have taken effect', () => {
+test('the order before the blocked operation can include pending operations', () => {
   const operations = [
     put('a', [0, 100], '1'),
     get('b', [1, 2], '1'),
@@ -75,7 +75,7 @@ test('in the order before the blocked operation, what had only been called may h
   assert.equal(key?.blocked?.operation, 2);
 });
 
-test('up to the blocked operation a history is legal, with it no longer', () => {
+test('a history is legal just before the blocked operation returns, and illegal after', () => {
   let illegal = 0;
   for (let seed = 0; seed < 20; seed++) {
     const legal = generateHistory({
@@ -112,7 +112,7 @@ test('up to the blocked operation a history is legal, with it no longer', () => 
   assert.ok(illegal >= 5, `${illegal} illegal histories`);
 });
 
-test('when the steps run out the verdict is unknown, and the same each time', () => {
+test('running out of steps deterministically gives the verdict unknown', () => {
   const hard = history(hardKey('x'));
   const full = checkHistory(hard);
   assert.equal(full.verdict, 'illegal');
@@ -124,7 +124,7 @@ test('when the steps run out the verdict is unknown, and the same each time', ()
   assert.deepEqual(checkHistory(hard, { stepsMax: 1_000 }).keys[0]?.order, short.keys[0]?.order);
 });
 
-test('a hard key does not keep an illegal one from being found', () => {
+test('a hard key does not prevent finding an illegal one', () => {
   const stale = [put('a', [0, 1], '1'), get('b', [2, 3], null)].map((each) => ({ ...each, key: 'y' }));
   const result = checkHistory(history([...hardKey('x'), ...stale]), { stepsMax: 70_000 });
   assert.equal(result.verdict, 'illegal');
@@ -134,7 +134,7 @@ test('a hard key does not keep an illegal one from being found', () => {
   );
 });
 
-test('the caller can end a check', () => {
+test('the caller can stop a check', () => {
   let asked = 0;
   const result = checkHistory(history(hardKey('x')), { shouldStop: () => ++asked > 3 });
   assert.equal(result.verdict, 'unknown');
@@ -147,7 +147,7 @@ test('when the memory runs out the verdict is unknown', () => {
   assert.equal(result.limit, 'memory');
 });
 
-test('without a model, the simplest one that knows all operations is taken', () => {
+test('the default model is the simplest one that supports all operations', () => {
   const deletion = operation('a', [0, 1], { kind: 'delete' }, { status: 'not-found' });
   assert.equal(checkHistory(history([put('a', [0, 1], '1')])).model, 'register');
   assert.equal(checkHistory(history([put('a', [0, 1], '1'), append('a', [0, 1], '1')])).model, 'append');
@@ -156,15 +156,18 @@ test('without a model, the simplest one that knows all operations is taken', () 
   assert.equal(checkHistory(history([], { model: 'append' }), { model: 'register' }).model, 'register');
 });
 
-test('operations that the model does not know are refused', () => {
+test('operations that the model does not support are rejected', () => {
   const deletion = operation('a', [0, 1], { kind: 'delete' });
-  const refusal = { code: 'INVALID_ARGUMENT', message: /the model (versioned|append) knows no (put|delete)/ };
+  const refusal = {
+    code: 'INVALID_ARGUMENT',
+    message: /the (versioned|append) model does not support (put|delete)/,
+  };
   assert.throws(() => checkHistory(history([put('a', [0, 1], '1'), deletion])), refusal);
   assert.throws(() => checkHistory(history([deletion], { model: 'append' })), refusal);
 });
 
 for (const model of ['register', 'append', 'versioned'] satisfies ModelName[]) {
-  test(`${model}: what a store on one computer answers is linearizable`, () => {
+  test(`${model}: histories of a sequential store are linearizable`, () => {
     for (let seed = 0; seed < 60; seed++) {
       const clients = 2 + (seed % 9);
       const unknownRate = seed % 3 === 0 ? 0 : 0.05;

@@ -12,61 +12,64 @@ import { openSearch, type Search } from './search.ts';
 import { clientName, showText, type Text } from './text.ts';
 import { narrowByVersion, type VersionFault } from './versions.ts';
 
-/** `unknown`: a budget ran out before there was an answer. */
+/** The result of a check. `unknown` means that a budget ran out first. */
 export type Verdict = 'ok' | 'illegal' | 'unknown';
 
 export interface CheckOptions {
-  /** The model to check against; by default the one that the history names, or the one that knows its operations. */
+  /**
+   * The model to check against. Defaults to the one in the history's header, or the simplest that supports
+   * its operations.
+   */
   readonly model?: ModelName;
-  /** The steps to take at most, over all keys; a deterministic budget. Default: 50 million. */
+  /** The maximum number of search steps over all keys. This budget is deterministic. Default: 50 million. */
   readonly stepsMax?: number;
-  /** The memory to remember configurations in at most, over all keys. Default: 1 GiB. */
+  /** The maximum memory for visited configurations over all keys. Default: 1 GiB. */
   readonly memoryBytesMax?: number;
-  /** Asked every few thousand steps; true ends the check, with the verdict `unknown` for what is not decided. */
+  /** Called every few thousand steps. Returning true stops the check, and undecided keys get the verdict `unknown`. */
   readonly shouldStop?: () => boolean;
 }
 
-/** What was found about the operations on one key. Operations are named by their place in the history. */
+/** The result for one key. Operations are identified by their index in the history. */
 export interface KeyResult {
   readonly key: Text;
-  /** It, and those that transactions tie to it: they are checked together. */
+  /** This key and the keys that transactions link to it, which are checked together. */
   readonly keys: readonly Text[];
   readonly verdict: Verdict;
-  /** The operations that had to be placed, or could be. */
+  /** The operations that were checked, including optional ones. */
   readonly operations: readonly number[];
   /**
-   * A legal order: of all operations if the verdict is `ok`, of those that had returned before the blocked one did
-   * if it is `illegal`, of as many as were placed when the budget ran out if it is `unknown`. What is optional may
-   * be missing.
+   * A legal order. For the verdict `ok` it covers all operations; for `illegal`, those that returned before
+   * the blocked one; for `unknown`, those linearized when the budget ran out. Optional operations may be
+   * missing.
    */
   readonly order: readonly number[];
-  /** The states after each operation of `order`, for people. */
+  /** Returns a readable description of the state after each operation in `order`. */
   readonly states: () => readonly string[];
-  /** If the verdict is `illegal`. */
+  /** The operation that cannot be linearized. Present if the verdict is `illegal`. */
   readonly blocked?: Blocked;
 }
 
-/** The operation that no legal order has a place for. */
+/** An operation that fits into no legal order. */
 export interface Blocked {
   readonly operation: number;
-  /** Why it cannot follow `order`. */
+  /** Why the operation cannot follow `order`. */
   readonly reason: string;
   /** The state at the end of `order`. */
   readonly state: string;
-  /** Whether it is surely the first one whose return leaves no legal order. */
+  /** True if this is known to be the first operation whose return makes the history illegal. */
   readonly isFirst: boolean;
 }
 
 export interface CheckResult {
   readonly verdict: Verdict;
   readonly model: ModelName;
-  /** How many operations were checked; those that failed and reads without an answer are not among them. */
+  /** The number of operations checked. Failed operations and reads without a response are excluded. */
   readonly checked: number;
   readonly keys: readonly KeyResult[];
-  /** Versions that contradict each other, whatever the order of the operations on each key. */
+  /** Versions that contradict each other regardless of the order of operations on each key. */
   readonly versionFaults: readonly VersionFault[];
   readonly steps: number;
-  /** What ran out, if a verdict is `unknown`. */
+  /** The limit that was reached, if any verdict is `unknown`. */
   readonly limit?: Limit;
 }
 
@@ -78,16 +81,16 @@ const models: Record<ModelName, Model> = {
 
 const STEPS_MAX = 50_000_000;
 const MEMORY_BYTES_MAX = 2 ** 30;
-/** Diagnoses of illegal keys get as much again, but no more than this. */
+/** Diagnosing illegal keys gets a second budget of the same size, capped at this value. */
 const DIAGNOSIS_STEPS_MAX = 10_000_000;
 const FIRST_SLICE_STEPS = 65_536;
-/** Some 50 MiB of memory at most, which is looked at between slices. */
+/** The largest slice. It uses at most about 50 MiB, and memory is checked only between slices. */
 const LAST_SLICE_STEPS = 1_048_576;
 
 /**
- * Decides whether a history is linearizable, that is, whether the operations can be put into one order in which
- * every answer is right and no operation comes before one that had returned before it was called. Throws
- * `INVALID_ARGUMENT` if the model does not know one of the operations.
+ * Decides whether a history is linearizable: whether the operations have a total order in which every result
+ * is correct and no operation precedes one that returned before it was called. Throws `INVALID_ARGUMENT` if
+ * the model does not support one of the operations.
  */
 export function checkHistory(history: History, options: CheckOptions = {}): CheckResult {
   const { header } = history;
@@ -124,7 +127,7 @@ export function checkHistory(history: History, options: CheckOptions = {}): Chec
   };
 }
 
-/** The simplest model that knows all operations. */
+/** Returns the simplest model that supports all operations. */
 function guessModel(operations: readonly Operation[]): ModelName {
   const known = (model: ModelName): boolean => operations.every((operation) => knows(model, operation));
   return modelNames.find(known) ?? 'versioned';
@@ -136,25 +139,25 @@ function refuseUnknownKinds(operations: readonly Operation[], model: ModelName):
     const { kind, key, client } = operation;
     const isKnown = kinds[kind].models.includes(model);
     const what = isKnown ? `${kind} with conditions or versions` : kind;
-    const message = `the model ${model} knows no ${what} (of ${showText(key)}, by ${clientName(client)})`;
-    throw new KvraftError('INVALID_ARGUMENT', `${message}; check each model's operations apart`);
+    const message = `the ${model} model does not support ${what} (key ${showText(key)}, ${clientName(client)})`;
+    throw new KvraftError('INVALID_ARGUMENT', `${message}; check each model's operations separately`);
   }
 }
 
 interface Searched {
   readonly partition: Partition;
   readonly verdict: Verdict;
-  /** As places in the partition. */
+  /** The linearization found so far, as indexes into the partition. */
   readonly order: readonly number[];
 }
 
-/** A search that was not through when its last slice ended. */
+/** A search that had not finished at the end of its last slice. */
 interface OpenSearch {
   readonly place: number;
   readonly search: Search<unknown>;
 }
 
-/** Searches the keys in turn, in slices that grow, so that one hard key does not keep the others from being checked. */
+/** Searches the keys round-robin in growing slices, so that one hard key cannot starve the others. */
 function searchAll(
   partitions: readonly Partition[],
   model: Model,
@@ -189,7 +192,7 @@ function searchAll(
   return { searched, limit: budget.limit ?? limit };
 }
 
-/** Gives the largest searches up until the others fit; whether it had to. */
+/** Abandons the largest searches until the rest fit in `bytesMax`. Returns true if any was abandoned. */
 function releaseMemory(open: OpenSearch[], bytesMax: number): boolean {
   let isOver = false;
   const sum = (): number => open.reduce((bytes, { search }) => bytes + search.bytes, 0);

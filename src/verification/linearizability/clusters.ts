@@ -1,15 +1,15 @@
 import type { Candidate } from './models/model.ts';
 
 /**
- * Operations that tell of one and the same stretch of time in which a state lasted: those that saw it, and the
- * one that made it if only one can have.
+ * The operations tied to one period during which a state lasted: those that read the state, and the one that
+ * wrote it, if that is unique.
  */
 export interface Cluster {
   readonly writer: number | undefined;
   readonly readers: readonly number[];
 }
 
-/** Spans of time that only become narrower. */
+/** The intervals in which operations can take effect. They can only be narrowed. */
 export class Spans {
   readonly callMs: Float64Array;
   readonly returnMs: Float64Array;
@@ -34,19 +34,19 @@ export class Spans {
     this.#hasChanged = true;
   }
 
-  /** Whether something became narrower since this was asked last. */
+  /** Returns whether any interval was narrowed since the last call. */
   takeChange(): boolean {
     const hasChanged = this.#hasChanged;
     this.#hasChanged = false;
     return hasChanged;
   }
 
-  /** Whether an operation has no time left. */
+  /** Whether any operation's interval is empty. */
   hasContradiction(): boolean {
     return this.callMs.some((callMs, i) => callMs > (this.returnMs[i] as number));
   }
 
-  /** The candidates with their new spans. */
+  /** Returns the candidates with their narrowed intervals. */
   apply(candidates: readonly Candidate[]): Candidate[] {
     return candidates.map((candidate, i) => {
       const [callMs, returnMs] = [this.callMs[i] as number, this.returnMs[i] as number];
@@ -56,7 +56,7 @@ export class Spans {
   }
 }
 
-/** From the first return to the last call of a cluster: there its state lasted, for sure. */
+/** The period from a cluster's first return to its last call, during which its state must have lasted. */
 interface Zone {
   readonly cluster: number;
   readonly fromMs: number;
@@ -64,11 +64,11 @@ interface Zone {
 }
 
 /**
- * Narrows by clusters of which each lasted for one uninterrupted stretch of time (Gibbons and Korach, "Testing
- * shared memories", 1997): a writer comes before its readers, and what belongs to another state has no place
- * between the first return and the last call of a cluster. `homeOf[i]` is the cluster that operation `i`
- * belongs to, or -1; `isOutsider[i]` says that it cannot take effect within any other's stretch. False if that
- * cannot be for all.
+ * Narrows intervals using clusters whose states each lasted for one uninterrupted period (Gibbons and Korach,
+ * "Testing shared memories", 1997): a writer precedes its readers, and no operation on another state can take
+ * effect between a cluster's first return and last call. `homeOf[i]` is the cluster of operation `i`, or -1.
+ * `isOutsider[i]` means that `i` cannot take effect in another cluster's zone. Returns false on a
+ * contradiction.
  */
 export function narrowByClusters(
   spans: Spans,
@@ -108,7 +108,7 @@ function zonesOf(spans: Spans, clusters: readonly Cluster[]): Zone[] {
   return zones.sort((a, b) => a.fromMs - b.fromMs || a.toMs - b.toMs);
 }
 
-/** Moves both ends of the span of operation `i` out of the zones of other clusters. */
+/** Moves both ends of the interval of operation `i` out of the zones of other clusters. */
 function keepOut(spans: Spans, zones: readonly Zone[], home: number, i: number): void {
   const called = zoneAround(zones, spans.callMs[i] as number);
   if (called !== undefined && called.cluster !== home) spans.after(i, called.toMs);
@@ -116,7 +116,7 @@ function keepOut(spans: Spans, zones: readonly Zone[], home: number, i: number):
   if (returned !== undefined && returned.cluster !== home) spans.before(i, returned.fromMs);
 }
 
-/** The zone that a moment is within; its ends are not. */
+/** Returns the zone that strictly contains the given time. */
 function zoneAround(zones: readonly Zone[], ms: number): Zone | undefined {
   let [low, high] = [0, zones.length];
   while (low < high) {

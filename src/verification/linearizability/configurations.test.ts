@@ -6,7 +6,7 @@ import { ConfigurationSet } from './configurations.ts';
 
 const SIZE = 130;
 
-/** A set made by adding `members`, and taking others in and out on the way. */
+/** Builds a set of `members`, adding and removing the `passing` numbers along the way. */
 function bitsetOf(members: Iterable<number>, passing: Iterable<number> = []): Bitset {
   const wanted = new Set(members);
   const bitset = new Bitset(SIZE);
@@ -28,7 +28,7 @@ function encodingOf(bitset: Bitset): number[] {
 
 const members = fc.uniqueArray(fc.nat(SIZE - 1), { maxLength: SIZE });
 
-test('hash and encoding of a set depend on its members alone', () => {
+test("a set's hash and encoding depend only on its members", () => {
   fc.assert(
     fc.property(members, members, (wanted, passing) => {
       const direct = bitsetOf(wanted);
@@ -54,7 +54,7 @@ test('a set that is full up to some point has a short encoding', () => {
   assert.ok(encodingOf(bitsetOf(Array.from({ length: 101 }, (_, i) => i))).length <= 3);
 });
 
-test('a configuration is new once, whichever part of it differs', () => {
+test('a configuration is new exactly once, whichever part of it differs', () => {
   const seen = new ConfigurationSet(2 * new Bitset(SIZE).encodedLengthMax);
   const known = new Set<string>();
   fc.assert(

@@ -1,15 +1,15 @@
 import { mix, type Bitset } from './bitset.ts';
 
 /**
- * The configurations (which operations have taken effect, and the state that they led to) that a search has
- * seen: Lowe's improvement of Wing and Gong's algorithm. Comparison is exact; a hash alone could call a legal
- * history illegal.
+ * The set of configurations that a search has visited (Lowe's improvement of Wing and Gong's algorithm). A
+ * configuration is a set of linearized operations and the resulting state. Comparison is exact, because a
+ * hash collision could make a legal history look illegal.
  */
 export class ConfigurationSet {
-  /** Encodings, one behind the other, each with its length first. */
+  /** The encodings, stored consecutively, each prefixed with its length. */
   #arena = new Int32Array(1024);
   #used = 1;
-  /** Open addressing: the place of an encoding in the arena, 0 for none. */
+  /** An open-addressing table of offsets into the arena. 0 marks an empty slot. */
   #table = new Int32Array(256);
   #count = 0;
   readonly #scratch: Int32Array;
@@ -23,7 +23,7 @@ export class ConfigurationSet {
     return this.#arena.byteLength + this.#table.byteLength;
   }
 
-  /** Adds a configuration; false if it is known. */
+  /** Adds a configuration. Returns false if it was already present. */
   add(mandatory: Bitset, optional: Bitset, stateId: number): boolean {
     const scratch = this.#scratch;
     scratch[1] = stateId;
@@ -50,7 +50,7 @@ export class ConfigurationSet {
       arena.set(this.#arena);
       this.#arena = arena;
     }
-    // The hash stands before the encoding: the table grows without computing it again.
+    // Store the hash before the encoding, so that growing the table need not recompute it.
     this.#arena[this.#used] = hash;
     for (let i = 0; i < length; i++) this.#arena[this.#used + 1 + i] = this.#scratch[i] as number;
     this.#table[slot] = this.#used;

@@ -6,22 +6,22 @@ import { openSearch } from './search.ts';
 
 /** Where a history stops being linearizable. */
 export interface Diagnosis {
-  /** A legal order of everything that had returned before the blocked operation did. */
+  /** A legal order of all operations that returned before the blocked one. */
   readonly order: readonly Candidate[];
   /** The operation whose return leaves no legal order. */
   readonly blocked: Candidate;
-  /** Why it cannot come next in that order; in every other order something else is in the way. */
+  /** Why the blocked operation cannot come next in `order`. Every other order fails for some reason too. */
   readonly reason: string;
-  /** The state at the end of that order. */
+  /** The state at the end of `order`. */
   readonly state: string;
-  /** False if the budget did not suffice to find the first such operation; then it is one of the later ones. */
+  /** False if the budget ran out during the bisection, in which case an earlier operation may already be blocked. */
   readonly isFirst: boolean;
 }
 
 /**
- * Finds the first return at which an illegal history has no legal order any more, by bisection: what had returned
- * by then must be placed, what had only been called may be. Each prefix is a search of its own with all means,
- * so this is as quick as the check was.
+ * Uses bisection to find the first return after which an illegal history has no legal order. In each prefix,
+ * operations that have returned must be linearized, and pending ones are optional. Each prefix gets a fully
+ * optimized search, so this is about as fast as the check.
  */
 export function diagnose(
   model: Model,
@@ -56,7 +56,7 @@ export function diagnose(
   return { order: legal.order, blocked, reason, state, isFirst: legal.count + 1 === illegalCount };
 }
 
-/** What is known by the time that `last` returns. */
+/** Returns the history as it is known when `last` returns. */
 function prefixOf(
   candidates: readonly Candidate[],
   returned: ReadonlySet<Candidate>,
@@ -81,7 +81,7 @@ function explain(
   const reason =
     model.step(state, i) === undefined
       ? model.whyNot(state, i)
-      : 'it could come next, but then another operation that must come before its return has no place left';
+      : 'it could come next, but then another operation that must precede its return cannot be linearized';
   return { state: model.describe(state), reason };
 }
 

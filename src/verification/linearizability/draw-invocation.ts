@@ -3,17 +3,17 @@ import type { KeyInvocation, OperationKind } from './history.ts';
 import { batchKinds, kinds } from './kinds.ts';
 import type { Text } from './text.ts';
 
-/** What invocations that are drawn by chance are made of. */
+/** The sources of values for random invocations. */
 export interface InvocationDraws {
-  /** The version that the key was seen with last; undefined: none was. */
+  /** The last version seen for the key, or undefined if none was seen. */
   readonly seen: number | undefined;
   readonly value: () => Text;
-  /** A number in decimal. */
+  /** Returns a decimal number. */
   readonly number: () => Text;
   readonly ttlMs: () => number;
 }
 
-/** A change of a key, or a check of it, of any kind that the versioned model knows. */
+/** Draws a random write or check of any kind that the versioned model supports. */
 export function drawInvocation(prng: Prng, draws: InvocationDraws): KeyInvocation {
   const { seen, value, number, ttlMs } = draws;
   const usable = seen === undefined ? batchKinds.filter((kind) => kind !== 'cas') : batchKinds;

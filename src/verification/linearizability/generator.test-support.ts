@@ -17,19 +17,19 @@ export interface GeneratorOptions {
   readonly clients: number;
   readonly keys: number;
   readonly operations: number;
-  /** The share of operations whose answer is lost; they take effect late, or never. Default: 0. */
+  /** The fraction of operations whose response is lost. They take effect late or never. Default: 0. */
   readonly unknownRate?: number;
-  /** Of a versioned history: also counters, appends, hashes, touches, checks and batches. Default: false. */
+  /** Whether a versioned history also has counters, appends, hashes, touches, checks and batches. Default: false. */
   readonly allKinds?: boolean;
-  /** The longest time to live of a key of a versioned history. Default: 60. */
+  /** The longest TTL in a versioned history. Default: 60. */
   readonly ttlMsMax?: number;
-  /** How many different values there are; by default every write has one of its own. */
+  /** The number of distinct values. By default every write has a unique value. */
   readonly values?: number;
 }
 
 /**
- * Makes a linearizable history: clients with random pauses send operations over a slow network to one store, which
- * executes them one at a time. Mean times: 1 ms from call to execution and to the answer, 1 ms of pause.
+ * Generates a linearizable history: clients send operations over a slow network to one store, which executes
+ * them one at a time. The request latency, response latency and pause each average 1 ms.
  */
 export function generateHistory(options: GeneratorOptions): History {
   const generator = new Generator(options);
@@ -47,7 +47,7 @@ class Generator {
   readonly #store = new ReferenceStore();
   readonly #operations: Operation[] = [];
   readonly #agenda: Running[] = [];
-  /** The version of each key that a client saw last. */
+  /** The last version of each key that a client saw. */
   readonly #seenVersions = new Map<string, number>();
   #calls = 0;
   #nowMs = 0;

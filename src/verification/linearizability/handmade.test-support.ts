@@ -1,9 +1,9 @@
 import type { History, HistoryHeader, Invocation, Operation, OperationResult } from './history.ts';
 
-/** A span of time from call to return; without a return the outcome is unknown. */
+/** An operation's call and return times. Without a return, the outcome is unknown. */
 export type Span = readonly [callMs: number, returnMs?: number];
 
-/** An operation of client `client`, on key `x` if the invocation names no other. */
+/** Builds an operation of `client`. The key defaults to `x`. */
 export function operation(
   client: string,
   [callMs, returnMs]: Span,

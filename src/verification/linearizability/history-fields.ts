@@ -1,9 +1,9 @@
 import { isWellFormed, textOfBytes, type Text } from './text.ts';
 
-/** A JSON object whose fields are not checked yet. */
+/** A JSON object whose fields have not been validated yet. */
 export type JsonObject = Record<string, unknown>;
 
-/** The field under its own name, read by `read`, or nothing if it is absent. */
+/** Returns `{ [name]: read(value) }`, or an empty object if the field is absent. */
 export function optional<Name extends string, Value>(
   name: Name,
   fields: JsonObject,
@@ -15,7 +15,7 @@ export function optional<Name extends string, Value>(
 
 export function allowFields(fields: JsonObject, names: readonly string[], where: string): void {
   for (const name of Object.keys(fields)) {
-    if (!names.includes(name)) throw new Error(`${where} has no field ${JSON.stringify(name)}`);
+    if (!names.includes(name)) throw new Error(`unknown field ${JSON.stringify(name)} in ${where}`);
   }
 }
 
@@ -35,7 +35,7 @@ export function asOneOf<Value extends string>(
   return found;
 }
 
-/** Milliseconds; finite and not below `least`. */
+/** Validates a finite number of milliseconds that is at least `least`. */
 export function asTime(value: unknown, name: string, least: number): number {
   if (typeof value !== 'number' || !Number.isFinite(value))
     throw new Error(`"${name}" must be a number of milliseconds`);
@@ -45,23 +45,23 @@ export function asTime(value: unknown, name: string, least: number): number {
 
 export function asVersion(value: unknown): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 1) {
-    throw new Error('a version must be a whole number from 1 to 2^53 - 1');
+    throw new Error('a version must be an integer from 1 to 2^53 - 1');
   }
   return value;
 }
 
-/** A whole number from 0 to 2^64 - 1, given as a number or in decimal. */
+/** Validates an integer from 0 to 2^64 - 1, given as a number or a decimal string. */
 export function asNumber(value: unknown, name: string): Text {
   const text = typeof value === 'number' && Number.isSafeInteger(value) ? String(value) : value;
   if (typeof text !== 'string' || !/^(0|[1-9]\d{0,19})$/.test(text) || BigInt(text) >= 2n ** 64n)
-    throw new Error(`"${name}" must be a whole number from 0 to 2^64 - 1`);
+    throw new Error(`"${name}" must be an integer from 0 to 2^64 - 1`);
   return text;
 }
 
 export function asClient(value: unknown): string {
   if (typeof value === 'string' && value !== '') return value;
   if (typeof value === 'number' && Number.isSafeInteger(value)) return String(value);
-  throw new Error('"client" must be a name or a whole number');
+  throw new Error('"client" must be a name or an integer');
 }
 
 export function asText(value: unknown, name: string): Text {

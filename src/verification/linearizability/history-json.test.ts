@@ -31,19 +31,19 @@ test('a line is an operation, empty lines are skipped, notes are allowed', () =>
   ]);
 });
 
-test('a header stands first and says what holds for all', () => {
+test('the first line can be a header with settings for the whole history', () => {
   const fields = { model: 'versioned', clockToleranceMs: 5, versionScope: 'key' };
   assert.deepEqual(parse({ format: 'kvraft-history', formatVersion: 1, ...fields }).header, fields);
 });
 
-test('an operation without an answer needs no return', () => {
+test('an operation without a response needs no return time', () => {
   const { client, kind, key, value, callMs } = put;
   assert.deepEqual(parse({ client, kind, key, value, callMs, outcome: 'unknown' }).operations, [
     { client, kind, key, value, callMs, returnMs: null, outcome: 'unknown' },
   ]);
 });
 
-test('what is written is read back, for every model', () => {
+test('histories of every model survive a round trip', () => {
   for (const model of ['register', 'append', 'versioned'] satisfies ModelName[]) {
     const history = generateHistory({
       seed: 3,
@@ -57,7 +57,7 @@ test('what is written is read back, for every model', () => {
   }
 });
 
-test('what is written is read back, for every kind of operation', () => {
+test('every kind of operation survives a round trip', () => {
   const shape = { model: 'versioned', allKinds: true, clients: 4, keys: 3, operations: 500 } as const;
   const history = generateHistory({ seed: 4, ...shape, unknownRate: 0.1 });
   assert.deepEqual(parseHistory(Buffer.from([...formatHistory(history)].join(''))), history);
@@ -72,31 +72,34 @@ const batch = {
   ],
 };
 
-test('operations that make no sense are refused, and so are answers that they cannot have', () => {
+test('invalid operations and impossible results are rejected', () => {
   const append = { ...put, kind: 'append' };
   const increment = { ...put, kind: 'increment', value: undefined, by: 1 };
   const check = { ...put, kind: 'check', value: undefined };
   const refused: [object, RegExp][] = [
     [{ ...append, when: 'absent' }, /"when" must be one of always, present/],
-    [{ ...append, result: { status: 'not-found' } }, /cannot be answered "not-found"/],
+    [{ ...append, result: { status: 'not-found' } }, /cannot have the status "not-found"/],
     [{ ...increment, by: undefined }, /needs "by"/],
     [{ ...increment, by: '18446744073709551616' }, /from 0 to 2\^64 - 1/],
     [{ ...increment, by: -1 }, /from 0 to 2\^64 - 1/],
-    [{ ...increment, initial: 1, result: { status: 'not-found' } }, /cannot be answered "not-found"/],
-    [{ ...increment, result: { status: 'version-mismatch' } }, /cannot be answered "version-mismatch"/],
+    [{ ...increment, initial: 1, result: { status: 'not-found' } }, /cannot have the status "not-found"/],
+    [{ ...increment, result: { status: 'version-mismatch' } }, /cannot have the status "version-mismatch"/],
     [check, /either "version" or "when"/],
     [{ ...check, version: 1, when: 'absent' }, /either "version" or "when"/],
-    [{ ...check, when: 'absent', result: { version: 1 } }, /no "result.version"/],
-    [{ ...check, version: 1, result: { status: 'exists' } }, /cannot be answered "exists"/],
+    [{ ...check, when: 'absent', result: { version: 1 } }, /cannot have "result.version"/],
+    [{ ...check, version: 1, result: { status: 'exists' } }, /cannot have the status "exists"/],
     [{ ...batch, ops: [], result: {} }, /1 to 1000 operations/],
     [{ ...batch, ops: [{ kind: 'get' }], result: {} }, /"kind" must be one of/],
-    [{ ...batch, ops: [{ kind: 'touch', key: 'y' }], result: {} }, /no field "key"/],
+    [{ ...batch, ops: [{ kind: 'touch', key: 'y' }], result: {} }, /unknown field "key"/],
     [{ ...batch, result: { status: 'not-applied' } }, /needs "result.results"/],
-    [{ ...batch, result: { results: [{}] } }, /a result for each operation/],
-    [{ ...batch, result: { results: [{ status: 'not-found' }, {}] } }, /do not fit a batch that is "ok"/],
+    [{ ...batch, result: { results: [{}] } }, /one result for each operation/],
+    [
+      { ...batch, result: { results: [{ status: 'not-found' }, {}] } },
+      /inconsistent with the batch status "ok"/,
+    ],
     [
       { ...batch, result: { status: 'not-applied', results: [{}, { status: 'not-applied' }] } },
-      /do not fit a batch that is "not-applied"/,
+      /inconsistent with the batch status "not-applied"/,
     ],
   ];
   for (const [line, message] of refused) assert.throws(() => parse(line), message, JSON.stringify(line));
@@ -129,20 +132,20 @@ const transaction = {
   },
 };
 
-test('a transaction names its keys itself, and is answered for what it did', () => {
+test('a transaction takes its keys from its conditions and steps, and has a result for each executed step', () => {
   const history = parse(transaction);
   assert.equal(history.operations[0]?.key, 'x');
   assert.deepEqual(parseHistory(Buffer.from([...formatHistory(history)].join(''))), history);
   const { conditions } = transaction;
   const refused: [object, RegExp][] = [
-    [{ key: 'x' }, /has its keys in its conditions and steps/],
+    [{ key: 'x' }, /its keys belong in its conditions and steps/],
     [{ conditions: [], ifHeld: [], otherwise: [] }, /needs a condition or a step/],
     [{ conditions: [{ key: 'x' }] }, /either "version", "value" or "when"/],
     [{ conditions: [{ ...conditions[0], when: 'present' }] }, /either "version", "value" or "when"/],
     [{ ifHeld: [{ kind: 'append', key: 'y', value: '1' }] }, /"kind" must be one of/],
-    [{ ifHeld: [{ kind: 'set', key: 'y', value: '1', when: 'absent' }] }, /no field "when"/],
+    [{ ifHeld: [{ kind: 'set', key: 'y', value: '1', when: 'absent' }] }, /unknown field "when"/],
     [{ result: {} }, /needs "result.held"/],
-    [{ result: { held: true, results: [] } }, /a result for each step/],
+    [{ result: { held: true, results: [] } }, /one result for each step/],
   ];
   for (const [fields, message] of refused)
     assert.throws(() => parse({ ...transaction, ...fields }), message, JSON.stringify(fields));
@@ -163,18 +166,18 @@ test('any bytes survive as keys and values', () => {
   );
 });
 
-test('base64 of a text is that text', () => {
+test('base64 of valid UTF-8 parses to the same text', () => {
   const base64 = Buffer.from('é').toString('base64');
   assert.deepEqual(parse({ ...put, value: { base64 } }).operations, parse({ ...put, value: 'é' }).operations);
 });
 
 const faults: [name: string, line: object | string, message: RegExp][] = [
-  ['no JSON', '{"client":', /line 2: not JSON/],
-  ['no object', '[1]', /line 2: the line must be an object/],
+  ['invalid JSON', '{"client":', /line 2: not JSON/],
+  ['not an object', '[1]', /line 2: the line must be an object/],
   ['unknown kind', { ...put, kind: 'incr' }, /line 2: "kind" must be one of put, append, prepend, get/],
-  ['unknown field', { ...put, colour: 'red' }, /line 2: a put has no field "colour"/],
-  ['field of another kind', { ...put, version: 3 }, /a put has no field "version"/],
-  ['prototype', '{"__proto__":{"kind":"put"},"kind":"put","callMs":1}', /has no field "__proto__"/],
+  ['unknown field', { ...put, colour: 'red' }, /line 2: unknown field "colour" in a put/],
+  ['field of another kind', { ...put, version: 3 }, /unknown field "version" in a put/],
+  ['prototype', '{"__proto__":{"kind":"put"},"kind":"put","callMs":1}', /unknown field "__proto__"/],
   ['missing value', { ...put, value: undefined }, /a put needs "value"/],
   ['missing key', { ...put, key: undefined }, /"key" must be a string/],
   ['key that is a number', { ...put, key: 3 }, /"key" must be a string/],
@@ -190,33 +193,41 @@ const faults: [name: string, line: object | string, message: RegExp][] = [
   ['unknown outcome', { ...put, outcome: 'maybe' }, /"outcome" must be one of ok, fail, unknown/],
   ['result of a failure', { ...put, outcome: 'fail', result: {} }, /only an "ok" operation/],
   ['read without value', { ...get, result: {} }, /needs "result.value"/],
-  ['value of nothing', { ...get, result: { status: 'not-found', value: 'v' } }, /no "result.value"/],
-  ['answer that cannot be', { ...put, result: { status: 'exists' } }, /this put cannot be answered "exists"/],
-  ['set that exists', { ...put, kind: 'set', result: { status: 'exists' } }, /cannot be answered "exists"/],
+  [
+    'value of a missing key',
+    { ...get, result: { status: 'not-found', value: 'v' } },
+    /cannot have "result.value"/,
+  ],
+  ['impossible status', { ...put, result: { status: 'exists' } }, /this put cannot have the status "exists"/],
+  [
+    'set that exists',
+    { ...put, kind: 'set', result: { status: 'exists' } },
+    /cannot have the status "exists"/,
+  ],
   ['getm without version', { ...get, kind: 'getm' }, /a getm needs "result.version"/],
-  ['version of a put', { ...put, result: { version: 2 } }, /this put has no "result.version"/],
-  ['ttl of a put', { ...put, result: { ttlMs: 2 } }, /"result.ttlMs" is for reads/],
-  ['version 0', { ...put, kind: 'cas', version: 0 }, /a version must be a whole number/],
-  ['large version', { ...put, kind: 'cas', version: 2 ** 53 }, /a version must be a whole number/],
+  ['version of a put', { ...put, result: { version: 2 } }, /this put cannot have "result.version"/],
+  ['ttl of a put', { ...put, result: { ttlMs: 2 } }, /"result.ttlMs" is only allowed for reads/],
+  ['version 0', { ...put, kind: 'cas', version: 0 }, /a version must be an integer/],
+  ['large version', { ...put, kind: 'cas', version: 2 ** 53 }, /a version must be an integer/],
   ['negative ttl', { ...put, kind: 'set', ttlMs: -1 }, /"ttlMs" must not be less than 0/],
   ['lone surrogate', { ...put, value: '\ud800' }, /"value" has a lone surrogate/],
   ['bad base64', { ...put, value: { base64: '=a' } }, /"value" is not base64/],
   ['second header', { format: 'kvraft-history', formatVersion: 1 }, /"kind" must be one of/],
 ];
 for (const [name, line, message] of faults) {
-  test(`refused with its line: ${name}`, () => {
+  test(`rejected with the line number: ${name}`, () => {
     assert.throws(() => parse(get, line, get), { code: 'INVALID_ARGUMENT', message });
   });
 }
 
-test('refused with its line: a header of another format or version', () => {
+test('rejected with the line number: a header of another format or version', () => {
   assert.throws(() => parse({ format: 'other' }), { message: /line 1: "format" must be/ });
   assert.throws(() => parse({ format: 'kvraft-history', formatVersion: 2 }), {
     message: /line 1: "formatVersion"/,
   });
 });
 
-test('refused with its line: bytes that are no UTF-8', () => {
+test('rejected with the line number: invalid UTF-8', () => {
   const bytes = Buffer.concat([Buffer.from(`${JSON.stringify(put)}\n`), Buffer.of(0xff), Buffer.from('\n')]);
   assert.throws(() => parseHistory(bytes), { code: 'INVALID_ARGUMENT', message: 'line 2: not UTF-8' });
 });

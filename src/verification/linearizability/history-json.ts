@@ -32,7 +32,7 @@ export class HistoryReader {
   #lineNumber = 0;
   #started = false;
 
-  /** Takes the next line; throws `INVALID_ARGUMENT` with its number when it does not belong into a history. */
+  /** Parses the next line. Throws `INVALID_ARGUMENT` with the line number if the line is invalid. */
   line(text: string): void {
     this.#lineNumber++;
     if (text.trim() === '') return;
@@ -51,7 +51,7 @@ export class HistoryReader {
   }
 }
 
-/** Reads a whole file of JSON lines. Throws `INVALID_ARGUMENT` with the number of the line that is wrong. */
+/** Parses a whole JSON Lines file. Throws `INVALID_ARGUMENT` with the number of the first invalid line. */
 export function parseHistory(file: Uint8Array): History {
   const reader = new HistoryReader();
   const decoder = new TextDecoder('utf-8', { fatal: true });
@@ -70,7 +70,7 @@ export function parseHistory(file: Uint8Array): History {
   return reader.history();
 }
 
-/** The lines of a history, each with its line end: the header first, if there is anything to say in it. */
+/** Yields the lines of a history, each with its newline. The header comes first, unless it is empty. */
 export function* formatHistory(history: History): Generator<string> {
   if (Object.keys(history.header).length > 0) yield `${JSON.stringify(writeHeader(history.header))}\n`;
   for (const operation of history.operations) yield `${JSON.stringify(writeOperation(operation))}\n`;
@@ -93,7 +93,7 @@ function readHeader(fields: JsonObject): HistoryHeader {
   allowFields(fields, headerFields, 'the header');
   if (fields['format'] !== HISTORY_FORMAT) throw new Error(`"format" must be "${HISTORY_FORMAT}"`);
   if (fields['formatVersion'] !== HISTORY_FORMAT_VERSION) {
-    throw new Error(`"formatVersion" must be ${HISTORY_FORMAT_VERSION}, the only one that is known here`);
+    throw new Error(`"formatVersion" must be ${HISTORY_FORMAT_VERSION}, the only supported version`);
   }
   return {
     ...optional('model', fields, (value) => asOneOf(value, modelNames, 'model')),
@@ -144,7 +144,7 @@ function writeInvocation(invocation: KeyInvocation & { readonly key?: Text }): J
   const { kind, key, ops, conditions, ifHeld, otherwise, ...rest } = invocation;
   return {
     kind,
-    // A transaction has them in its conditions and steps.
+    // A transaction's keys are in its conditions and steps.
     ...writeTexts(kind === 'transaction' || key === undefined ? rest : { key, ...rest }),
     ops: ops?.map(writeInvocation),
     conditions: conditions?.map(writeTexts),

@@ -28,21 +28,22 @@ const BATCH_OPS_MAX = 1_000;
 export const readKind = (fields: JsonObject, allowed: readonly OperationKind[] = kindNames): OperationKind =>
   asOneOf(fields['kind'], allowed, 'kind');
 
-/** The fields of an operation of this kind beside those that all have. */
+/** The fields of this kind of operation, in addition to the common ones. */
 export const fieldsOf = (kind: OperationKind): readonly string[] => [
   ...kinds[kind].needs,
   ...kinds[kind].may,
 ];
 
-/** What was asked. */
+/** Parses the request part of an operation. */
 export function readInvocation(kind: OperationKind, fields: JsonObject): Invocation {
   const asked = readKeyInvocation(kind, fields);
   if (kind !== 'transaction') return { key: asText(fields['key'], 'key'), ...asked };
-  if (fields['key'] !== undefined) throw new Error('a transaction has its keys in its conditions and steps');
+  if (fields['key'] !== undefined)
+    throw new Error('a transaction has no "key"; its keys belong in its conditions and steps');
   return transactionOf(asked);
 }
 
-/** What was asked, apart from the key. */
+/** Parses the request part of an operation, except for the key. */
 function readKeyInvocation(kind: OperationKind, fields: JsonObject): KeyInvocation {
   const { needs, may, whens = [] } = kinds[kind];
   for (const name of needs) if (fields[name] === undefined) throw new Error(`a ${kind} needs "${name}"`);
@@ -70,14 +71,14 @@ function readOps(value: unknown): KeyInvocation[] {
   return value.map((each: unknown) => {
     const fields = asObject(each, 'an operation of a batch');
     const kind = readKind(fields, batchKinds);
-    allowFields(fields, ['kind', ...fieldsOf(kind)], `a ${kind} of a batch`);
+    allowFields(fields, ['kind', ...fieldsOf(kind)], `a ${kind} in a batch`);
     return readKeyInvocation(kind, fields);
   });
 }
 
 function listOf(value: unknown, name: string): unknown[] {
   if (!Array.isArray(value) || value.length > BATCH_OPS_MAX)
-    throw new Error(`"${name}" must be a list of at most ${BATCH_OPS_MAX}`);
+    throw new Error(`"${name}" must be a list of at most ${BATCH_OPS_MAX} items`);
   return value;
 }
 
@@ -98,7 +99,7 @@ function readCondition(value: unknown): KeyCondition {
 function readStep(value: unknown): Invocation {
   const fields = asObject(value, 'a step of a transaction');
   const kind = readKind(fields, Object.keys(stepFields) as OperationKind[]);
-  allowFields(fields, ['kind', 'key', ...(stepFields[kind] ?? [])], `a ${kind} of a transaction`);
+  allowFields(fields, ['kind', 'key', ...(stepFields[kind] ?? [])], `a ${kind} in a transaction`);
   return readInvocation(kind, fields);
 }
 
@@ -111,7 +112,7 @@ export function readResult(asked: KeyInvocation, value: unknown, isPart = false)
   if (kind === 'transaction') return readTransactionResult(asked, fields);
   allowFields(fields, resultFields, '"result"');
   const status = asOneOf(fields['status'] ?? 'ok', resultStatuses, 'result.status');
-  if (!mayAnswer(asked, status, isPart)) throw new Error(`this ${kind} cannot be answered "${status}"`);
+  if (!mayAnswer(asked, status, isPart)) throw new Error(`this ${kind} cannot have the status "${status}"`);
   const isOk = status === 'ok';
   const result: OperationResult = {
     status,
@@ -123,16 +124,17 @@ export function readResult(asked: KeyInvocation, value: unknown, isPart = false)
   if (isOk && shape.value === 'needed' && result.value === undefined)
     throw new Error(`a ${kind} that is "ok" needs "result.value"`);
   if (result.value !== undefined && (!isOk || shape.value === undefined))
-    throw new Error(`this ${kind} has no "result.value"`);
+    throw new Error(`this ${kind} cannot have "result.value"`);
   if (kind === 'getm' && isOk && result.version === undefined)
     throw new Error('a getm needs "result.version"');
   if (result.ttlMs !== undefined && !(isOk && shape.value === 'needed'))
-    throw new Error('"result.ttlMs" is for reads that are "ok"');
+    throw new Error('"result.ttlMs" is only allowed for reads that are "ok"');
   const isAbsent = kind === 'check' && asked.when === 'absent';
   const tellsVersion = isOk
     ? shape.hasVersion && !isAbsent
     : status === 'version-mismatch' || status === 'exists';
-  if (result.version !== undefined && !tellsVersion) throw new Error(`this ${kind} has no "result.version"`);
+  if (result.version !== undefined && !tellsVersion)
+    throw new Error(`this ${kind} cannot have "result.version"`);
   if (status === 'not-applied' && !isPart && result.results === undefined)
     throw new Error('a batch that was not applied needs "result.results"');
   return result;
@@ -165,7 +167,7 @@ function readResults(
   value: unknown,
 ): OperationResult[] {
   if (kind !== 'batch' || !Array.isArray(value) || value.length !== ops.length)
-    throw new Error('"result.results" is a list with a result for each operation of a batch');
+    throw new Error('"result.results" must be a list with one result for each operation of a batch');
   const results = value.map((each: unknown, at) => readResult(ops[at] as KeyInvocation, each, true));
   const isFailure = (result: OperationResult, at: number): boolean =>
     result.status !== 'ok' && result.status !== 'not-applied' && !isIdle(ops[at] as KeyInvocation, result);
@@ -174,7 +176,7 @@ function readResults(
     results.some(isFailure) === isOk ||
     results.some((result) => result.status === (isOk ? 'not-applied' : 'ok'))
   )
-    throw new Error(`the results do not fit a batch that is "${status}"`);
+    throw new Error(`the results are inconsistent with the batch status "${status}"`);
   return results;
 }
 
@@ -185,10 +187,12 @@ function readTransactionResult(asked: KeyInvocation, fields: JsonObject): Operat
   if (typeof held !== 'boolean') throw new Error('a transaction that is "ok" needs "result.held"');
   const steps = takenWay(asked, held);
   if (!Array.isArray(results) || results.length !== steps.length)
-    throw new Error('"result.results" is a list with a result for each step that the transaction did');
+    throw new Error(
+      '"result.results" must be a list with one result for each step that the transaction executed',
+    );
   return { status, held, results: steps.map((step, at) => readResult(step, results[at])) };
 }
 
-/** That there is nothing to delete is no reason for a batch not to be done. */
+/** True for an unconditional delete of a missing key, which does not make its batch fail. */
 const isIdle = ({ kind, version }: KeyInvocation, { status }: OperationResult): boolean =>
   kind === 'delete' && version === undefined && status === 'not-found';

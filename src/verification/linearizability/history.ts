@@ -4,7 +4,7 @@ import type { Text } from './text.ts';
 export const modelNames = ['register', 'append', 'versioned'] as const;
 export type ModelName = (typeof modelNames)[number];
 
-/** What is known of each stands in `kinds.ts`. */
+/** The kinds of operations. `kinds.ts` describes each one. */
 export type OperationKind =
   | 'put'
   | 'append'
@@ -24,9 +24,9 @@ export type OperationKind =
   | 'transaction';
 
 /**
- * What the client knows of an operation: `ok`, it was answered, and the answer is in `result` (also an answer
- * like `not-found`); `fail`, it surely did not happen and never will; `unknown`, it may take effect at any
- * later time, or never.
+ * What the client knows about an operation. `ok`: it got a response, which is in `result` (even one like
+ * `not-found`). `fail`: the operation definitely did not and will not take effect. `unknown`: it may take
+ * effect at any later time, or never.
  */
 export const outcomes = ['ok', 'fail', 'unknown'] as const;
 export type OperationOutcome = (typeof outcomes)[number];
@@ -41,26 +41,29 @@ export const resultStatuses = [
 ] as const;
 export type ResultStatus = (typeof resultStatuses)[number];
 
-/** When an operation takes effect: whatever there is, only if the key is absent, only if it is present. */
+/** When an operation takes effect: unconditionally, only if the key is absent, or only if it is present. */
 export const conditions = ['always', 'absent', 'present'] as const;
 export type Condition = (typeof conditions)[number];
 
-/** What the system answered. */
+/** The system's response to an operation. */
 export interface OperationResult {
   readonly status: ResultStatus;
-  /** What a `get`, `getm` or `touch` read, what an `increment` or `decrement` made, what a `put-hash` or `getset` replaced. */
+  /**
+   * The value read by `get`, `getm` or `touch`, produced by `increment` or `decrement`, or replaced by
+   * `put-hash` or `getset`.
+   */
   readonly value?: Text;
-  /** The version that a change made or a read saw; with `version-mismatch` and `exists`, the version that there is. */
+  /** The version that a write created or a read saw. With `version-mismatch` and `exists`, the current version. */
   readonly version?: number;
-  /** Of a read: the time until the key expires, exact or rounded up to whole seconds; 0 if it does not expire. */
+  /** For a read: the remaining TTL, exact or rounded up to whole seconds. 0 if the key does not expire. */
   readonly ttlMs?: number;
-  /** Of a `batch`: what each of its operations was answered; of a `transaction`: each of those that it did. */
+  /** The result of each operation of a `batch`, or of each executed step of a `transaction`. */
   readonly results?: readonly OperationResult[];
-  /** Of a `transaction`: whether its conditions held. */
+  /** For a `transaction`: whether its conditions held. */
   readonly held?: boolean;
 }
 
-/** What a transaction goes by: that a key has a version or a value, or that it is there or not. One of these is said. */
+/** A transaction's condition on a key: its version, its value, or its presence. Exactly one of these is set. */
 export interface KeyCondition {
   readonly key: Text;
   readonly version?: number;
@@ -68,63 +71,63 @@ export interface KeyCondition {
   readonly when?: Exclude<Condition, 'always'>;
 }
 
-/** What was asked of the system, apart from the key. */
+/** A request, without its key. */
 export interface KeyInvocation {
   readonly kind: OperationKind;
-  /** What the operation writes, adds to the value, or hashes with it. */
+  /** The value that the operation writes, appends, prepends or hashes with the current value. */
   readonly value?: Text;
   /** The version that the key must have. */
   readonly version?: number;
-  /** The time to live that the operation gives the key; absent or 0: it does not expire. */
+  /** The TTL that the operation sets. If absent or 0, the key does not expire. */
   readonly ttlMs?: number;
-  /** `always` if absent. */
+  /** The condition on the key's presence. Default: `always`. */
   readonly when?: Condition;
-  /** What an `increment` or `decrement` changes the number by, from 0 to 2^64 - 1, in decimal. */
+  /** The amount of an `increment` or `decrement`, in decimal, from 0 to 2^64 - 1. */
   readonly by?: Text;
-  /** What they give an absent key; if absent, they do nothing to such a key. */
+  /** The value that `increment` or `decrement` gives a missing key. Without it, a missing key is not created. */
   readonly initial?: Text;
-  /** The operations of a `batch`: all take effect at once, one after the other, or none does. */
+  /** The operations of a `batch`, which take effect atomically and in order, or not at all. */
   readonly ops?: readonly KeyInvocation[];
-  /** All that has to hold for a `transaction` to do the one and not the other, before it does anything. */
+  /** A `transaction` runs `ifHeld` if all these conditions hold at its start, and `otherwise` if not. */
   readonly conditions?: readonly KeyCondition[];
   readonly ifHeld?: readonly Invocation[];
   readonly otherwise?: readonly Invocation[];
 }
 
 export interface Invocation extends KeyInvocation {
-  /** Of a `transaction`: the first one that it names. */
+  /** The key. For a `transaction`, this is the first key that it mentions. */
   readonly key: Text;
 }
 
-/** One operation of one client: what it asked and when, what it was answered and when. */
+/** One operation of one client: the request, the response, and their times. */
 export interface Operation extends Invocation {
   readonly client: string;
-  /** When the client sent it, in milliseconds of the history's clock. */
+  /** When the client sent the request, in milliseconds on the history's clock. */
   readonly callMs: number;
-  /** When the client had the answer, or gave up; `null` if it never did. An `ok` always has one. */
+  /** When the client received the response or gave up, or `null` if neither happened. Never `null` for `ok`. */
   readonly returnMs: number | null;
   readonly outcome: OperationOutcome;
-  /** With `ok`, and only then. */
+  /** The response. Present if and only if the outcome is `ok`. */
   readonly result?: OperationResult;
 }
 
-/** What is known of a history as a whole. */
+/** Settings that apply to a whole history. */
 export interface HistoryHeader {
-  /** The model to check against if nobody asks for another. */
+  /** The model to check against, unless the caller chooses another. */
   readonly model?: ModelName;
   /**
-   * How many milliseconds earlier than by the history's clock a key may expire, because the system measures
-   * time with another clock. Default: 50.
+   * How many milliseconds early a key may expire by the history's clock, since the system uses a different
+   * clock. Default: 50.
    */
   readonly clockToleranceMs?: number;
-  /** Whether a version is used once in the whole store and grows with every change of it, or key by key. Default: `store`. */
+  /** Whether versions are unique and increasing across the whole store, or only per key. Default: `store`. */
   readonly versionScope?: VersionScope;
 }
 
 export const versionScopes = ['store', 'key'] as const;
 export type VersionScope = (typeof versionScopes)[number];
 
-/** What clients of a key-value store saw. The order of the operations in the list means nothing. */
+/** The operations that clients of a key-value store observed. Their order in the list is irrelevant. */
 export interface History {
   readonly header: HistoryHeader;
   readonly operations: readonly Operation[];

@@ -1,4 +1,4 @@
-/** The table of the kinds of operations that histories have. */
+/** Describes one kind of operation in a history. */
 import {
   conditions,
   type Condition,
@@ -11,17 +11,20 @@ import {
 import { append, decrement, getset, increment, prepend, putHash, type Update } from './models/updates.ts';
 
 export interface Kind {
-  /** Those that know it; see `knows`. */
+  /** The models that support this kind. See `knows`. */
   readonly models: readonly ModelName[];
-  /** What such an operation says beside what all say, and what it may say. */
+  /** The required (`needs`) and optional (`may`) fields, in addition to the common ones. */
   readonly needs: readonly (keyof KeyInvocation)[];
   readonly may: readonly (keyof KeyInvocation)[];
   readonly whens?: readonly Condition[];
   readonly answers: readonly ResultStatus[];
-  /** Whether an `ok` tells of a value. */
+  /** Whether an `ok` result must or may include a value. */
   readonly value?: 'needed' | 'allowed';
   readonly hasVersion: boolean;
-  /** What an `ok` does to the key: nothing but to its time, a write that says what it leaves, or what becomes of the value. */
+  /**
+   * The effect of a successful operation: none (except on the TTL), a write of a given value, a batch, or a
+   * function of the old value.
+   */
   readonly effect: 'none' | 'write' | 'batch' | Update;
 }
 
@@ -48,7 +51,7 @@ const count = {
   value: 'allowed',
   hasVersion: true,
 } as const;
-/** Puts another value in the place of the one that it tells of. */
+/** An operation that replaces the value and returns the old one. */
 const exchange = {
   models: ['versioned'],
   needs: ['value'],
@@ -136,15 +139,15 @@ export const kinds: { readonly [Name in OperationKind]: Kind } = {
   },
 };
 
-/** Whether it is for nothing but what it tells of the key. */
+/** Whether this kind of operation is a pure read. */
 export const isRead = (kind: OperationKind): boolean => kinds[kind].value === 'needed';
 
-/** What a batch may be made of. */
+/** The kinds of operations allowed in a batch. */
 export const batchKinds = (Object.keys(kinds) as OperationKind[]).filter(
   (kind) => kind !== 'put' && kinds[kind].effect !== 'batch' && !isRead(kind),
 );
 
-/** What a transaction may be made of, and what each may say beside its key. */
+/** The kinds of steps allowed in a transaction, and the fields that each may have besides its key. */
 export const stepFields: Partial<Record<OperationKind, readonly (keyof KeyInvocation)[]>> = {
   get: [],
   getm: [],
@@ -153,7 +156,7 @@ export const stepFields: Partial<Record<OperationKind, readonly (keyof KeyInvoca
   transaction: kinds.transaction.may,
 };
 
-/** Whether the model knows what such an operation does; that of appends knows nothing of conditions and versions. */
+/** Whether the model supports the operation. The append model supports neither conditions nor versions. */
 export function knows(model: ModelName, { kind, when, version, result }: Operation): boolean {
   const isVersioned =
     (when ?? 'always') !== 'always' || version !== undefined || result?.version !== undefined;

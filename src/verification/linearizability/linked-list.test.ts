@@ -8,7 +8,7 @@ function elements(list: LinkedList | EventList): number[] {
   return found;
 }
 
-test('what is lifted last is restored first, and the order is as before', () => {
+test('restoring elements in reverse order of removal restores the list', () => {
   const list = new LinkedList(5);
   assert.deepEqual(elements(list), [1, 2, 3, 4, 5]);
   for (const element of [2, 1, 5, 3]) list.lift(element);
@@ -20,7 +20,7 @@ test('what is lifted last is restored first, and the order is as before', () => 
   assert.deepEqual(elements(new LinkedList(0)), []);
 });
 
-test('events stand in the order of time, calls before returns of the same moment', () => {
+test('events are in time order, with calls before returns at equal times', () => {
   const events = new EventList([
     { callMs: 0, returnMs: 4 },
     { callMs: 4, returnMs: 4 },

@@ -1,7 +1,6 @@
 /**
- * A doubly linked list over the numbers 1 to `length`, in that order, of which elements can be taken out and put
- * back in constant time as long as the last one taken is the first one put back (Knuth's dancing links). Number 0
- * stands before the first and behind the last.
+ * A doubly linked list of the numbers 1 to `length`. Elements can be removed and restored in constant time,
+ * provided that they are restored in reverse order (Knuth's dancing links). Element 0 is the sentinel.
  */
 export class LinkedList {
   readonly #next: Int32Array;
@@ -21,12 +20,12 @@ export class LinkedList {
     return this.#next[0] as number;
   }
 
-  /** The element behind `element`, or 0; also of an element that was taken out: what was behind it then. */
+  /** Returns the successor of `element`, or 0. For a removed element, returns its successor at the time of removal. */
   next(element: number): number {
     return this.#next[element] as number;
   }
 
-  /** Takes an element out. */
+  /** Removes an element. */
   lift(element: number): void {
     const next = this.#next[element] as number;
     const previous = this.#previous[element] as number;
@@ -34,27 +33,27 @@ export class LinkedList {
     this.#previous[next] = previous;
   }
 
-  /** Puts the element back that was taken out last. */
+  /** Restores the most recently removed element. */
   restore(element: number): void {
     this.#next[this.#previous[element] as number] = element;
     this.#previous[this.#next[element] as number] = element;
   }
 }
 
-/** A span of time in which an operation takes effect, at one moment. */
+/** The interval within which an operation takes effect atomically. */
 export interface Interval {
   readonly callMs: number;
-  /** Infinity: it need not take effect at all. */
+  /** Infinity if the operation may never take effect. */
   readonly returnMs: number;
 }
 
 /**
- * The calls and returns of operations in the order of time. A call and a return at the same time are ordered
- * call first, so that the two operations count as concurrent: no clock tells them apart.
+ * The calls and returns of operations in time order. At equal times, calls sort before returns, so that the
+ * operations count as concurrent: the clock cannot order them.
  */
 export class EventList {
   readonly #list: LinkedList;
-  /** Of each element: `i + 1` for the call of operation `i`, `-(i + 1)` for its return. */
+  /** The event at each element: `i + 1` for the call of operation `i`, `-(i + 1)` for its return. */
   readonly #events: Int32Array;
   readonly #callOf: Int32Array;
   readonly #returnOf: Int32Array;
@@ -97,13 +96,13 @@ export class EventList {
     return this.#callOf[operation] as number;
   }
 
-  /** Takes the call and the return of an operation out. */
+  /** Removes an operation's call and return. */
   lift(operation: number): void {
     this.#list.lift(this.#callOf[operation] as number);
     this.#list.lift(this.#returnOf[operation] as number);
   }
 
-  /** Puts back the operation that was taken out last. */
+  /** Restores the most recently removed operation. */
   restore(operation: number): void {
     this.#list.restore(this.#returnOf[operation] as number);
     this.#list.restore(this.#callOf[operation] as number);

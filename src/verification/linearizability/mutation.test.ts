@@ -12,13 +12,15 @@ function legal(seed: number, model: ModelName): History {
   return made;
 }
 
-/** The history with one other answer. */
+/** Checks the history with one result replaced. */
 function answering(made: History, index: number, result: OperationResult): CheckResult {
   const operations = made.operations.map((each, i) => (i === index ? { ...each, result } : each));
   return checkHistory({ ...made, operations });
 }
 
-/** Runs `mutate` for every seed; it returns nothing if the history has no place for the fault. */
+/**
+ * Asserts that `mutate` yields an illegal history for every seed. It returns undefined if the mutation does not apply.
+ */
 function detects(model: ModelName, mutate: (made: History) => CheckResult | undefined): void {
   let tried = 0;
   for (const seed of SEEDS) {
@@ -29,19 +31,19 @@ function detects(model: ModelName, mutate: (made: History) => CheckResult | unde
     const blocked = result.keys.flatMap((key) => (key.blocked === undefined ? [] : [key.blocked]));
     assert.ok(blocked.length > 0 || result.versionFaults.length > 0);
   }
-  assert.ok(tried >= SEEDS.length / 2, `${tried} histories had a place for the fault`);
+  assert.ok(tried >= SEEDS.length / 2, `the mutation applied to ${tried} histories`);
 }
 
 const precedes = (a: Operation, b: Operation): boolean => (a.returnMs as number) < b.callMs;
 
-test('register: a value from nowhere is found', () => {
+test('register: detects a value that was never written', () => {
   detects('register', (made) => {
     const index = made.operations.findIndex(({ kind }, i) => kind === 'get' && i > 100);
     return answering(made, index, { status: 'ok', value: 'from nowhere' });
   });
 });
 
-test('register: a read that is two puts old is found', () => {
+test('register: detects a read that is two puts old', () => {
   detects('register', (made) => {
     for (const [index, read] of made.operations.entries()) {
       if (read.kind !== 'get') continue;
@@ -57,7 +59,7 @@ test('register: a read that is two puts old is found', () => {
 
 const pieces = (text: string): string[] => text.match(/[^;]*;/g) ?? [];
 
-/** A read, and the places in it of two pieces that were written one after the other, the later one before the read. */
+/** Finds a read and the positions in it of two chunks that were written in sequence, both before the read. */
 function orderedPieces(made: History): [index: number, read: string[], i: number, j: number] | undefined {
   const writeOf = (key: string, piece: string): Operation =>
     made.operations.find((each) => each.key === key && each.value === piece) as Operation;
@@ -73,7 +75,7 @@ function orderedPieces(made: History): [index: number, read: string[], i: number
   return undefined;
 }
 
-test('append: a lost, a doubled and a misplaced piece are found', () => {
+test('append: detects a lost, a duplicated and a misplaced append', () => {
   const faults: ((read: string[], i: number, j: number) => string[])[] = [
     (read, _, j) => read.toSpliced(j, 1),
     (read, i) => [...read, read[i] as string],
@@ -89,7 +91,7 @@ test('append: a lost, a doubled and a misplaced piece are found', () => {
   }
 });
 
-test('versioned: a version that goes back is found', () => {
+test('versioned: detects a decreasing version', () => {
   detects('versioned', (made) => {
     const written = ({ result }: Operation): boolean =>
       result?.status === 'ok' && result.version !== undefined;
@@ -103,7 +105,7 @@ test('versioned: a version that goes back is found', () => {
   });
 });
 
-test('versioned: a second cas that claims to have won for the same version is found', () => {
+test('versioned: detects a second successful cas on the same version', () => {
   detects('versioned', (made) => {
     const casOf = (status: string): Operation[] =>
       made.operations.filter(({ kind, result }) => kind === 'cas' && result?.status === status);
@@ -115,7 +117,7 @@ test('versioned: a second cas that claims to have won for the same version is fo
   });
 });
 
-test('versioned: a missing key that was never to expire is found', () => {
+test('versioned: detects a missing key that had no TTL', () => {
   detects('versioned', (made) => {
     const sameKey = (a: Operation, b: Operation): boolean => a.key === b.key && a !== b;
     const changes = (each: Operation): boolean =>

@@ -3,17 +3,17 @@ import type { Candidate } from './models/model.ts';
 import type { Text } from './text.ts';
 import { keysOf, mayChange } from './transactions.ts';
 
-/** The operations on one key, or on several that transactions tie together. */
+/** The operations on one key, or on several keys linked by transactions. */
 export interface Partition {
-  /** The first of them. */
+  /** The first of `keys`. */
   readonly key: Text;
   readonly keys: readonly Text[];
   readonly candidates: readonly Candidate[];
 }
 
 /**
- * The operations that an order has to be found for. One that failed did not happen; a read without an answer
- * tells nothing; a write without an answer may be left out.
+ * Selects the operations to linearize. Failed operations and reads without a response are dropped. Writes
+ * without a response are optional.
  */
 export function candidatesOf(operations: readonly Operation[]): Candidate[] {
   const candidates: Candidate[] = [];
@@ -27,13 +27,13 @@ export function candidatesOf(operations: readonly Operation[]): Candidate[] {
   return candidates;
 }
 
-/** Of each key one that stands for it, and for all that transactions tie to it. */
+/** Returns a function that maps each key to a representative of all keys linked to it by transactions (union-find). */
 export function joinKeys(candidates: readonly Candidate[]): (key: Text) => Text {
   const tiedTo = new Map<Text, Text>();
   const find = (key: Text): Text => {
     let found = key;
     for (let next = tiedTo.get(found); next !== undefined; next = tiedTo.get(found)) {
-      // Whoever comes next has a shorter way.
+      // Shorten the path for later lookups.
       const further = tiedTo.get(next);
       if (further !== undefined) tiedTo.set(found, further);
       found = next;
@@ -51,9 +51,9 @@ export function joinKeys(candidates: readonly Candidate[]): (key: Text) => Text 
 }
 
 /**
- * Splits by key: a history is linearizable if and only if its part on every key is (P-compositionality; Herlihy
- * and Wing, "Linearizability", 1990, locality). Keys that transactions tie together are one object. In order of first
- * appearance.
+ * Splits a history by key, in order of first appearance. A history is linearizable if and only if each key's
+ * subhistory is (P-compositionality; Herlihy and Wing, "Linearizability", 1990, locality). Keys linked by
+ * transactions count as one object.
  */
 export function partitionByKey(candidates: readonly Candidate[]): Partition[] {
   const objectOf = joinKeys(candidates);

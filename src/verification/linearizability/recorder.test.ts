@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { checkHistory } from './checker.ts';
 import { HistoryRecorder } from './recorder.ts';
 
-test('calls without an answer are unknown, others are what they were answered', () => {
+test('pending calls have an unknown outcome, and finished calls have their recorded outcome', () => {
   let nowMs = 0;
   const recorder = new HistoryRecorder(() => nowMs, { model: 'register' });
   const first = recorder.call('a', { kind: 'put', key: 'x', value: '1' });
@@ -27,7 +27,7 @@ test('calls without an answer are unknown, others are what they were answered', 
   assert.equal(recorder.history().operations[2]?.outcome, 'ok');
 });
 
-test('what happens one after the other in one millisecond keeps its order', () => {
+test('sequential events within one millisecond keep their order', () => {
   const recorder = new HistoryRecorder(() => 1e9, { model: 'register' });
   recorder.call('a', { kind: 'put', key: 'x', value: '1' }).ok({ status: 'ok' });
   recorder.call('b', { kind: 'get', key: 'x' }).ok({ status: 'not-found' });

@@ -1,6 +1,6 @@
 import type { History, HistoryHeader, Invocation, Operation, OperationResult } from './history.ts';
 
-/** Makes operations from the events that one observer sees, and times that keep the order in which it saw them. */
+/** Records calls and returns as a history, with timestamps that preserve the observed order. */
 export class HistoryRecorder {
   readonly #nowMs: () => number;
   readonly #header: HistoryHeader;
@@ -12,7 +12,7 @@ export class HistoryRecorder {
     this.#header = header;
   }
 
-  /** `client` is about to send an operation. Exactly one method of the returned object is called later, or none. */
+  /** Records that `client` is about to send an operation. Call at most one method of the returned object. */
   call(client: string, invocation: Invocation): RecordedCall {
     const index = this.#operations.length;
     const base = { ...invocation, client, callMs: this.#tick() };
@@ -30,19 +30,21 @@ export class HistoryRecorder {
     };
   }
 
-  /** What was recorded so far; operations without an answer have an unknown outcome. */
+  /** Returns the history so far. Pending operations have an unknown outcome. */
   history(): History {
     return { header: this.#header, operations: [...this.#operations] };
   }
 
-  /** Two events of one millisecond are a nanosecond apart: equal times would count as concurrent. */
+  /**
+   * Returns a strictly increasing timestamp (by at least a nanosecond), because equal times would count as concurrent.
+   */
   #tick(): number {
     this.#lastMs = Math.max(this.#nowMs(), this.#lastMs + 1e-6);
     return this.#lastMs;
   }
 }
 
-/** The end of an operation that was called. */
+/** Records the outcome of a pending operation. */
 export interface RecordedCall {
   ok(result: OperationResult): void;
   fail(): void;

@@ -7,13 +7,13 @@ interface StoredValue {
   readonly expiresAtMs: number;
 }
 
-/** The store as a program that runs on one computer would be, without any thought of checking. */
+/** A simple sequential store that is independent of the checker's models. */
 export class ReferenceStore {
   #values = new Map<string, StoredValue>();
   #version = 0;
 
   execute(invocation: Invocation, nowMs: number): OperationResult {
-    // The store's clock is slow, and keys outlive their time by it.
+    // The store's clock runs slow, so keys outlive their TTL.
     const clockMs = nowMs * 0.9;
     const { key } = invocation;
     const stored = this.#values.get(key);

@@ -18,7 +18,7 @@ const stale = history([
   get('b', [6, 7], '2'),
 ]);
 
-/** As much of a browser as the page needs: elements that remember, and a canvas that remembers its texts. */
+/** The minimum of a DOM element that the page needs. As a canvas, it records the texts drawn on it. */
 class FakeElement {
   textContent: string;
   className = '';
@@ -86,7 +86,7 @@ class FakeElement {
   }
 }
 
-/** Runs a page; returns its elements by id, and its document. */
+/** Runs a page's script and returns its elements by ID and its document. */
 function open(html: string): {
   at: (id: string) => FakeElement;
   document: FakeElement;
@@ -120,30 +120,30 @@ function open(html: string): {
   return { at, document, texts };
 }
 
-test('the page shows the operation without a place, its reason and the state', () => {
+test('the page shows the blocked operation, the reason and the state', () => {
   const { at, texts } = open(pageOf(stale));
   assert.equal(at('verdict').textContent, 'not linearizable');
-  assert.match(at('summary').textContent, /4 operations of 2 clients on 1 key · model register/);
+  assert.match(at('summary').textContent, /4 operations by 2 clients on 1 key · model register/);
   assert.match(
     at('explanation').text,
-    /After the 2 operations .* the get by b has no place: it read "1", but the value is "2"/,
+    /After the 2 operations .* the get by b cannot be linearized: it read "1", but the value is "2"/,
   );
-  assert.match(at('explanation').text, /That value is from {2}put "1" by a/);
+  assert.match(at('explanation').text, /That value was written by {2}put "1" by a/);
   for (const text of ['get → "1"', 'put "2"', '"2"', 'a', 'b']) assert.ok(texts().includes(text), text);
-  assert.match(at('order-rows').text, /1 put "1" a "1" 2 put "2" a "2" ✗ get → "1" b no place for it/);
+  assert.match(at('order-rows').text, /1 put "1" a "1" 2 put "2" a "2" ✗ get → "1" b cannot be linearized/);
 });
 
-test('the mouse over an operation tells all about it', () => {
+test('hovering over an operation shows its details', () => {
   const { at, texts } = open(pageOf(stale));
   texts();
   for (let x = 121; x < 1_000; x += 5) {
     at('timeline').send('pointermove', { offsetX: x, offsetY: 95 });
-    if (at('tip').text.includes('it has no place')) break;
+    if (at('tip').text.includes('cannot be linearized')) break;
   }
   assert.equal(at('tip').hidden, false);
   assert.match(
     at('tip').text,
-    /asked get answered "1" key "x" client b time 4.000 ms – 5.000 ms, took 1.000 ms/,
+    /request get result "1" key "x" client b time 4.000 ms – 5.000 ms, took 1.000 ms/,
   );
   at('timeline').send('pointerleave');
   assert.equal(at('tip').hidden, true);
@@ -189,7 +189,7 @@ test('keys, axis, zoom and keyboard work on a large history', () => {
   assert.ok(texts().includes('client 0'));
 });
 
-test('an empty history and one without an order to show are pages, too', () => {
+test('the page renders an empty history and one with no order to show', () => {
   const unknownRead = { ...get('a', [0, 1], null), outcome: 'unknown' } as const;
   const { result: _, ...lostRead } = unknownRead;
   for (const each of [history([]), history([lostRead])]) {
@@ -197,7 +197,7 @@ test('an empty history and one without an order to show are pages, too', () => {
   }
 });
 
-test('versions that contradict each other are told, with a way to their operations', () => {
+test('contradictory versions are listed with links to their operations', () => {
   const set = (key: string, callMs: number, version: number) =>
     operation('a', [callMs, callMs + 1], { kind: 'set', key, value: 'v' }, { version });
   const { at, texts } = open(pageOf(history([set('x', 0, 4), set('y', 5, 3)])));
@@ -207,7 +207,7 @@ test('versions that contradict each other are told, with a way to their operatio
   assert.ok(texts().includes('set "v" → version 3'));
 });
 
-test('hostile keys, values, clients and titles stay text', () => {
+test('hostile keys, values, clients and titles are escaped', () => {
   const evil = `</script><script>alert(1)</script><!--<img src=x onerror=alert(1)>"'&\u2028`;
   const title = `<b>&"${evil}`;
   const html = pageOf(history([{ ...put(evil, [0, 1], evil), key: evil }]), title);
@@ -224,13 +224,13 @@ test('hostile keys, values, clients and titles stay text', () => {
   );
 });
 
-test('the page loads nothing from anywhere', () => {
+test('the page loads no external resources', () => {
   const html = pageOf(stale);
   assert.doesNotMatch(html, /https?:|\bsrc=|\bhref=|@import|url\(/);
   assert.match(html, /default-src 'none'/);
 });
 
-test('the script of the page holds every function of its modules', () => {
+test("the page's script contains every function of its modules", () => {
   const script = pageScript();
   const folder = join(import.meta.dirname, 'report');
   const files = readdirSync(folder).filter((name) => /^page-(?!style)[a-z]+\.js$/.test(name));

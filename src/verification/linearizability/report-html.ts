@@ -11,8 +11,8 @@ import * as theme from './report/page-theme.ts';
 import { reportData } from './report/report-data.ts';
 
 /**
- * A page that shows a history and what was found out about it: one HTML file that loads nothing else. `title`
- * names the history, for instance by its file.
+ * Renders a history and its check result as a self-contained HTML page. `title` names the history, for
+ * example by its file name.
  */
 export function reportHtml(title: string, history: History, result: CheckResult): string {
   const data = JSON.stringify(reportData(title, history, result));
@@ -38,17 +38,20 @@ new Page(JSON.parse(document.getElementById('data').textContent)).start();
 `;
 }
 
-/** The program of the page: the functions and classes of its modules, as they were compiled. */
+/** Returns the page's script: the compiled functions and classes of its modules. */
 export function pageScript(): string {
   const parts = [layout, theme, camera, draw, panels, main].flatMap((each) =>
     Object.values(each).map(String),
   );
   const script = parts.join('\n');
-  assert(!script.includes('</') && !script.includes('<!--'), 'nothing in the script ends the script');
+  assert(
+    !script.includes('</') && !script.includes('<!--'),
+    'the script must not contain text that closes its element',
+  );
   return script;
 }
 
-/** JSON that a script element can hold: no text in it can end the element. */
+/** Escapes JSON so that no text in it can close the script element. */
 function escapeJson(json: string): string {
   return json.replaceAll('<', String.raw`\u003c`);
 }
@@ -69,18 +72,18 @@ const BODY = `<nav id="side">
 <div id="faults" hidden></div>
 <div id="explanation"></div>
 <div id="tools">
-<button id="go">Go to where it ends</button>
-<span class="pair"><button id="even" class="on" title="each call and return takes the same room">By event</button><button id="clock" title="room in proportion to time">By time</button></span>
+<button id="go">Go to violation</button>
+<span class="pair"><button id="even" class="on" title="space calls and returns evenly">By event</button><button id="clock" title="space events in proportion to time">By time</button></span>
 <span class="pair"><button id="out" title="zoom out">−</button><button id="in" title="zoom in">+</button></span>
 <button id="all">All</button>
 <span id="legend">
-<span><i class="write"></i>write</span><span><i class="read"></i>read</span><span><i class="path"></i>order of effect</span>
-<span><i class="no"></i>no place</span><span><i class="later"></i>after that, or not placed</span><span><i class="left"></i>left out</span>
+<span><i class="write"></i>write</span><span><i class="read"></i>read</span><span><i class="path"></i>linearization</span>
+<span><i class="no"></i>violation</span><span><i class="later"></i>later or not ordered</span><span><i class="left"></i>omitted</span>
 </span>
 </div>
 <canvas id="overview"></canvas>
 <canvas id="timeline"></canvas>
-<div id="help">wheel: zoom · drag: move · <kbd>shift</kbd>+wheel: sideways · <kbd>←</kbd> <kbd>→</kbd> <kbd>↑</kbd> <kbd>↓</kbd> move · <kbd>+</kbd> <kbd>-</kbd> zoom · <kbd>n</kbd> <kbd>p</kbd> next and previous in the order · <kbd>e</kbd> where it ends · <kbd>f</kbd> all</div>
+<div id="help">wheel: zoom · drag: pan · <kbd>shift</kbd>+wheel: sideways · <kbd>←</kbd> <kbd>→</kbd> <kbd>↑</kbd> <kbd>↓</kbd> pan · <kbd>+</kbd> <kbd>-</kbd> zoom · <kbd>n</kbd> <kbd>p</kbd> next and previous operation · <kbd>e</kbd> go to violation · <kbd>f</kbd> show all</div>
 </main>
-<section id="order-panel"><h2>Order, with the state after each</h2><div id="order"><div id="order-rows"></div></div></section>
+<section id="order-panel"><h2>Linearization and resulting states</h2><div id="order"><div id="order-rows"></div></div></section>
 <div id="tip" class="tip" hidden></div>`;

@@ -5,36 +5,36 @@ import { EventList, LinkedList } from './linked-list.ts';
 import { Symmetry } from './symmetry.ts';
 import { isOptional, type Candidate, type Guide, type Model, type PreparedModel } from './models/model.ts';
 
-/** What is known after some steps; `open` means that the search is not through. */
+/** The result after some steps. `open` means that the search has not finished. */
 export type SearchVerdict = 'ok' | 'illegal' | 'open';
 
-/** The candidates of one configuration are tried in this order. */
+/** The classes of candidates, in the order in which they are tried in each configuration. */
 type Phase = 'observers' | 'others' | 'optional';
 
-/** A state and its number in a map. */
+/** The estimated memory for one state and its ID in a map. */
 const STATE_BYTES = 200;
 
 interface Frame<State> {
   readonly i: number;
   readonly before: State;
   readonly phase: Phase;
-  /** There is no need to try anything else in its place. */
+  /** True if backtracking need not try any alternative to this operation. */
   readonly isForced: boolean;
 }
 
 /**
- * The search for a legal order of the operations on one object: the algorithm of Wing and Gong ("Testing and
- * Verifying Concurrent Objects", 1993) as improved by Lowe ("Testing for linearizability", 2017): a depth-first
- * search over a linked list of calls and returns, which places one operation after the other, undoes what led
- * nowhere, and remembers configurations that it has seen. Departures: observers are placed at once and for good,
- * optional operations are tried last, of
- * operations that do the same only one is tried, and a guide cuts hopeless branches. It runs in slices and holds no clock.
+ * Searches for a legal order of the operations on one object, using the algorithm of Wing and Gong ("Testing
+ * and Verifying Concurrent Objects", 1993) as improved by Lowe ("Testing for linearizability", 2017). It is a
+ * depth-first search over a linked list of calls and returns that places one operation at a time, backtracks,
+ * and remembers visited configurations. Differences from the papers: observers are placed immediately and
+ * without alternatives, optional operations are tried last, only one of several equivalent operations is
+ * tried, and a guide prunes hopeless branches. The search runs in slices and uses no clock.
  */
 export class Search<State> {
   readonly #model: PreparedModel<State>;
   readonly #guide: Guide<State>;
   readonly #symmetry: Symmetry;
-  /** `#mandatory[e]` and `#optional[o]`: the candidate with that number among its kind, in order of call. */
+  /** The indexes of the mandatory and the optional candidates, each in order of call. */
   readonly #mandatory: readonly number[];
   readonly #optional: readonly number[];
   readonly #candidates: readonly Candidate[];
@@ -53,7 +53,7 @@ export class Search<State> {
   #isExhausted = false;
   #stepsTaken = 0;
 
-  /** `isContradictory`: it is known that there is no legal order. */
+  /** `isContradictory` means that the caller already knows that there is no legal order. */
   constructor(model: PreparedModel<State>, candidates: readonly Candidate[], isContradictory = false) {
     this.#model = model;
     this.#guide = model.guide();
@@ -80,17 +80,17 @@ export class Search<State> {
     return this.#stepsTaken;
   }
 
-  /** Bytes of memory that grow with the search, nearly. */
+  /** The approximate size of the data that grows during the search, in bytes. */
   get bytes(): number {
     return this.#seen.bytes + this.#stateIds.size * STATE_BYTES;
   }
 
-  /** The candidates placed so far, in their order; all of them, apart from optional ones, once the verdict is `ok`. */
+  /** The candidates placed so far, in order. Once the verdict is `ok`, this includes every mandatory one. */
   get order(): number[] {
     return this.#stack.map(({ i }) => i);
   }
 
-  /** Goes on for at most `steps` steps. */
+  /** Continues the search for at most `steps` steps. */
   run(steps: number): SearchVerdict {
     for (let left = steps; left > 0;) {
       if (this.#isExhausted) return 'illegal';
@@ -107,7 +107,7 @@ export class Search<State> {
 
   #tryMandatory(): void {
     if (!this.#events.isCall(this.#cursor)) {
-      // Whatever comes next must come before this return; behind it there is no candidate.
+      // The next operation must precede this return, so there are no candidates beyond it.
       if (this.#phase === 'observers') this.#enter('others', this.#events.first());
       else this.#enter('optional', this.#optionalList.first());
       return;
@@ -127,7 +127,7 @@ export class Search<State> {
     this.#cursor = this.#optionalList.next(this.#cursor);
   }
 
-  /** When the next operation must have taken effect: the first return of one that has not. */
+  /** The time by which the next operation must take effect: the earliest return of an unplaced one. */
   readonly #deadlineMs = (): number => {
     let element = this.#events.first();
     while (this.#events.isCall(element)) element = this.#events.next(element);
@@ -219,7 +219,7 @@ export class Search<State> {
   }
 }
 
-/** A search for the operations on one key, which starts with all that is known of them. */
+/** Narrows the intervals of one key's operations and starts a search over them. */
 export function openSearch(
   model: Model,
   candidates: readonly Candidate[],

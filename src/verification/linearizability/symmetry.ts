@@ -1,7 +1,7 @@
 import { LinkedList } from './linked-list.ts';
 import { isOptional, type Candidate } from './models/model.ts';
 
-/** Operations that do the same, in order of call; only the unplaced ones are in the lists. */
+/** Equivalent operations, in order of call. The linked lists hold only the unplaced ones. */
 interface Twins {
   readonly mandatory: readonly number[];
   readonly mandatoryList: LinkedList;
@@ -10,17 +10,17 @@ interface Twins {
 }
 
 /**
- * Of several operations that do the same and could come next, only one has to be tried: the one that returns
- * first. In any legal order that takes another one first, the two can change places.
+ * Symmetry reduction. If several equivalent operations could come next, only the one that returns first needs
+ * to be tried: in any legal order that starts with another, the two can be swapped.
  */
 export class Symmetry {
   readonly #candidates: readonly Candidate[];
-  /** Of each candidate, if others do the same. */
+  /** Each candidate's group of equivalent operations, if it has one. */
   readonly #twins: (Twins | undefined)[];
-  /** Place in the list of its twins, from 1 on. */
+  /** Each candidate's 1-based position in its group's list. */
   readonly #place: Int32Array;
 
-  /** `effectOf` is equal for candidates that do the same, and undefined for those that nothing else is like. */
+  /** `effectOf` returns equal IDs for equivalent candidates, and undefined for unique ones. */
   constructor(candidates: readonly Candidate[], effectOf: (i: number) => string | number | undefined) {
     this.#candidates = candidates;
     this.#twins = new Array<Twins | undefined>(candidates.length).fill(undefined);
@@ -46,7 +46,10 @@ export class Symmetry {
     if (twins !== undefined) this.#listOf(twins, i).restore(this.#place[i] as number);
   }
 
-  /** Whether another operation can stand for candidate `i` now. `deadlineMs()` is when the next one must have taken effect. */
+  /**
+   * Whether an equivalent operation can be tried instead of candidate `i`. `deadlineMs()` is the time by
+   * which the next operation must take effect.
+   */
   isNeedless(i: number, deadlineMs: () => number): boolean {
     const twins = this.#twins[i];
     if (twins === undefined) return false;

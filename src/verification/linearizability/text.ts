@@ -1,7 +1,7 @@
 /**
- * Keys and values as histories hold them: strings that stand for bytes. Bytes that are valid UTF-8 are their
- * text; others are a lone surrogate, which no text contains, followed by one character for each byte. So equal
- * bytes are equal strings, and nothing else is.
+ * A key or value in a history: a string that represents bytes. Valid UTF-8 is stored as its text. Other bytes
+ * are stored as a lone surrogate, which no valid text contains, followed by one character per byte. Two
+ * strings are therefore equal exactly if their bytes are.
  */
 export type Text = string;
 
@@ -9,7 +9,7 @@ const RAW = '\ud800';
 const surrogates = /\p{Surrogate}/u;
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The text that stands for `bytes`. */
+/** Encodes bytes as a `Text`. */
 export function textOfBytes(bytes: Uint8Array): Text {
   try {
     return strictDecoder.decode(bytes);
@@ -18,35 +18,35 @@ export function textOfBytes(bytes: Uint8Array): Text {
   }
 }
 
-/** The bytes that `text` stands for. */
+/** Decodes a `Text` to its bytes. */
 export function bytesOfText(text: Text): Buffer {
   return isRaw(text) ? Buffer.from(text.slice(1), 'latin1') : Buffer.from(text, 'utf8');
 }
 
-/** Whether `text` stands for bytes that are no UTF-8. */
+/** Whether `text` represents bytes that are not valid UTF-8. */
 export function isRaw(text: Text): boolean {
   return text.startsWith(RAW);
 }
 
-/** Whether a string of a JSON file is Unicode that has bytes; a lone surrogate has none. */
+/** Whether a string from a JSON file can be encoded as UTF-8, that is, has no lone surrogate. */
 export function isWellFormed(text: string): boolean {
   return !surrogates.test(text);
 }
 
-/** The text of one's bytes and the other's behind them. */
+/** Concatenates the bytes of two texts. */
 export function joinTexts(first: Text, second: Text): Text {
   if (!isRaw(first) && !isRaw(second)) return first + second;
   return textOfBytes(Buffer.concat([bytesOfText(first), bytesOfText(second)]));
 }
 
-/** One character for each byte: the form in which texts can be joined and compared by prefix, whatever their bytes. */
+/** Converts a text to one character per byte, so that any texts can be concatenated and compared by prefix. */
 export function byteString(text: Text): string {
   return isRaw(text) ? text.slice(1) : Buffer.from(text, 'utf8').toString('latin1');
 }
 
 const SHOWN_MAX = 60;
 
-/** A text for people: quoted and escaped, shortened in its middle, bytes that are no UTF-8 as base64. */
+/** Formats a text for display: quoted, escaped, and shortened in the middle. Invalid UTF-8 is shown as base64. */
 export function showText(text: Text): string {
   if (isRaw(text)) return `base64 ${shorten(bytesOfText(text).toString('base64'))}`;
   return JSON.stringify(shorten(text));
@@ -58,7 +58,7 @@ function shorten(text: string): string {
   return `${text.slice(0, half)}…${text.slice(-half)}`;
 }
 
-/** A client that is only a number is called one. */
+/** Formats a client's name for display, prefixing a bare number with "client". */
 export function clientName(client: string): string {
   return /^\d+$/.test(client) ? `client ${client}` : client;
 }

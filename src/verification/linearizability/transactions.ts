@@ -2,13 +2,13 @@ import type { Invocation, KeyInvocation, OperationKind, OperationResult } from '
 import { isRead } from './kinds.ts';
 import type { Text } from './text.ts';
 
-/** What a transaction does, by whether its conditions held. */
+/** Returns the steps that a transaction runs, given whether its conditions held. */
 export const takenWay = (
   { ifHeld = [], otherwise = [] }: KeyInvocation,
   held: boolean,
 ): readonly Invocation[] => (held ? ifHeld : otherwise);
 
-/** The keys that an operation names: a transaction may name one more than once, or none. */
+/** Yields the keys that an operation mentions. A transaction may mention a key several times, or none at all. */
 export function* keysOf({
   kind,
   key,
@@ -21,7 +21,7 @@ export function* keysOf({
   for (const step of [...ifHeld, ...otherwise]) yield* keysOf(step);
 }
 
-/** A transaction under the first key that it names. */
+/** Builds a transaction whose `key` is the first key that it mentions. */
 export function transactionOf(asked: Omit<KeyInvocation, 'kind'>): Invocation {
   const invocation = { ...asked, kind: 'transaction', key: '' } as const;
   const [key] = keysOf(invocation);
@@ -29,11 +29,11 @@ export function transactionOf(asked: Omit<KeyInvocation, 'kind'>): Invocation {
   return { ...invocation, key };
 }
 
-/** Whether it can have changed something if nobody knows what was answered. */
+/** Whether an operation with an unknown outcome can have changed anything. */
 export const mayChange = ({ kind, ifHeld = [], otherwise = [] }: Invocation): boolean =>
   kind === 'transaction' ? [...ifHeld, ...otherwise].some(mayChange) : !isRead(kind);
 
-/** What was asked of a single key, and answered. */
+/** A request on a single key, and its result. */
 export interface KeyAnswer {
   readonly key: Text;
   readonly kind: OperationKind;
@@ -41,7 +41,10 @@ export interface KeyAnswer {
   readonly result: OperationResult | undefined;
 }
 
-/** All that an operation was answered, key by key: by the operations of a batch, and the steps that a transaction did. */
+/**
+ * Yields an operation's results key by key, including each operation of a batch and each executed step of a
+ * transaction.
+ */
 export function* answersOf(asked: Invocation, result: OperationResult | undefined): Generator<KeyAnswer> {
   const { key, kind, value, ops } = asked;
   if (kind === 'transaction') {

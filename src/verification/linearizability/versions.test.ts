@@ -14,7 +14,7 @@ const getm = (key: string, span: Span, version: number): Operation =>
 const missing = (key: string, span: Span): Operation =>
   operation('r', span, { kind: 'get', key }, { status: 'not-found' });
 
-test('one version for two changes is a fault, on one key or on two', () => {
+test('two writes with the same version are a fault, on one key or on two', () => {
   for (const key of ['x', 'y']) {
     const { verdict, versionFaults } = check([set('x', [0, 9], 4), set(key, [0, 9], 4)]);
     assert.equal(verdict, 'illegal');
@@ -25,12 +25,12 @@ test('one version for two changes is a fault, on one key or on two', () => {
   }
 });
 
-test('versions that count key by key may repeat on another key', () => {
+test('per-key versions may repeat on another key', () => {
   assert.equal(check([set('x', [0, 9], 4), set('y', [0, 9], 4)], { versionScope: 'key' }).verdict, 'ok');
   assert.equal(check([set('x', [0, 9], 4), set('x', [0, 9], 4)], { versionScope: 'key' }).verdict, 'illegal');
 });
 
-test('a later change of another key has a greater version', () => {
+test('a later write to another key must have a higher version', () => {
   assert.equal(check([set('x', [0, 1], 4), set('y', [2, 3], 5)]).verdict, 'ok');
   const { verdict, versionFaults } = check([set('x', [0, 1], 4), set('y', [2, 3], 3)]);
   assert.equal(verdict, 'illegal');
@@ -42,7 +42,7 @@ test('a later change of another key has a greater version', () => {
   assert.equal(check([set('x', [0, 3], 4), set('y', [2, 5], 3)]).verdict, 'ok');
 });
 
-test('what was seen by a read is over before a change that is called later', () => {
+test('a write called after a read must have a higher version than the read saw', () => {
   const lost = operation('b', [0], { kind: 'set', key: 'x', value: '9' });
   assert.equal(check([lost, getm('x', [1, 2], 9), set('y', [3, 4], 10)]).verdict, 'ok');
   assert.equal(check([lost, getm('x', [1, 2], 9), set('y', [3, 4], 8)]).verdict, 'illegal');
@@ -57,8 +57,8 @@ test('one version seen on two keys is a fault', () => {
   );
 });
 
-test('versions carry the order of changes from one key to the other', () => {
-  // y changed before x did, as its version is smaller, so a read behind the change of x must see it.
+test('versions impose the order of writes across keys', () => {
+  // y has the lower version, so it was written before x. A read after the write of x must see it.
   const changes = [set('y', [0, 100], 5), set('x', [0, 10], 6)];
   assert.equal(check([...changes, missing('y', [11, 12])]).verdict, 'illegal');
   assert.equal(check([...changes, getm('y', [11, 12], 5)]).verdict, 'ok');

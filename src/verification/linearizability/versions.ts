@@ -5,29 +5,29 @@ import { joinKeys } from './partition.ts';
 import { clientName, showText, type Text } from './text.ts';
 import { answersOf } from './transactions.ts';
 
-/** Two operations whose versions cannot both be, whatever the order of the rest. */
+/** Two operations whose versions contradict each other, regardless of the order of the rest. */
 export interface VersionFault {
   readonly kind: 'duplicate' | 'order';
-  /** Their places in the history. */
+  /** The indexes of the two operations in the history. */
   readonly operations: readonly [number, number];
   readonly message: string;
 }
 
-/** Where an operation shows that a version existed. */
+/** An operation's evidence that a version existed. */
 interface Sighting {
   readonly version: number;
   readonly key: Text;
-  /** Its place in the list of candidates. */
+  /** The operation's index in the list of candidates. */
   readonly i: number;
   readonly isWrite: boolean;
 }
 
 /**
- * Versions grow with every change, so they tell the order in which changes took effect, over all keys that share
- * a counter. This narrows the time in which each operation took effect: a change comes after the call of every
- * change with a smaller version, and before the return of every operation that made or saw a greater one. What
- * is left is checked key by key, and the order between keys is in it. Returns the narrowed candidates, or faults
- * when some operation has no time left.
+ * Versions increase with every write, so they reveal the order of writes across all keys that share a
+ * counter. This narrows each operation's interval: a write follows the call of every write with a lower
+ * version, and precedes the return of every operation that wrote or saw a higher one. The narrowed intervals
+ * carry the cross-key order, so keys can then be checked separately. Returns the narrowed candidates, or
+ * faults if some interval becomes empty.
  */
 export function narrowByVersion(
   candidates: readonly Candidate[],
@@ -47,7 +47,7 @@ export function narrowByVersion(
   const faults: VersionFault[] = [];
   const objectOf = joinKeys(candidates);
   for (const sightings of groups.values()) {
-    // Of one version, the write comes before the reads.
+    // Within one version, sort the write before the reads.
     sightings.sort((a, b) => a.version - b.version || Number(b.isWrite) - Number(a.isWrite) || a.i - b.i);
     faults.push(...duplicates(sightings, candidates, objectOf));
     if (faults.length === 0) faults.push(...narrowGroup(sightings, candidates, narrowed));
@@ -55,7 +55,7 @@ export function narrowByVersion(
   return faults.length > 0 ? faults : narrowed;
 }
 
-/** The versions that the operation, or those that it consists of, made or saw. */
+/** Returns the versions that the operation or its parts wrote or saw. */
 function versionsIn(operation: Operation): { version: number; key: Text; isWrite: boolean }[] {
   return [...answersOf(operation, operation.result)].flatMap(({ kind, key, result }) =>
     result?.version === undefined
@@ -64,7 +64,7 @@ function versionsIn(operation: Operation): { version: number; key: Text; isWrite
   );
 }
 
-/** `objectOf`: keys that transactions tie together may have got a version together. */
+/** Finds versions that were used twice. Keys that `objectOf` links through transactions may share a version. */
 function duplicates(
   sightings: readonly Sighting[],
   candidates: readonly Candidate[],
@@ -78,20 +78,20 @@ function duplicates(
     if (!sighting.isWrite && objectOf(before.key) === objectOf(sighting.key)) continue;
     if (a === b && a.operation.kind === 'transaction') continue;
     const message = sighting.isWrite
-      ? `version ${sighting.version} was given to two changes`
+      ? `version ${sighting.version} was assigned to two writes`
       : `version ${sighting.version} was seen on two keys`;
     faults.push({ kind: 'duplicate', operations: [a.index, b.index], message });
   }
   return faults;
 }
 
-/** Narrows the candidates of one counter in place, and returns those that have no time left. */
+/** Narrows the candidates of one version counter in place. Returns a fault for each empty interval. */
 function narrowGroup(
   sightings: Sighting[],
   candidates: readonly Candidate[],
   narrowed: Candidate[],
 ): VersionFault[] {
-  // Upwards: the write, among those with a version up to this one, that was called last.
+  // Ascending pass: find the last-called write among those with a version up to this one.
   const lastCalled: Candidate[] = [];
   let last: Candidate | undefined;
   for (const [n, { i, isWrite }] of sightings.entries()) {
@@ -99,7 +99,7 @@ function narrowGroup(
     if (isWrite && (last === undefined || candidate.callMs > last.callMs)) last = candidate;
     lastCalled[n] = last ?? candidate;
   }
-  // Downwards: the operation, among those that show this version or a greater one, that returned first.
+  // Descending pass: find the first operation to return among those with this version or a higher one.
   const faults = new Map<string, VersionFault>();
   let first: Candidate | undefined;
   for (const [n, { i, isWrite }] of [...sightings.entries()].toReversed()) {
@@ -107,7 +107,7 @@ function narrowGroup(
     if (first === undefined || candidate.returnMs < first.returnMs) first = candidate;
     const called = lastCalled[n] as Candidate;
     const returned = isWrite ? first : candidate;
-    // A batch shows several versions.
+    // A batch has several versions, so it may have been narrowed already.
     const known = narrowed[i] as Candidate;
     const callMs = Math.max(known.callMs, called.callMs);
     const returnMs = Math.min(known.returnMs, returned.returnMs);

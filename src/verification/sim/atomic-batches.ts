@@ -12,14 +12,14 @@ import { writeOp, writeResult } from './operations.ts';
 
 const TTL_MS_MAX = 2_000;
 
-/** A batch that was drawn. */
+/** A randomly drawn batch. */
 export interface DrawnBatch {
   readonly ops: readonly WriteOp[];
-  /** Puts its end into the history. */
+  /** Records the batch's outcome in the history. */
   readonly end: (outcome: readonly WriteResult[] | 'not-applied' | 'unknown') => void;
 }
 
-/** Atomic batches on one key, most of which depend on the version that somebody saw last, and the history of them. */
+/** Draws atomic batches on one key and records their history. Most depend on the last version that a client saw. */
 export class AtomicBatches {
   readonly #key: string;
   readonly #recorder: HistoryRecorder;
@@ -62,7 +62,8 @@ export class AtomicBatches {
   ): void {
     if (outcome === 'not-applied') return call.fail();
     if (outcome === 'unknown') return call.unknown();
-    // Nothing is done. A world lets a batch write little anew, so that long values come to this.
+    // A batch that is too large has no effect. Simulations use a low limit on rewritten bytes so that large
+    // values reach it.
     if (outcome.some(({ status }) => status === 'too-large')) return call.fail();
     const results = outcome.map((result, i) => writeResult('versioned', asked[i] as KeyInvocation, result));
     const isDone = results.every(

@@ -3,19 +3,19 @@ import type { SimProcess } from './process.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { WorkloadServer } from './workload-request.ts';
 
-/** How a request ended: with an answer; surely without any effect; or nobody knows. */
+/** The outcome of a request: a response, a definite failure, or unknown. */
 export type Ending<Answer> = Answer | 'failed' | 'unknown';
 
 export interface CallingClient {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
-  /** After which the client gives up. */
+  /** How long the client waits before it gives up. */
   readonly timeoutMs: number;
 }
 
 /**
- * Takes a request of a client to a server, and the answer back: `ask` runs in the process of the server, if there is one. `done` is called
- * once.
+ * Carries a client's request to a server and the response back. `ask` runs in the server's process if it is
+ * up. `done` is called exactly once.
  */
 export function callServer<Answer>(
   { scheduler, prng, timeoutMs }: CallingClient,

@@ -5,7 +5,10 @@ import { CounterLog } from './counter-log.ts';
 import { HashChain } from './hash-chain.ts';
 import { TokenLog } from './token-log.ts';
 
-/** Increments by 5 at 0 to 10 ms and by 3 at 20 to 30 ms that gave these results, with one by 7 of unknown fate. */
+/**
+ * Logs an increment by 5 (0 to 10 ms) and one by 3 (20 to 30 ms) with these results, and one by 7 with an
+ * unknown outcome.
+ */
 function counted(first: number, second: number): CounterLog {
   const log = new CounterLog();
   log.called(5, 0).ok(first, 10);
@@ -14,29 +17,29 @@ function counted(first: number, second: number): CounterLog {
   return log;
 }
 
-test('results of increments are those of one order, with what is of unknown fate in it or not', () => {
+test('counter results are accepted whether or not an increment with an unknown outcome took effect', () => {
   assert.equal(counted(5, 8).check(8), null);
   assert.equal(counted(5, 15).check(15), null);
   assert.equal(counted(5, 8).check(15), null, 'late, but once');
 });
 
-test('an increment that is lost, doubled or out of its time shows', () => {
-  assert.match(counted(5, 5).check(5) ?? '', /gave 5, though another one gave 5/);
-  assert.match(counted(8, 3).check(8) ?? '', /after a later one was answered with less/);
-  assert.match(counted(5, 15).check(22) ?? '', /added twice/);
-  assert.match(counted(5, 8).check(7) ?? '', /is 7 in the end, and was 8/);
+test('a lost, duplicated or reordered increment is detected', () => {
+  assert.match(counted(5, 5).check(5) ?? '', /returned 5, but another returned 5/);
+  assert.match(counted(8, 3).check(8) ?? '', /but a later one returned less/);
+  assert.match(counted(5, 15).check(22) ?? '', /applied twice/);
+  assert.match(counted(5, 8).check(7) ?? '', /is 7, but it had reached 8/);
 });
 
-test('an increment that surely failed must not count', () => {
+test('an increment that definitely failed must not count', () => {
   const log = new CounterLog();
   log.called(4, 0).failed();
   assert.equal(log.check(0), null);
-  assert.match(log.check(4) ?? '', /added twice/);
+  assert.match(log.check(4) ?? '', /applied twice/);
 });
 
 const hash = (old: string, value: string): string => `${fnv1a(Buffer.from(old), Buffer.from(value))}`;
 
-test('a chain of hashes shows calls that were lost, doubled or swapped', () => {
+test('a hash chain detects lost, duplicated and swapped calls', () => {
   const one = hash('', '1');
   const two = hash(one, '2');
   const chain = new HashChain();
@@ -47,7 +50,7 @@ test('a chain of hashes shows calls that were lost, doubled or swapped', () => {
   assert.ok(!chain.answered('3', one), 'the second call is lost');
 });
 
-test('a call of unknown fate takes effect at any later time, at most once, or never', () => {
+test('a call with an unknown outcome takes effect at most once, at any later time', () => {
   const answered = (old: string, value = '2'): boolean => {
     const chain = new HashChain();
     chain.unknown('1');
@@ -70,12 +73,12 @@ function tokens(): TokenLog {
   return log;
 }
 
-test('confirmed tokens stand there once and in order, those of unknown fate at most once', () => {
+test('acknowledged tokens must appear once and in order, and unknown ones at most once', () => {
   assert.equal(tokens().check('k', 'a.1;a.2;'), null);
   assert.equal(tokens().check('k', 'a.4;a.1;a.2;'), null);
-  assert.match(tokens().check('k', 'a.1;') ?? '', /a\.2; was confirmed and is lost/);
+  assert.match(tokens().check('k', 'a.1;') ?? '', /a\.2; was acknowledged but has been lost/);
   assert.match(tokens().check('k', 'a.2;a.1;') ?? '', /out of order/);
   assert.match(tokens().check('k', 'a.1;a.2;a.2;') ?? '', /appended twice/);
-  assert.match(tokens().check('k', 'a.1;a.2;a.3;') ?? '', /was said to have failed/);
-  assert.match(tokens().check('k', 'a.1;a.2;b.1;') ?? '', /nobody appended b\.1;/);
+  assert.match(tokens().check('k', 'a.1;a.2;a.3;') ?? '', /is present although its append failed/);
+  assert.match(tokens().check('k', 'a.1;a.2;b.1;') ?? '', /b\.1; was never appended/);
 });

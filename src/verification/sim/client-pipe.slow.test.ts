@@ -13,7 +13,7 @@ import { peerWireFormat } from './wire-format.ts';
 const SERVER = 1;
 const CLIENT = -1;
 
-/** One server that answers what it gets twice, and one client. */
+/** A client and a server that echoes everything twice. */
 class Bench {
   readonly scheduler = new Scheduler();
   readonly network: SimNetwork;
@@ -92,7 +92,7 @@ class Bench {
   }
 }
 
-test('bytes arrive in both directions, complete and in order, over a network that loses and delays', () => {
+test('bytes arrive complete and in order in both directions over a lossy network', () => {
   for (let seed = 0; seed < 20; seed++) {
     const bench = new Bench(seed, UNRELIABLE_NETWORK);
     const pipe = bench.connect();
@@ -104,7 +104,7 @@ test('bytes arrive in both directions, complete and in order, over a network tha
   }
 });
 
-test('a written buffer may be used again', () => {
+test('a buffer can be reused after it is written', () => {
   const bench = new Bench(1);
   const pipe = bench.connect();
   const bytes = Buffer.from('a');
@@ -114,7 +114,7 @@ test('a written buffer may be used again', () => {
   assert.equal(bench.received, 'aa');
 });
 
-test('what waits behind a partition arrives when it is healed', () => {
+test('data sent during a partition arrives after it heals', () => {
   const bench = new Bench(2);
   const pipe = bench.connect();
   bench.run();
@@ -127,7 +127,7 @@ test('what waits behind a partition arrives when it is healed', () => {
   assert.equal(bench.received, 'xx');
 });
 
-test('a server that does not read holds bytes back; one that reads again gets them in order', () => {
+test('a paused server receives the buffered bytes in order when it resumes', () => {
   const bench = new Bench(3);
   const pipe = bench.connect();
   bench.run();
@@ -141,7 +141,7 @@ test('a server that does not read holds bytes back; one that reads again gets th
   assert.equal(bench.received, '1122');
 });
 
-test('a server that is down, or takes nobody, is told apart from one that is cut off', () => {
+test('a client can distinguish a stopped, a full and a partitioned server', () => {
   const down = new Bench(4);
   down.killServer();
   down.connect();
@@ -161,7 +161,7 @@ test('a server that is down, or takes nobody, is told apart from one that is cut
   assert.deepEqual(cut.events, []);
 });
 
-test('the end of either side is seen at the other, once', () => {
+test('each side sees the other close exactly once', () => {
   const cases: [(bench: Bench, pipe: ClientPipe) => void, string[]][] = [
     [(_bench, pipe) => pipe.close(), ['closed: ended', 'server: closed', 'server: released']],
     [(bench) => bench.killServer(), ['closed: connection reset']],

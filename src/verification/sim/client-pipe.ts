@@ -6,12 +6,12 @@ import { PipeServerEnd } from './pipe-server-end.ts';
 import type { SimProcess } from './process.ts';
 import type { Scheduling } from './scheduler.ts';
 
-/** Where a client runs. */
+/** The machine and process that a client runs in. */
 export interface PipeClient {
-  /** What partitions call its machine: no server's id. */
+  /** The client's ID in network partitions. It differs from all server IDs. */
   readonly id: number;
   readonly process: SimProcess;
-  /** The name in the certificate that it shows; absent: it shows none. */
+  /** The name in the client's certificate, if it presents one. */
   readonly certificate?: string;
 }
 
@@ -26,11 +26,11 @@ export class ClientPipe implements ClientStream {
   readonly #toServer: PipeLine;
   readonly #toClient: PipeLine;
   #isClosed = false;
-  /** The server's process that the connection came to, and the end there once it was taken. */
+  /** The server process that received the connection, and the server's end once it has accepted. */
   #acceptor: SimProcess | null = null;
   #serverEnd: PipeServerEnd | null = null;
 
-  /** Starts to connect. */
+  /** Starts connecting. */
   constructor(
     network: SimNetwork,
     scheduler: Scheduling,
@@ -57,7 +57,7 @@ export class ClientPipe implements ClientStream {
     this.#client.process.after(0, () => this.#end(null));
   }
 
-  /** The wish to connect has come to the server. */
+  /** Called when the connection request reaches the server. */
   #knock(): void {
     const { process } = this.#server;
     if (process === null) return this.#tell(() => this.#end(refused()));

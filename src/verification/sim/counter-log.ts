@@ -2,15 +2,15 @@ interface Increment {
   readonly by: number;
   readonly callMs: number;
   returnMs: number;
-  /** Null while it is not known whether it happened. */
+  /** The counter's new value, or null while the outcome is unknown. */
   result: number | null;
 }
 
-/** Increments of one counter, and what each said the counter was then. */
+/** Records the increments of one counter and the value that each returned. */
 export class CounterLog {
   readonly #increments: Increment[] = [];
 
-  /** Somebody is about to add `by`, more than 0. Returns what to call with the result; never, if it surely failed. */
+  /** Records that a client is about to add a positive `by`. Returns callbacks for success and for definite failure. */
   called(by: number, callMs: number): { ok(result: number, returnMs: number): void; failed(): void } {
     const increment: Increment = { by, callMs, returnMs: Infinity, result: null };
     this.#increments.push(increment);
@@ -21,8 +21,8 @@ export class CounterLog {
   }
 
   /**
-   * What is wrong with the results, and with the value in the end; null if they are those of one order of all that were
-   * confirmed, each in its time, with no more in between than the others add up to.
+   * Checks that the acknowledged increments form one order consistent with real time, and that increments
+   * with unknown outcomes can explain all gaps up to the final value. Returns the violation, or null.
    */
   check(final: number): string | null {
     const confirmed = this.#increments.filter(({ result }) => result !== null);
@@ -33,15 +33,14 @@ export class CounterLog {
     let latestCallMs = -Infinity;
     for (const { by, callMs, returnMs, result } of confirmed) {
       const others = (result as number) - value - by;
-      if (others < 0) return `an increment by ${by} gave ${result}, though another one gave ${value}`;
+      if (others < 0) return `an increment by ${by} returned ${result}, but another returned ${value}`;
       spare -= others;
       value = result as number;
-      if (returnMs < latestCallMs)
-        return `an increment gave ${result} after a later one was answered with less`;
+      if (returnMs < latestCallMs) return `an increment returned ${result}, but a later one returned less`;
       latestCallMs = Math.max(latestCallMs, callMs);
     }
     spare -= final - value;
-    if (final < value) return `the counter is ${final} in the end, and was ${value}`;
-    return spare < 0 ? `the counter is ${final} in the end: something was added twice` : null;
+    if (final < value) return `the final counter value is ${final}, but it had reached ${value}`;
+    return spare < 0 ? `the final counter value is ${final}: an increment was applied twice` : null;
   }
 }

@@ -6,19 +6,19 @@ import type { VulnerableCluster } from './membership-faults.ts';
 import type { SimServer } from './sim-server.ts';
 import type { WorldOptions } from './world-options.ts';
 
-/** Where the replica keeps what the log says of the members. */
+/** The key under which the replica stores the membership records from the log. */
 const MEMBERSHIP_KEY = `${namespaces.replica}membership`;
 const LOG_FOLDER = 'data/log';
 
-/** A cluster whose servers come back when they have lost something. */
+/** A cluster that can restart or rebuild servers after data loss. */
 interface RecoveringCluster extends VulnerableCluster {
-  /** Configurations that are or may come into use. */
+  /** The configurations that are in use or may come into use. */
   confs(): readonly ConfState[];
   startAfter(server: SimServer, delayMs: number): void;
   rebuildAfter(server: SimServer, delayMs: number): void;
 }
 
-/** Takes what servers hold durably, from so few that every majority still has everything. */
+/** Destroys durable data, on so few servers that every quorum still has all of it. */
 export class DataLoss {
   readonly #cluster: RecoveringCluster;
   readonly #prng: Prng;
@@ -30,7 +30,7 @@ export class DataLoss {
     this.#world = world;
   }
 
-  /** Empties the data folder of a server; it comes back with it, and is rebuilt some time later. */
+  /** Empties a server's data directory. The server restarts with it and is rebuilt later. */
   wipe(server: SimServer): string | null {
     if (!this.#mayTake(server) || !this.#isKnown(server) || this.#mayFound(server)) return null;
     server.wipe();
@@ -39,7 +39,7 @@ export class DataLoss {
     return `of ${server.id}`;
   }
 
-  /** Changes a bit or more of a byte that the server's log surely had durable, while it runs or after killing it. */
+  /** Corrupts one byte in the durable part of a server's log, either while it runs or after killing it. */
   damage(server: SimServer): string | null {
     if (!this.#mayTake(server) || !this.#isFounded(server)) return null;
     if (this.#prng.chance(0.7)) {
@@ -60,15 +60,16 @@ export class DataLoss {
     return this.#prng.float() * this.#world.faultLengthMsMax;
   }
 
-  /** Whether the cluster can do without the server, too, whatever configuration it comes to. */
+  /** Whether the cluster can also lose this server, in every configuration that it may reach. */
   #mayTake(server: SimServer): boolean {
     if (!server.isIntact) return false;
     return this.#cluster.survives(this.#cluster.confs(), (each) => each === server || !each.isIntact);
   }
 
   /**
-   * Whether the server and those that are empty now could found a second cluster: where new servers do not wait for all,
-   * and the others, removed ones among them, are not heard of for as long as they wait.
+   * Whether this server and the currently empty ones could bootstrap a second cluster. That is possible if
+   * new servers do not wait for all others, and hear from none of them (including removed ones) while they
+   * wait.
    */
   #mayFound(server: SimServer): boolean {
     const servers = this.#cluster.servers.filter(({ isOutside }) => !isOutside);
@@ -76,13 +77,13 @@ export class DataLoss {
     return this.#world.replica.foundingWaitMs !== Infinity && empty.length * 2 > servers.length;
   }
 
-  /** Whether another server knows a cluster that the server can be rebuilt from: before that all new ones may have to meet. */
+  /** Whether another server knows a cluster to rebuild this one from. Before that, all new servers may have to meet. */
   #isFounded(server: SimServer): boolean {
     const others = this.#cluster.servers.filter((other) => other !== server && other.isIntact);
     return others.some(({ open }) => (open?.replica.status().clusterId ?? '') !== '');
   }
 
-  /** Whether all others have applied the record that ties the server to its data folder. */
+  /** Whether all other servers have applied the record that binds this server to its data directory. */
   #isKnown(server: SimServer): boolean {
     const others = this.#cluster.servers.filter((other) => other !== server && other.isIntact);
     return others.every((other) => knowsFolderOf(other, server));
@@ -90,7 +91,8 @@ export class DataLoss {
 
   #placeToDamage({ disk }: SimServer): { path: string; offset: number } | null {
     if (!disk.image().has(`${LOG_FOLDER}/hard-state`)) return null;
-    // Power may yet take back what says how far the log was durable: then the damage looks like a torn tail.
+    // A power loss could still undo the record of how much of the log is durable, making the damage look like
+    // a torn tail.
     if (disk.unsyncedSectors().some(({ path }) => path.startsWith(LOG_FOLDER))) return null;
     const { segments, knownDurable } = readLog(disk.peek(), LOG_FOLDER);
     const whole = segments.filter(({ header }) => header.sequence <= knownDurable.segment);
@@ -101,7 +103,7 @@ export class DataLoss {
   }
 }
 
-/** Whether the server runs and has applied the record that ties the other one to its data folder. */
+/** Whether the first server is running and has applied the record that binds the second to its data directory. */
 export function knowsFolderOf({ open }: SimServer, { member }: SimServer): boolean {
   const bytes = open?.store.get(MEMBERSHIP_KEY);
   return bytes !== undefined && Buffer.from(bytes).includes(`"${member}":`);

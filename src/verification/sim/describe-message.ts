@@ -2,7 +2,7 @@ import { isServerMessage, type PeerMessage } from '../../net/transport.ts';
 import { describeViewMessage, describeServerMessage } from '../../primary-backup/describe.ts';
 import { describeMessage } from '../../raft/describe.ts';
 
-/** A message between two machines in one line, for people. */
+/** Formats a message between two machines as one line of the trace. */
 export function describePeerMessage(from: number, to: number, message: PeerMessage): string {
   switch (message.type) {
     case 'Forward':

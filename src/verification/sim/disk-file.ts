@@ -1,23 +1,24 @@
 import type { Prng } from '../../base/prng.ts';
 import type { FileReader } from '../../wal/vfs.ts';
 
-/** What a disk writes as a whole. */
+/** The unit in which the disk writes. */
 export const SECTOR_BYTES = 512;
 
-/** How one unsynced sector came through a loss of power. */
+/** What happens to one unsynced sector in a power loss. */
 export interface SectorFate {
-  /** 0 is what was durable, 1 the oldest unsynced version, `versions` the newest. */
+  /** The version that survives: 0 is the durable one, 1 the oldest unsynced one, and `versions` the newest. */
   readonly version: number;
-  /** Set when the sector is torn: bytes before it are of `version`, the rest of the version before it. */
+  /**
+   * For a torn sector, the offset of the tear: earlier bytes come from `version`, the rest from the previous version.
+   */
   readonly tornAt: number | null;
 }
 
 const blank = new Uint8Array(SECTOR_BYTES);
 
 /**
- * The contents of one file in two states: as a process reads it (page cache), and as it lies on the disk. A
- * sector between the two keeps all versions since its last sync, because the system may have written any of
- * them back.
+ * The contents of one file, both as a process reads it (the page cache) and as it is on disk. An unsynced
+ * sector keeps all its versions since the last sync, because the kernel may have written back any of them.
  */
 export class DiskFile {
   size = 0;
@@ -40,7 +41,7 @@ export class DiskFile {
     return result;
   }
 
-  /** Writes to the page cache; `reaches` says for each sector whether a write that is cut short reached it. */
+  /** Writes to the page cache. For an interrupted write, `reaches` decides which sectors are written. */
   write(bytes: Uint8Array, position: number, reaches: (sector: number) => boolean): void {
     for (let done = 0; done < bytes.length;) {
       const at = position + done;
@@ -70,7 +71,7 @@ export class DiskFile {
     this.size = size;
   }
 
-  /** What a sync that starts now will make durable. */
+  /** Starts a sync and returns the function that makes the current contents durable. */
   beginSync(): () => void {
     const size = this.size;
     const versions = [...this.#unsynced].map(([number, list]) => [number, list.at(-1) ?? blank] as const);
@@ -87,8 +88,8 @@ export class DiskFile {
   }
 
   /**
-   * A sync that fails: the system takes the pages for clean, though only some of them reached the disk. Those
-   * that did not are lost at the next loss of power, whatever is synced until then.
+   * Simulates a failed sync: the kernel marks the pages clean although only some reached the disk. The others
+   * are lost at the next power loss, even after later syncs.
    */
   failSync(prng: Prng): void {
     for (const [number, list] of this.#unsynced) {
@@ -97,14 +98,17 @@ export class DiskFile {
     this.#unsynced.clear();
   }
 
-  /** Sectors that a loss of power may lose, in their order, with the count of their unsynced versions. */
+  /** Returns the sectors that a power loss may affect, in order, with the number of unsynced versions of each. */
   unsyncedSectors(): { sector: number; versions: number }[] {
     return [...this.#unsynced]
       .map(([sector, list]) => ({ sector, versions: list.length }))
       .sort((a, b) => a.sector - b.sector);
   }
 
-  /** Loss of power: what is on the disk becomes what is read. `keepSize` says whether an unsynced size survived. */
+  /**
+   * Simulates a power loss: the cache is replaced by what is on disk. `keepSize` decides whether an unsynced
+   * size survives.
+   */
   losePower(fate: (sector: number, versions: number) => SectorFate, keepSize: () => boolean): void {
     for (const { sector, versions } of this.unsyncedSectors()) {
       const { version, tornAt } = fate(sector, versions);
@@ -122,7 +126,7 @@ export class DiskFile {
     }
   }
 
-  /** Changes bytes where they lie, on the disk and in the cache: damage, not a write. */
+  /** Corrupts a byte in place, both on disk and in the cache. */
   damage(position: number, change: (byte: number) => number): void {
     const number = Math.floor(position / SECTOR_BYTES);
     const from = position - number * SECTOR_BYTES;
@@ -133,7 +137,7 @@ export class DiskFile {
     }
   }
 
-  /** Sets the contents as if they had been there and durable always. */
+  /** Sets the contents as if they had always been durable. */
   fill(bytes: Uint8Array): void {
     this.write(bytes, 0, () => true);
     this.size = bytes.length;
@@ -153,7 +157,7 @@ export class DiskFile {
   }
 }
 
-/** Bytes as a file that is only read. */
+/** Wraps bytes as a read-only file. */
 export function readerOf(bytes: Uint8Array): FileReader {
   return {
     size: () => bytes.length,

@@ -34,7 +34,7 @@ function finish(
 ): Error | null {
   let result: Error | null | undefined;
   operation((error) => (result = error));
-  assert.equal(result, undefined, 'a callback is never called inside the call');
+  assert.equal(result, undefined, 'the callback is never called synchronously');
   assert.ok(scheduler.runUntil(() => result !== undefined, Infinity));
   assert.ok(result !== undefined);
   return result;
@@ -61,7 +61,7 @@ test('a process reads what it wrote, at any position and length', () => {
   assert.ok(file.read(1_000, 100).every((byte) => byte === 0));
 });
 
-test('a loss of power takes what was not synced and keeps what was', () => {
+test('a power loss drops unsynced data and keeps synced data', () => {
   const bench = benchOf({ lostSectorChance: 1, lostFolderOperationChance: 1 });
   const file = bench.vfs.open('a/b/file', true);
   bench.vfs.syncDirectory('a/b');
@@ -78,7 +78,7 @@ test('a loss of power takes what was not synced and keeps what was', () => {
   assert.equal(text(vfs.open('a/b/file', false)), 'durable');
 });
 
-test('the death of a process keeps what it wrote, and what is under way may be cut short', () => {
+test('a process crash keeps completed writes, and may leave a write in flight partial', () => {
   let whole = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const bench = benchOf({}, seed);
@@ -94,7 +94,7 @@ test('the death of a process keeps what it wrote, and what is under way may be c
   assert.ok(whole > 0 && whole < 40);
 });
 
-test('an unsynced sector may come out as any version that it had, torn or whole', () => {
+test('an unsynced sector can survive as any of its versions, torn or whole', () => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 200; seed++) {
     const { disk, vfs } = benchOf({ lostFolderOperationChance: 0 }, seed);
@@ -111,7 +111,7 @@ test('an unsynced sector may come out as any version that it had, torn or whole'
   assert.deepEqual([...seen].sort(), ['a', 'b', 'ba', 'c', 'cb']);
 });
 
-test('folder operations are lost one by one until the folder is synced', () => {
+test('directory operations can be lost individually until the directory is synced', () => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 60; seed++) {
     const { disk, vfs } = benchOf({}, seed);
@@ -125,7 +125,7 @@ test('folder operations are lost one by one until the folder is synced', () => {
   assert.deepEqual([...seen].sort(), ['more,new', 'more,old', 'new', 'old']);
 });
 
-test('a sync covers the writes that were done before it, not those that come while it is under way', () => {
+test('a sync covers earlier writes, but not those made while it is in flight', () => {
   const bench = benchOf({ lostSectorChance: 1 });
   const file = bench.vfs.open('a/b/file', true);
   bench.vfs.syncDirectory('a/b');
@@ -138,7 +138,7 @@ test('a sync covers the writes that were done before it, not those that come whi
   assert.equal(text(bench.disk.mount().open('a/b/file', false)), 'first ');
 });
 
-test('after a failed sync a second one makes nothing durable', () => {
+test('repeating a failed sync does not make the data durable', () => {
   let lost = 0;
   for (let seed = 1; seed <= 20; seed++) {
     const bench = benchOf({ syncErrorChance: 1 }, seed);
@@ -156,7 +156,7 @@ test('after a failed sync a second one makes nothing durable', () => {
   assert.ok(lost > 0 && lost < 20);
 });
 
-test('a full disk refuses growth and nothing else', () => {
+test('a full disk rejects only operations that need more space', () => {
   const bench = benchOf({}, 1, 2_000);
   const file = bench.vfs.open('a/b/file', true);
   file.writeSync([Buffer.alloc(1_500)], 0);
@@ -179,7 +179,7 @@ test('a full disk refuses growth and nothing else', () => {
   assert.equal(bench.disk.counts.noSpace, 3);
 });
 
-test('damage changes the byte on the disk, and no crash undoes it', () => {
+test('corruption changes the byte on disk and survives a power loss', () => {
   const { disk, vfs } = benchOf({ lostFolderOperationChance: 0 });
   const file = vfs.open('a/b/file', true);
   file.writeSync([Buffer.from('abc')], 0);
@@ -191,7 +191,7 @@ test('damage changes the byte on the disk, and no crash undoes it', () => {
   assert.equal(text(disk.mount().open('a/b/file', false)), 'acc');
 });
 
-test('what belonged to a dead process does nothing more', () => {
+test('the mount and files of a crashed process cannot be used', () => {
   const bench = benchOf();
   const file = bench.vfs.open('a/b/file', true);
   bench.disk.crashProcess();

@@ -3,20 +3,20 @@ import type { Prng } from '../../base/prng.ts';
 import type { Done, Vfs, VfsFile } from '../../wal/vfs.ts';
 import { DiskFile, SECTOR_BYTES, readerOf, type SectorFate } from './disk-file.ts';
 
-/** How a simulated disk misbehaves. May be changed while it runs. */
+/** The fault settings of a simulated disk. They can be changed at any time. */
 export interface DiskFaults {
-  /** Bounds between which the time of one operation is drawn. */
+  /** The ranges from which operation latencies are drawn. */
   writeMsMin: number;
   writeMsMax: number;
   syncMsMin: number;
   syncMsMax: number;
-  /** How often an operation takes `stallMs` longer. */
+  /** The probability that an operation takes `stallMs` longer. */
   stallChance: number;
   stallMs: number;
-  /** How often a write, a sync of a file or a sync of a folder fails with EIO. Blocking operations never do. */
+  /** The probability that a write, or a file or directory sync, fails with EIO. Blocking operations never do. */
   writeErrorChance: number;
   syncErrorChance: number;
-  /** How often a loss of power loses an unsynced sector, tears it, or loses an unsynced folder operation. */
+  /** The probability that a power loss drops an unsynced sector, tears it, or drops an unsynced directory operation. */
   lostSectorChance: number;
   tornSectorChance: number;
   lostFolderOperationChance: number;
@@ -24,14 +24,17 @@ export interface DiskFaults {
 
 export interface SimDiskOptions {
   readonly prng: Prng;
-  /** Runs the callback later; what was scheduled for a process that has crashed does nothing. */
+  /** Runs the callback later, unless its process has crashed by then. */
   readonly schedule: (delayMs: number, callback: () => void) => unknown;
-  /** Bytes of all files together before writes fail with ENOSPC; may be changed through `SimDisk.capacityBytes`. */
+  /**
+   * The total size of all files beyond which writes fail with ENOSPC. It can be changed through
+   * `SimDisk.capacityBytes`.
+   */
   readonly capacityBytes?: number;
   readonly faults?: Partial<DiskFaults>;
 }
 
-/** Decides a loss of power where a test wants to, instead of the random numbers. */
+/** Lets a test decide what survives a power loss, instead of the random generator. */
 export interface CrashChoices {
   readonly sector?: (path: string, sector: number, versions: number) => SectorFate;
   readonly keepsDirectoryOperation?: (description: string) => boolean;
@@ -72,7 +75,7 @@ const QUICK: DiskFaults = {
 
 type Names = Map<string, DiskFile>;
 
-/** A change of names in a folder that is not synced yet. */
+/** A directory change that has not been synced yet. */
 interface FolderOperation {
   readonly folder: string;
   readonly description: string;
@@ -88,7 +91,7 @@ interface WriteUnderWay {
 const folderOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 const notFound = (path: string): Error => Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' });
 
-/** What a disk that misbehaves reports. */
+/** An error caused by an injected disk fault. */
 class DiskFault extends Error {
   readonly code: 'ENOSPC' | 'EIO';
 
@@ -98,14 +101,14 @@ class DiskFault extends Error {
   }
 }
 
-/** Whether an error comes from a disk that misbehaved, whatever was made of it on the way. */
+/** Whether an error, or any error in its chain of causes, is an injected disk fault. */
 export const isByDiskFault = (error: unknown): boolean =>
   error instanceof DiskFault || (error instanceof Error && isByDiskFault(error.cause));
 
 /**
- * A disk in memory that outlives the processes that use it. Each process mounts it anew; after a crash nothing
- * that belongs to an older mount happens any more. All chance comes from the injected generator, so that the
- * same seed gives the same disk.
+ * An in-memory disk that outlives the processes that use it. Each process mounts it, and a crash cancels all
+ * operations of the old mount. All randomness comes from the injected generator, so the same seed gives the
+ * same behaviour.
  */
 export class SimDisk {
   readonly faults: DiskFaults;
@@ -126,7 +129,7 @@ export class SimDisk {
     folderOperationsLost: 0,
     damagedBytes: 0,
   };
-  /** Called before every blocking change of the disk: may crash the process there by throwing. */
+  /** Called before every blocking change to the disk. It can throw to crash the process at that point. */
   onBlockingChange: () => void = () => undefined;
   readonly #prng: Prng;
   readonly #schedule: SimDiskOptions['schedule'];
@@ -144,32 +147,32 @@ export class SimDisk {
     this.faults = { ...QUICK, ...options.faults };
   }
 
-  /** Bytes of all files. */
+  /** The total size of all files. */
   get usedBytes(): number {
     let bytes = 0;
     for (const file of this.#names.values()) bytes += file.size;
     return bytes;
   }
 
-  /** The file system for one life of a process; those given out before are dead from now on. */
+  /** Returns the file system for a new process and invalidates all earlier mounts. */
   mount(): Vfs {
     this.#mount++;
     return this.#view(this.#mount);
   }
 
-  /** The file system as the process sees it that uses it now. */
+  /** Returns the file system as the current process sees it. */
   peek(): Vfs {
     return this.#view(this.#mount);
   }
 
-  /** The process dies, the system lives: the page cache survives, a write under way may be cut short. */
+  /** Simulates a process crash: the page cache survives, and writes in flight may be partial. */
   crashProcess(): void {
     this.counts.processCrashes++;
     this.#mount++;
     this.#cutWritesShort();
   }
 
-  /** Power fails: of what was not synced, sectors and folder operations survive by chance, or as `choices` says. */
+  /** Simulates a power loss: unsynced sectors and directory operations survive at random, or as `choices` decides. */
   losePower(choices: CrashChoices = {}): void {
     this.counts.powerLosses++;
     this.#mount++;
@@ -193,27 +196,27 @@ export class SimDisk {
     this.#names = new Map(this.#durableNames);
   }
 
-  /** The system writes back what was not synced, as it does after a while. */
+  /** Writes back all unsynced data, as the kernel eventually does. */
   writeBack(): void {
     for (const file of this.#names.values()) file.beginSync()();
   }
 
-  /** What a loss of power could take now: for tests that try every case. */
+  /** Returns the sectors that a power loss could affect now, for tests that try every case. */
   unsyncedSectors(): { path: string; sector: number; versions: number }[] {
     return [...this.#names]
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .flatMap(([path, file]) => file.unsyncedSectors().map((unsynced) => ({ path, ...unsynced })));
   }
 
-  /** Changes one byte where it lies, as a disk does that goes bad. */
+  /** Corrupts one byte in place, as a failing disk would. */
   damage(path: string, position: number, change: (byte: number) => number): void {
     const file = this.#names.get(path);
-    assert(file !== undefined && position < file.size, `${path} has a byte ${position} to damage`);
+    assert(file !== undefined && position < file.size, `${path} has no byte ${position} to damage`);
     this.counts.damagedBytes++;
     file.damage(position, change);
   }
 
-  /** Everything is gone, durably. Only while no process uses the disk. */
+  /** Erases the disk durably. No process may be using it. */
   wipe(): void {
     this.#mount++;
     this.#names.clear();
@@ -229,7 +232,7 @@ export class SimDisk {
     return new Map([...this.#names].map(([path, file]) => [path, file.read(0, file.size)]));
   }
 
-  /** Puts the files of an image on this disk, durable. */
+  /** Stores the files of an image durably on this disk. */
   load(image: ReadonlyMap<string, Uint8Array>): void {
     for (const [path, bytes] of image) {
       const file = new DiskFile();
@@ -257,7 +260,7 @@ export class SimDisk {
 
   #cutWritesShort(): void {
     for (const write of this.#writesUnderWay) {
-      // One draw a sector: buffers of one write may share it.
+      // Draw once per sector, because several buffers of a write may share one.
       const drawn = new Map<number, boolean>();
       const reaches = (sector: number): boolean => {
         const reached = drawn.get(sector) ?? this.#prng.chance(0.5);
@@ -364,7 +367,7 @@ export class SimDisk {
   }
 
   #view(mount: number): Vfs {
-    const alive = (): void => assert(mount === this.#mount, 'a process that crashed does nothing more');
+    const alive = (): void => assert(mount === this.#mount, 'a crashed process must not use the disk');
     const lookUp = (path: string): DiskFile => {
       alive();
       const file = this.#names.get(path);
@@ -453,7 +456,7 @@ export class SimDisk {
   }
 
   #handle(mount: number, file: DiskFile): VfsFile {
-    const alive = (): void => assert(mount === this.#mount, 'a process that crashed does nothing more');
+    const alive = (): void => assert(mount === this.#mount, 'a crashed process must not use the disk');
     return {
       size: () => file.size,
       read: (position, length) => file.read(position, length),

@@ -1,4 +1,4 @@
-/** What went wrong in a world: a promise of the system was broken. */
+/** Thrown when a simulation finds that one of the system's guarantees was violated. */
 export class SimFailure extends Error {
   override readonly name = 'SimFailure';
 }

@@ -7,19 +7,21 @@ import type { FaultKind, WorldOptions } from './world-options.ts';
 
 const WALL_OFFSET_MS_MAX = 3_600_000;
 
-/** The machines that faults are done to. */
+/** The cluster that faults are injected into. */
 export interface FaultTarget<Machine extends SimMachine<OpenParts> = SimMachine<OpenParts>> {
   readonly network: SimNetwork;
   readonly machines: readonly Machine[];
-  /** The one that orders what clients write, if there is one. */
+  /** Returns the leader or primary, if there is one. */
   leader(): Machine | null;
   /** Starts the machine later, unless it is held down then. */
   startAfter(machine: Machine, delayMs: number): void;
-  /** Does a fault that only this kind of cluster knows, to the machine if it concerns one: tells what was done, or null. */
+  /**
+   * Injects a fault that is specific to this kind of cluster. Returns a description, or null if it was not possible.
+   */
   special(kind: FaultKind, machine: Machine, prng: Prng): string | null;
 }
 
-/** Does to a cluster what a world's rates say, until it is stopped; then it can heal everything. */
+/** Injects faults into a cluster at the simulation's rates until it is stopped, and can then heal them all. */
 export class FaultInjector<Machine extends SimMachine<OpenParts>> {
   readonly counts: Partial<Record<FaultKind, number>> = {};
   readonly #cluster: FaultTarget<Machine>;
@@ -44,12 +46,12 @@ export class FaultInjector<Machine extends SimMachine<OpenParts>> {
     for (const [kind, rate] of Object.entries(world.rates)) this.#plan(kind as FaultKind, rate);
   }
 
-  /** No new faults; what lasts goes on until `heal`. */
+  /** Stops injecting faults. Current faults last until `heal`. */
   stop(): void {
     this.#active = false;
   }
 
-  /** Ends everything that lasts. Processes that are down stay down. */
+  /** Ends all current faults. Processes that are down stay down. */
   heal(): void {
     this.#active = false;
     const { network, machines: servers } = this.#cluster;
@@ -94,7 +96,7 @@ export class FaultInjector<Machine extends SimMachine<OpenParts>> {
     this.#transcript.add(`fault: ${kind} ${told}`);
   }
 
-  /** What was done, or null if it could not be. */
+  /** Injects one fault. Returns a description, or null if it was not possible. */
   #do(kind: FaultKind): string | null {
     const { network, machines: servers } = this.#cluster;
     const prng = this.#prng;

@@ -13,7 +13,7 @@ const COUNTER = 'counter';
 
 type Outcome = Ending<readonly WriteResult[]>;
 
-/** A client of this kind: its chances, and the key that it changes by put-hash. */
+/** One client: its random generator, and the key that it updates with put-hash. */
 interface Seat {
   readonly name: string;
   readonly prng: Prng;
@@ -23,7 +23,7 @@ interface Seat {
   chains: number;
 }
 
-/** Clients that use every operation which the models of histories do not know: counters, hash chains, leases and others. */
+/** Clients for operations that the recorded histories do not cover: counters, hash chains, leases and others. */
 export class FurtherClients {
   readonly #cluster: ClientCluster;
   readonly #scheduler: Scheduler;
@@ -72,7 +72,9 @@ export class FurtherClients {
     const apart = machine === undefined ? null : this.#twins.check(machine);
     if (apart !== null) return apart;
     const broken = this.#seats.find(({ chain, chainKey }) => !chain.mayBe(this.#valueOf(chainKey)));
-    return broken === undefined ? null : `${broken.chainKey} is not the checksum of what was put there`;
+    return broken === undefined
+      ? null
+      : `the value of ${broken.chainKey} is not the hash of the values written to it`;
   }
 
   #valueOf(key: string): string {
@@ -120,7 +122,7 @@ export class FurtherClients {
     this.#send(seat, [{ op: 'put-hash', key, value: Buffer.from(value) }], (outcome) => {
       if (outcome === 'unknown') chain.unknown(value);
       else if (outcome !== 'failed' && !chain.answered(value, textOf(outcome[0])))
-        this.#wrong ??= `${key}: a put-hash found a value that no calls make`;
+        this.#wrong ??= `${key}: put-hash returned a value that no order of calls can produce`;
     });
   }
 
@@ -140,7 +142,7 @@ export class FurtherClients {
     });
   }
 
-  /** As one request to a random server; `done` is called once, then the client goes on. */
+  /** Sends the operations as one request to a random server. Calls `done` once, then schedules the next request. */
   #send(seat: Seat, ops: readonly WriteOp[], done: (outcome: Outcome) => void): void {
     const { prng } = seat;
     const { clientTimeoutMs: timeoutMs, requestTimeoutMs } = this.#world;
@@ -167,7 +169,7 @@ export class FurtherClients {
   }
 }
 
-/** What the result carries belongs to the store: it is not kept beyond the callback. */
+/** Copies a result's value, which belongs to the store and is valid only during the callback. */
 const copyOf = (result: WriteResult): WriteResult =>
   result.value === undefined ? result : { ...result, value: Uint8Array.from(result.value) };
 

@@ -7,10 +7,10 @@ const KEYS = 6;
 const TTL_MS_MAX = 3_000;
 const keyRows = table.filter(({ hasKey }) => hasKey);
 
-/** Draws operations of every kind: what they do must only be the same on all servers. */
+/** Draws operations of every kind. Their results are not checked, except that all servers must reach the same state. */
 export class FurtherOperations {
   readonly #prng: Prng;
-  /** Leases that were granted, the last ones. */
+  /** The most recently granted leases. */
   #leases: number[] = [];
   readonly #draws: Draws;
 
@@ -19,7 +19,7 @@ export class FurtherOperations {
     this.#draws = {
       key: () => `more-${prng.below(KEYS)}`,
       value: () => Buffer.from(String(prng.below(1_000))),
-      // Changes of users have clients of their own.
+      // Separate clients make the access changes.
       change: () => null,
       transaction: () => null,
       flags: () => prng.below(9),
@@ -35,7 +35,7 @@ export class FurtherOperations {
     this.#leases = [...this.#leases.slice(-3), lease];
   }
 
-  /** One to four operations. */
+  /** Draws one to four operations. */
   draw(): Op[] {
     return Array.from({ length: 1 + this.#prng.below(4) }, () => this.#draw());
   }

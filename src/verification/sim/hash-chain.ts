@@ -1,29 +1,31 @@
 import { fnv1a } from '../../base/fnv1a.ts';
 
-/** Calls of unknown fate on one chain before its owner begins another one: their orders are all tried. */
+/**
+ * The number of calls with unknown outcomes after which a client starts a new chain, since all their orders are tried.
+ */
 const OPEN_MAX = 4;
 
 const hashOf = (old: string, value: string): string => `${fnv1a(Buffer.from(old), Buffer.from(value))}`;
 
 /**
- * A key that one client alone changes by put-hash, one call after the other. Each value is a checksum over all calls
- * before, so that a call that was lost or executed twice shows in the next answer.
+ * A key that a single client updates with sequential put-hash calls. Each value is a hash of all earlier
+ * calls, so a lost or duplicated call shows in the next response.
  */
 export class HashChain {
-  /** What the value may be, with the calls that may still take effect. */
+  /** The possible values, each with the calls that may still take effect. */
   #states: { readonly value: string; readonly open: readonly string[] }[] = [{ value: '', open: [] }];
 
-  /** Whether to begin another chain. */
+  /** True if so many outcomes are unknown that the client should start a new chain. */
   get isTangled(): boolean {
     return this.#states.some(({ open }) => open.length > OPEN_MAX);
   }
 
-  /** Nobody knows whether and when the call takes effect. */
+  /** Records a call that may take effect at any later time, or never. */
   unknown(value: string): void {
     this.#states = this.#states.map((state) => ({ ...state, open: [...state.open, value] }));
   }
 
-  /** The call was executed and found `old`; false if that cannot be. */
+  /** Records a call that returned `old`. Returns false if that is impossible. */
   answered(value: string, old: string): boolean {
     this.#states = this.#reachable()
       .filter((state) => state.value === old)
@@ -31,12 +33,12 @@ export class HashChain {
     return this.#states.length > 0;
   }
 
-  /** Whether the value may be this in the end. */
+  /** Whether `value` is a possible final value. */
   mayBe(value: string): boolean {
     return this.#reachable().some((state) => state.value === value);
   }
 
-  /** All states after any of the open calls, in any order. */
+  /** Returns all states reachable by applying any of the open calls in any order. */
   #reachable(): { value: string; open: readonly string[] }[] {
     const found = new Map<string, { value: string; open: readonly string[] }>();
     const visit = (value: string, open: readonly string[]): void => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { KvraftError } from '../../base/errors.ts';
 import { Stage } from './scenarios/stage.ts';
 
-/** A cluster of one, after its server has found its disk full and gone on. */
+/** Returns a single-server cluster that has run out of disk space and then been given more. */
 function afterFullDisk(): Stage {
   const stage = new Stage(1, { servers: 1 });
   stage.startAll();
@@ -15,21 +15,21 @@ function afterFullDisk(): Stage {
   return stage;
 }
 
-test('a fault of a disk excuses the death that it causes', () => {
+test('an exit caused by an injected disk fault does not fail the simulation', () => {
   const stage = afterFullDisk();
   const server = stage.leader();
   server.disk.faults.syncErrorChance = 1;
   stage.clients.send('c', server, { kind: 'append', key: 'k', value: 'x' }, () => undefined);
-  stage.until('it ends', () => !server.isUp);
+  stage.until('the server exits', () => !server.isUp);
 });
 
-test('it excuses no other death', () => {
+test('an unrelated exit after a disk fault fails the simulation', () => {
   const stage = afterFullDisk();
   const die = (): never => {
     throw new KvraftError('STORE_DAMAGED', 'the state is not what it was');
   };
   assert.throws(
     () => stage.leader().run(die),
-    /^SimFailure: server 1 died without a reason: the state is not what it was$/,
+    /^SimFailure: server 1 died although no fault was injected: the state is not what it was$/,
   );
 });

@@ -20,46 +20,46 @@ import { SimProcess, type ClockSkew } from './process.ts';
 import type { Scheduling } from './scheduler.ts';
 import type { WorldOptions } from './world-options.ts';
 
-/** Thrown where a process crashes in the middle of what it does; ends the event. */
+/** Thrown to abort the current event when a process crashes in the middle of it. */
 class Crashed extends Error {}
 
-/** The parts of a server that its machine has to know. */
+/** The parts of a server that its machine needs access to. */
 export interface OpenParts {
   readonly replica: { stop(): void };
   readonly wal: Wal;
   readonly store: Store;
 }
 
-/** What a machine tells the world that it lives in. */
+/** The events that a machine reports to the simulation. */
 export interface MachineEvents<Machine> {
-  /** Called after everything that happened in the machine's process. */
+  /** Called after every event in the machine's process. */
   observe(machine: Machine): void;
   started(machine: Machine): void;
-  /** The process ended, for `reason`; of its own accord, if nobody who will start it again had asked for it. */
+  /** The process has exited. `ownAccord` is true unless the caller that ended it will also restart it. */
   ended(machine: Machine, reason: string, ownAccord: boolean): void;
   sent(machine: Machine, message: PeerMessage): void;
-  /** The state machine stands at a further position. */
+  /** The state machine has advanced to `position`. */
   advanced(machine: Machine, position: Position): void;
-  /** Something that no fault excuses. */
+  /** Reports a failure that no injected fault explains. */
   fail(message: string, cause?: unknown): never;
   log(machine: Machine, text: string): void;
 }
 
-/** What of a world a machine needs to know. */
+/** The simulation options that a machine uses. */
 export type MachineWorld = Pick<
   WorldOptions,
   'clockDrift' | 'crashPointChance' | 'disk' | 'replica' | 'segmentBytes' | 'checkpointBytes' | 'sessionTtlMs'
 > &
   Partial<Pick<WorldOptions, 'requestTimeoutMs' | 'sessionsMax' | 'changeLogBytesMax' | 'mixesReleases'>> & {
-    /** Instead of the little ones of worlds; what is left out is as in production. */
+    /** Replaces the simulation's small key-value limits. Omitted limits have their production values. */
     readonly kvLimits?: Partial<KvOptions>;
-    /** Likewise. */
+    /** Replaces the simulation's small history limits. */
     readonly historyLimits?: HistoryLimits;
   };
 
 export interface MachineOptions<Machine> {
   readonly serverId: number;
-  /** By which partitions know it; absent: as its server. */
+  /** The machine's ID in network partitions. Defaults to the server ID. */
   readonly machine?: number;
   readonly world: MachineWorld;
   readonly scheduler: Scheduling;
@@ -68,14 +68,14 @@ export interface MachineOptions<Machine> {
   readonly events: MachineEvents<Machine>;
 }
 
-/** What a process that starts is given of its machine. */
+/** The dependencies that a machine provides to a starting process. */
 export interface Surroundings {
   readonly vfs: Vfs;
   readonly clock: Clock;
   readonly transport: SimTransport;
   readonly prng: Prng;
   readonly logger: Logger;
-  /** The newest release that its program knows. */
+  /** The newest format release that the process's build supports. */
   readonly release: number;
   readonly openStore: (folder: string) => Store;
   readonly onFatal: (error: Error) => void;
@@ -83,14 +83,14 @@ export interface Surroundings {
 
 /** One run of a process. */
 interface Run<Open> {
-  /** The newest release that its program knows. */
+  /** The newest format release that the process's build supports. */
   release: number;
   readonly process: SimProcess;
   stopping: boolean;
   open: Open | null;
 }
 
-/** One machine: a disk that stays, and processes on it that come and go. What they run is production code. */
+/** A simulated machine: a persistent disk, and a succession of processes that run production code. */
 export abstract class SimMachine<Open extends OpenParts> {
   readonly id: number;
   readonly disk: SimDisk;
@@ -99,13 +99,13 @@ export abstract class SimMachine<Open extends OpenParts> {
   #run: Run<Open> | null = null;
   /** Each start picks a build between this release and the newest one. */
   #oldestRelease: number;
-  /** Called when the process is gone: connections of clients break. */
+  /** Callbacks that run when the process exits, to break client connections. */
   readonly #onEnd = new Set<() => void>();
-  /** Whether processes die in the middle of blocking changes. */
+  /** Whether processes can crash in the middle of blocking disk operations. */
   crashPointsOn = true;
-  /** It said that it is damaged. */
+  /** The error message, if the server refused to run because its data is damaged. */
   refusal: string | null = null;
-  /** What its disk was told to be durable when it was last alive; holds over restarts. */
+  /** The state that was durable when the last process ended. It must survive a restart. */
   promised: DurableState = { term: 0, votedFor: NO_MEMBER, lastIndex: 0 };
 
   protected constructor(options: MachineOptions<SimMachine<Open>>) {
@@ -125,13 +125,13 @@ export abstract class SimMachine<Open extends OpenParts> {
     };
   }
 
-  /** Opens what runs here; it is started right after. */
+  /** Opens the server's components. `begin` is called right afterwards. */
   protected abstract opened(surroundings: Surroundings, process: SimProcess): Open;
 
-  /** Starts what was opened. */
+  /** Starts the components that `opened` returned. */
   protected abstract begin(open: Open): void;
 
-  /** Whether an error at the start or later is excused by what was done to the machine: it then refuses to run. */
+  /** Whether an injected fault explains this fatal error. If so, the machine refuses to run from then on. */
   protected excuses(_code: unknown, _wasOpen: boolean): boolean {
     return false;
   }
@@ -152,13 +152,13 @@ export abstract class SimMachine<Open extends OpenParts> {
     return this.#run?.open ?? null;
   }
 
-  /** What a message that leaves now may promise. */
+  /** The state that is durable now, and that outgoing messages may therefore rely on. */
   get durable(): DurableState {
     const open = this.open;
     return open === null ? this.promised : durableOf(open, open.wal.synced.lastIndex);
   }
 
-  /** Starts a process on the disk; nothing happens when one runs. */
+  /** Starts a process on the disk, unless one is already running. */
   start(): void {
     if (this.#run !== null || this.refusal !== null) return;
     const { scheduler } = this.#machine;
@@ -168,7 +168,7 @@ export abstract class SimMachine<Open extends OpenParts> {
     this.#perform(process, () => this.#open(run));
   }
 
-  /** The newest program runs here, now and after every start. */
+  /** Switches to the newest build, now and for all later starts. */
   upgrade(): void {
     this.#oldestRelease = RELEASE;
     if (this.#run === null || this.#run.release === RELEASE) return;
@@ -183,13 +183,13 @@ export abstract class SimMachine<Open extends OpenParts> {
     this.#end('crash', false);
   }
 
-  /** Power fails: what was not synced may be gone. */
+  /** Simulates a power loss: unsynced data may be lost. */
   losePower(choices: CrashChoices = {}): void {
     this.disk.losePower(choices);
     this.#end('power loss', false);
   }
 
-  /** Ends as on a signal: finishes what is under way and closes everything. */
+  /** Shuts down gracefully, as on a signal: finishes work in progress and closes everything. */
   stop(): void {
     const run = this.#run;
     if (run?.open == null || run.stopping) return;
@@ -205,21 +205,21 @@ export abstract class SimMachine<Open extends OpenParts> {
     });
   }
 
-  /** Runs in the machine's process, now, if there is one. */
+  /** Runs the callback immediately in the machine's process, if there is one. */
   run(callback: () => void): void {
     if (this.#run !== null) this.#perform(this.#run.process, callback);
   }
 
-  /** Calls back once when the process is gone; returns how to take that back. */
+  /** Calls back once when the process exits. Returns a function that cancels the callback. */
   onEnd(callback: () => void): () => void {
     this.#onEnd.add(callback);
     return () => this.#onEnd.delete(callback);
   }
 
-  /** The process is about to be gone. */
+  /** Called just before the process exits. */
   protected ending(): void {
     const open = this.open;
-    // A write that replaces entries may be on the disk in part.
+    // A write that replaces entries may be only partly on disk.
     if (open !== null)
       this.promised = durableOf(open, Math.min(open.wal.synced.lastIndex, open.wal.durableIndex));
   }
@@ -237,7 +237,7 @@ export abstract class SimMachine<Open extends OpenParts> {
   #crashHere(): void {
     if (this.#run === null) return;
     this.disk.losePower();
-    this.#end('power loss in the middle of a change', true);
+    this.#end('power loss during a blocking disk operation', true);
     throw new Crashed();
   }
 
@@ -254,11 +254,11 @@ export abstract class SimMachine<Open extends OpenParts> {
     this.#machine.events.ended(this, reason, ownAccord);
   }
 
-  /** An error that reached the top of the event loop ends a real process, too. */
+  /** Handles an uncaught error, which would also end a real process. */
   #thrown(error: unknown): void {
     if (error instanceof SimFailure) throw error;
     if (error instanceof AssertionError || !(error instanceof Error) || !('code' in error)) {
-      this.#machine.events.fail(`server ${this.id} broke: ${messageOf(error)}`, error);
+      this.#machine.events.fail(`server ${this.id} threw an unexpected error: ${messageOf(error)}`, error);
     }
     this.#fatal(error);
   }
@@ -272,7 +272,10 @@ export abstract class SimMachine<Open extends OpenParts> {
     } else if (code === 'UNSUPPORTED_VERSION' && run.release < RELEASE) {
       this.#oldestRelease = run.release + 1;
     } else if (!isByDiskFault(error)) {
-      this.#machine.events.fail(`server ${this.id} died without a reason: ${error.message}`, error);
+      this.#machine.events.fail(
+        `server ${this.id} died although no fault was injected: ${error.message}`,
+        error,
+      );
     }
     this.disk.crashProcess();
     this.#end(`fatal: ${error.message}`, true);

@@ -6,29 +6,32 @@ import type { SimServer } from './sim-server.ts';
 
 const ASK_MS_MAX = 1_000;
 const ASK_EVERY_MS = 20;
-/** How long a server may be down that moves: others may move meanwhile. */
+/** The maximum downtime of a server that moves. Other servers may move in the meantime. */
 const OUTAGE_MS_MAX = 500;
-/** How long it takes until somebody starts a server that was added. */
+/** The maximum delay before a newly added server is started. */
 const ARRIVAL_MS_MAX = 500;
 const CHANGES_AT_ONCE = [1, 1, 1, 2, 3] as const;
 
-/** The servers, and what they can do without. */
+/** A cluster that knows which servers it can afford to lose. */
 export interface VulnerableCluster {
   readonly servers: readonly SimServer[];
-  /** Whether every one of the configurations has a majority without the servers that are lost. */
+  /** Whether every configuration keeps a quorum without the lost servers. */
   survives(confs: readonly ConfState[], lost: (server: SimServer) => boolean): boolean;
   moveTo(server: SimServer, delayMs: number): void;
-  /** The other machine of its server; null: there is none. */
+  /** Returns the other machine of the same server, or null if there is none. */
   otherMachineOf(server: SimServer): SimServer | null;
-  /** Starts a server that the cluster expects, later, with what the others tell it. */
+  /** After a delay, starts a server that the cluster expects, with the configuration that the others provide. */
   joinAfter(server: SimServer, delayMs: number): void;
 }
 
-/** Changes of who is a member and who leads, asked of whoever believes to lead, a deposed leader too. */
+/**
+ * Requests membership changes and leadership transfers from any server that believes it is the leader, even a
+ * deposed one.
+ */
 export class MembershipFaults {
   readonly #cluster: VulnerableCluster;
   readonly #prng: Prng;
-  /** How many servers have gone on at another place. */
+  /** The number of servers that have moved to another address. */
   moved = 0;
 
   constructor(cluster: VulnerableCluster, prng: Prng) {
@@ -36,7 +39,7 @@ export class MembershipFaults {
     this.#prng = prng;
   }
 
-  /** Proposes one to three steps in one change; what was done, or null if it could not be. */
+  /** Proposes a change of one to three steps. Returns a description, or null if it was not possible. */
   reconfigure(): string | null {
     const leader = this.#anyLeader();
     const node = leader?.open?.replica.node;
@@ -48,7 +51,8 @@ export class MembershipFaults {
     const next = applyConfChange(conf, steps);
     if (next === null || !this.#cluster.survives([next], ({ isIntact }) => !isIntact)) return null;
     const [last = 0, ...others] = new Set(next.voters.map(serverOf));
-    // The only one that votes cannot move, as another one must lead meanwhile. No removal that people ask for does that.
+    // A sole voter cannot move, because another server must lead in the meantime. Removals by operators never
+    // cause this.
     if (others.length === 0 && leader.open?.addressBook.entryOf(last)?.to !== undefined) return null;
     let result: number | string = 'not-leader';
     leader.run(() => {
@@ -56,10 +60,10 @@ export class MembershipFaults {
     });
     if (typeof result !== 'number') return null;
     const told = steps.map(({ type, member }) => `${type} ${serverOf(member)}`).join(', ');
-    return `at ${leader.id}: ${told}`;
+    return `on ${leader.id}: ${told}`;
   }
 
-  /** Hands leadership to a random voter, ready for it or not. */
+  /** Transfers leadership to a random voter, whether or not it has caught up. */
   transfer(): string | null {
     const leader = this.#anyLeader();
     const node = leader?.open?.replica.node;
@@ -71,8 +75,9 @@ export class MembershipFaults {
   }
 
   /**
-   * Asks for another place for a server. Once the cluster has agreed, its process ends, and goes on there with its data; or it runs on, and
-   * the server begins its next life beside it. The others must find it, and it them, whoever has moved meanwhile.
+   * Requests a new address for a server. Once the cluster agrees, either the process restarts there with its
+   * data, or it keeps running while a new incarnation starts beside it. The servers must find each other even
+   * if others have moved in the meantime.
    */
   move(server: SimServer): string | null {
     const other = this.#cluster.otherMachineOf(server);
@@ -86,10 +91,10 @@ export class MembershipFaults {
       next.expect(server);
       this.#cluster.joinAfter(next, this.#prng.below(ARRIVAL_MS_MAX));
     });
-    return leader && `of ${server.id} to ${place.host}, asked of ${leader.id}`;
+    return leader && `of ${server.id} to ${place.host}, requested on ${leader.id}`;
   }
 
-  /** Has the cluster expect a server that never was one of it, and starts it. Some only copy. */
+  /** Adds a new server, possibly as a read replica, and starts it. */
   add(): string | null {
     const server = this.#cluster.servers.find(
       (each) => each.isOutside && this.#cluster.otherMachineOf(each)?.isOutside !== false,
@@ -99,10 +104,13 @@ export class MembershipFaults {
     const leader = this.#ask({ kind: 'add', server: id, place, copy }, () => {
       this.#cluster.joinAfter(server, this.#prng.below(ARRIVAL_MS_MAX));
     });
-    return leader && `of ${id}, ${copy ? 'a copy, ' : ''}asked of ${leader.id}`;
+    return leader && `of ${id}, ${copy ? 'a read replica, ' : ''}requested on ${leader.id}`;
   }
 
-  /** Asks whoever believes to lead until the change is done, or he leads no more. Null: nobody does. */
+  /**
+   * Repeats a request on a leader until the change is done or that server stops leading. Returns null if
+   * there is no leader.
+   */
   #ask(change: MemberChange, done: () => void): SimServer | null {
     const leader = this.#anyLeader();
     const replica = leader?.open?.replica;
@@ -119,17 +127,17 @@ export class MembershipFaults {
     return leader;
   }
 
-  /** Members, and servers that are none and could be. */
+  /** Returns the members that may be changed, and the non-members that could join. */
   #candidates({ voters, learners }: ConfState): Record<'known' | 'outside', readonly MemberId[]> {
-    // Who is being rebuilt asks to become a member once: it would not come to that if it were removed meanwhile.
-    // And a copy gets no vote, whatever anybody asks for, nor does a server that moves get another one.
+    // A rebuilt server asks to join only once, so it must not be removed in the meantime. A read replica
+    // never gets a vote, and a moving server never gets a second one.
     const spared = this.#cluster.servers.filter(
       (server) =>
         server.isRebuilt || server.isCopy || isOnTheMove(server, this.#cluster.otherMachineOf(server)),
     );
     const mayChange = (member: MemberId): boolean => !spared.some((server) => server.member === member);
     const known = [...voters, ...learners].filter(mayChange);
-    // Nobody remembers where a server is that was removed: it comes back where the configuration has it.
+    // The cluster forgets a removed server's address, so a server can rejoin only at its configured address.
     const outside = this.#cluster.servers
       .filter(({ member, isIntact, isWhereFounded }) => isIntact && isWhereFounded && !known.includes(member))
       .map(({ member }) => member)
@@ -162,6 +170,6 @@ export class MembershipFaults {
   }
 }
 
-/** Whether both machines of a server are in use, or will be. */
+/** Whether both machines of a server are in use, or are about to be. */
 const isOnTheMove = (server: SimServer, other: SimServer | null): boolean =>
   other !== null && (server.isExpected || other.isExpected || !(server.isOutside || other.isOutside));

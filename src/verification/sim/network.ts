@@ -6,7 +6,7 @@ import type { PeerIdentity, PeerMessage, Transport, TransportHandler } from '../
 import type { SimProcess } from './process.ts';
 import type { Scheduling } from './scheduler.ts';
 
-/** Faults of the network of one world. Chances are per message. */
+/** The network faults of one simulation. Probabilities are per message. */
 export interface NetworkFaults {
   readonly delayMsMin: number;
   readonly delayMsMax: number;
@@ -14,23 +14,23 @@ export interface NetworkFaults {
   readonly repetition: number;
   /** Whether messages between two servers may overtake one another. */
   readonly reordering: boolean;
-  /** Some messages take this much longer. */
+  /** The probability that a message is delayed by up to `slowMsMax`. */
   readonly slowness: number;
   readonly slowMsMax: number;
 }
 
-/** What was done to messages. */
+/** Counts of messages and of the faults applied to them. */
 export interface NetworkCounts {
   sent: number;
   lost: number;
   repeated: number;
   slowed: number;
-  /** Sent into a partition. */
+  /** Messages that were sent across a partition. */
   cut: number;
   bytes: number;
 }
 
-/** The wire format, so that what arrives is what a real server would have received. */
+/** The wire format, so that a simulated server receives exactly what a real one would. */
 export interface WireFormat {
   encode(message: PeerMessage): Uint8Array;
   decode(bytes: Uint8Array): PeerMessage;
@@ -40,31 +40,31 @@ const RECONNECT_MS = 20;
 const INTRODUCE_EVERY_MS = 100;
 
 /**
- * The network of a simulated cluster. Machines are known by the configured ids of their servers; the second one of a server that moves has
- * an id of its own.
+ * The network of a simulated cluster. A machine's ID is its server's configured ID. The second machine of a
+ * moving server has its own ID.
  */
 export class SimNetwork {
   readonly #scheduler: Scheduling;
   readonly #prng: Prng;
   readonly #format: WireFormat;
-  /** By machine. */
+  /** The transport of each running machine, by machine ID. */
   readonly #endpoints = new Map<number, SimTransport>();
-  /** By server: the ends at second machines. */
+  /** The transports on second machines, by server ID. */
   readonly #second = new Map<number, SimTransport>();
-  /** Ordered pairs `from>to` that nothing passes. */
+  /** The blocked directions, as `from>to`. */
   readonly #cut = new Set<string>();
-  /** How much longer messages between ordered pairs take. */
+  /** The extra delay of each direction. */
   readonly #slow = new Map<string, number>();
-  /** When the last message of a pair arrives, where order is kept. */
+  /** The arrival time of the last message in each direction, used to preserve order. */
   readonly #lastArrivalMs = new Map<string, number>();
   readonly counts: NetworkCounts = { sent: 0, lost: 0, repeated: 0, slowed: 0, cut: 0, bytes: 0 };
   faults: NetworkFaults;
-  /** Sees every message at the moment of its arrival, with the checksum of its bytes. */
+  /** Called with every message and the checksum of its bytes when it arrives. */
   onDelivery: (from: number, to: number, message: PeerMessage, checksum: number) => void = () => undefined;
-  /** Sees every message as it leaves, and when it is to arrive; null: it never does. */
+  /** Called with every message when it is sent. `arrivesMs` is null if it will never arrive. */
   onDeparture: (from: number, to: number, message: PeerMessage, arrivesMs: number | null) => void = () =>
     undefined;
-  /** Called when other servers than before are cut off from one another, or slower to reach. */
+  /** Called when a link is cut, restored or slowed down. */
   onLinksChange: () => void = () => undefined;
 
   constructor(scheduler: Scheduling, prng: Prng, format: WireFormat, faults: NetworkFaults) {
@@ -74,7 +74,7 @@ export class SimNetwork {
     this.faults = faults;
   }
 
-  /** The transport of one process of a server. */
+  /** Creates the transport for one process of a server. */
   attach(machine: number, serverId: number, process: SimProcess): SimTransport {
     const transport = new SimTransport(this, { machine, serverId }, process);
     this.#endpoints.set(machine, transport);
@@ -82,7 +82,7 @@ export class SimNetwork {
     return transport;
   }
 
-  /** The process is gone; the others see their connections break. */
+  /** Removes an exited process. The other servers see their connections break. */
   detach(machine: number, serverId: number): void {
     this.#endpoints.delete(machine);
     if (machine !== serverId) this.#second.delete(serverId);
@@ -95,14 +95,14 @@ export class SimNetwork {
     }
   }
 
-  /** Where a member is, as far as it runs: a server that moves is there twice. */
+  /** Returns a member's transport if it is running. A moving server has two. */
   #endpointOf(member: MemberId): SimTransport | undefined {
     const server = serverOf(member);
     const second = this.#second.get(server);
     return second?.identity().member === member ? second : this.#endpoints.get(server);
   }
 
-  /** Nothing passes from one to the other any more, in this direction. */
+  /** Blocks messages in one direction. */
   cut(from: number, to: number): void {
     this.#cut.add(`${from}>${to}`);
     this.onLinksChange();
@@ -118,18 +118,18 @@ export class SimNetwork {
     return this.#cut.has(`${from}>${to}`);
   }
 
-  /** What is sent from one to the other takes longer by this, from now on; 0: no longer. */
+  /** Adds `ms` of delay to messages in one direction. 0 removes the delay. */
   slowDown(from: number, to: number, ms: number): void {
     this.#slow.set(`${from}>${to}`, ms);
     this.onLinksChange();
   }
 
-  /** By how much longer messages from one to the other take. */
+  /** Returns the extra delay of messages in one direction. */
   slownessMs(from: number, to: number): number {
     return this.#slow.get(`${from}>${to}`) ?? 0;
   }
 
-  /** Only servers of the same group reach one another; those of no group reach nobody. */
+  /** Partitions the network into groups. A server in no group is isolated. */
   partition(...groups: readonly (readonly number[])[]): void {
     this.heal();
     const ids = [...new Set([...this.#endpoints.keys(), ...groups.flat()])];
@@ -147,7 +147,7 @@ export class SimNetwork {
     this.onLinksChange();
   }
 
-  /** False: nobody is there who could get it, or nobody knows where. */
+  /** Sends a message. Returns false if the recipient is not running or the sender does not know its address. */
   send(from: SimTransport, to: MemberId, message: PeerMessage): boolean {
     const bytes = this.#format.encode(message);
     this.counts.sent++;
@@ -177,15 +177,15 @@ export class SimNetwork {
   }
 
   /**
-   * Every process makes connections when it starts. New ones do so again and again: nobody sends to a rebuilt server before it is a member, nor
-   * do servers without a cluster before they have met.
+   * Connects a starting process to all others. A new server keeps retrying, because no server sends to a
+   * rebuilt one before it is a member, and servers without a cluster send nothing until they have met.
    */
   introduce(from: SimTransport): void {
     for (const other of this.#endpoints.values()) this.#connect(from, other);
     if (from.isNew) from.process.after(INTRODUCE_EVERY_MS, () => this.introduce(from));
   }
 
-  /** Both ends of the connections with a server are closed, and made anew. */
+  /** Closes both ends of the connections with a server and reconnects. */
   reconnect(from: SimTransport, serverId: number): void {
     for (const other of this.#endpoints.values()) {
       if (other.serverId !== serverId) continue;
@@ -208,9 +208,9 @@ export class SimNetwork {
     } else if (other.finds(from.serverId, from.place)) callBack();
   }
 
-  /** Returns when the message will be there. */
+  /** Schedules a message's delivery and returns its arrival time. */
   #deliver({ from, to, sender, bytes }: Letter): number {
-    // Connections end with a process: nothing that was sent to it reaches the next one.
+    // Connections end with their process, so a message never reaches the recipient's next process.
     const receiver = this.#endpointOf(to);
     const machine = receiver?.machine ?? serverOf(to);
     const pair = `${from.machine}>${machine}`;
@@ -234,23 +234,23 @@ export class SimNetwork {
     return atMs;
   }
 
-  /** Draws whether something that is sent now gets lost. */
+  /** Draws whether a packet sent now is lost. */
   loses(): boolean {
     return this.#prng.chance(this.faults.loss);
   }
 
-  /** Draws how long something that is sent now is under way. */
+  /** Draws the latency of a packet sent now. */
   delayMs(): number {
     const { delayMsMin, delayMsMax } = this.faults;
     return delayMsMin + this.#prng.float() * (delayMsMax - delayMsMin);
   }
 }
 
-/** A message on its way. */
+/** A message in flight. */
 interface Letter {
   readonly from: SimTransport;
   readonly to: MemberId;
-  /** Who sent it, as he was then. */
+  /** The sender's identity at the time of sending. */
   readonly sender: PeerIdentity;
   readonly bytes: Uint8Array;
 }
@@ -261,16 +261,19 @@ interface Seat {
   readonly serverId: number;
 }
 
-/** One server's end of the simulated network, for one life of its process. */
+/** One process's end of the simulated network. */
 export class SimTransport implements Transport {
   readonly machine: number;
   readonly serverId: number;
   readonly process: SimProcess;
   readonly #network: SimNetwork;
-  /** Where it is, and whether it looks for a server at a place: not everybody knows who has moved. */
+  /**
+   * This server's address, and whether it knows that another server is at a given address. It may not know of
+   * a move yet.
+   */
   place = '';
   finds: (serverId: number, place: string) => boolean = () => true;
-  /** Sees every message as it leaves. */
+  /** Called with every outgoing message. */
   onSend: (message: PeerMessage) => void = () => undefined;
   #handler: TransportHandler | null = null;
   /** What the server on each machine introduced itself as, and whether it was admitted. */
@@ -306,7 +309,7 @@ export class SimTransport implements Transport {
     this.#network.reconnect(this, serverId);
   }
 
-  /** They have to introduce themselves to each other again. */
+  /** Forgets a peer, so that the handshake must be repeated. */
   forget({ machine }: SimTransport): void {
     this.#peers.delete(machine);
   }
@@ -316,13 +319,13 @@ export class SimTransport implements Transport {
     this.process.after(0, done);
   }
 
-  /** Whether others may not know yet that they have something to say to it. */
+  /** Whether other servers may not know yet that they should contact this one. */
   get isNew(): boolean {
     const { member, clusterId } = this.identity();
     return clusterId === '' || generationOf(member) > 0;
   }
 
-  /** Who this end says it is. */
+  /** Returns the identity that this end presents to its peers. */
   identity(): PeerIdentity {
     return (
       this.#handler?.identity() ?? {
@@ -335,14 +338,14 @@ export class SimTransport implements Transport {
     );
   }
 
-  /** A message has arrived. */
+  /** Handles an incoming message. */
   receive(to: MemberId, sender: PeerIdentity, message: PeerMessage, source: SimTransport): void {
     const handler = this.#handler;
     if (handler === null || to !== handler.identity().member) return;
     if (this.admits(sender, source)) handler.onMessage(sender.member, message);
   }
 
-  /** Two ends that are new to each other, or others than before, check each other first. */
+  /** Performs the handshake if the peer is new or its identity has changed. Returns whether the peer is admitted. */
   admits(sender: PeerIdentity, source: SimTransport): boolean {
     const handler = this.#handler;
     if (handler === null) return false;
@@ -350,7 +353,7 @@ export class SimTransport implements Transport {
     const name = `${sender.member}/${sender.incarnation}/${sender.clusterId}/${sender.release}`;
     let peer = this.#peers.get(machine);
     if (peer?.name !== name) {
-      // What a process that is gone has sent is no introduction: the next one of its server comes by the same name.
+      // A message from an exited process is not a handshake: the server's next process has the same identity.
       if (!source.process.alive) return false;
       const admitted = source.#welcomes(handler.identity()) && handler.admit(sender) === null;
       peer = { serverId, name, admitted };
@@ -360,10 +363,10 @@ export class SimTransport implements Transport {
     return peer.admitted;
   }
 
-  /** Whether the process at this end, if it is still there, talks with one that introduces itself so. */
+  /** Whether the process at this end is alive and admits a peer with this identity. */
   #welcomes(peer: PeerIdentity): boolean {
     let isWelcome = false;
-    // In its own process: what admitting does to its disk may end it.
+    // Run in this end's process, because admitting a peer can write to disk and crash it.
     this.process.run(() => {
       isWelcome = this.#handler?.admit(peer) === null;
     });

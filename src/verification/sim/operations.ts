@@ -9,7 +9,7 @@ import type { WriteOp, WriteResult } from '../../service/kv-service.ts';
 
 const NOTHING = new Uint8Array(0);
 
-/** What a server is asked to do; null for a read. */
+/** Converts an invocation to a write operation. Returns null for a read. */
 export function writeOp(invocation: Invocation): WriteOp | null {
   const { kind, key, value = '', version = 0, ttlMs = 0, when = 'always', by = '0', initial } = invocation;
   const bytes = Buffer.from(value);
@@ -43,7 +43,7 @@ export function writeOp(invocation: Invocation): WriteOp | null {
       return null;
     case 'batch':
     case 'transaction':
-      throw new Error(`a ${kind} is made of several operations`);
+      throw new Error(`a ${kind} is not a single operation`);
   }
 }
 
@@ -60,14 +60,14 @@ export function readResult(
   return { status: 'ok', value, version: record.version, ...(kind === 'getm' ? { ttlMs } : {}) };
 }
 
-/** What a write was answered, as histories have it; it keeps nothing of the result. */
+/** Converts a write's result to a history result, copying the value. */
 export function writeResult(
   model: ModelName,
   { kind }: KeyInvocation,
   { status, version, value }: WriteResult,
 ): OperationResult {
   if (model !== 'versioned') return { status: 'ok' };
-  // Histories have an empty value where a getset found none.
+  // Histories record an empty value when getset finds no key.
   if (kind === 'getset' && status === 'ok') return { status, version, value: textOfBytes(value ?? NOTHING) };
   const known = version === 0 ? {} : { version };
   switch (status) {
@@ -83,6 +83,6 @@ export function writeResult(
     case 'not-applied':
       return { status };
     default:
-      throw new Error(`a write ended as ${status}`);
+      throw new Error(`unexpected write status: ${status}`);
   }
 }

@@ -3,14 +3,14 @@ import type { Scheduler } from './scheduler.ts';
 import type { SeenRange } from './watch-log.ts';
 import type { WorldOptions } from './world-options.ts';
 
-/** What clients were told of earlier versions. Fails the run as soon as it does not fit together. */
+/** Records what clients learned about past versions, and fails the run on the first contradiction. */
 export class PastLog {
   readonly #scheduler: Scheduler;
   readonly #clockDrift: number;
-  /** Up to which version everything was gone, and since when somebody knew. */
+  /** The compactions that clients learned of: the last compacted version, and when it was first reported. */
   readonly #gone: { readonly through: number; readonly sinceMs: number }[] = [];
   readonly #seen = new Map<string, SeenRange>();
-  /** When changes were asked for, by their versions. */
+  /** The call time of each write, by version. */
   readonly #made = new Map<number, number>();
 
   constructor(scheduler: Scheduler, { clockDrift }: Pick<WorldOptions, 'clockDrift'>) {
@@ -22,23 +22,23 @@ export class PastLog {
     return this.#scheduler.nowMs;
   }
 
-  /** Somebody was told that his write, which he asked for at `calledMs`, has made this version. */
+  /** Records that a write called at `calledMs` created this version. */
   made(version: number, calledMs: number): void {
     this.#made.set(version, calledMs);
   }
 
-  /** Somebody was told that this version, which is not the present one, is gone: so it is from now on, for everybody. */
+  /** Records that a past version was reported as compacted. From now on no client may read it. */
   gone(version: number): void {
     if (version > (this.#gone.at(-1)?.through ?? 0))
       this.#gone.push({ through: version, sinceMs: this.nowMs });
   }
 
-  /** Somebody has read all keys that `scope` stands for as they were at an earlier version, which he asked for at `askedMs`. */
+  /** Records a read of all keys in `scope` at a past version, requested at `askedMs`. */
   read(scope: string, range: SeenRange, askedMs: number): void {
     const { version, records } = range;
     const gone = this.#gone.findLast(({ sinceMs }) => sinceMs < askedMs);
     if (gone !== undefined && version <= gone.through)
-      throw new SimFailure(`version ${version} was read after all up to ${gone.through} was gone`);
+      throw new SimFailure(`version ${version} was read after versions up to ${gone.through} were compacted`);
     const name = `${scope} at version ${version}`;
     const before = this.#seen.get(name) ?? range;
     this.#seen.set(name, before);
@@ -46,17 +46,21 @@ export class PastLog {
       const [one, other] = [before.records.get(key), records.get(key)];
       if (one?.version !== other?.version || one?.value !== other?.value)
         throw new SimFailure(
-          `${name} was read twice, and ${key} had version ${one?.version} and ${other?.version}`,
+          `${name} was read twice, and ${key} differed: version ${one?.version} and ${other?.version}`,
         );
     }
   }
 
-  /** Somebody has asked now for the keys as they were so long ago, and was shown this version: nothing that was asked for later is in it. */
+  /**
+   * Checks that the version returned for a read as of `agoMs` ago includes no write that was called after that time.
+   */
   readAgo(version: number, agoMs: number): void {
-    // The cluster's time may stand still, but it does not run ahead by more than clocks do.
+    // Log time may stall, but it never runs ahead by more than the clock drift.
     const latestMs = this.nowMs - agoMs + 5 + Math.ceil(agoMs * this.#clockDrift * 1.2);
     for (const [made, calledMs] of this.#made)
       if (made <= version && calledMs > latestMs)
-        throw new SimFailure(`version ${version} is of ${agoMs} ms ago, and has what was asked for later`);
+        throw new SimFailure(
+          `a read as of ${agoMs} ms ago returned version ${version}, which includes a later write`,
+        );
   }
 }

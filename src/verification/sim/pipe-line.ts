@@ -3,7 +3,7 @@ import { RingQueue } from '../../base/ring-queue.ts';
 import type { SimNetwork } from './network.ts';
 import type { Scheduling } from './scheduler.ts';
 
-/** After this long the sender of a stream tries again what did not come through. */
+/** The delay before a stream retransmits lost data. */
 const RETRANSMIT_MS = 40;
 
 interface Item {
@@ -12,8 +12,8 @@ interface Item {
 }
 
 /**
- * One direction of a connection: what enters leaves at the other end, in order and complete, sooner or later. Where
- * nothing passes it waits, as a stream that is sent again and again does.
+ * One direction of a connection, which eventually delivers everything in order. Across a partition it keeps
+ * retransmitting, like TCP.
  */
 export class PipeLine {
   readonly #network: SimNetwork;
@@ -24,7 +24,7 @@ export class PipeLine {
   #lastAtMs = 0;
   #timer: Timer | null = null;
 
-  /** Both ends as the network's partitions know them. */
+  /** `from` and `to` are the IDs of the two ends in network partitions. */
   constructor(network: SimNetwork, scheduler: Scheduling, from: number, to: number) {
     this.#network = network;
     this.#scheduler = scheduler;
@@ -32,7 +32,7 @@ export class PipeLine {
     this.#to = to;
   }
 
-  /** Calls `arrive` when what enters now is at the other end. */
+  /** Sends an item and calls `arrive` when it reaches the other end. */
   enter(arrive: () => void): void {
     const { nowMs } = this.#scheduler;
     const lost = this.#network.loses() ? RETRANSMIT_MS : 0;
@@ -41,7 +41,7 @@ export class PipeLine {
     if (this.#timer === null) this.#wait(this.#lastAtMs - nowMs);
   }
 
-  /** What is under way is lost. */
+  /** Drops everything in flight. */
   clear(): void {
     this.#items.clear();
     this.#timer?.cancel();

@@ -4,24 +4,24 @@ import type { Peer } from '../../service/access/peer.ts';
 import type { AcceptedConnection } from '../../protocols/rpc/rpc-service.ts';
 import type { SimProcess } from './process.ts';
 
-/** A server as a client's connection finds it. */
+/** A server, as seen by a client's connection. */
 export interface PipeServer {
   readonly id: number;
-  /** Null while it is down: connections are refused. */
+  /** The server's process, or null while it is down and refuses connections. */
   readonly process: SimProcess | null;
-  /** Serves a connection that has come; null when the server takes none now. */
+  /** Accepts an incoming connection. Returns null if the server is not accepting any. */
   accept(stream: ConnectionStream): AcceptedConnection | null;
-  /** Calls back once when the process is gone; returns how to take that back. */
+  /** Calls back once when the process exits. Returns a function that cancels the callback. */
   onEnd(callback: () => void): () => void;
 }
 
-/** The way to the client. */
+/** The server-to-client direction of a connection. */
 export interface WayToClient {
-  /** Calls `left` when the bytes are there. */
+  /** Sends bytes and calls `left` when they have arrived. */
   send(chunk: Buffer, left: () => void): void;
-  /** The server ended the connection, after everything that it sent. */
+  /** Closes the connection after everything sent so far. */
   finish(): void;
-  /** The server dropped it, or is gone. */
+  /** Resets the connection, because the server dropped it or exited. */
   break(): void;
 }
 
@@ -30,7 +30,7 @@ export class PipeServerEnd implements ConnectionStream {
   readonly #server: PipeServer;
   readonly #process: SimProcess;
   readonly #way: WayToClient;
-  /** What has come while the server did not read. */
+  /** Data that arrived while reading was paused. */
   readonly #unread = new RingQueue<Buffer>();
   #accepted: AcceptedConnection | null = null;
   #isPaused = false;
@@ -46,7 +46,7 @@ export class PipeServerEnd implements ConnectionStream {
     this.#way = way;
   }
 
-  /** Whether the server serves the connection; the client is told when not. Runs in the server's process. */
+  /** Offers the connection to the server, and resets it if the server declines. Runs in the server's process. */
   open(): boolean {
     this.#accepted = this.#server.accept(this);
     if (this.#accepted === null) this.#way.break();
@@ -59,7 +59,7 @@ export class PipeServerEnd implements ConnectionStream {
     this.#read();
   }
 
-  /** The client is gone, or nobody serves it any more. */
+  /** Releases the connection after either side has closed it. */
   close(): void {
     const accepted = this.#accepted;
     this.#accepted = null;
@@ -70,7 +70,7 @@ export class PipeServerEnd implements ConnectionStream {
     accepted?.release();
   }
 
-  // What the logic of the connection asks for.
+  // The ConnectionStream interface.
 
   write(bytes: Uint8Array): void {
     if (this.#isOver) return;

@@ -5,27 +5,27 @@ import type { Scheduling } from './scheduler.ts';
 export interface ClockSkew {
   /** Speed of the monotonic clock, about 1. */
   readonly rate: number;
-  /** What the wall clock is off by, in milliseconds. */
+  /** The offset of the wall clock, in milliseconds. */
   wallOffsetMs: number;
 }
 
 const HELD_APART_MS = 0.01;
-/** Time goes on before a timer fires, however short: what is asked for may vanish in the rounding of the moment. */
+/** The minimum timer delay. A shorter one could be lost to floating-point rounding, and time would not advance. */
 const TIMER_MS_MIN = 0.001;
 
 /**
- * One life of a simulated process: whatever happens in it runs through here, so that a crash ends all of it at
- * once and a pause (a long garbage collection, a stopped virtual machine) holds all of it up.
+ * One run of a simulated process. All its events pass through here, so that a crash cancels them all and a
+ * pause (a long garbage collection, a suspended virtual machine) delays them all.
  */
 export class SimProcess {
   readonly #scheduler: Scheduling;
   readonly #skew: ClockSkew;
   readonly #startedMs: number;
-  /** Runs everything that happens in this process. */
+  /** The wrapper that runs every event of this process. */
   readonly #run: (callback: () => void) => void;
   #alive = true;
   #pausedUntilMs = 0;
-  /** Events that were held up by the pause. */
+  /** The number of events that the current pause has delayed. */
   #held = 0;
 
   constructor(scheduler: Scheduling, skew: ClockSkew, run: (callback: () => void) => void) {
@@ -39,7 +39,7 @@ export class SimProcess {
     return this.#alive;
   }
 
-  /** Nothing of this process runs any more, callbacks that are under way included. */
+  /** Stops the process for good, including all pending callbacks. */
   crash(): void {
     this.#alive = false;
   }
@@ -53,7 +53,7 @@ export class SimProcess {
     this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.#scheduler.nowMs + durationMs);
   }
 
-  /** Ends a pause; what is due runs when it would have. */
+  /** Ends a pause early. Events that were already delayed keep their new times. */
   resume(): void {
     this.#pausedUntilMs = 0;
   }
@@ -63,19 +63,22 @@ export class SimProcess {
     if (this.#alive) this.#run(callback);
   }
 
-  /** Runs `callback` in this process now, later when it is paused, never when it is dead. */
+  /** Runs `callback` in this process now, or after the pause if it is paused. Does nothing if it is dead. */
   enter(callback: () => void): void {
     if (this.isPaused) this.after(0, callback);
     else this.run(callback);
   }
 
-  /** Runs `callback` in this process after true `delayMs`, later when it is paused, never when it is dead. */
+  /**
+   * Runs `callback` in this process after `delayMs` of true time, or later if it is paused. Does nothing if
+   * it is dead by then.
+   */
   after(delayMs: number, callback: () => void): Timer {
     let timer: Timer;
     const run = (): void => {
       if (!this.#alive) return;
       const held = this.#pausedUntilMs - this.#scheduler.nowMs;
-      // One after the other, as a process works off what has gathered: not all in one moment.
+      // Space out delayed events, as a real process works through its backlog.
       if (held > 0) timer = this.#scheduler.schedule(held + HELD_APART_MS * this.#held++, run);
       else this.#run(callback);
     };

@@ -11,27 +11,24 @@ import type { KvStateMachine } from '../../kv/machine.ts';
 import type { RpcServiceOptions } from '../../protocols/rpc/rpc-call.ts';
 import type { ServiceSetup } from '../../service/service.ts';
 
-/** A server of either engine, as clients with needs of their own see it. */
+/** A server of either engine, with the parts that the specialized clients use. */
 export type ClientServer = WorkloadServer & {
-  /** Null while it is down. */
+  /** The running components, or null while the server is down. */
   readonly open: {
     readonly machine: KvStateMachine;
     readonly replica: ServiceSetup['replica'] & RpcServiceOptions['engine'];
   } | null;
 };
 
-/** What such clients need of a cluster. */
+/** The part of a cluster that the specialized clients use. */
 export interface ClientCluster {
   readonly network: SimNetwork;
   readonly servers: readonly ClientServer[];
-  /** The one that orders what clients write, if there is one. */
+  /** Returns the leader or primary, if there is one. */
   leader(): ClientServer | null;
 }
 
-/**
- * The RPC port of a simulated server: the service of production, one for each of the server's processes. A password is what its hash
- * says.
- */
+/** The RPC port of a simulated server: one production RpcService per process. Passwords are stored as plain text. */
 export class SimRpcServer implements PipeServer {
   readonly server: ClientServer;
   readonly #requestTimeoutMs: number;
@@ -58,12 +55,12 @@ export class SimRpcServer implements PipeServer {
     return this.#port?.accept(stream) ?? null;
   }
 
-  /** Where the server finds out who its clients are; null while it is down. */
+  /** The server's authentication gate, or null while it is down. */
   get gate(): Gate | null {
     return this.server.service?.gate ?? null;
   }
 
-  /** Null while it is down. */
+  /** The current process's RpcService, or null while the server is down. */
   get #port(): RpcService | null {
     const { open, process, id, service } = this.server;
     if (process === null || open === null || service === null) return null;

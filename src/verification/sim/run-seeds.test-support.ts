@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import type { RunResult } from './world.ts';
 
-/** The checker may give up on one history in so many worlds; on more it could hide what they are run for. */
+/** The checker may leave one history undecided per this many simulations. More than that could hide bugs. */
 const WORLDS_PER_UNDECIDED = 100;
 
-/** Runs the worlds of the seeds from 1 on, in which every promise must be kept. */
+/** Runs the simulations for seeds 1 to `seeds` and asserts that all pass. */
 export function runSeeds(seeds: number, run: (seed: number) => RunResult): void {
   let undecided = 0;
   for (let seed = 1; seed <= seeds; seed++) {

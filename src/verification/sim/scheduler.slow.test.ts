@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Scheduler } from './scheduler.ts';
 
-test('nothing runs before its time, be there cancelled events before it or not', () => {
+test('an event never runs early, even when cancelled events precede it', () => {
   const scheduler = new Scheduler();
   const ran: number[] = [];
   scheduler.schedule(5, () => ran.push(5)).cancel();

@@ -2,32 +2,32 @@ import { assert } from '../../base/assert.ts';
 import type { Timer } from '../../base/clock.ts';
 import { SimFailure } from './failure.ts';
 
-/** More than ever happen at once, unless something goes round in circles. */
+/** More events than this at one instant indicate an infinite loop. */
 const STEPS_A_MOMENT_MAX = 100_000;
 
 interface Event {
   readonly atMs: number;
   /** Events of the same moment run in the order in which they were scheduled. */
   readonly order: number;
-  /** null once cancelled. */
+  /** The callback, or null once the event is cancelled. */
   run: (() => void) | null;
 }
 
-/** A time line that events can be put on: virtual here, real where a simulated cluster serves a real program. */
+/** An event scheduler. Time is virtual in simulations, and real when a simulated cluster serves a real program. */
 export interface Scheduling {
-  /** Milliseconds since a start of its own. */
+  /** Milliseconds since an arbitrary start. */
   readonly nowMs: number;
-  /** Runs the callback after `delayMs`, never inside the call; those of the same moment run in their order. */
+  /** Runs the callback after `delayMs`, never synchronously. Events at the same time run in scheduling order. */
   schedule(delayMs: number, run: () => void): Timer;
 }
 
-/** Virtual time: events in the order of their moments, run one at a time. Nothing else makes time pass. */
+/** Runs events one at a time in order of virtual time. Nothing else advances the time. */
 export class Scheduler implements Scheduling {
   readonly #heap: Event[] = [];
   #nowMs = 0;
   #order = 0;
   #steps = 0;
-  /** Events that were run when time went on last. */
+  /** The event count when time last advanced. */
   #stepsThen = 0;
 
   /** Milliseconds since the start of the simulation. */
@@ -35,7 +35,7 @@ export class Scheduler implements Scheduling {
     return this.#nowMs;
   }
 
-  /** Events that were run. */
+  /** The number of events run so far. */
   get steps(): number {
     return this.#steps;
   }
@@ -51,13 +51,13 @@ export class Scheduler implements Scheduling {
     };
   }
 
-  /** Runs the next event; false when there is none. */
+  /** Runs the next event. Returns false if there is none. */
   step(): boolean {
     for (let event = this.#pop(); event !== undefined; event = this.#pop()) {
       if (event.run === null) continue;
       if (event.atMs > this.#nowMs) this.#stepsThen = this.#steps;
       else if (this.#steps - this.#stepsThen > STEPS_A_MOMENT_MAX)
-        throw new SimFailure(`time stands still: ${STEPS_A_MOMENT_MAX} events in one moment`);
+        throw new SimFailure(`time is not advancing: ${STEPS_A_MOMENT_MAX} events at one instant`);
       this.#nowMs = event.atMs;
       this.#steps++;
       event.run();
@@ -66,10 +66,10 @@ export class Scheduler implements Scheduling {
     return false;
   }
 
-  /** Runs events until `done` holds or virtual time passes `endMs`; whether `done` held. */
+  /** Runs events until `done` returns true or the next event is after `endMs`. Returns whether `done` became true. */
   runUntil(done: () => boolean, endMs: number): boolean {
     while (!done()) {
-      // Otherwise the step would run the first event behind them, whenever that is.
+      // Drop cancelled events first. Otherwise `step` would skip them and run an event after `endMs`.
       while (this.#heap[0]?.run === null) this.#pop();
       const next = this.#heap[0];
       if (next === undefined || next.atMs > endMs) return false;
@@ -118,6 +118,6 @@ export class Scheduler implements Scheduling {
 }
 
 function before(a: Event | undefined, b: Event | undefined): boolean {
-  assert(a !== undefined && b !== undefined, 'both lie in the heap');
+  assert(a !== undefined && b !== undefined, 'both events must be in the heap');
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
 }

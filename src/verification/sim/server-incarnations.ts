@@ -5,28 +5,30 @@ import type { SimServer } from './sim-server.ts';
 import type { Transcript } from './transcript.ts';
 
 const RETRY_MS = 200;
-/** How often it is looked whether a server that moves is still expected. */
+/** How often to check whether the cluster still expects a moving server. */
 const GIVE_UP_MS = 2_000;
 
-/** The cluster that people look after. */
+/** The cluster that the simulated operator manages. */
 interface TendedCluster extends Pick<VulnerableCluster, 'servers' | 'survives' | 'otherMachineOf'> {
-  /** Servers that are to stay down. */
+  /** The servers that must stay down. */
   readonly held: ReadonlySet<number>;
   leader(): SimServer | null;
-  /** Configurations that are or may come into use, without what only `gone` goes by. */
+  /** Returns the configurations that are or may come into use, except those that only `gone` uses. */
   confs(gone: SimServer): readonly ConfState[];
 }
 
-/** What people do so that each server of a simulated cluster has one life that counts: they start the next ones, and stop the earlier ones. */
+/**
+ * Acts as the operator who keeps one current incarnation of each server: starts new incarnations and stops old ones.
+ */
 export class ServerIncarnations {
   readonly #cluster: TendedCluster;
   readonly #scheduler: Scheduler;
   readonly #transcript: Transcript;
-  /** New lives of servers that had lost their data. */
+  /** The number of rebuilds after data loss. */
   rebuilds = 0;
-  /** Servers that somebody has added. */
+  /** The number of servers added. */
   added = 0;
-  /** Processes that were ended where their server had been, after its next life had taken over elsewhere. */
+  /** The number of old processes stopped after a new incarnation took over at another address. */
   left = 0;
 
   constructor(cluster: TendedCluster, scheduler: Scheduler, transcript: Transcript) {
@@ -35,7 +37,7 @@ export class ServerIncarnations {
     this.#transcript = transcript;
   }
 
-  /** Starts a server that was added, or moves here, as soon as another one can tell it of the cluster. */
+  /** Starts an added or moving server as soon as another server can provide the cluster's configuration. */
   joinAfter(server: SimServer, delayMs: number): void {
     this.#scheduler.schedule(delayMs, () => {
       if (!server.isOutside) return;
@@ -45,68 +47,65 @@ export class ServerIncarnations {
         return this.joinAfter(server, RETRY_MS);
       const moves = this.#cluster.otherMachineOf(server)?.isOutside === false;
       if (!moves) this.added++;
-      this.#transcript.add(`server ${server.serverId} joins${moves ? ' once more' : ''}`);
+      this.#transcript.add(`server ${server.serverId} joins${moves ? ' at its new address' : ''}`);
       server.join(life.clusterId, life.generation, other.open.addressBook.servers);
       if (moves) this.#giveUpAfter(server, GIVE_UP_MS);
     });
   }
 
-  /** Where a server was removed while it moved, nobody takes its next life in. */
+  /** Stops a moving server's new incarnation if the server has been removed, since it can then never join. */
   #giveUpAfter(server: SimServer, delayMs: number): void {
     this.#scheduler.schedule(delayMs, () => {
       if (server.isOutside || !server.isRebuilt) return;
       const addressBook = this.#cluster.leader()?.open?.addressBook;
       if (addressBook?.entryOf(server.serverId) !== undefined || addressBook?.isReplicated !== true)
         return this.#giveUpAfter(server, delayMs);
-      this.#transcript.add(`server ${server.serverId} is not expected any more`);
+      this.#transcript.add(`server ${server.serverId} is no longer expected`);
       server.leave();
     });
   }
 
-  /**
-   * The process at the old place of a server that has moved is ended, and never started again, as soon as the cluster can do without what it
-   * holds.
-   */
+  /** Permanently stops the process at a moved server's old address, as soon as the cluster can do without its data. */
   leaveAfter(server: SimServer, delayMs: number): void {
     this.#scheduler.schedule(delayMs, () => {
       if (server.isOutside) return;
       const isLost = (each: SimServer): boolean => each === server || !each.isIntact;
       if (this.#cluster.held.size > 0 || !this.#cluster.survives(this.#cluster.confs(server), isLost))
         return this.leaveAfter(server, RETRY_MS);
-      this.#transcript.add(`server ${server.serverId} is stopped where it was`);
+      this.#transcript.add(`server ${server.serverId} is stopped at its old address`);
       server.leave();
       this.left++;
     });
   }
 
-  /** Gives a server that lost its data a new life, later: as soon as another one can tell it of the cluster. */
+  /** After a delay, rebuilds a server that lost its data, as soon as another server can provide the cluster ID. */
   rebuildAfter(server: SimServer, delayMs: number): void {
     this.#scheduler.schedule(delayMs, () => {
-      // A rebuild that has not come to its end may be begun again.
+      // An unfinished rebuild may be restarted.
       const isLost = server.refusal !== null || server.isWiped || server.isRebuilt;
       if (!isLost) return;
       const other = this.#cluster.otherMachineOf(server);
       const isFollowed =
         other?.isOutside === false && generationOf(other.member) > generationOf(server.member);
-      // Its next life is on the way elsewhere.
+      // A newer incarnation is already starting on the other machine.
       if (isFollowed) return server.leave();
       if (this.#cluster.held.has(server.id) || !this.rebuild(server)) this.rebuildAfter(server, RETRY_MS);
     });
   }
 
-  /** Whether another server answered who knows the cluster. */
+  /** Rebuilds the server now. Returns false if no other server knows the cluster. */
   rebuild(server: SimServer): boolean {
     const life = this.#nextLifeOf(server);
     if (life === null) return false;
     server.crash();
     this.rebuilds++;
-    this.#transcript.add(`server ${server.id} begins life ${life.generation}`);
+    this.#transcript.add(`server ${server.id} starts incarnation ${life.generation}`);
     server.rebuild(life.clusterId, life.generation);
     this.#expectAgain(server);
     return true;
   }
 
-  /** If the server was removed before, somebody adds it: servers that have joined since then do not know where it is. */
+  /** Adds the server again if it was removed, because servers that joined since then do not know its address. */
   #expectAgain(server: SimServer): void {
     this.#scheduler.schedule(RETRY_MS, () => {
       if (!server.isRebuilt) return;
@@ -122,7 +121,10 @@ export class ServerIncarnations {
     });
   }
 
-  /** As those say who know the cluster; null: nobody does. */
+  /**
+   * Returns the cluster ID and the server's next generation according to the other servers, or null if none
+   * knows the cluster.
+   */
   #nextLifeOf(server: SimServer): { readonly clusterId: string; readonly generation: number } | null {
     const known = this.#cluster.servers
       .filter((other) => other !== server)
@@ -130,7 +132,7 @@ export class ServerIncarnations {
       .filter((status) => status !== undefined && status.clusterId !== '');
     const clusterId = known[0]?.clusterId;
     if (clusterId === undefined) return null;
-    // The log may not know yet what its other machine has begun.
+    // The log may not yet include the incarnation on the server's other machine.
     const other = this.#cluster.otherMachineOf(server)?.member ?? NO_MEMBER;
     const lives = [other, ...known.flatMap((status) => status?.members ?? [])].filter(
       (member) => serverOf(member) === server.serverId,

@@ -2,7 +2,7 @@ import type { ServerEndpoints } from '../../net/server-address.ts';
 
 const PORT_BASE = 1_000;
 
-/** Where clients find a simulated server. */
+/** Returns the client address of a simulated server. */
 export const simAddress = (serverId: number): { host: string; port: number } => ({
   host: 'simulated',
   port: PORT_BASE + serverId,
@@ -11,7 +11,7 @@ export const simAddress = (serverId: number): { host: string; port: number } => 
 /** The id of the server at an address that `simAddress` gave. */
 export const simServerAt = ({ port }: { readonly port: number }): number => port - PORT_BASE;
 
-/** Where the others find a simulated server that has moved so often. */
+/** Returns the endpoints of a simulated server after the given number of moves. */
 export const simPlace = (serverId: number, moves: number): ServerEndpoints => ({
   host: `machine-${serverId}-${moves}`,
   logPort: PORT_BASE,

@@ -21,7 +21,7 @@ import type { FaultKind, WorldOptions } from './world-options.ts';
 
 export { SimFailure };
 
-/** The hash of the state after an entry, as the first server that applied it had it. */
+/** The state hash after an entry, as computed by the first server that applied it. */
 interface KnownState {
   readonly term: number;
   readonly hash: string;
@@ -29,13 +29,13 @@ interface KnownState {
 }
 
 const RESTART_MS_MAX = 300;
-/** After which a server that says that it is damaged is rebuilt. */
+/** The maximum delay before a server that reports damage is rebuilt. */
 const REBUILD_MS_MAX = 2_000;
-/** After which somebody ends the process at the old place of a server that has moved. */
+/** The range of delays before the process at a moved server's old address is stopped. */
 const FAREWELL_MS_MIN = 500;
 const FAREWELL_MS_MAX = 3_000;
 
-/** The servers of one world and their network, watched: every promise is checked after every event. */
+/** The servers and network of one Raft simulation. All invariants are checked after every event. */
 export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   readonly network: SimNetwork;
   readonly servers: readonly SimServer[];
@@ -48,16 +48,16 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   readonly #transcript: Transcript;
   readonly #invariants = new ClusterInvariants();
   readonly #states = new Map<number, KnownState>();
-  /** By server id: up to where entries were checked as applied. */
+  /** The highest index checked as applied, by server ID. */
   readonly #appliedIndex = new Map<number, number>();
-  /** Configurations that were seen in use, each until everything is committed that was in that server's log then. */
+  /** Configurations seen in use. Each is kept until its server's log at that time is fully committed. */
   #newConfs: { readonly conf: ConfState; readonly upTo: number }[] = [];
   readonly #confs = new Map<number, ConfState>();
-  /** Servers that are to stay down. */
+  /** The servers that must stay down. */
   readonly held = new Set<number>();
-  /** Ends of processes that nobody had asked for: failed disks, crashes in the middle of a change. */
+  /** The number of unrequested process exits, such as from failed disks and crash points. */
   deaths = 0;
-  /** Called after everything that happened in a server's process, and when it has ended. */
+  /** Called after every event in a server's process, and when the process exits. */
   onChange: (server: SimServer) => void = () => undefined;
 
   constructor(world: WorldOptions, scheduler: Scheduler, prng: Prng, transcript: Transcript) {
@@ -94,7 +94,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     };
   }
 
-  /** Changes of the membership and the leadership, and loss of data. */
+  /** Injects a membership change, a leadership change, or data loss. */
   special(kind: FaultKind, server: SimServer, prng: Prng): string | null {
     const membership = (this.#membership ??= new MembershipFaults(this, prng));
     const dataLoss = (this.#dataLoss ??= new DataLoss(this, prng, this.world));
@@ -127,7 +127,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     return server;
   }
 
-  /** The other machine of its server; null: there is none. */
+  /** Returns the other machine of the same server, or null if there is none. */
   otherMachineOf(server: SimServer): SimServer | null {
     return this.servers.find((each) => each !== server && each.serverId === server.serverId) ?? null;
   }
@@ -139,13 +139,13 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     return leaders[0] ?? null;
   }
 
-  /** The process of the server ends, and another one goes on with its data at its next place. */
+  /** Stops the server's process and restarts it with its data at its next address. */
   moveTo(server: SimServer, delayMs: number): void {
-    // Not inside of the process that asks: it may be the one that ends.
+    // Defer the crash, because the calling process may be the one that moves.
     this.#scheduler.schedule(0, () => {
       server.crash();
       server.move();
-      this.#transcript.add(`server ${server.id} goes on at ${server.place.host}`);
+      this.#transcript.add(`server ${server.id} moves to ${server.place.host}`);
       this.startAfter(server, delayMs);
     });
   }
@@ -157,22 +157,22 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     });
   }
 
-  /** Starts a server that was added, or moves here, as soon as another one can tell it of the cluster. */
+  /** Starts an added or moving server as soon as another server can provide the cluster's configuration. */
   joinAfter(server: SimServer, delayMs: number): void {
     this.#lives.joinAfter(server, delayMs);
   }
 
-  /** Gives a server that lost its data a new life, later: as soon as another one can tell it of the cluster. */
+  /** After a delay, rebuilds a server that lost its data, as soon as another server can provide the cluster ID. */
   rebuildAfter(server: SimServer, delayMs: number): void {
     this.#lives.rebuildAfter(server, delayMs);
   }
 
-  /** Whether another server answered who knows the cluster. */
+  /** Rebuilds the server now. Returns false if no other server knows the cluster. */
   rebuild(server: SimServer): boolean {
     return this.#lives.rebuild(server);
   }
 
-  /** So few servers, drawn at random, that every configuration that may be in force has a majority of them. */
+  /** Draws servers at random until they form a quorum in every configuration that may be in force. */
   core(prng: Prng): SimServer[] {
     const { servers } = this;
     const drawn = servers.map((server) => ({ server, at: prng.float() + (server.isIntact ? 0 : 1) }));
@@ -187,8 +187,8 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   }
 
   /**
-   * All configurations that any server goes by, or may yet: a message may still bring it one that was proposed. Without what only `gone` goes
-   * by, which is about to be stopped for good: it may have missed that it is no member any more.
+   * Returns all configurations that any server uses or may still receive in a message. Configurations that
+   * only `gone` uses are excluded: it is about to be stopped for good, and may have missed its own removal.
    */
   confs(gone: SimServer | null = null): ConfState[] {
     this.#newConfs = this.#newConfs.filter(({ upTo }) => upTo > this.commitIndex);
@@ -197,9 +197,9 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   }
 
   /**
-   * Whether each of the configurations has a majority of voters that hold everything they promised, without those that
-   * are `lost`. A former life of a server holds nothing. A rebuilt server that learns counts as a voter where it is lost: the
-   * leader may give it its vote back before anybody notices.
+   * Whether every configuration has a quorum of voters with intact data, excluding the `lost` servers. A
+   * former incarnation has no data. A lost rebuilt learner counts as a voter, because the leader may promote
+   * it before the loss is noticed.
    */
   survives(confs: readonly ConfState[], lost: (server: SimServer) => boolean): boolean {
     const machineOf = (member: MemberId): SimServer | undefined =>
@@ -217,7 +217,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     });
   }
 
-  /** Whether every server runs, none is without its data, and all members hold the same. */
+  /** Whether every server is running with its data, and all members have the same state. */
   isWhole(): boolean {
     const leader = this.leader()?.open?.replica.node;
     if (leader === undefined || leader.confState().votersOutgoing.length > 0) return false;
@@ -229,14 +229,14 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     );
   }
 
-  /** Whether these servers have applied the same entries, all that they know of. */
+  /** Whether these servers have all committed and applied up to the same index. */
   isConverged(servers: readonly SimServer[]): boolean {
     const positions = servers.map(({ open }) => open?.store.position.index ?? -1);
     const commits = servers.map(({ open }) => open?.replica.node.commitIndex ?? -2);
     return new Set([...positions, ...commits]).size === 1;
   }
 
-  /** The checks that cost the length of the logs and the size of the state. */
+  /** Runs the expensive checks, which read whole logs and states. */
   checkWhole(): void {
     for (const { open, id } of this.servers) {
       if (open === null) continue;
@@ -246,7 +246,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     this.#checkHistories();
   }
 
-  /** Servers at the same index know the same earlier versions. */
+  /** Checks that servers at the same index retain the same range of past versions. */
   #checkHistories(): void {
     const oldest = new Map<number, number>();
     for (const { open, id } of this.servers) {
@@ -255,7 +255,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
       const { oldestVersion } = open.machine;
       const other = oldest.get(index) ?? oldestVersion;
       if (other !== oldestVersion)
-        this.fail(`server ${id} knows versions from ${oldestVersion} on, and another one from ${other} on`);
+        this.fail(`server ${id} retains versions from ${oldestVersion} on, but another from ${other} on`);
       oldest.set(index, other);
     }
   }
@@ -265,7 +265,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     return this.#invariants.commitIndex;
   }
 
-  // What servers say.
+  // The ServerEvents interface.
 
   started(server: SimServer): void {
     const { open } = server;
@@ -279,7 +279,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
       node.lastIndex < lastIndex;
     if (forgot) {
       this.fail(
-        `server ${server.id} forgot what was durable: term ${term} vote ${votedFor} last ${lastIndex}, ` +
+        `server ${server.id} lost durable state: term ${term} vote ${votedFor} last ${lastIndex}, ` +
           `found term ${node.term} vote ${node.votedFor} last ${node.lastIndex}`,
       );
     }
@@ -305,7 +305,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   }
 
   ended(server: SimServer, reason: string, ownAccord: boolean): void {
-    this.log(server, `ended: ${reason}`);
+    this.log(server, `exited: ${reason}`);
     this.onChange(server);
     if (!ownAccord) return;
     this.deaths++;
@@ -323,7 +323,10 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     if (open !== null) this.#checkState(server.id, position, open.machine.stateHash());
   }
 
-  /** A rebuilt server is whole again when it knows that it votes, or copies. One that moves has taken over then. */
+  /**
+   * Marks a rebuild as complete once the server knows that it is a voter or read replica. A moving server has
+   * then taken over.
+   */
   #noteRebuilt(server: SimServer): void {
     const node = server.open?.replica.node;
     if (node === undefined || node.commitIndex < node.firstIndex - 1) return;
@@ -358,15 +361,15 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     this.#appliedIndex.set(serverId, applied);
   }
 
-  /** Servers at the same index hold the same state. */
+  /** Checks that all servers have the same state at the same index. */
   #checkState(serverId: number, { index, term }: Position, hash: string): void {
     const known = this.#states.get(index);
     if (known === undefined) {
       this.#states.set(index, { term, hash, serverId });
     } else if (known.hash !== hash || known.term !== term) {
       this.fail(
-        `server ${serverId} has another state at ${index}/${term} (${hash}) than server ${known.serverId} ` +
-          `had at ${index}/${known.term} (${known.hash})`,
+        `the state of server ${serverId} at ${index}/${term} (${hash}) differs from that of server ${known.serverId} ` +
+          `at ${index}/${known.term} (${known.hash})`,
       );
     }
   }

@@ -19,43 +19,43 @@ import { HISTORY_LIMITS, machineOptions } from './world-options.ts';
 const FOLDER = 'data';
 const REQUEST_TIMEOUT_MS = 30_000;
 
-/** What a server tells the world that it lives in. */
+/** The events that a server reports to the simulation. */
 export type ServerEvents = MachineEvents<SimServer>;
 
 export interface SimServerOptions extends MachineOptions<SimServer> {
-  /** The ids of the servers that found the cluster. */
+  /** The IDs of the servers that bootstrap the cluster. */
   readonly serverIds: readonly number[];
   /** Defaults to plain-text passwords, which only simulated clients store. */
   readonly passwords?: typeof plainPasswords;
 }
 
 /**
- * A machine for one server of a Raft cluster. The parts are those of production. A server may have a second machine, where it begins its next
- * life while the one before still runs.
+ * A machine that runs one server of a Raft cluster from production components. A server may have a second
+ * machine, on which its next incarnation starts while the previous one is still running.
  */
 export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
   readonly #options: SimServerOptions;
   #service: Service | null = null;
   #rpc: RpcService | null = null;
-  /** The member that it is, or was when it last ran. */
+  /** The server's current or most recent member ID. */
   member: MemberId;
-  /** The configurations that it went by when it last ran: the active one, and the last one that it knew committed. */
+  /** The server's active and last committed configurations when it last ran. */
   lastConfs: readonly ConfState[] = [];
-  /** How often it has moved. */
+  /** The number of times that the server has moved. */
   #moves = 0;
-  /** Damage was done to its files: it may refuse to start. */
+  /** True if the server's files were corrupted, so it may refuse to start. */
   isDamaged = false;
-  /** It lost its data folder: the others must not take it for who it was. */
+  /** True if the server lost its data directory, so the others must not accept it as the same incarnation. */
   isWiped = false;
-  /** It begins a new life with an empty folder, and is not a voter again yet, or does not copy yet. */
+  /** True from the start of a new incarnation until it has become a voter or read replica. */
   isRebuilt = false;
-  /** The cluster does not have it: it runs when somebody has added it, or its server moves here. */
+  /** True if the machine is not part of the cluster. It runs once its server is added or moves here. */
   isOutside: boolean;
-  /** Its server is about to begin its next life here. */
+  /** True if the server's next incarnation is about to start on this machine. */
   isExpected = false;
-  /** It is there to copy, and never votes. */
+  /** True for a read replica, which never votes. */
   readonly isCopy: boolean;
-  /** Where the others were when it joined. */
+  /** The other servers' endpoints when this one joined. */
   #toldPlaces: ReadonlyMap<number, ServerEndpoints> | null = null;
 
   constructor(options: SimServerOptions) {
@@ -68,7 +68,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     this.member = this.isSecond ? NO_MEMBER : memberId(serverId, 0);
   }
 
-  /** The id of its server: that of the machine, too, unless it is the second one. */
+  /** The server's ID. It equals the machine's ID, except on a second machine. */
   get serverId(): number {
     return this.#options.serverId;
   }
@@ -77,33 +77,33 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     return this.id !== this.serverId;
   }
 
-  /** Where its process runs, or will. */
+  /** The endpoints at which the process runs or will run. */
   get place(): ServerEndpoints {
     return simPlace(this.serverId, this.#moves);
   }
 
-  /** Whether it is where the first configuration has it. */
+  /** Whether the server is still at its address from the bootstrap configuration. */
   get isWhereFounded(): boolean {
     return this.#moves === 0 && this.#options.serverIds.includes(this.serverId);
   }
 
-  /** Where it is to run after a move. */
+  /** The endpoints that the server will have after its next move. */
   get nextPlace(): ServerEndpoints {
     return simPlace(this.serverId, this.#moves + 1);
   }
 
-  /** Its machine gets another place. Not while a process runs. */
+  /** Gives the machine its next address. No process may be running. */
   move(): void {
     this.#moves++;
   }
 
-  /** The server of the other machine is to go on here, too. */
+  /** Prepares this machine to take over the server from its other machine. */
   expect(from: SimServer): void {
     this.#moves = from.#moves + 1;
     this.isExpected = true;
   }
 
-  /** Its server runs on another machine: nobody starts it here again. */
+  /** Retires this machine because its server now runs on another one. */
   leave(): void {
     this.crash();
     Object.assign(this, {
@@ -117,12 +117,12 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     this.lastConfs = [];
   }
 
-  /** Whether it holds all that it ever said to be durable. */
+  /** Whether the server still has everything that it ever reported as durable. */
   get isIntact(): boolean {
     return !this.isDamaged && !this.isWiped && !this.isRebuilt && !this.isOutside;
   }
 
-  /** The configurations that it goes by. */
+  /** The server's active and last committed configurations. */
   get confs(): readonly ConfState[] {
     const node = this.open?.replica.node;
     if (node === undefined) return this.lastConfs;
@@ -133,7 +133,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     return this.open === null ? null : this.#service;
   }
 
-  /** Serves a client's connection; null while the server serves none. Runs in the server's process. */
+  /** Accepts a client connection, or returns null if the server is down or stopping. Runs in the server's process. */
   accept(stream: ConnectionStream): AcceptedConnection | null {
     return this.open === null || this.isStopping ? null : (this.#rpc?.accept(stream) ?? null);
   }
@@ -142,7 +142,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     return !this.isStopping && this.open?.replica.isLeader === true;
   }
 
-  /** Somebody deletes the data folder of the server, whose process is killed before. */
+  /** Kills the process and deletes the server's data directory. */
   wipe(): void {
     this.crash();
     this.disk.wipe();
@@ -151,12 +151,12 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     this.promised = { term: 0, votedFor: NO_MEMBER, lastIndex: 0 };
   }
 
-  /** Without its folder, a server at its second machine knows nothing of a cluster, and is no founder: it has to join anew. */
+  /** A wiped server on its second machine cannot start: it is not a bootstrap member, so it must join again. */
   override start(): void {
     if (!this.isOutside && !(this.isWiped && this.isSecond)) super.start();
   }
 
-  /** `kvraft server --join`: the others say where they are. */
+  /** Like `kvraft server --join`, with the endpoints that the other servers report. */
   join(clusterId: string, generation: number, places: ReadonlyMap<number, ServerEndpoints>): void {
     this.#toldPlaces = places;
     this.isOutside = false;
@@ -164,7 +164,9 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     this.rebuild(clusterId, generation);
   }
 
-  /** `kvraft server --rebuild`: an empty folder and a life of the next generation. Not while a process runs. */
+  /**
+   * Like `kvraft server --rebuild`: starts a new incarnation with an empty data directory. No process may be running.
+   */
   rebuild(clusterId: string, generation: number): void {
     const { serverIds: foundingServers, prng, serverId } = this.#options;
     this.disk.wipe();
@@ -193,7 +195,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     const { serverId, serverIds, world, passwords = plainPasswords } = this.#options;
     const { transport } = surroundings;
     const own = this.place;
-    // As the first configuration says, which nobody changes.
+    // Bootstrap members use the original configuration, which is never edited.
     const servers = this.#toldPlaces ?? new Map(serverIds.map((id) => [id, simPlace(id, 0)]));
     transport.place = own.host;
     const open = openReplica({

@@ -5,17 +5,17 @@ import { runSeeds } from './run-seeds.test-support.ts';
 import { Scheduler } from './scheduler.ts';
 import { runWorld } from './world.ts';
 
-/** The fixed sample is small: `npm run test:full` runs more, and `npm run soak` any number. */
+/** The default sample is small. `npm run test:full` runs more seeds, and `npm run soak` any number. */
 const full = process.env['KVRAFT_TEST_FULL'] === '1';
 const SEEDS = full ? 1_000 : 40;
-/** Of the longer tests: worlds that are run twice, and worlds for each group of faults that only some of those above have. */
+/** The number of seeds for the slower tests: the determinism tests and those for specific groups of faults. */
 const FEWER_SEEDS = full ? 40 : 6;
 
-test(`${SEEDS} worlds full of faults keep every promise`, () => {
+test(`${SEEDS} simulations with random faults pass all checks`, () => {
   runSeeds(SEEDS, (seed) => runWorld(seed));
 });
 
-/** Runs worlds that suffer these faults besides others; how often each happened. */
+/** Runs simulations with these fault rates and returns how often each fault occurred. */
 function suffer(
   rates: WorldOptions['rates'],
   seeds: number,
@@ -32,12 +32,12 @@ function suffer(
   return counts;
 }
 
-test('with damaged and emptied disks in a minority nothing is lost, and the cluster heals by rebuilding', () => {
+test('a minority of damaged or wiped disks loses no data, and the cluster heals by rebuilding', () => {
   const counts = suffer({ damage: 4, wipe: 4, crash: 1, partition: 0.5, 'slow-disk': 1 }, FEWER_SEEDS);
   for (const kind of ['damage', 'wipe', 'rebuilds']) assert.ok((counts.get(kind) ?? 0) > 2, kind);
 });
 
-test('members come and go and leadership is handed on while servers crash and the network falls apart', () => {
+test('membership changes and leadership transfers are safe during crashes and partitions', () => {
   const rates = {
     reconfigure: 8,
     transfer: 3,
@@ -50,13 +50,13 @@ test('members come and go and leadership is handed on while servers crash and th
   for (const kind of ['reconfigure', 'transfer']) assert.ok((counts.get(kind) ?? 0) >= FEWER_SEEDS, kind);
 });
 
-test('servers move while others are down, and all find one another in the end', () => {
+test('servers that move while others are down all find each other eventually', () => {
   const rates = { move: 8, crash: 2, partition: 2, 'power-loss': 1, reconfigure: 2, 'isolate-leader': 1 };
   const moved = suffer(rates, FEWER_SEEDS).get('servers moved') ?? 0;
   assert.ok(moved >= FEWER_SEEDS, `${moved} have moved`);
 });
 
-test('servers move while they run on where they were, and are killed, emptied and cut off meanwhile', () => {
+test('servers move to a second machine while running, despite crashes, wipes and partitions', () => {
   const rates = {
     move: 6,
     crash: 2,
@@ -66,20 +66,20 @@ test('servers move while they run on where they were, and are killed, emptied an
     'isolate-leader': 1,
     transfer: 1,
   };
-  // Whatever happens in so long a time to one key alone may be too hard to decide.
+  // Spread the load, since so long a history on a single key may be too hard to check.
   const clients = { keysPerModel: 5, thinkMsMax: 20 };
   const more = { servers: 3, hasSecondMachines: true, faultMs: 6_000, ...clients };
   const stopped = suffer(rates, FEWER_SEEDS, more).get('servers moved away') ?? 0;
-  assert.ok(stopped >= FEWER_SEEDS / 2, `${stopped} were stopped where they had been`);
+  assert.ok(stopped >= FEWER_SEEDS / 2, `${stopped} were stopped at their old addresses`);
 });
 
-test('servers are added, to vote or to copy, while others are down, move and are removed', () => {
+test('voters and read replicas are added while other servers crash, move and are removed', () => {
   const rates = { add: 6, move: 2, crash: 2, partition: 1, reconfigure: 2, wipe: 1, 'isolate-leader': 1 };
   const added = suffer(rates, FEWER_SEEDS, { newcomers: 2 }).get('servers added') ?? 0;
   assert.ok(added >= FEWER_SEEDS, `${added} were added`);
 });
 
-/** Runs the world of each seed twice and compares everything that happened. */
+/** Runs each seed twice and compares the full traces. */
 function runTwice(seeds: number, world: Partial<WorldOptions>): void {
   for (let seed = 1; seed <= seeds; seed++) {
     const lines: string[][] = [[], []];
@@ -94,25 +94,25 @@ test('the same seed gives the same run, event for event', () => {
   runTwice(FEWER_SEEDS, {});
 });
 
-test('also with every kind of fault and of client at once', () => {
+test('runs are deterministic with every kind of fault and client at once', () => {
   const rates = Object.fromEntries(faultKinds.map((kind) => [kind, 0.5]));
   const clients = { typedClients: 1, furtherClients: 1, namedClients: 3, etcdClients: 1 };
   runTwice(FEWER_SEEDS, { servers: 5, newcomers: 1, rates, ...clients, crashPointChance: 0.005 });
 });
 
-test('other seeds give other worlds', () => {
+test('different seeds give different runs', () => {
   const digests = new Set(Array.from({ length: 5 }, (_, i) => runWorld(i + 1).digest));
   assert.equal(digests.size, 5);
 });
 
-test('a run in which something goes round in circles fails, instead of going on for ever', () => {
+test('an infinite event loop fails the run instead of hanging', () => {
   const scheduler = new Scheduler();
   const again = (): void => void scheduler.schedule(0, again);
   again();
-  assert.throws(() => scheduler.runFor(1), /^SimFailure: time stands still/);
+  assert.throws(() => scheduler.runFor(1), /^SimFailure: time is not advancing/);
 });
 
-test('a run that is stopped tells what happened last', () => {
+test('a run that hits the event limit reports its last events', () => {
   const { failure, transcript } = runWorld(1, { stepsMax: 500 });
   assert.equal(failure, 'stopped after 500 events');
   assert.ok(transcript.length > 0);

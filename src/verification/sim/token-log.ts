@@ -1,6 +1,6 @@
 type Fate = 'ok' | 'unknown' | 'not-applied';
 
-/** Unique tokens that were appended to keys, and what became of each. */
+/** Records the unique tokens appended to keys, and the outcome of each append. */
 export class TokenLog {
   readonly #keys = new Map<string, Map<string, { readonly lane: string; fate: Fate }>>();
 
@@ -8,7 +8,7 @@ export class TokenLog {
     return [...this.#keys.keys()];
   }
 
-  /** Somebody is about to append the token, which ends in `;`; calls of a lane follow one another. */
+  /** Records that a client is about to append the token, which ends in `;`. Calls within a lane are sequential. */
   called(key: string, lane: string, token: string): void {
     const tokens = this.#keys.get(key) ?? new Map<string, { lane: string; fate: Fate }>();
     tokens.set(token, { lane, fate: 'unknown' });
@@ -20,18 +20,23 @@ export class TokenLog {
     if (known !== undefined) known.fate = fate;
   }
 
-  /** What is wrong with a value that took the place of `before`: one append of a token made it, if any are appended to the key. */
+  /**
+   * For a key that tokens are appended to, checks that `value` is `before` plus one token. Returns the
+   * violation, or null.
+   */
   checkAppend(key: string, before: string, value: string): string | null {
     const tokens = this.#keys.get(key);
     if (tokens === undefined) return null;
     const token = value.slice(before.length);
     const fate = value.startsWith(before) ? tokens.get(token)?.fate : undefined;
-    return fate === 'ok' || fate === 'unknown' ? null : `${key}: ${token} was not appended to what there was`;
+    return fate === 'ok' || fate === 'unknown'
+      ? null
+      : `${key}: ${token} is not a valid append to the previous value`;
   }
 
   /**
-   * What is wrong with the value of a key in the end: every confirmed token must stand there once, in the order of its
-   * lane's calls, none that surely failed, and nothing twice.
+   * Checks a key's final value: every acknowledged token must appear exactly once and in its lane's order, no
+   * failed token may appear, and no token may appear twice. Returns the violation, or null.
    */
   check(key: string, value: string): string | null {
     const tokens = this.#keys.get(key) ?? new Map<string, never>();
@@ -39,15 +44,16 @@ export class TokenLog {
     for (const [place, text] of value.split(';').slice(0, -1).entries()) {
       const token = `${text};`;
       if (places.has(token)) return `${key}: ${token} was appended twice`;
-      if (!tokens.has(token)) return `${key}: nobody appended ${token}`;
+      if (!tokens.has(token)) return `${key}: ${token} was never appended`;
       places.set(token, place);
     }
     const lastOf = new Map<string, number>();
     for (const [token, { lane, fate }] of tokens) {
       const place = places.get(token);
-      if (fate === 'not-applied' && place !== undefined) return `${key}: ${token} was said to have failed`;
+      if (fate === 'not-applied' && place !== undefined)
+        return `${key}: ${token} is present although its append failed`;
       if (fate !== 'ok') continue;
-      if (place === undefined) return `${key}: ${token} was confirmed and is lost`;
+      if (place === undefined) return `${key}: ${token} was acknowledged but has been lost`;
       if (place < (lastOf.get(lane) ?? -1)) return `${key}: ${token} is out of order`;
       lastOf.set(lane, place);
     }

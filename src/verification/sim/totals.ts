@@ -1,30 +1,30 @@
 import type { RunResult } from './world.ts';
 
-/** What is added up of a run. */
+/** The part of a run's result that is summed. */
 export type RunSummary = Pick<
   RunResult,
   'failure' | 'virtualMs' | 'events' | 'operations' | 'faults' | 'details'
 >;
 
-/** Faults of single messages, disk operations and processes, in words; other details are no faults. */
+/** Labels for the counters of message, disk and process faults. Other counters are not faults. */
 const DETAILS: Readonly<Record<string, string>> = {
   lost: 'messages lost',
-  repeated: 'messages repeated',
-  slowed: 'messages slowed',
-  cut: 'messages into a partition',
+  repeated: 'messages duplicated',
+  slowed: 'messages delayed',
+  cut: 'messages dropped by partitions',
   stalls: 'disk stalls',
   writeErrors: 'writes failed',
   syncErrors: 'syncs failed',
   noSpace: 'writes to a full disk',
   sectorsLost: 'unsynced sectors lost',
   sectorsTorn: 'sectors torn',
-  folderOperationsLost: 'unsynced folder changes lost',
+  folderOperationsLost: 'unsynced directory changes lost',
   damagedBytes: 'bytes damaged',
-  deaths: 'processes ended by their disks',
+  deaths: 'process exits from disk faults',
   rebuilds: 'servers rebuilt',
 };
 
-/** What many runs came to together. */
+/** The totals over many runs. */
 export class Totals {
   worlds = 0;
   failed = 0;
@@ -47,7 +47,7 @@ export class Totals {
     for (const [name, count] of Object.entries(details)) addTo(this.#details, name, count);
   }
 
-  /** For people, in a few lines. */
+  /** Formats the totals as a few lines for the terminal. */
   describe(): string[] {
     const { ok, failed, unknown, undecided } = this.#operations;
     const messages = this.#details.get('sent') ?? 0;
@@ -56,8 +56,8 @@ export class Totals {
     });
     return [
       `virtual time: ${(this.#virtualMs / 3_600_000).toFixed(2)} hours, ${text(this.#events)} events, ${text(messages)} messages`,
-      `operations checked: ${text(ok + failed + unknown)} (${text(ok)} answered, ${text(failed)} surely not done, ` +
-        `${text(unknown)} of unknown fate), ${text(undecided)} histories too hard to decide`,
+      `operations checked: ${text(ok + failed + unknown)} (${text(ok)} completed, ${text(failed)} failed, ` +
+        `${text(unknown)} with unknown outcome), ${text(undecided)} histories undecided`,
       `faults: ${list([...this.#faults].sort(([a], [b]) => (a < b ? -1 : 1)))}`,
       `  ${list(details)}`,
     ];

@@ -1,18 +1,18 @@
 import type { Scheduler } from './scheduler.ts';
 
-/** Lines that are kept unless all are wanted. */
+/** The number of trailing lines that are kept. */
 const LINES_KEPT = 60;
 const FNV_PRIME = 0x01000193;
 
 type Line = readonly [atMs: number, text: string | (() => string)];
 
 /**
- * What happened in one run, in order. Lines are made only when somebody reads them; a digest over all events tells
- * whether two runs were the same.
+ * The ordered trace of one run. Lines are formatted lazily. A digest of all events shows whether two runs
+ * were identical.
  */
 export class Transcript {
   readonly #scheduler: Scheduler;
-  /** Takes every line at once; null to keep the last ones only. */
+  /** Receives every line as it is added. If null, only the last lines are kept. */
   readonly #sink: ((line: string) => void) | null;
   #lines: Line[] = [];
   #digest = 0x811c9dc5;
@@ -23,23 +23,23 @@ export class Transcript {
     this.#sink = sink;
   }
 
-  /** Events so far. */
+  /** The number of events so far. */
   get count(): number {
     return this.#count;
   }
 
-  /** Of all events and their times, as 8 hexadecimal digits. */
+  /** A hash of all events and their times, as 8 hexadecimal digits. */
   get digest(): string {
     return (this.#digest >>> 0).toString(16).padStart(8, '0');
   }
 
-  /** Something rare, told in words. */
+  /** Adds an infrequent event, whose text is hashed into the digest. */
   add(text: string): void {
     for (let i = 0; i < text.length; i++) this.#mix(text.charCodeAt(i));
     this.#push(text);
   }
 
-  /** Something frequent: `checksum` stands for it in the digest, the words are made when they are read. */
+  /** Adds a frequent event. `checksum` represents it in the digest, and its text is built only if it is read. */
   addLater(checksum: number, text: () => string): void {
     this.#mix(checksum);
     this.#push(text);

@@ -19,14 +19,17 @@ const get = (key: string): TransactionStep => {
   return { step: 'get', selection };
 };
 
-/** Two keys that are only changed together: whoever finds them apart has seen the half of a transaction, or one that was executed twice. */
+/** Two keys that are only written together. If they differ, a transaction was partly visible or executed twice. */
 export class TwinKeys {
   #written = 0;
   #unsure = 0;
-  /** How often the keys had been changed when a transaction found them. */
+  /** The change counts that the writing transactions have seen. */
   readonly #found = new Set<number>();
 
-  /** Writes both, or neither if they were changed more often than some number; `done` tells what is wrong with a result. */
+  /**
+   * Draws a transaction that writes both keys unless their change count exceeds a random bound. `done` checks
+   * its result.
+   */
   draw(prng: Prng): {
     readonly op: WriteOp;
     readonly done: (result: WriteResult | 'unknown') => string | null;
@@ -54,29 +57,29 @@ export class TwinKeys {
     return { op: { op: 'transaction', transaction }, done };
   }
 
-  /** What is wrong with the keys in the end; null: nothing. */
+  /** Checks the keys' final state. Returns the violation, or null. */
   check(machine: Pick<KvStateMachine, 'get'>): string | null {
     const [a, b] = TWINS.map((key) => machine.get(key, { withHistory: true }));
     const changes = a?.history?.changes ?? 0;
     if (changes !== (b?.history?.changes ?? 0) || a?.history?.modified !== b?.history?.modified)
-      return 'two keys that are changed together are apart';
+      return 'two keys that are always written together differ';
     const isPossible = changes >= this.#written && changes <= this.#written + this.#unsure;
     return isPossible
       ? null
-      : `${this.#written} transactions, and perhaps ${this.#unsure} more, were executed ${changes} times`;
+      : `${this.#written} transactions were acknowledged and ${this.#unsure} are unknown, but ${changes} were executed`;
   }
 
   #answered(bound: number, { status, outcome }: WriteResult): string | null {
-    if (outcome === undefined) return `a transaction ended as ${status}`;
+    if (outcome === undefined) return `unexpected transaction status: ${status}`;
     const { held, results } = outcome;
     const [a, b] = results.map((result) => (result.step === 'get' ? result.found[0] : undefined));
     const changes = a?.changes ?? 0;
     if (changes !== (b?.changes ?? 0) || a?.modified !== b?.modified)
-      return 'a transaction has found the half of another one';
-    if (held !== changes > bound) return 'a transaction went the way that its conditions do not lead to';
+      return 'a transaction saw only half of another one';
+    if (held !== changes > bound) return 'a transaction took the wrong branch for its conditions';
     if (held) return null;
     this.#written++;
-    if (this.#found.has(changes)) return 'two transactions have changed the same';
+    if (this.#found.has(changes)) return 'two transactions updated the same version of the keys';
     this.#found.add(changes);
     return null;
   }

@@ -13,18 +13,18 @@ import type { Scheduler } from './scheduler.ts';
 import { simAddress, simServerAt } from './sim-address.ts';
 
 export interface TypedClientOptions {
-  /** What partitions call its machine: no server's id. */
+  /** The client's ID in network partitions. It differs from all server IDs. */
   readonly id: number;
   readonly network: SimNetwork;
   readonly scheduler: Scheduler;
   readonly prng: Prng;
   readonly skew: ClockSkew;
-  /** All that it may talk to. */
+  /** The servers that the client may connect to. */
   readonly servers: readonly PipeServer[];
   readonly connectTimeoutMs: number;
-  /** The name in its certificate; absent: it has none. */
+  /** The name in the client's certificate, if it has one. */
   readonly certificate?: string;
-  /** What it shows besides; absent: nothing. */
+  /** The client's password or token, if it has one. */
   readonly credentials?: Credentials | null;
 }
 
@@ -34,7 +34,7 @@ export interface TypedClient {
   readonly core: ClientCore;
 }
 
-/** A typed client of production that reaches simulated servers by simulated streams. It is not started yet. */
+/** Creates a production typed client that reaches simulated servers over simulated streams. The caller starts it. */
 export function makeTypedClient(options: TypedClientOptions): TypedClient {
   const { id, network, scheduler, prng, skew, servers, connectTimeoutMs, certificate, credentials } = options;
   const process = new SimProcess(scheduler, skew, (callback) => callback());
@@ -44,7 +44,7 @@ export function makeTypedClient(options: TypedClientOptions): TypedClient {
     prng: createPrng(prng.uint32()),
     dial: (address, handler) => {
       const server = servers.find((one) => one.id === simServerAt(address));
-      if (server === undefined) throw new SimFailure(`nobody is called ${address.host}`);
+      if (server === undefined) throw new SimFailure(`unknown host: ${address.host}`);
       return new ClientPipe(network, scheduler, client, server, handler);
     },
     servers: servers.map(({ id }) => simAddress(id)),
@@ -57,17 +57,17 @@ export function makeTypedClient(options: TypedClientOptions): TypedClient {
   return { process, core };
 }
 
-/** How a call ended for its caller. */
+/** The outcome of a call as its caller sees it. */
 export type TypedAnswer =
   | {
       readonly ok: true;
       readonly result: OperationResult;
-      /** That the key has then; 0 if it is not there. */
+      /** The key's version after the call, or 0 if it does not exist. */
       readonly version: number;
     }
   | { readonly ok: false; readonly outcome: Outcome; readonly code: string };
 
-/** Appends to a key; `deadlineMs` on the client's clock. */
+/** Appends to a key. `deadlineMs` is on the client's clock. */
 export function appendBy(
   core: ClientCore,
   { key, value, deadlineMs }: { readonly key: string; readonly value: string; readonly deadlineMs: number },

@@ -18,16 +18,16 @@ import { WatchingClient } from './watching-client.ts';
 import type { WorldOptions } from './world-options.ts';
 
 const CHECK_STEPS_MAX = 5_000_000;
-/** Nobody gives up looking for a server while a world lasts. */
+/** Long enough that no client stops looking for a server during a simulation. */
 const CONNECT_MS_MAX = 10_000_000;
-/** One of all, which all append to, and one for each client. */
+/** The key that all clients append to. It is also the prefix of each client's own key. */
 const SHARED_KEY = 'typed';
 const BATCH_KEY = `${SHARED_KEY}-batch`;
 const RANGE_PAUSE_MS_MAX = 200;
 
 /**
- * Typed clients of production on simulated connections, each of which appends unique tokens to two keys at once,
- * changes another one that all share by atomic batches, and watches what all of them do.
+ * Production typed clients on simulated connections. Each concurrently appends unique tokens to two keys,
+ * updates a third, shared key with atomic batches, and watches all these keys.
  */
 export class TypedClients {
   readonly #cluster: ClientCluster;
@@ -40,11 +40,11 @@ export class TypedClients {
   readonly #batches: AtomicBatches;
   readonly #tokens = new TokenLog();
   readonly #watching: WatchingClient[] = [];
-  /** What any of them was told of the keys that they change. */
+  /** The versions of these keys that were reported to any client. */
   readonly #confirmed: ConfirmedVersion[] = [];
   #confirmedThrough = 0;
   #working = true;
-  /** Calls that were not answered yet. */
+  /** The number of calls in flight. */
   #pending = 0;
   readonly counts = { ok: 0, failed: 0, unknown: 0, undecided: 0 };
 
@@ -71,7 +71,7 @@ export class TypedClients {
     }
   }
 
-  /** No further calls are begun. */
+  /** Stops the clients from starting new calls. */
   stop(): void {
     this.#working = false;
     for (const client of this.#watching) client.stop();
@@ -81,7 +81,7 @@ export class TypedClients {
     return this.#pending === 0 && this.#watching.every((client) => client.hasSeen(this.#confirmedThrough));
   }
 
-  /** Null when everything that the clients saw is right. */
+  /** Checks everything that the clients saw. Returns the violation, or null. */
   check(): string | null {
     let wrong = this.#checkTokens();
     for (const { log } of this.#watching) wrong ??= log.check(this.#confirmed, this.#tokens);
@@ -94,7 +94,7 @@ export class TypedClients {
       if (verdict !== 'illegal') continue;
       const illegal = keys.find((key) => key.verdict === 'illegal');
       const why = versionFaults[0]?.message ?? illegal?.blocked?.reason;
-      return `what typed clients saw is not linearizable: key ${illegal?.key}, ${why}`;
+      return `the history of the typed clients is not linearizable: key ${illegal?.key}, ${why}`;
     }
     return null;
   }
@@ -123,7 +123,7 @@ export class TypedClients {
     core.start((error) => {
       if (error !== null) throw new SimFailure(`a typed client cannot connect: ${error.message}`);
     });
-    // Three calls of one client may be under way at once; those of one lane follow one another.
+    // Each client has up to three calls in flight, one per lane.
     this.#next({ core, process, prng, name: `t${seat}.own`, key: `${SHARED_KEY}-${seat}`, number: 0 });
     this.#next({ core, process, prng, name: `t${seat}.all`, key: SHARED_KEY, number: 0 });
     this.#next({ core, process, prng, name: `t${seat}.batch`, key: null, number: 0 });
@@ -134,7 +134,7 @@ export class TypedClients {
         process,
         prng,
         transcript: this.#transcript,
-        // All keys of the world, or those of clients of this kind.
+        // Watch either all keys or only those of the typed clients.
         prefix: prng.chance(0.5) ? '' : SHARED_KEY,
         pauseMsMax: RANGE_PAUSE_MS_MAX,
         knownVersion: () => this.#confirmedThrough,
@@ -231,7 +231,7 @@ export class TypedClients {
 const changes = (op: WriteOp['op'] | undefined): boolean => op !== 'check' && op !== 'touch';
 
 function mustNotBeRefused(error: { readonly code: string }): void {
-  if (isAccessError(error)) throw new SimFailure(`a typed client that may do everything got ${error.code}`);
+  if (isAccessError(error)) throw new SimFailure(`a typed client with all permissions got ${error.code}`);
 }
 
 /** One sequence of calls of a client. */
@@ -240,8 +240,8 @@ interface Lane {
   readonly process: SimProcess;
   readonly prng: Prng;
   readonly name: string;
-  /** What it reads and appends to; null: it sends batches. */
+  /** The key that the lane reads and appends to, or null if it sends batches. */
   readonly key: string | null;
-  /** Of its last token. */
+  /** The sequence number of the lane's last token. */
   number: number;
 }

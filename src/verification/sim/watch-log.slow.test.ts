@@ -23,7 +23,7 @@ const gone = (version: number, key: string, isExpiry = false): SeenChange => ({
   isExpiry,
 });
 
-/** What is wrong with these changes, told after a range at version 2, and up to version 6. */
+/** Checks these changes, reported after a range at version 2 and through version 6. Returns the violation, or null. */
 function check(
   changes: readonly SeenChange[],
   further: readonly SeenRange[] = [],
@@ -41,38 +41,38 @@ function check(
 
 const changes = [put(4, 'k', 'new'), put(5, 'kt', 'a;b;'), gone(6, 'k', true)];
 
-test('changes that make each range of the first one are right, also where an expiry is told late', () => {
+test('changes that are consistent with every range pass, even if an expiry is reported late', () => {
   const at4 = range(4, { k: [4, 'new'], kt: [2, 'a;'] });
   const at5 = range(5, { kt: [5, 'a;b;'] });
   assert.equal(check(changes, [at5, at4]), null);
 });
 
-test('a range of the version that a watch begins at may be older, and show a key that has expired since', () => {
+test("a range at the watch's start version may show a key that has expired since", () => {
   const before = range(2, { k: [1, 'old'], kt: [2, 'a;'], 'k-expired': [1, ''] });
   assert.equal(check(changes, [before]), null);
 });
 
-test('a change that is missing, doubled, out of order or somebody else’s shows', () => {
-  assert.match(check(changes.slice(1)) ?? '', /was not told of change 4 of k$/);
-  assert.match(check([...changes, gone(6, 'k', true)]) ?? '', /was told of change 6 after 6$/);
-  assert.match(check([...changes, put(3, 'k', 'x')]) ?? '', /was told of change 3 after 6$/);
-  assert.match(check([put(3, 'x', 'x'), ...changes]) ?? '', /was told of x$/);
-  assert.match(check(changes, [], '') ?? '', /was told of 3 changes from 3 to 6$/);
+test('a missing, duplicated, reordered or unrelated change is detected', () => {
+  assert.match(check(changes.slice(1)) ?? '', /missed change 4 of k$/);
+  assert.match(check([...changes, gone(6, 'k', true)]) ?? '', /reported change 6 after 6$/);
+  assert.match(check([...changes, put(3, 'k', 'x')]) ?? '', /reported change 3 after 6$/);
+  assert.match(check([put(3, 'x', 'x'), ...changes]) ?? '', /reported the unrelated key x$/);
+  assert.match(check(changes, [], '') ?? '', /reported 3 changes from 3 to 6$/);
 });
 
-test('a value that nobody wrote shows', () => {
-  assert.match(check([changes[0] as SeenChange, put(5, 'kt', 'a;c;')]) ?? '', /kt: c; was not appended/);
-  assert.match(check([changes[0] as SeenChange, put(5, 'kt', 'b;')]) ?? '', /kt: .* was not appended/);
+test('a value that no client wrote is detected', () => {
+  assert.match(check([changes[0] as SeenChange, put(5, 'kt', 'a;c;')]) ?? '', /kt: c; is not a valid append/);
+  assert.match(check([changes[0] as SeenChange, put(5, 'kt', 'b;')]) ?? '', /kt: .* is not a valid append/);
 });
 
-test('a range that mixes states shows', () => {
+test('a range that mixes several states is detected', () => {
   assert.match(
     check(changes, [range(4, { k: [4, 'new'], kt: [5, 'a;b;'] })]) ?? '',
-    /range at 4 shows: kt has version 5, not 2$/,
+    /range at version 4: kt has version 5, not 2$/,
   );
-  assert.match(check(changes, [range(4, { k: [4, 'new'] })]) ?? '', /range at 4 shows: kt is not there$/);
+  assert.match(check(changes, [range(4, { k: [4, 'new'] })]) ?? '', /range at version 4: kt is missing$/);
   assert.match(
     check([...changes.slice(0, 2), gone(6, 'k')], [range(5, { kt: [5, 'a;b;'] })]) ?? '',
-    /told of change 6 of k, which was gone$/,
+    /reported change 6 of k, which had expired$/,
   );
 });

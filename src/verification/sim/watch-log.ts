@@ -1,7 +1,7 @@
-/** Keys that stay until somebody deletes them, and what may become of their values: see `TokenLog`. */
+/** Keys that never expire, and the check on how their values may change. See `TokenLog`. */
 export interface LastingKeys {
   readonly keys: readonly string[];
-  /** What is wrong with a value that took the place of `before`; null: nothing. */
+  /** Checks that `value` may follow `before`. Returns the violation, or null. */
   checkAppend(key: string, before: string, value: string): string | null;
 }
 
@@ -11,41 +11,41 @@ export interface SeenRecord {
   readonly value: string;
 }
 
-/** All keys with the prefix, as a range has shown them. */
+/** All keys with the prefix, as a range read returned them. */
 export interface SeenRange {
-  /** Of the store then. */
+  /** The store's version at the time of the read. */
   readonly version: number;
   readonly records: ReadonlyMap<string, SeenRecord>;
 }
 
-/** A change as a watch has told it. */
+/** A change as a watch reported it. */
 export interface SeenChange {
-  /** Changes that are made together may have the same. */
+  /** The version of the change. Changes made together may share one. */
   readonly version: number;
   readonly key: string;
-  /** Null: the key is gone. */
+  /** The new value, or null if the key was removed. */
   readonly value: string | null;
-  /** It is gone because its time had come. */
+  /** True if the key was removed because it expired. */
   readonly isExpiry: boolean;
-  /** What the key had before, null if it was not there; absent where that was not asked for. */
+  /** The previous record, or null if the key did not exist. Absent unless the watch requested it. */
   readonly previous?: SeenRecord | null;
 }
 
-/** A version that a writer was told of a key. */
+/** A version of a key that was acknowledged to a writer. */
 export interface ConfirmedVersion {
   readonly key: string;
   readonly version: number;
 }
 
-/** What was told without a gap: the keys at first, and each change since. */
+/** An uninterrupted part of a watch: the initial keys and every change since. */
 interface Stretch {
   readonly start: SeenRange;
   readonly changes: SeenChange[];
-  /** No further change is of this version or a lower one. */
+  /** The version up to which all changes have been reported. */
   through: number;
 }
 
-/** Everything that one client was told of the keys with a prefix, by ranges and by a watch. */
+/** Records everything that one client learned about the keys with a prefix, from range reads and a watch. */
 export class WatchLog {
   readonly #prefix: string;
   readonly #stretches: Stretch[] = [];
@@ -56,71 +56,70 @@ export class WatchLog {
     this.#prefix = prefix;
   }
 
-  /** Up to which version everything was told. */
+  /** The version up to which all changes have been reported. */
   get through(): number {
     return this.#stretches.at(-1)?.through ?? 0;
   }
 
-  /** The watch begins, for the first time or anew, after what this range has shown. */
+  /** Records that the watch starts or restarts after this range read. */
   begin(start: SeenRange): void {
     this.#stretches.push({ start, changes: [], through: start.version });
   }
 
-  /** These changes were told at once, and with them, or without any, that there are no others up to version `through`. */
+  /** Records a watch response: its changes (possibly none), and that there are no others up to version `through`. */
   changed(changes: readonly SeenChange[], through: number): void {
     const stretch = this.#stretches.at(-1);
     if (stretch === undefined) return;
     const late = changes.find(({ version }) => version <= stretch.through);
     if (late !== undefined)
-      this.#wrong ??= `was told of change ${late.version} of ${late.key} after everything up to ${stretch.through}`;
+      this.#wrong ??= `reported change ${late.version} of ${late.key} after reporting everything up to ${stretch.through}`;
     stretch.changes.push(...changes);
     stretch.through = through;
   }
 
-  /** A range was read besides. */
+  /** Records an additional range read. */
   read(range: SeenRange): void {
     this.#ranges.push(range);
   }
 
   /**
-   * What is wrong: in each stretch the changes must come in order, each once, those that writers know of among them, and must
-   * make of the first range every other one.
+   * Checks that each stretch has its changes in order and without duplicates, includes all acknowledged
+   * writes, and transforms its first range into every later one. Returns the violation, or null.
    */
   check(confirmed: readonly ConfirmedVersion[], lasting: LastingKeys): string | null {
     for (const stretch of this.#stretches) {
       const wrong =
         this.#wrong ?? this.#checkChanges(stretch, confirmed) ?? this.#checkStates(stretch, lasting);
-      if (wrong !== null) return `who watches '${this.#prefix}' ${wrong}`;
+      if (wrong !== null) return `the watch on '${this.#prefix}' ${wrong}`;
     }
     return null;
   }
 
   #checkChanges({ start, changes, through }: Stretch, confirmed: readonly ConfirmedVersion[]): string | null {
-    /** By version: what was changed then. */
+    /** The keys changed at each version. */
     const keys = new Map<number, string[]>();
     let last = start.version;
     for (const { version, key } of changes) {
       const together = keys.get(version) ?? [];
-      if (version < last || together.includes(key)) return `was told of change ${version} after ${last}`;
-      if (!key.startsWith(this.#prefix)) return `was told of ${key}`;
+      if (version < last || together.includes(key)) return `reported change ${version} after ${last}`;
+      if (!key.startsWith(this.#prefix)) return `reported the unrelated key ${key}`;
       keys.set(version, [...together, key]);
       last = version;
     }
-    if (last > through) return `is to go on from ${through + 1} after change ${last}`;
+    if (last > through) return `resumes from ${through + 1} after change ${last}`;
     // Each version is a change of one key.
     if (this.#prefix === '' && changes.length !== through - start.version)
-      return `was told of ${changes.length} changes from ${start.version + 1} to ${through}`;
+      return `reported ${changes.length} changes from ${start.version + 1} to ${through}`;
     for (const { key, version } of confirmed) {
       const isTold = version > start.version && version <= through && key.startsWith(this.#prefix);
-      if (isTold && keys.get(version)?.includes(key) !== true)
-        return `was not told of change ${version} of ${key}`;
+      if (isTold && keys.get(version)?.includes(key) !== true) return `missed change ${version} of ${key}`;
     }
     return null;
   }
 
   #checkStates({ start, changes, through }: Stretch, lasting: LastingKeys): string | null {
     const state = new KeyStates(start, lasting);
-    // One of the same version as the first one may be older, and show keys whose time came in between.
+    // Skip ranges with the same version as the first: they may be older, and show keys that expired in between.
     const ranges = this.#ranges.filter(({ version }) => version > start.version && version <= through);
     ranges.sort((a, b) => b.version - a.version);
     for (const change of changes) {
@@ -135,13 +134,13 @@ export class WatchLog {
   }
 }
 
-/** The keys as changes make them. */
+/** The state of the keys, rebuilt by applying the reported changes. */
 class KeyStates {
   readonly #records: Map<string, SeenRecord>;
   readonly #lasting: LastingKeys;
   /**
-   * Keys whose time had come when a range was read, and of which version that was: the change that says so may follow late, but no other
-   * one may.
+   * Keys that had expired when a range was read, with that range's version. The expiry event may arrive late,
+   * but no other change of the key may precede it.
    */
   readonly #expired = new Map<string, number>();
 
@@ -153,13 +152,13 @@ class KeyStates {
   apply({ version, key, value, isExpiry, previous }: SeenChange): string | null {
     const before = this.#records.get(key);
     const isOther = previous?.version !== before?.version || previous?.value !== before?.value;
-    // No range shows a key whose time has come, which the change that says so still tells of.
+    // Ranges omit an expired key, but its expiry event still reports the previous record.
     if (previous !== undefined && isOther && !(isExpiry && before === undefined))
-      return `was told that change ${version} of ${key} replaced version ${previous?.version}, not ${before?.version}`;
+      return `reported that change ${version} of ${key} replaced version ${previous?.version}, not ${before?.version}`;
     if (this.#expired.delete(key) && !isExpiry)
-      return `was told of change ${version} of ${key}, which was gone`;
+      return `reported change ${version} of ${key}, which had expired`;
     if (value === null) {
-      if (before === undefined && !isExpiry) return `was told that ${key} is gone, which was not there`;
+      if (before === undefined && !isExpiry) return `reported the deletion of ${key}, which did not exist`;
       this.#records.delete(key);
       return null;
     }
@@ -169,17 +168,17 @@ class KeyStates {
 
   compare({ version, records }: SeenRange): string | null {
     const differs = (key: string, what: string): string =>
-      `was told other changes than a range at ${version} shows: ${key} ${what}`;
+      `disagrees with a range at version ${version}: ${key} ${what}`;
     for (const [key, seen] of records) {
       const known = this.#records.get(key);
       if (known?.version !== seen.version || known.value !== seen.value)
         return differs(key, `has version ${seen.version}, not ${known?.version ?? 'none'}`);
-      // Of the same version, the earlier range may come later here.
-      if ((this.#expired.get(key) ?? version) < version) return differs(key, 'was gone, and is there again');
+      // Ranges with the same version may be compared out of order.
+      if ((this.#expired.get(key) ?? version) < version) return differs(key, 'reappeared after it expired');
     }
     for (const key of this.#records.keys()) {
       if (records.has(key)) continue;
-      if (this.#lasting.keys.includes(key)) return differs(key, 'is not there');
+      if (this.#lasting.keys.includes(key)) return differs(key, 'is missing');
       if (!this.#expired.has(key)) this.#expired.set(key, version);
     }
     return null;

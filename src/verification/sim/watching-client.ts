@@ -21,7 +21,7 @@ import type { SimProcess } from './process.ts';
 import type { Transcript } from './transcript.ts';
 import { WatchLog, type SeenChange, type SeenRange, type SeenRecord } from './watch-log.ts';
 
-/** Of a state that is asked for by its time, at most. */
+/** The maximum age of a state that is read by time. */
 const AGO_MS_MAX = 2_000;
 
 const PAGE_ENTRIES_MAX = 5;
@@ -33,23 +33,24 @@ export interface WatchingClientOptions {
   readonly process: SimProcess;
   readonly prng: Prng;
   readonly transcript: Transcript;
-  /** Of the keys that it is about. */
+  /** The prefix of the watched keys. */
   readonly prefix: string;
-  /** Between two ranges that it reads besides, at most. */
+  /** The maximum pause between two additional range reads. */
   readonly pauseMsMax: number;
-  /** The highest version that any client was told of by now. */
+  /** Returns the highest version reported to any client so far. */
   readonly knownVersion: () => number;
   readonly past: PastLog;
 }
 
 /**
- * Keeps up with the keys of a prefix as programs do: reads them all, as they are or as they were, then asks for every change since, and
- * begins anew where the servers no longer have those that come next. Meanwhile it reads the same keys again and again, at any version.
+ * Follows the keys with a prefix as applications do: reads them all at the current or a past version, watches
+ * from there, and starts over if the next changes have been compacted. It also keeps rereading the keys at
+ * random versions.
  */
 export class WatchingClient {
   readonly log: WatchLog;
   readonly #options: WatchingClientOptions;
-  /** Whether changes are to tell what was there before. */
+  /** Whether events should include the previous record. */
   readonly #previous: boolean;
   #working = true;
   #isReading = false;
@@ -62,12 +63,12 @@ export class WatchingClient {
     this.#readLater();
   }
 
-  /** It goes on watching, and reads no further ranges. */
+  /** Stops the range reads. The watch continues. */
   stop(): void {
     this.#working = false;
   }
 
-  /** Whether it has its last range, and was told of everything up to this version. */
+  /** Whether no read is in flight and the watch has delivered everything up to `version`. */
   hasSeen(version: number): boolean {
     return !this.#isReading && this.log.through >= version;
   }
@@ -94,7 +95,7 @@ export class WatchingClient {
       const { code, message } = outcome.error;
       // The cluster keeps no history yet.
       if (code === 'UNSUPPORTED_VERSION') return void process.after(RETRY_MS, () => this.#watch(from));
-      if (code !== 'COMPACTED') throw new SimFailure(`a watch fails: ${message}`);
+      if (code !== 'COMPACTED') throw new SimFailure(`a watch failed: ${message}`);
       this.#begin();
     });
   }
@@ -112,13 +113,13 @@ export class WatchingClient {
     });
   }
 
-  /** Reads all keys, as they are or as they were; null: what they were is gone. */
+  /** Reads all keys at the current or a past version. Passes null to `done` if the past version is unavailable. */
   #readAny(done: (range: SeenRange | null) => void): void {
     const { prng, knownVersion } = this.#options;
     const known = knownVersion();
     if (known < 2 || prng.chance(0.6)) this.#range(done);
     else if (prng.chance(0.3)) this.#old({ agoMs: prng.below(AGO_MS_MAX) }, done);
-    // Not the present one, which can always be read.
+    // Exclude the current version, which is always readable.
     else this.#old({ version: 1 + prng.below(known - 1) }, done);
   }
 
@@ -133,9 +134,10 @@ export class WatchingClient {
         return done(value);
       }
       const { code, message } = outcome.error;
-      // Pages come by one connection here.
+      // All pages must come over one connection, so losing it ends the read.
       const isLost = code === 'SNAPSHOT_EXPIRED';
-      if (code !== 'COMPACTED' && !isLost) throw new SimFailure(`an earlier range fails: ${message}`);
+      if (code !== 'COMPACTED' && !isLost)
+        throw new SimFailure(`a range read at a past version failed: ${message}`);
       if ('version' in past && !isLost) log.gone(past.version);
       process.after(RETRY_MS, () => done(null));
     });
@@ -147,18 +149,19 @@ export class WatchingClient {
     return { start: prefix, end: prefixEnd(prefix), reverse: prng.chance(0.5), entriesMax };
   }
 
-  /** Reads all keys; again when the state is lost that they are read from. */
+  /** Reads all keys, and retries if the snapshot that they are read from is lost. */
   #range(done: (range: SeenRange) => void): void {
     const { core, process, knownVersion } = this.#options;
     const known = knownVersion();
     readRange(core, this.#query(), (outcome) => {
       if (!outcome.ok) {
         const { code, message } = outcome.error;
-        if (code !== 'SNAPSHOT_EXPIRED') throw new SimFailure(`a range fails: ${message}`);
+        if (code !== 'SNAPSHOT_EXPIRED') throw new SimFailure(`a range read failed: ${message}`);
         return void process.after(RETRY_MS, () => this.#range(done));
       }
       const { version } = outcome.value;
-      if (version < known) throw new SimFailure(`a range shows version ${version}, after ${known} was known`);
+      if (version < known)
+        throw new SimFailure(`a range read returned version ${version} after ${known} was reported`);
       done(outcome.value);
     });
   }
@@ -166,7 +169,7 @@ export class WatchingClient {
 
 type RangeQuery = Pick<RangeRequest, 'start' | 'end' | 'reverse' | 'entriesMax' | 'past'>;
 
-/** Reads a range page by page, on the connection that the first one came on. */
+/** Reads a range page by page, on the connection that returned the first page. */
 function readRange(
   core: ClientCore,
   query: RangeQuery,
@@ -182,7 +185,7 @@ function readRange(
       }
       const { range, version, entries } = outcome.value;
       for (const entry of entries) {
-        if (records.has(entry.key)) throw new SimFailure(`a range shows ${entry.key} twice`);
+        if (records.has(entry.key)) throw new SimFailure(`a range read returned ${entry.key} twice`);
         records.set(entry.key, recordOf(entry));
       }
       if (range === 0) {

@@ -3,7 +3,7 @@ import { FRAME_HEADER_BYTES } from '../../base/frame.ts';
 import { MessageEncoder, decodeMessage } from '../../net/peer-codec.ts';
 import type { WireFormat } from './network.ts';
 
-/** The format in which servers talk in production, without the frames. */
+/** The production peer message encoding, without the frame headers. */
 export function peerWireFormat(): WireFormat {
   const encoder = new MessageEncoder();
   return {

@@ -3,7 +3,7 @@ import { drawInvocation, isRead, modelNames, type Invocation } from '../lineariz
 import type { Planned, RequestDone, RequestOptions, WorkloadServer } from './workload-request.ts';
 import type { WorldOptions } from './world-options.ts';
 
-/** Longest time to live that a client gives a key. */
+/** The longest TTL that a client gives a key. */
 export const TTL_MS_MAX = 2_000;
 
 /** Takes the requests of clients to the servers. */
@@ -12,7 +12,7 @@ interface Sender {
   send(options: RequestOptions, done: RequestDone): void;
 }
 
-/** One client: one request after the other, mostly to the same server. */
+/** One client, which sends one request at a time, mostly to the same server. */
 export class Client {
   readonly #name: string;
   readonly #prng: Prng;
@@ -21,7 +21,7 @@ export class Client {
   #server = 0;
   #values = 0;
   #failed = false;
-  /** The version that it saw each key with last. */
+  /** The last version that this client saw of each key. */
   readonly #versions = new Map<string, number>();
 
   constructor(name: string, prng: Prng, world: WorldOptions, sender: Sender) {
@@ -32,13 +32,13 @@ export class Client {
     this.#server = this.#anyServer();
   }
 
-  /** Of those that found the cluster, wherever they may be by now. */
+  /** Picks one of the bootstrap servers at random, or any machine if servers can move to second machines. */
   #anyServer(): number {
     const { servers, hasSecondMachines } = this.#world;
     return this.#prng.below(hasSecondMachines ? this.#sender.servers.length : servers);
   }
 
-  /** How long it waits before its next request: longer after a failure. */
+  /** Returns the pause before the next request, which is longer after a failure. */
   waitMs(): number {
     const thinkMs = 0.1 + this.#prng.float() * this.#world.thinkMsMax;
     return this.#failed ? thinkMs + 20 * this.#prng.float() : thinkMs;
@@ -83,7 +83,7 @@ export class Client {
           invocation: reads ? { kind: 'get', key } : { kind: 'append', key, value: this.#token() },
         };
       case 'versioned':
-        // Other keys know operations whose effect depends on the value, too.
+        // A separate set of keys also gets read-modify-write operations.
         if (prng.chance(0.5)) return this.#counted(`record-${prng.below(this.#world.keysPerModel)}`, reads);
         return { model, invocation: reads ? { kind: 'getm', key } : this.#versioned(key) };
     }

@@ -8,11 +8,11 @@ import type { Service } from '../../service/service.ts';
 
 /** A server that clients talk to. */
 export type WorkloadServer = Pick<SimMachine<OpenParts>, 'id' | 'process' | 'onEnd'> & {
-  /** Null while it does not take requests. */
+  /** The request service, or null while the server is not accepting requests. */
   readonly service: Service | null;
 };
 
-/** An operation that a client wants done, and the history that it belongs to. */
+/** An operation to send, and the model whose history records it. */
 export interface Planned {
   readonly model: ModelName;
   readonly invocation: Invocation;
@@ -23,17 +23,17 @@ export interface RequestOptions {
   readonly client: string;
   readonly server: WorkloadServer;
   readonly planned: readonly Planned[];
-  /** The time of one way between the client and the server, drawn anew. */
+  /** Draws a one-way latency between the client and the server. */
   readonly delayMs: () => number;
 }
 
-/** How a request ended: a result for each operation, or that they did not happen, or may have. */
+/** The outcome of a request: a result for each operation, a definite failure, or unknown. */
 export type RequestOutcome = readonly OperationResult[] | 'fail' | 'unknown';
 
-/** Told when a request is over for its client: whether it was answered, and how each operation was. */
+/** Called when a request has finished for its client, with whether it was answered and each operation's result. */
 export type RequestDone = (answered: boolean, results: readonly OperationResult[]) => void;
 
-/** One request on its way: to the server, through its session, and back. */
+/** One request in flight: to the server, through the server's session, and back. */
 export class Request {
   readonly #scheduler: Scheduler;
   readonly #options: RequestOptions;
@@ -65,7 +65,7 @@ export class Request {
     const { server } = this.#options;
     const { process } = server;
     if (this.#isOver) return;
-    // A connection that nobody takes: the request surely reached no server.
+    // The connection is refused, so the request definitely reached no server.
     if (process === null || server.service === null) return this.#reply('fail');
     this.#forget = server.onEnd(() => this.#reply('unknown'));
     process.after(0, () => {
@@ -117,7 +117,7 @@ export class Request {
   }
 }
 
-/** Puts the end of a request into the histories. */
+/** Records a request's outcome in the histories. */
 export function settle(calls: readonly RecordedCall[], outcome: RequestOutcome): void {
   calls.forEach((call, i) => {
     if (outcome === 'fail') call.fail();

@@ -23,16 +23,16 @@ export { readResult, writeOp, writeResult } from './operations.ts';
 
 const CHECK_STEPS_MAX = 20_000_000;
 
-/** How operations ended. */
+/** Counts of operations by outcome. */
 export interface WorkloadCounts {
   ok: number;
   failed: number;
   unknown: number;
-  /** Histories that were too hard to check. */
+  /** The number of histories for which the checker ran out of budget. */
   undecided: number;
 }
 
-/** Clients that work on keys of every model, and what they saw. */
+/** Clients that operate on keys of every model and record their histories. */
 export class Workload {
   readonly counts: WorkloadCounts = { ok: 0, failed: 0, unknown: 0, undecided: 0 };
   readonly #cluster: { readonly servers: readonly WorkloadServer[] };
@@ -41,7 +41,7 @@ export class Workload {
   readonly #recorders: ReadonlyMap<ModelName, HistoryRecorder>;
   readonly #transcript: Transcript;
   #working = true;
-  /** Sees every request; what it returns is called when that is over for the client. */
+  /** Called for every request. The function that it returns is called with the outcome. */
   onRequest: (client: string, serverId: number, what: string) => (outcome: string) => void = () => () =>
     undefined;
 
@@ -67,12 +67,12 @@ export class Workload {
     }
   }
 
-  /** No further operations are begun. */
+  /** Stops the clients from starting new operations. */
   stop(): void {
     this.#working = false;
   }
 
-  /** Null when every history is linearizable, else what is wrong. */
+  /** Checks that every history is linearizable. Returns the violation, or null. */
   check(): string | null {
     for (const [model, recorder] of this.#recorders) {
       const history = recorder.history();
@@ -83,12 +83,12 @@ export class Workload {
       const why = result.versionFaults[0]?.message ?? illegal?.blocked?.reason ?? '';
       const what =
         illegal === undefined ? '' : `, key ${illegal.key}: ${describeBlocked(history.operations, illegal)}`;
-      return `the history of ${model} is not linearizable: ${why}${what}`;
+      return `the ${model} history is not linearizable: ${why}${what}`;
     }
     return null;
   }
 
-  /** Everything that clients saw, by model, in the format of `kvraft check`. */
+  /** Returns each model's history in the format that `kvraft check` reads. */
   histories(): ReadonlyMap<ModelName, string> {
     const texts = [...this.#recorders].map(
       ([model, recorder]) => [model, [...formatHistory(recorder.history())].join('')] as const,
@@ -103,16 +103,16 @@ export class Workload {
     });
   }
 
-  /** Sends operations to a server in one request; `done` is called once, when they are over for the client. */
+  /** Sends operations to a server in one request. Calls `done` once, when the client has an outcome. */
   send(options: RequestOptions, done: RequestDone): void {
     const { client, server, planned } = options;
     const calls = planned.map(({ model, invocation }, i) => {
       const recorder = this.#recorders.get(model) as HistoryRecorder;
-      // Operations of one request are not ordered for its client: each has a client of its own.
+      // The operations of one request are concurrent, so record each under its own client name.
       return recorder.call(planned.length === 1 ? client : `${client}.${i}`, invocation);
     });
     const what = planned.map(({ invocation: { kind, key } }) => `${kind} ${key}`).join(', ');
-    this.#transcript.add(`${client} asks ${server.id}: ${what}`);
+    this.#transcript.add(`${client} sends to ${server.id}: ${what}`);
     const ended = this.onRequest(client, server.id, what);
     const request = new Request(this.#scheduler, options, this.#world, (outcome) => {
       settle(calls, outcome);

@@ -6,7 +6,7 @@ import type { ReplicaOptions } from '../../replica/options.ts';
 import type { DiskFaults } from './disk.ts';
 import type { NetworkFaults } from './network.ts';
 
-/** What the fault injector does now and then; each happens in some worlds only. */
+/** The kinds of faults that can be injected. Each simulation enables a random subset. */
 export const faultKinds = [
   'crash',
   'power-loss',
@@ -34,30 +34,30 @@ export const faultKinds = [
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
-/** All that makes one world differ from another. Drawn from a seed. */
+/** The parameters of one simulation, drawn from its seed. */
 export interface WorldOptions {
   readonly seed: number;
   readonly servers: number;
-  /** Servers beside those that found the cluster: they run when somebody has added them, to vote or only to copy. */
+  /** The number of servers beyond the bootstrap members. They run once they are added, as voters or read replicas. */
   readonly newcomers: number;
   /** Whether servers may move to a second machine while they run on the first. */
   readonly hasSecondMachines: boolean;
   readonly clients: number;
-  /** Clients beside those that are the typed client of production, with its own sessions, retries and search for a leader. */
+  /** The number of production typed clients, which have their own sessions, retries and leader discovery. */
   readonly typedClients: number;
-  /** Clients that use the operations which the others do not: counters, hash chains, leases and more. */
+  /** The number of clients for the remaining operations: counters, hash chains, leases and more. */
   readonly furtherClients: number;
-  /** Clients that are users, whose rights change meanwhile. */
+  /** The number of authenticated clients, whose permissions change during the run. */
   readonly namedClients: number;
-  /** Clients that speak etcd's messages. */
+  /** The number of etcd clients. */
   readonly etcdClients: number;
-  /** How long faults last, in milliseconds of virtual time. */
+  /** How long faults are injected, in milliseconds of virtual time. */
   readonly faultMs: number;
-  /** Faults of each kind per second of virtual time; those that are absent do not happen. */
+  /** The number of faults of each kind per second of virtual time. Absent kinds are not injected. */
   readonly rates: Readonly<Partial<Record<FaultKind, number>>>;
-  /** How long a fault lasts at most. */
+  /** The maximum duration of a fault. */
   readonly faultLengthMsMax: number;
-  /** How often a blocking change of a disk is the last thing that a process does. */
+  /** The probability that a process crashes at a blocking disk operation. */
   readonly crashPointChance: number;
   /** Monotonic clocks run faster or slower by up to this much. */
   readonly clockDrift: number;
@@ -65,32 +65,35 @@ export interface WorldOptions {
   readonly disk: Partial<DiskFaults>;
   readonly replica: ReplicaOptions;
   readonly segmentBytes: number;
-  /** Applied bytes past which they go to the state's file. */
+  /** The number of applied bytes that triggers a checkpoint. */
   readonly checkpointBytes: number;
   readonly sessionTtlMs: number;
-  /** In some worlds no more than are needed: each session that a server leaves behind must make room. */
+  /** The session limit. In some simulations it is so low that every abandoned session must be evicted. */
   readonly sessionsMax: number;
-  /** In some worlds watches that are held up for a moment have to begin anew. */
+  /** The size of the change log. In some simulations it is so small that a briefly delayed watch must restart. */
   readonly changeLogBytesMax: number;
   readonly requestTimeoutMs: number;
-  /** A client that has waited so long gives an operation up and goes on. */
+  /** How long a client waits before it gives up on an operation. */
   readonly clientTimeoutMs: number;
   readonly thinkMsMax: number;
   readonly keysPerModel: number;
   readonly valueBytesMax: number;
-  /** Whether the servers that are not needed for a majority stay down when faults have ended, for a while. */
+  /** Whether servers that are not needed for a quorum stay down for a while after the faults end. */
   readonly healsMajorityOnly: boolean;
-  /** Whether people start older and newer programs, back and forth, until faults end. */
+  /** Whether servers switch back and forth between older and newer builds until the faults end. */
   readonly mixesReleases: boolean;
 }
 
-/** Limits of state machines where a world does not say. Little is much, so that writes are deferred now and then, and keys that have expired wait. */
+/**
+ * The default state machine limits. They are small, so that writes are sometimes deferred and expired keys
+ * wait to be purged.
+ */
 const LITTLE: Partial<KvOptions> = { longValueBytes: 40, rewrittenBytesMax: 200, expiredKeysMax: 1 };
 
-/** Of histories, in all worlds. Little, so that the beginning is forgotten all the time. */
+/** The history limits of all simulations. They are small, so that compaction happens constantly. */
 export const HISTORY_LIMITS: HistoryLimits = { bytesMax: 256 * 1024, msMax: 10_000 };
 
-/** Of the state machines of all servers of a world. */
+/** Returns the state machine options for all servers of a simulation. */
 export const machineOptions = ({
   sessionTtlMs,
   sessionsMax = limits.sessionsMax,
@@ -106,10 +109,12 @@ export const machineOptions = ({
   ...kvLimits,
 });
 
-/** Faults that take what a server holds durably, and end with its rebuild: of a minority, in some worlds. */
+/**
+ * Faults that destroy a server's durable data and lead to a rebuild. They affect only a minority, in some simulations.
+ */
 const LASTING: readonly FaultKind[] = ['damage', 'wipe'];
 
-/** What mostly comes to nothing, as there is no leader or another change is under way. */
+/** Faults that get a higher rate, because most attempts find no leader or another change in progress. */
 const OFTEN: readonly FaultKind[] = ['reconfigure', 'transfer'];
 
 export function drawWorld(seed: number): WorldOptions {
@@ -120,9 +125,10 @@ export function drawWorld(seed: number): WorldOptions {
   const heartbeatIntervalMs = tickMs * pick(1, 2, 3);
   const electionTimeoutMs = heartbeatIntervalMs * pick(4, 6, 10);
   const logBytesMax = pick(2_000, 8_000, 64_000);
-  // Most worlds have more faults in a shorter time, so that a run of many seeds tries more; some let things settle.
+  // Most simulations pack more faults into less time, to cover more cases per run. Some let the cluster
+  // settle between faults.
   const isDense = prng.chance(0.75);
-  // The state then takes several pieces of a snapshot.
+  // With large values, a snapshot takes several chunks.
   const largeValues = prng.chance(0.1);
   const healsMajorityOnly = prng.chance(0.5);
   const world = {
@@ -144,7 +150,7 @@ export function drawWorld(seed: number): WorldOptions {
       logBytesMax,
       dirtyBytesMax: pick(20_000, 1_000_000),
       uncommittedBytesMax: pick(1_000, 1_000_000),
-      // Where all must meet, a majority alone may never begin.
+      // If bootstrap required all servers, a healed majority might never start.
       foundingWaitMs: healsMajorityOnly ? pick(0, 1_000) : Infinity,
       finishUpgradeMs: pick(0, 300),
     },
@@ -164,12 +170,12 @@ export function drawWorld(seed: number): WorldOptions {
   const isCrowded = world.sessionTtlMs < 60_000 && prng.chance(0.4);
   const changeLogBytesMax = pick(1_000, 10_000, limits.changeLogBytesMax);
   const namedClients = prng.chance(0.3) ? 1 + prng.below(6) : 0;
-  // Drawn last: a world keeps the rest of its chances.
+  // Drawn last, so that the earlier draws of each seed stay the same.
   const moves = prng.chance(0.25) && { move: 1 + prng.below(3) };
   const newcomers = prng.chance(0.25) ? 1 + prng.below(2) : 0;
   const etcdClients = prng.chance(0.4) ? 1 + prng.below(3) : 0;
   const hasSecondMachines = moves !== false && prng.chance(0.5);
-  // Little, so that most commands are long.
+  // Often small, so that most commands are split across entries.
   const sliceBytes = pick(60, 400, 200_000);
   return {
     ...world,

@@ -17,22 +17,25 @@ import { TypedClients } from './typed-clients.ts';
 import { Workload, type WorkloadCounts } from './workload.ts';
 import { drawWorld, type FaultKind, type WorldOptions } from './world-options.ts';
 
-/** Virtual time in which a healed majority must have a leader that takes and confirms operations. */
+/** The virtual time within which a healed majority must elect a leader and complete operations. */
 const PROGRESS_MS_MAX = 30_000;
-/** Virtual time in which all must agree once all are there: a snapshot that got lost is given up after half a minute. */
+/**
+ * The virtual time within which all healed servers must converge. A lost snapshot alone takes half a minute
+ * to time out.
+ */
 const CONVERGENCE_MS_MAX = 120_000;
 const STEP_MS = 20;
 
 export interface RunOptions {
-  /** Takes every line of the transcript. */
+  /** Receives every line of the trace. */
   readonly onLine?: ((line: string) => void) | null;
-  /** Ends the run as failed after so many events. */
+  /** Fails the run after this many events. */
   readonly stepsMax?: number;
-  /** Takes the place of what the seed draws. */
+  /** Overrides the options that are drawn from the seed. */
   readonly world?: Partial<WorldOptions>;
 }
 
-/** What somebody can look at while a world of the Raft engine runs. */
+/** The parts of a running Raft simulation that an observer can inspect. */
 export interface Watched {
   readonly world: WorldOptions;
   readonly cluster: SimCluster;
@@ -40,37 +43,38 @@ export interface Watched {
   readonly workload: Workload;
 }
 
-/** How the run of one world ended. */
+/** The result of one simulation. */
 export interface RunResult {
   readonly world: WorldOptions;
-  /** Null when everything was as promised. */
+  /** The failure message, or null if all checks passed. */
   readonly failure: string | null;
   readonly stack: string | null;
-  /** The last events. */
+  /** The last lines of the trace. */
   readonly transcript: readonly string[];
-  /** Equal for equal runs. */
+  /** A hash of the trace, which is equal for identical runs. */
   readonly digest: string;
   readonly events: number;
   readonly virtualMs: number;
-  /** How long the healed majority took to work again, in virtual time; null if it did not. */
+  /** The virtual time that the healed majority took to make progress, or null if it never did. */
   readonly progressMs: number | null;
-  /** How long all took to agree then. */
+  /** The virtual time that all servers then took to converge. */
   readonly convergenceMs: number | null;
   readonly operations: WorkloadCounts;
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
-  /** Faults of single messages and disk operations. */
+  /** Counts of message, disk and cluster events, including faults. */
   readonly details: Readonly<Record<string, number>>;
   readonly histories: () => ReadonlyMap<ModelName, string>;
 }
 
 /**
- * Runs the world of a seed: first all faults at once, while clients work; then the faults end, a majority is healed
- * and must make progress, then all are and must agree. The same seed gives the same run, event for event.
+ * Runs the simulation for a seed. First, faults are injected while clients work. Then a majority is healed
+ * and must make progress. Finally, all servers are healed and must converge. The same seed gives the same
+ * run, event for event.
  */
 export function runWorld(
   seed: number,
   options: RunOptions & {
-    /** Called before anything happens. */ readonly onBegin?: (watched: Watched) => void;
+    /** Called before the first event. */ readonly onBegin?: (watched: Watched) => void;
   } = {},
 ): RunResult {
   const world = { ...drawWorld(seed), ...options.world };
@@ -83,16 +87,16 @@ export function runWorld(
   return made.run();
 }
 
-/** Clients beside those whose histories are checked. */
+/** A group of specialized clients that runs alongside the main workload and has its own checks. */
 export interface ClientGroup {
   readonly counts: WorkloadCounts;
-  /** Whether nobody waits for an answer. */
+  /** Whether no request is in flight. */
   readonly isIdle: boolean;
   stop(): void;
   check(): string | null;
 }
 
-/** A run of a cluster of either engine: see `runWorld`. */
+/** One simulation of a cluster of either engine. See `runWorld`. */
 export class World<
   Machine extends SimMachine<OpenParts>,
   Cluster extends SimulatedCluster<Machine> = SimulatedCluster<Machine>,
@@ -116,7 +120,8 @@ export class World<
   ) {
     this.#world = world;
     this.#stepsMax = stepsMax;
-    // Not the generator that drew the world: a changed world keeps the rest of its chances.
+    // Use a different generator than the one that drew the options, so that overriding them leaves these
+    // draws unchanged.
     const prng = createPrng(world.seed + 1_000_003);
     this.#prng = createPrng(prng.uint32());
     this.#transcript = new Transcript(this.scheduler, onLine);
@@ -183,12 +188,12 @@ export class World<
       this.cluster.held.add(server.id);
       server.crash();
     }
-    this.#transcript.add(`faults end; ${core.map(({ id }) => id).join(' ')} are healed`);
+    this.#transcript.add(`faults stop; healing servers ${core.map(({ id }) => id).join(' ')}`);
     this.#faults.heal();
     for (const server of all) server.upgrade();
     for (const server of core) server.start();
     this.#progress();
-    this.#transcript.add('progress was made; all are healed');
+    this.#transcript.add('progress was made; healing all servers');
     this.cluster.held.clear();
     for (const server of all) server.start();
     this.workload.stop();
@@ -199,11 +204,11 @@ export class World<
     if (illegal !== null) throw new SimFailure(illegal);
   }
 
-  /** Clients work on: their operations must be answered again, by a leader that can commit. */
+  /** Waits until a leader commits new entries and the clients' operations succeed again. */
   #progress(): void {
     const okBefore = this.workload.counts.ok;
     const committedBefore = this.cluster.commitIndex;
-    this.#progressMs = this.#within(PROGRESS_MS_MAX, 'a healed majority makes no progress', () => {
+    this.#progressMs = this.#within(PROGRESS_MS_MAX, 'the healed majority made no progress', () => {
       const { ok } = this.workload.counts;
       return (
         this.cluster.leader() !== null &&
@@ -215,14 +220,12 @@ export class World<
 
   #converge(): void {
     const agree = (): number =>
-      this.#within(CONVERGENCE_MS_MAX, 'the servers do not come to the same state', () =>
-        this.cluster.isWhole(),
-      );
+      this.#within(CONVERGENCE_MS_MAX, 'the servers did not converge', () => this.cluster.isWhole());
     this.#convergenceMs = agree();
-    this.#within(CONVERGENCE_MS_MAX, 'a client has no answer', () =>
+    this.#within(CONVERGENCE_MS_MAX, 'a client got no response', () =>
       this.#groups.every(({ isIdle }) => isIdle),
     );
-    // On what the last clients wrote, too; and the leader may have gone meanwhile.
+    // Converge again, to cover the clients' last writes and any leader change in the meantime.
     agree();
   }
 

@@ -1,27 +1,27 @@
 import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
 import type { System } from './system.ts';
 
-/** One thing that is checked of a system. */
+/** One conformance check that the tester runs against a system. */
 export interface Check {
-  /** `group/what`: for choosing, and for programs. */
+  /** The name, in the form `group/check`. It is used to select checks and in machine-readable reports. */
   readonly name: string;
-  /** The rule that is checked, for people. */
+  /** A human-readable description of the rule being checked. */
   readonly about: string;
-  /** It starts and kills servers. */
+  /** True if the check starts and kills servers. */
   readonly kills?: boolean;
-  /** It makes sense with so many servers, or more. */
+  /** The minimum number of servers that the check needs. */
   readonly serversMin?: number;
-  /** The dialects that it makes sense in; all if absent. */
+  /** Selects the dialects that the check applies to. By default it applies to all. */
   readonly dialects?: (dialect: TextDialect) => boolean;
   /** Throws a `CheckFailure` if the system fails. */
   run(system: System): Promise<void>;
 }
 
-/** Whether the check makes sense for the system, else why not. */
+/** Returns the reason why the check does not apply to the system, or null if it does. */
 export function whyNot(check: Check, system: System): string | null {
   const { control, dialect, servers } = system.options;
   if (check.kills && control === null) return 'needs servers that the tester starts (--start)';
   if (servers.length < (check.serversMin ?? 1)) return `needs ${check.serversMin} servers`;
-  if (check.dialects?.(dialect) === false) return `says nothing of the dialect ${dialect.name}`;
+  if (check.dialects?.(dialect) === false) return `does not apply to the ${dialect.name} dialect`;
   return null;
 }

@@ -10,18 +10,18 @@ import {
 } from './request.ts';
 import { Unreachable, type Address, type Answer, type Connection } from './tcp-connection.ts';
 
-/** A request that is not answered by then is tried on another server. */
+/** A request that gets no reply within this time is retried on another server. */
 const attemptMs = 5_000;
 const pauseMs = 30;
 
 export interface Attempt {
-  /** Null: the request reached no server. */
+  /** The server's response, or null if the request reached no server. */
   readonly answer: Answer | null;
 }
 
 export interface Outcome {
   readonly reply: Reply;
-  /** An earlier try of the same request may have taken effect, too. */
+  /** True if an earlier attempt of the same request may also have taken effect. */
   readonly isAmbiguous: boolean;
 }
 
@@ -31,7 +31,7 @@ export interface Meta {
   readonly value: Buffer;
 }
 
-/** What a client needs of the system: the servers, connections to them, and time. */
+/** The part of `System` that a client uses: servers, connections and time. */
 interface Surroundings {
   readonly options: { readonly patienceMs: number };
   nowMs(): number;
@@ -42,7 +42,7 @@ interface Surroundings {
   drop(connection: Connection): void;
 }
 
-/** One user of the system: follows redirects, and tries another server when one is lost, until patience ends. */
+/** A client of the system under test. It follows redirects and fails over to other servers for up to `patienceMs`. */
 export class Client {
   readonly #system: Surroundings;
   #server: Address;
@@ -53,12 +53,12 @@ export class Client {
     this.#server = server;
   }
 
-  /** Sends the request until some server answers it by something that is no redirect and no failure. */
+  /** Retries the request until a server returns a reply that is neither a redirect nor an internal error. */
   async request(asked: string, bytes: Buffer): Promise<Outcome> {
     const { patienceMs } = this.#system.options;
     const endMs = this.#system.nowMs() + patienceMs;
     let isAmbiguous = false;
-    let last = 'nobody was asked';
+    let last = 'no request was sent';
     while (this.#system.nowMs() < endMs) {
       const { answer } = await this.attempt(bytes, attemptMs);
       last = answer === null ? 'no server could be reached' : showReply(answer);
@@ -69,10 +69,10 @@ export class Client {
       if (answer !== null) isAmbiguous = true;
       await this.#system.sleep(pauseMs);
     }
-    throw new CheckFailure(`${asked}: no answer within ${patienceMs / 1_000} s, last: ${last}`);
+    throw new CheckFailure(`${asked}: no reply within ${patienceMs / 1_000} s, last attempt: ${last}`);
   }
 
-  /** Sends the request once, to where the last redirect led or to another server if the last one failed. */
+  /** Sends the request once. After a redirect or a failure, the next attempt goes to another server. */
   async attempt(bytes: Buffer, timeoutMs: number): Promise<Attempt> {
     const connection = await this.#connect();
     if (connection === null) return { answer: null };
@@ -88,7 +88,7 @@ export class Client {
     this.#connection = null;
   }
 
-  /** Resolves with the version. */
+  /** Sets the key and resolves with the new version. */
   async set(key: string, value: Buffer | string, options: StoreOptions = {}): Promise<bigint> {
     const asked = `set ${key}`;
     const { reply, isAmbiguous } = await this.request(asked, setRequest(key, value, options));
@@ -111,7 +111,7 @@ export class Client {
     expectAnswer(`delete ${key}`, reply, 'deleted', ...(isAmbiguous ? (['not-found'] as const) : []));
   }
 
-  /** Null if there is no such key. */
+  /** Returns the value, or null if the key does not exist. */
   async get(key: string): Promise<Buffer | null> {
     const { reply } = await this.request(`get ${key}`, getRequest(key));
     if (reply.kind === 'value') return reply.value;
@@ -131,7 +131,9 @@ export class Client {
     expectAnswer(asked, (await this.request(asked, bytes)).reply, ...expected);
   }
 
-  /** The outcome of a write; if an earlier try of it took effect, that shows by its value. */
+  /**
+   * Returns the version of a write. After an ambiguous retry, reads the value to see if the earlier attempt succeeded.
+   */
   async #written(
     asked: string,
     { reply, isAmbiguous }: Outcome,

@@ -1,12 +1,12 @@
 import { showReply } from './reply.ts';
 import type { Answer } from './tcp-connection.ts';
 
-/** The tested system does not do what it has to. The message says what was asked, what came, and what should have. */
+/** The system under test broke a rule. The message states the request, the expected reply and the actual reply. */
 export class CheckFailure extends Error {
   override readonly name = 'CheckFailure';
 }
 
-/** A check finds out that the system at hand cannot be asked. */
+/** Thrown by a check that finds that it does not apply to the system under test. */
 export class Inapplicable extends Error {
   override readonly name = 'Inapplicable';
 }
@@ -15,7 +15,7 @@ export function expectThat(condition: boolean, message: string): asserts conditi
   if (!condition) throw new CheckFailure(message);
 }
 
-/** What is expected of an answer: a kind of reply, one of the errors by its name. */
+/** An expected response: a kind of reply, the name of an error, or a value. */
 export type Expected =
   'ok' | 'deleted' | 'closed' | 'malformed' | 'not-found' | 'version' | { readonly value: Buffer | string };
 
@@ -45,7 +45,7 @@ function describe(expected: Expected): string {
     case 'deleted':
       return 'DELETED';
     case 'closed':
-      return 'the end of the connection';
+      return 'a closed connection';
     default:
       return `the error "${expected}"`;
   }

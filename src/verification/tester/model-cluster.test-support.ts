@@ -10,18 +10,18 @@ import type { Control, Server } from './system.ts';
 const electionMs = 30;
 const pollMs = 10;
 
-/** One server of the model: its port, its own copy of the state, and its connections. */
+/** One server of the model cluster: its port, its copy of the state, and its connections. */
 class ModelServer {
   readonly id: number;
   readonly sockets = new Set<Socket>();
   port = 0;
   listener: NetServer | null = null;
   isPaused = false;
-  /** It does not know yet that another server leads. */
+  /** Until this time, the server believes that it is still the leader. */
   believesUntilMs = 0;
   wasRestarted = false;
   store: ModelStore;
-  /** How many entries of the log its copy holds. */
+  /** The number of log entries applied to this server's store. */
   applied = 0;
 
   constructor(id: number, fault: Fault | null) {
@@ -31,8 +31,8 @@ class ModelServer {
 }
 
 /**
- * A cluster in one process that plays by the rules, or breaks one of them. Its servers share a log; each has a copy of
- * the state that is brought up to date when it comes to lead.
+ * An in-process cluster that behaves correctly or simulates one bug. The servers share a log. Each has its
+ * own copy of the state, which catches up when the server becomes the leader.
  */
 export class ModelCluster implements Control {
   readonly dialect: TextDialect;
@@ -84,8 +84,9 @@ export class ModelCluster implements Control {
     server.isPaused = false;
     server.wasRestarted = true;
     for (const socket of server.sockets) socket.destroy();
-    if (this.running.length === 0 && this.fault === 'forgets everything when all are down') this.#log = [];
-    if (this.running.length === 0 && this.fault === 'gives versions again after a restart') {
+    if (this.running.length === 0 && this.fault === 'loses all data when all servers are down')
+      this.#log = [];
+    if (this.running.length === 0 && this.fault === 'reuses versions after a restart') {
       this.#forgetsVersion = true;
     }
     this.#membershipChanged();
@@ -101,8 +102,7 @@ export class ModelCluster implements Control {
     const server = this.#server(id);
     if (!server.isPaused) return;
     server.isPaused = false;
-    if (this.fault === 'reads as a leader that was replaced')
-      server.believesUntilMs = performance.now() + 300;
+    if (this.fault === 'serves reads as a deposed leader') server.believesUntilMs = performance.now() + 300;
     this.#membershipChanged();
   }
 
@@ -119,7 +119,7 @@ export class ModelCluster implements Control {
   async #listen(server: ModelServer): Promise<void> {
     if (server.listener !== null) return;
     const listener = createServer({ allowHalfOpen: true }, (socket) => {
-      // A connection that breaks off ends its loop.
+      // A connection error only ends that connection's loop.
       this.#serve(server, socket).catch((error: unknown) => {
         if (!(error instanceof Error && 'code' in error)) throw error;
       });
@@ -134,14 +134,14 @@ export class ModelCluster implements Control {
     server.port = (listener.address() as AddressInfo).port;
   }
 
-  // Who leads.
+  // Leader election.
 
   #membershipChanged(): void {
     const up = this.#servers.filter(({ listener, isPaused }) => listener !== null && !isPaused);
     const hasMajority = up.length * 2 > this.#servers.length || this.fault === 'answers without a majority';
-    if (!hasMajority && this.fault === 'ends when a majority is missing') {
+    if (!hasMajority && this.fault === 'exits when a majority is missing') {
       for (const { id } of up) {
-        this.#deaths.push(`server ${id} ended`);
+        this.#deaths.push(`server ${id} exited`);
         void this.kill(id);
       }
     }
@@ -159,7 +159,7 @@ export class ModelCluster implements Control {
     if (this.#leader !== null) return;
     const up = this.#servers.filter(({ listener, isPaused }) => listener !== null && !isPaused);
     if (up.length * 2 <= this.#servers.length && this.fault !== 'answers without a majority') return;
-    const candidates = this.fault === 'elects nobody else' ? up.filter(({ id }) => id === 0) : up;
+    const candidates = this.fault === 'never elects a new leader' ? up.filter(({ id }) => id === 0) : up;
     this.#leader = candidates[this.#log.length % Math.max(1, candidates.length)] ?? null;
     if (this.#leader === null) return;
     if (this.fault !== 'does not catch up' || !this.#leader.wasRestarted) this.#sync(this.#leader);
@@ -172,7 +172,7 @@ export class ModelCluster implements Control {
     }
   }
 
-  // What it answers.
+  // Request handling.
 
   async #serve(server: ModelServer, socket: Socket): Promise<void> {
     server.sockets.add(socket);
@@ -180,7 +180,7 @@ export class ModelCluster implements Control {
     socket.on('error', () => undefined);
     let parser = new TextParser();
     for await (const chunk of socket as AsyncIterable<Buffer>) {
-      if (this.fault === 'takes each packet for whole requests') parser = new TextParser();
+      if (this.fault === 'assumes that each packet holds whole requests') parser = new TextParser();
       if (this.fault === 'crashes on noise' && chunk.includes(0xff)) return this.#crash(server);
       const requests: TextRequest[] = [];
       parser.parse(Buffer.from(chunk), requests);
@@ -206,7 +206,7 @@ export class ModelCluster implements Control {
   }
 
   #crash(server: ModelServer): void {
-    this.#deaths.push(`server ${server.id} ended`);
+    this.#deaths.push(`server ${server.id} exited`);
     void this.kill(server.id);
   }
 
@@ -220,28 +220,28 @@ export class ModelCluster implements Control {
     }
   }
 
-  /** Null while nobody leads. */
+  /** Returns the reply, or null while there is no leader. */
   async #tryAnswer(server: ModelServer, request: ModelRequest): Promise<Buffer | null> {
     const { fault, dialect } = this;
     const leader = server.believesUntilMs > performance.now() ? server : this.#leader;
     if (leader === null) return null;
     const isRead = request.kind === 'get' || request.kind === 'getm';
-    if (isRead && fault === 'reads its own copy') return server.store.answer(request, dialect);
+    if (isRead && fault === 'serves stale local reads') return server.store.answer(request, dialect);
     const noreply = 'noreply' in request && request.noreply;
     if (dialect.redirect !== null && leader !== server) {
       const wrong =
         fault === 'redirects to itself'
           ? server
-          : fault === 'redirects to anybody'
+          : fault === 'redirects to the wrong server'
             ? this.#servers.at(-1)
             : leader;
       const told = wrong ?? leader;
       const reply = line(dialect.redirect({ id: told.id, host: '127.0.0.1', port: told.port }));
-      if (fault === 'does what it redirects') this.#execute(leader, request);
+      if (fault === 'executes redirected writes') this.#execute(leader, request);
       if (!noreply) return reply;
       if (fault === 'redirects noreply') return reply;
     }
-    if (fault === 'lets two win' && leader.store.permits(request, dialect)) {
+    if (fault === 'lets two conflicting writes win' && leader.store.permits(request, dialect)) {
       await sleep(2);
       return this.#execute(leader, request, true);
     }

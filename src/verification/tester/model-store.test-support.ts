@@ -5,12 +5,12 @@ import type { Fault } from './faults.test-support.ts';
 
 export type ModelRequest = Exclude<TextRequest, { readonly kind: 'error' | 'auth' }>;
 
-/** A write of the model's log. */
+/** A write in the model cluster's log. */
 export interface LogEntry {
   readonly request: ModelRequest;
-  /** Whatever the key's version is by now. */
+  /** True if the write applies regardless of the key's current version. */
   readonly isForced: boolean;
-  /** When it was executed first: what expires is decided by that. */
+  /** The time of the first execution, which determines expiry. */
   readonly nowMs: number;
 }
 
@@ -35,14 +35,14 @@ export class ModelStore {
     this.#version = 0;
   }
 
-  /** Whether a write would be done now. */
+  /** Whether the conditional write would succeed now. */
   permits(request: ModelRequest, { setWhen }: TextDialect): boolean {
     const current = this.#find(request.key, performance.now());
     if (request.kind === 'cas') return current?.version === request.version;
     return request.kind === 'set' && setWhen === 'absent' && current === undefined;
   }
 
-  /** The reply to a read. */
+  /** Returns the reply to a read. */
   answer(request: ModelRequest, dialect: TextDialect): Buffer {
     const nowMs = performance.now();
     const record = this.#find(request.key, nowMs);
@@ -53,7 +53,7 @@ export class ModelStore {
     return Buffer.from(replies.take());
   }
 
-  /** Executes a write, and gives the reply to it. */
+  /** Executes a write and returns its reply. */
   apply({ request, isForced, nowMs }: LogEntry, dialect: TextDialect): Buffer {
     const replies = new TextReplies();
     const fault = this.#fault;
@@ -61,19 +61,19 @@ export class ModelStore {
     const current = this.#find(key, nowMs);
     if (request.kind === 'delete') {
       this.#records.delete(key);
-      if (current === undefined && fault !== 'deletes what is not there') replies.line(dialect.notFound);
+      if (current === undefined && fault !== 'reports deleting a missing key') replies.line(dialect.notFound);
       else {
         this.#version++;
         replies.deleted();
       }
-    } else if (request.kind === 'cas' && current === undefined && fault !== 'creates by cas') {
+    } else if (request.kind === 'cas' && current === undefined && fault !== 'creates a key on cas') {
       replies.line(dialect.notFound);
     } else if (
       request.kind === 'cas' &&
       current?.version !== request.version &&
       !isForced &&
       fault !== 'ignores versions' &&
-      fault !== 'creates by cas'
+      fault !== 'creates a key on cas'
     ) {
       replies.line(dialect.versionMismatch);
     } else if (
@@ -81,7 +81,7 @@ export class ModelStore {
       dialect.setWhen === 'absent' &&
       current !== undefined &&
       !isForced &&
-      fault !== 'replaces where set only creates'
+      fault !== 'overwrites on a create-only set'
     ) {
       replies.line(dialect.versionMismatch);
     } else if (request.kind === 'set' || request.kind === 'cas') {
@@ -100,13 +100,13 @@ export class ModelStore {
   }
 
   #nextVersion(current: ModelRecord | undefined): number {
-    if (this.#fault === 'counts versions by key') return (current?.version ?? 0) + 1;
+    if (this.#fault === 'counts versions per key') return (current?.version ?? 0) + 1;
     return ++this.#version;
   }
 
   #secondsLeft({ exptimeS, expiresAtMs }: ModelRecord, nowMs: number): number {
     if (exptimeS === 0) return 0;
-    return this.#fault === 'says the whole expiry'
+    return this.#fault === 'reports the original TTL'
       ? exptimeS
       : Math.max(1, Math.ceil((expiresAtMs - nowMs) / 1_000));
   }
@@ -120,7 +120,7 @@ export class ModelStore {
         const end = bytes.indexOf('\r\n');
         return end === -1 ? bytes : bytes.subarray(0, end);
       }
-      case 'cuts long values':
+      case 'truncates large values':
         return bytes.subarray(0, 65_535);
       default:
         return bytes;

@@ -7,17 +7,17 @@ const outputBytesMax = 4_096;
 interface Running {
   readonly child: ChildProcess;
   readonly gone: Promise<void>;
-  /** The end of what it printed. */
+  /** The tail of the process's output. */
   output: string;
 }
 
-/** Servers that a command of the user's starts, each in a process group of its own. */
+/** Runs servers with a user-supplied command, each in its own process group. */
 export class ProcessControl implements Control {
   readonly #command: string;
   readonly #processes = new Map<number, Running>();
   #deaths: string[] = [];
 
-  /** In `command`, `{id}` stands for the server's id; it is run by the shell. */
+  /** The shell runs `command`, with `{id}` replaced by the server's ID. */
   constructor(command: string) {
     this.#command = command;
   }
@@ -40,7 +40,7 @@ export class ProcessControl implements Control {
         if (this.#processes.get(id)?.child === child) {
           this.#processes.delete(id);
           this.#deaths.push(
-            `server ${id} ended by itself (${how}): ${process.output.trim() || 'it said nothing'}`,
+            `server ${id} exited unexpectedly (${how}): ${process.output.trim() || 'no output'}`,
           );
         }
         resolve();
@@ -80,12 +80,12 @@ export class ProcessControl implements Control {
   }
 }
 
-/** To the whole group: the command may be a shell that runs the server. */
+/** Signals the whole process group, because the command may be a shell that runs the server. */
 function signal(child: ChildProcess, name: NodeJS.Signals): void {
   if (child.pid === undefined) return;
   try {
     process.kill(-child.pid, name);
   } catch {
-    // It is gone already.
+    // The process has already exited.
   }
 }

@@ -8,7 +8,7 @@ function read(name: TextDialectName, ...pieces: readonly string[]): Reply[] {
   return pieces.flatMap((piece) => reader.push(Buffer.from(piece, 'latin1')));
 }
 
-test('replies are read, whole and however they are cut', () => {
+test('replies are parsed however the stream is split', () => {
   const stream =
     'OK 7\r\nVALUE 5\r\na\r\nb\xff\r\nVALUE 9007199254740993 300 0\r\n\r\nDELETED\r\nERR_CMD_ERR\r\nERR_NOT_FOUND\r\n' +
     'ERR_VERSION\r\nERR_INTERNAL\r\nVALUE 1 \r\nx\r\n';
@@ -30,7 +30,7 @@ test('replies are read, whole and however they are cut', () => {
   }
 });
 
-test('a redirect is one only in a dialect that has it, in its own form', () => {
+test("a redirect is recognized only in the dialect's own format", () => {
   const byId = 'REDIRECT 3\r\n';
   const byAddress = 'ERR_REDIRECT localhost 9000\r\n';
   assert.deepEqual(read('raft-golang', byId), [{ kind: 'redirect', id: 3 }]);
@@ -47,7 +47,7 @@ test('a redirect is one only in a dialect that has it, in its own form', () => {
   }
 });
 
-test('what is no reply is strange, and swallows nothing behind it but its line', () => {
+test('an invalid reply consumes only its own line', () => {
   for (const text of [
     'OK\r\n',
     'OK x\r\n',
@@ -68,6 +68,6 @@ test('what is no reply is strange, and swallows nothing behind it but its line',
     );
   }
   const [first] = read('kvraft', 'VALUE 1\r\nxy\r\n');
-  assert.equal(first?.kind, 'strange', 'a value without its line end');
-  assert.equal(read('kvraft', 'x'.repeat(5_000))[0]?.kind, 'strange', 'a line without end');
+  assert.equal(first?.kind, 'strange', 'a value without a line ending');
+  assert.equal(read('kvraft', 'x'.repeat(5_000))[0]?.kind, 'strange', 'an unterminated line');
 });

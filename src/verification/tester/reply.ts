@@ -2,7 +2,7 @@ import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
 
 export type ErrorName = 'malformed' | 'not-found' | 'version' | 'internal';
 
-/** What a server answered to one request. */
+/** A server's reply to one request. */
 export type Reply =
   | { readonly kind: 'ok'; readonly version: bigint }
   | { readonly kind: 'value'; readonly value: Buffer }
@@ -11,14 +11,14 @@ export type Reply =
   | { readonly kind: 'error'; readonly error: ErrorName }
   | { readonly kind: 'redirect'; readonly id: number }
   | { readonly kind: 'redirect'; readonly host: string; readonly port: number }
-  /** Nothing that the dialect knows. */
+  /** Data that is not a valid reply in the dialect. */
   | { readonly kind: 'strange'; readonly text: string };
 
-/** Longer lines and values are none that any request of the tester asks for. */
+/** No request from the tester should produce a longer line or value. */
 const lineBytesMax = 4_096;
 const valueBytesMax = 64 * 1_024 * 1_024;
 
-/** Turns what a server sends, in pieces of any size, into replies. */
+/** Parses a server's output, in chunks of any size, into replies. */
 export class ReplyReader {
   readonly #dialect: TextDialect;
   #bytes: Buffer = Buffer.alloc(0);
@@ -27,7 +27,7 @@ export class ReplyReader {
     this.#dialect = dialect;
   }
 
-  /** What came and makes no whole reply yet. */
+  /** Received bytes that do not yet form a complete reply. */
   get rest(): Buffer {
     return this.#bytes;
   }
@@ -43,7 +43,7 @@ export class ReplyReader {
     const end = this.#bytes.indexOf('\n');
     if (end === -1) return this.#bytes.length > lineBytesMax ? this.#strange(this.#bytes.length) : null;
     if (end === 0 || this.#bytes[end - 1] !== 0x0d) return this.#strange(end + 1);
-    // One of the originals puts a blank before the line end.
+    // One of the original implementations sends a space before the line ending.
     const line = this.#bytes.toString('latin1', 0, end - 1).trimEnd();
     if (line.startsWith('VALUE ')) return this.#value(line, end + 1);
     this.#bytes = this.#bytes.subarray(end + 1);
@@ -86,14 +86,14 @@ function parseLine(line: string, dialect: TextDialect): Reply {
         : host !== undefined
           ? { kind: 'redirect', host, port: Number(port) }
           : null;
-    // As the dialect itself would say it: the other one's form is strange.
+    // Accept only this dialect's redirect format.
     if (reply !== null && dialect.redirect({ id: Number(id), host: host ?? '', port: Number(port) }) === line)
       return reply;
   }
   return { kind: 'strange', text: line };
 }
 
-/** For people. */
+/** Formats a reply for failure messages. */
 export function showReply(reply: Reply | { readonly kind: 'silence' | 'closed' }): string {
   switch (reply.kind) {
     case 'ok':
@@ -109,17 +109,17 @@ export function showReply(reply: Reply | { readonly kind: 'silence' | 'closed' }
     case 'redirect':
       return 'id' in reply ? `a redirect to server ${reply.id}` : `a redirect to ${reply.host}:${reply.port}`;
     case 'strange':
-      return `${showBytes(Buffer.from(reply.text, 'latin1'))}, which is no reply`;
+      return `the invalid reply ${showBytes(Buffer.from(reply.text, 'latin1'))}`;
     case 'silence':
       return 'nothing';
     case 'closed':
-      return 'the end of the connection';
+      return 'a closed connection';
   }
 }
 
 const shownBytesMax = 60;
 
-/** The beginning of some bytes as a text in quotes. */
+/** Formats the first bytes as a quoted string. */
 function showBytes(bytes: Buffer): string {
   const text = JSON.stringify(bytes.toString('latin1', 0, shownBytesMax));
   return bytes.length > shownBytesMax ? `${text}… (${bytes.length} bytes)` : text;

@@ -10,7 +10,7 @@ const results: CheckResult[] = [
   { name: 'failure/x', about, verdict: 'left out', durationMs: 0, message: 'needs 3 servers' },
 ];
 
-test('a result is told with its time, and with what is wrong below it', () => {
+test('a result shows its duration, with any failure message below it', () => {
   const [passed = assert.fail(), failed = assert.fail(), leftOut = assert.fail()] = results.map(formatResult);
   assert.match(passed, /^ok +1\.23 s {2}basic\/get +a rule$/);
   assert.match(failed, /^FAIL +0\.01 s {2}basic\/set +a rule\n +got "/);
@@ -18,7 +18,7 @@ test('a result is told with its time, and with what is wrong below it', () => {
   assert.equal(formatSummary(summarize(results)), '1 passed, 1 failed, 1 left out, in 1.24 s');
 });
 
-test('JUnit XML holds any message', () => {
+test('JUnit XML escapes any message', () => {
   const xml = formatJunit(results, { seed: '7', 'a "b"': '<&>' });
   assert.match(xml, /<testsuite name="kvraft tester" tests="3" failures="1" skipped="1" time="1\.24">/);
   assert.match(xml, /<property name="a &quot;b&quot;" value="&lt;&amp;&gt;"\/>/);

@@ -4,7 +4,7 @@ const marks = { passed: 'ok  ', failed: 'FAIL', 'left out': '-   ' } as const;
 
 const seconds = (ms: number): string => (ms / 1_000).toFixed(2);
 
-/** One result, for people. */
+/** Formats one result for the terminal. */
 export function formatResult({ name, about, verdict, durationMs, message }: CheckResult): string {
   const time = verdict === 'left out' ? ''.padStart(8) : `${seconds(durationMs).padStart(6)} s`;
   const head = `${marks[verdict]} ${time}  ${name.padEnd(26)}${about}`;
@@ -34,7 +34,7 @@ export function formatSummary({ passed, failed, leftOut, durationMs }: Summary):
   return `${passed} passed, ${failed} failed${left}, in ${seconds(durationMs)} s`;
 }
 
-/** The results as JUnit's XML, which build servers show. */
+/** Formats the results as JUnit XML for CI servers. */
 export function formatJunit(
   results: readonly CheckResult[],
   properties: Readonly<Record<string, string>>,
@@ -64,7 +64,7 @@ export function formatJunit(
   ].join('\n');
 }
 
-/** Of characters that XML cannot hold at all, a question mark is left. */
+/** Escapes text for XML. Characters that XML cannot represent become question marks. */
 const escape = (text: string): string =>
   text
     // eslint-disable-next-line no-control-regex -- these are what is looked for

@@ -1,9 +1,9 @@
-/** Requests as they go over the wire; keys and texts are one byte a character. */
+/** Encodes text protocol requests. Keys and string values are Latin-1: one byte per character. */
 
 type Value = string | Buffer;
 
 export interface StoreOptions {
-  /** Seconds; 0, the default: does not expire. */
+  /** The TTL in seconds. The default, 0, means no expiry. */
   readonly exptimeS?: number;
   readonly noreply?: boolean;
 }

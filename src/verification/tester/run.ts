@@ -13,7 +13,7 @@ import { CheckFailure, Inapplicable } from './failure.ts';
 import type { System } from './system.ts';
 import { Unreachable } from './tcp-connection.ts';
 
-/** In the order in which they run: what is simple first, what kills servers last. */
+/** All checks in execution order: simple ones first, and those that kill servers last. */
 export const allChecks: readonly Check[] = [
   ...basicChecks,
   ...redirectChecks,
@@ -26,7 +26,7 @@ export const allChecks: readonly Check[] = [
   ...failureChecks,
 ];
 
-/** Not a check of the list: whether the servers come to serve at all. */
+/** The name under which a cluster that never becomes ready is reported. It is not in `allChecks`. */
 const readyName = 'system/ready';
 
 export type Verdict = 'passed' | 'failed' | 'left out';
@@ -36,11 +36,11 @@ export interface CheckResult {
   readonly about: string;
   readonly verdict: Verdict;
   readonly durationMs: number;
-  /** What is wrong, or why it was left out; empty if it passed. */
+  /** The failure message or the reason for skipping the check. Empty if the check passed. */
   readonly message: string;
 }
 
-/** The checks whose names contain one of the words; all without a word. */
+/** Returns the checks whose names contain a word in `only` (all if it is empty) and no word in `skip`. */
 export const chooseChecks = (only: readonly string[], skip: readonly string[] = []): Check[] =>
   allChecks.filter(
     ({ name }) =>
@@ -49,8 +49,8 @@ export const chooseChecks = (only: readonly string[], skip: readonly string[] = 
   );
 
 /**
- * Runs the checks one after the other, each on a system that is up and answers. Tells each result as it comes, and
- * resolves with all of them.
+ * Runs the checks in order, waiting for the system to be ready before each. Passes each result to `onResult`,
+ * and resolves with all of them.
  */
 export async function runChecks(
   system: System,
@@ -68,7 +68,9 @@ export async function runChecks(
       add({ name: check.name, about: check.about, verdict: 'left out', durationMs: 0, message: reason });
       continue;
     }
-    const unready = await timed(system, readyName, 'all servers are up and serve', () => restore(system));
+    const unready = await timed(system, readyName, 'all servers are up and serving requests', () =>
+      restore(system),
+    );
     if (unready.verdict === 'failed') {
       add(unready);
       break;
@@ -78,7 +80,7 @@ export async function runChecks(
   return results;
 }
 
-/** Every server runs, and the system serves. */
+/** Starts or resumes every server and waits until the system is ready. */
 async function restore(system: System): Promise<void> {
   const { control } = system.options;
   if (control !== null) {
@@ -106,7 +108,7 @@ async function timed(
   return { name, about, verdict: message === null ? 'passed' : 'failed', durationMs, message: message ?? '' };
 }
 
-/** What is wrong, null if nothing is. Servers that ended by themselves meanwhile are wrong, too. */
+/** Runs `body` and returns the failure message, or null on success. An unexpected server exit is also a failure. */
 async function judge(system: System, body: () => Promise<void>): Promise<string | Inapplicable | null> {
   const faults: string[] = [];
   try {

@@ -8,20 +8,20 @@ import { getRequest } from './request.ts';
 import { Connection, Unreachable, type Address, type Answer } from './tcp-connection.ts';
 
 export interface Server extends Address {
-  /** As configured: what redirects name. */
+  /** The configured ID, which redirects refer to. */
   readonly id: number;
 }
 
-/** Power over the servers of a system. */
+/** Starts, kills and pauses the servers under test. */
 export interface Control {
-  /** Ids of the servers that were started and not killed. */
+  /** The IDs of the servers that were started and not killed. */
   readonly running: readonly number[];
-  /** Servers that ended without being told to, and how, since this was asked last. */
+  /** Describes the servers that have exited unexpectedly since the last call. */
   takeDeaths(): readonly string[];
   start(id: number): void;
-  /** Ends the process at once, and resolves when it is gone. */
+  /** Kills the process and resolves when it has exited. */
   kill(id: number): Promise<void>;
-  /** Lets the process stand still. */
+  /** Suspends the process. */
   pause(id: number): void;
   resume(id: number): void;
 }
@@ -29,22 +29,22 @@ export interface Control {
 export interface SystemOptions {
   readonly servers: readonly Server[];
   readonly dialect: TextDialect;
-  /** Null: the servers run, and are left alone. */
+  /** Null if the servers are already running and the tester must not start or stop them. */
   readonly control: Control | null;
   readonly clock: Clock;
   readonly prng: Prng;
-  /** How long is waited for what must happen. */
+  /** How long to wait for something that must happen. */
   readonly patienceMs: number;
-  /** How long is waited to see that something does not happen. */
+  /** How long to wait to confirm that something does not happen. */
   readonly silenceMs: number;
-  /** Load of the checks that work with random data or many clients: 1 is the usual one. */
+  /** A load multiplier for the checks that use random data or many clients. Normally 1. */
   readonly scale: number;
-  /** Stands in every key, so that runs on the same system do not meet. */
+  /** The prefix of every key, so that runs against the same system do not collide. */
   readonly keyPrefix: string;
 }
 
 const pollMs = 30;
-/** The same host by other names: a tester that was given one may be redirected to another. */
+/** Names of the local host. A redirect may use a different one than the tester was given. */
 const loopbackNames: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '::1']);
 
 /** The servers under test, as the checks see them. */
@@ -75,19 +75,19 @@ export class System {
     return control === null ? this.servers : this.servers.filter(({ id }) => control.running.includes(id));
   }
 
-  /** How many servers may be down. */
+  /** The number of servers that can be down without losing the quorum. */
   get minority(): number {
     return Math.floor((this.servers.length - 1) / 2);
   }
 
-  /** Of a check that kills servers. */
+  /** The process control, for checks that kill servers. Throws `Inapplicable` if there is none. */
   get control(): Control {
     const { control } = this.options;
     if (control === null) throw new Inapplicable('the servers were not started by the tester');
     return control;
   }
 
-  /** A key that nobody has used. */
+  /** Returns an unused key. */
   key(name = 'k'): string {
     return `${this.options.keyPrefix}-${++this.#keys}-${name}`;
   }
@@ -100,9 +100,9 @@ export class System {
     return new Promise((resolve) => this.options.clock.setTimer(ms, resolve));
   }
 
-  /** A server by chance, of those that are up. */
+  /** Returns a random running server. */
   anyServer(): Server {
-    expectThat(this.upServers.length > 0, 'no server runs any more');
+    expectThat(this.upServers.length > 0, 'no server is running');
     return this.pick(this.upServers);
   }
 
@@ -112,9 +112,9 @@ export class System {
     return item;
   }
 
-  /** `count` servers by chance. */
+  /** Returns `count` distinct random servers. */
   someServers(count: number, of: readonly Server[] = this.upServers): Server[] {
-    expectThat(of.length >= count, 'too few servers run');
+    expectThat(of.length >= count, 'too few servers are running');
     const left = [...of];
     return Array.from({ length: count }, () => {
       const server = this.pick(left);
@@ -123,7 +123,7 @@ export class System {
     });
   }
 
-  /** Asks `probe` until it gives something; a `CheckFailure` with `what` when patience ends. */
+  /** Polls `probe` until it returns a result. After `patienceMs`, throws a `CheckFailure` that names `what`. */
   async until<T>(what: string | (() => string), probe: () => Promise<T | null | false>): Promise<T> {
     const endMs = this.nowMs() + this.options.patienceMs;
     for (;;) {
@@ -131,13 +131,13 @@ export class System {
       if (found !== null && found !== false) return found;
       if (this.nowMs() >= endMs) {
         const name = typeof what === 'string' ? what : what();
-        throw new CheckFailure(`${name}: not within ${this.options.patienceMs / 1_000} s`);
+        throw new CheckFailure(`timed out after ${this.options.patienceMs / 1_000} s waiting until ${name}`);
       }
       await this.sleep(pollMs);
     }
   }
 
-  /** A connection that is closed at the end of the check at the latest. Rejects with `Unreachable`. */
+  /** Opens a connection, which is closed at the latest when the check ends. Rejects with `Unreachable`. */
   async connect(server: Address): Promise<Connection> {
     const { clock, dialect, patienceMs } = this.options;
     const connection = await Connection.open(server, clock, dialect, patienceMs);
@@ -145,12 +145,12 @@ export class System {
     return connection;
   }
 
-  /** A client that finds the server that answers by itself, starting with the given one. */
+  /** Creates a client that starts at the given server and follows redirects. */
   client(server: Address = this.anyServer()): Client {
     return new Client(this, server);
   }
 
-  /** One request on a connection of its own, as this server answers it. */
+  /** Sends one request on a new connection and returns this server's response, without following redirects. */
   async ask(server: Address, request: Buffer | string, timeoutMs = this.options.patienceMs): Promise<Answer> {
     const connection = await this.connect(server);
     void connection.send(request);
@@ -169,7 +169,7 @@ export class System {
     this.#connections.clear();
   }
 
-  /** Whether the server takes connections. */
+  /** Whether the server accepts connections. */
   async listens(server: Address): Promise<boolean> {
     try {
       this.drop(await this.connect(server));
@@ -187,13 +187,15 @@ export class System {
         ? server.id === answer.id
         : isSameHost(server.host, answer.host) && server.port === answer.port,
     );
-    if (server === undefined) throw new CheckFailure(`${showReply(answer)}: there is no such server`);
+    if (server === undefined) throw new CheckFailure(`${showReply(answer)}: unknown server`);
     return server;
   }
 
-  /** In a dialect that redirects: the server that does not, found by asking all of them. */
+  /**
+   * Finds the leader by querying all servers: it is the one that does not redirect. Only for dialects with redirects.
+   */
   leader(): Promise<Server> {
-    return this.until('one server leads', async () => {
+    return this.until('there is exactly one leader', async () => {
       const request = getRequest(`${this.options.keyPrefix}-nothing`);
       const answers = await Promise.all(
         this.upServers.map(async (server) => ({ server, answer: await this.tryAsk(server, request) })),
@@ -205,7 +207,7 @@ export class System {
     });
   }
 
-  /** As `ask`, for a server that may be away: null if it is. */
+  /** Like `ask`, but returns null if the server is unreachable. */
   async tryAsk(server: Address, request: Buffer | string, timeoutMs = 2_000): Promise<Answer | null> {
     try {
       return await this.ask(server, request, timeoutMs);
@@ -215,7 +217,7 @@ export class System {
     }
   }
 
-  /** Resolves once every server that is up takes part: it answers, or sends to one that does. */
+  /** Resolves once every running server either handles requests or redirects to one that does. */
   async ready(): Promise<void> {
     const request = getRequest(`${this.options.keyPrefix}-nothing`);
     const servers = this.upServers;
@@ -224,26 +226,26 @@ export class System {
       answer?.kind === 'error' && answer.error === 'not-found';
     const whatIsMissing = (): string => {
       const states = servers.map(({ id }, at) => `server ${id}: ${showState(answers[at] ?? null)}`);
-      return `every server answers, or redirects to one that does (${states.join(', ')})`;
+      return `every server replies or redirects to one that does (${states.join(', ')})`;
     };
     await this.until(whatIsMissing, async () => {
       answers = await Promise.all(servers.map((server) => this.tryAsk(server, request)));
-      // Why it did is told with the result of every check.
-      expectThat(this.upServers.length === servers.length, 'not all servers that were started run');
+      // The check's result reports why a server exited.
+      expectThat(this.upServers.length === servers.length, 'a server exited after it was started');
       return answers.every((answer) => serves(answer) || answer?.kind === 'redirect') && answers.some(serves);
     });
   }
 }
 
-/** What a server did when it was asked for a key that is not there. */
+/** Describes how a server responded to a get of a missing key. */
 function showState(answer: Answer | null): string {
-  if (answer === null) return 'takes no connections';
-  if (answer.kind === 'silence') return 'does not answer';
+  if (answer === null) return 'does not accept connections';
+  if (answer.kind === 'silence') return 'does not reply';
   if (answer.kind === 'closed') return 'closes the connection';
-  return `answers by ${showReply(answer)}`;
+  return `replies with ${showReply(answer)}`;
 }
 
-/** Whether both names are of one host, as far as can be told without asking for addresses. */
+/** Whether two names refer to the same host, as far as is known without a DNS lookup. */
 const isSameHost = (a: string, b: string): boolean =>
   a.toLowerCase() === b.toLowerCase() ||
   (loopbackNames.has(a.toLowerCase()) && loopbackNames.has(b.toLowerCase()));

@@ -6,17 +6,17 @@ import type { Tls } from '../../tls/tls.ts';
 import type { TextDialect } from '../../protocols/text/wire/text-dialects.ts';
 import { ReplyReader, type Reply } from './reply.ts';
 
-/** A reply, or that none came in time, or that the connection ended. */
+/** A reply, a timeout (`silence`), or a closed connection. */
 export type Answer = Reply | { readonly kind: 'silence' } | { readonly kind: 'closed' };
 
 export interface Address {
   readonly host: string;
   readonly port: number;
-  /** What is needed to speak TLS there; without it, nobody does. */
+  /** The TLS settings for this address. Without them the connection is plain TCP. */
   readonly tls?: Tls | null;
 }
 
-/** Nobody takes connections at an address. */
+/** The connection to an address could not be established. */
 export class Unreachable extends Error {
   override readonly name = 'Unreachable';
 }
@@ -48,7 +48,7 @@ export class Connection {
     socket.on('close', ended);
   }
 
-  /** Rejects with `Unreachable`. */
+  /** Connects to a server. Rejects with `Unreachable` on failure. */
   static open(
     { host, port, tls = null }: Address,
     clock: Clock,
@@ -62,7 +62,7 @@ export class Connection {
         socket.destroy();
         reject(new Unreachable(`cannot connect to ${host}:${port}: ${why}`));
       };
-      const patience = clock.setTimer(timeoutMs, () => fail(`nothing within ${timeoutMs} ms`));
+      const patience = clock.setTimer(timeoutMs, () => fail(`timed out after ${timeoutMs} ms`));
       socket.once('error', (error) => {
         patience.cancel();
         fail(messageOf(error));
@@ -75,17 +75,17 @@ export class Connection {
     });
   }
 
-  /** The server has ended the connection, and everything that it sent was taken. */
+  /** True if the server has closed the connection and all its replies have been consumed. */
   get isOver(): boolean {
     return this.#closed && this.#replies.length === 0;
   }
 
-  /** What came behind the last whole reply. */
+  /** The bytes received after the last complete reply. */
   get rest(): Buffer {
     return this.#reader.rest;
   }
 
-  /** Resolves once the bytes are with the network, or the connection is gone. */
+  /** Resolves once the bytes have been written to the socket or the connection has closed. */
   send(bytes: Buffer | string): Promise<void> {
     return new Promise((resolve) => {
       if (this.#socket.destroyed || !this.#socket.writable) return resolve();
@@ -93,12 +93,12 @@ export class Connection {
     });
   }
 
-  /** Sends nothing more; replies may still come. */
+  /** Half-closes the connection. Replies can still arrive. */
   end(): void {
     this.#socket.end();
   }
 
-  /** The next reply; silence if none comes within `timeoutMs`. */
+  /** Returns the next reply, or `silence` if none arrives within `timeoutMs`. */
   answer(timeoutMs: number): Promise<Answer> {
     const reply = this.#replies.shift();
     if (reply !== undefined) return Promise.resolve(reply);
@@ -122,7 +122,7 @@ export class Connection {
     this.#socket.destroy();
   }
 
-  /** Breaks the connection off, so that the server sees a reset. */
+  /** Aborts the connection so that the server sees a reset. */
   reset(): void {
     // Only Node's plain sockets can be reset.
     if ('encrypted' in this.#socket) this.#socket.destroy();

@@ -34,13 +34,13 @@ function runOn(
   return runChecks(systemOf(cluster, patienceMs), checks);
 }
 
-describe('a cluster that plays by the rules passes', { concurrency: true }, () => {
+describe('a correct cluster passes', { concurrency: true }, () => {
   for (const [size, dialects] of [
     [3, ['kvraft', 'raft-golang', 'redirect', 'redirect-legacy']],
     [5, ['redirect']],
   ] as const satisfies [number, TextDialectName[]][]) {
     for (const dialect of dialects) {
-      test(`with ${size} servers in the dialect ${dialect}`, async () => {
+      test(`with ${size} servers in the ${dialect} dialect`, async () => {
         await using cluster = await ModelCluster.create(size, textDialects[dialect]);
         const results = await runOn(cluster, []);
         assert.deepEqual(
@@ -53,7 +53,7 @@ describe('a cluster that plays by the rules passes', { concurrency: true }, () =
   }
 });
 
-describe('a server is found out that', { concurrency: true }, () => {
+describe('the tester detects a server that', { concurrency: true }, () => {
   for (const [fault, spec] of Object.entries(faults) as [Fault, FaultSpec][]) {
     test(fault, async () => {
       await using cluster = await ModelCluster.create(3, textDialects[spec.dialect ?? 'kvraft'], fault);
@@ -66,7 +66,7 @@ describe('a server is found out that', { concurrency: true }, () => {
   }
 });
 
-test('where the last server ends, the check fails that was asking it', async () => {
+test('the running check fails when the last server exits', async () => {
   await using cluster = await ModelCluster.create(1, textDialects.kvraft, 'crashes on noise');
   const check: Check = {
     name: 'noise',
@@ -75,10 +75,10 @@ test('where the last server ends, the check fails that was asking it', async () 
   };
   const [result] = await runChecks(systemOf(cluster), [check]);
   assert.equal(result?.verdict, 'failed');
-  assert.equal(result.message, 'no server runs any more; server 0 ended');
+  assert.equal(result.message, 'no server is running; server 0 exited');
 });
 
-test('every check that says anything is shown to fail, and names are told apart by words', () => {
+test('check names are unique and can be selected by substring', () => {
   assert.equal(new Set(allChecks.map(({ name }) => name)).size, allChecks.length);
   assert.deepEqual(
     chooseChecks(['race/'], ['counter']).map(({ name }) => name),

@@ -12,7 +12,10 @@ import { extremeNumber, oddText, perhapsTruncated, timesOver, word } from './val
 const SASL_AUTH = 0x21;
 const keywords = ['noreply', 'metadump', 'mgdump', 'cachedump', 'all', 'items', 'settings', 'slabs'];
 
-/** A key and so many numbers, each of which is the length of the value that follows. Most lines have one hostile token. */
+/**
+ * Builds a command with a key and `numbers` numbers, each equal to the value's length. Most lines have one
+ * hostile token.
+ */
 function commandOf(prng: Prng, name: string, numbers: number): string {
   const tokens = [prng.chance(0.7) ? word(prng) : pick(prng, keywords), ...repeat(numbers, () => '1')];
   const hostile = prng.chance(0.7) ? String(extremeNumber(prng)) : oddText(prng).slice(0, 60_000);

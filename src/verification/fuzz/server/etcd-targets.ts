@@ -136,7 +136,7 @@ function grpcRequest(prng: Prng, path: string, token: string, body: Buffer, ends
   return Buffer.concat([PREFACE, ...writer.take()]);
 }
 
-/** Tells when the server has ended the call or the connection. */
+/** Returns a function that detects when the server has ended the call or the connection. */
 function untilStatus(): (chunk: Buffer) => boolean {
   const reader = new FrameReader();
   return (chunk) => {

@@ -42,7 +42,7 @@ export interface ExchangeOptions {
 /** A server process with all protocols, a capped heap, and authentication enabled. */
 export class FuzzedServer {
   readonly ports: Readonly<Record<PortName, number>>;
-  /** Of the user root. */
+  /** The root user's token. */
   token = '';
   /** The end of the server's log. */
   log = '';

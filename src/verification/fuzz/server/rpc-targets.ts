@@ -186,7 +186,7 @@ const requestTarget = (type: RpcRequestType): Target => ({
     ];
     // The same id several times is an error of the client that the server has to survive.
     const frames = repeat(prng.chance(0.1) ? 5 : 1, () => frame);
-    // The server ends what waits when the client half-closes.
+    // The server cancels waiting requests when the client half-closes.
     const waits = /watch|turn|backup|range/.test(type);
     return send(
       server,

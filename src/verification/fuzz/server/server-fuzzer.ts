@@ -10,9 +10,9 @@ import { logPortTargets } from './log-port-targets.ts';
 import { rpcTargets } from './rpc-targets.ts';
 import type { Result, Target } from './target.ts';
 
-/** Requests of one input. They run concurrently, each on its own connection. */
+/** The number of requests per input. They run concurrently, each on its own connection. */
 const REQUESTS = 12;
-/** Includes buffers, which the cap on the heap does not limit. */
+/** The limit on resident memory. It includes buffers, which the heap cap does not limit. */
 const RESIDENT_BYTES_MAX = 768 * 1_024 * 1_024;
 /** The latency allows for a busy machine. Processor time does not depend on the load, so its bound is tighter. */
 const WRITE_MS_MAX = 10_000;
@@ -108,7 +108,7 @@ export class ServerFuzzer implements FuzzProtocol {
     }
   }
 
-  /** Returns false if root is no longer allowed to read them. */
+  /** Checks the server's metrics. Returns false if root is no longer allowed to read them. */
   async #checkMetrics(server: FuzzedServer): Promise<boolean> {
     const response = await server.request('/metrics');
     const text = await response.text();

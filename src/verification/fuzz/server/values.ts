@@ -42,7 +42,7 @@ export class Embedded {
 
 const REPEATED_BYTES_MAX = 1_400_000;
 
-/** Few names, so that requests find what earlier ones have created. */
+/** Picks from a few names, so that requests find what earlier ones have created. */
 export const word = (prng: Prng): string => pick(prng, ['a', 'b', 'a/1', 'a/2', 'lock', '1']);
 export const smallNumber = (prng: Prng): number => pick(prng, [0, 0, 1, 1, 2, 3, 10, 1_000]);
 

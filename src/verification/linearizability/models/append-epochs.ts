@@ -1,12 +1,12 @@
 import { LinkedList } from '../linked-list.ts';
 import type { Candidate } from './model.ts';
 
-/** The time before the first put. */
+/** The epoch before the first put. */
 const START = -1;
-/** Several puts can lead to the read. */
+/** Marks a read whose value could come from more than one put. */
 const SEVERAL = -2;
 
-/** The reads of one epoch, shortest first; those that are placed are not in the list. */
+/** The reads of one epoch, shortest first. Linearized reads are removed from `list`. */
 interface EpochReads {
   readonly reads: number[];
   list: LinkedList;
@@ -14,20 +14,20 @@ interface EpochReads {
 }
 
 /**
- * An epoch lasts from one put to the next. A read that begins with the value of exactly one put can only be
- * placed in that put's epoch or before the first one, a read that begins with none only before the first. So once
- * an epoch has begun, all its reads have to be placed before the next one begins, shortest first.
+ * An epoch lasts from one put to the next. A read whose value starts with the value of exactly one put
+ * belongs to that put's epoch or precedes the first put. A read that matches no put precedes the first put.
+ * So once an epoch has begun, all its reads must be linearized, shortest first, before the next epoch begins.
  */
 export class Epochs {
   readonly #epochOf: Int32Array;
   readonly #epochs = new Map<number, EpochReads>();
   readonly #placeInEpoch: Int32Array;
-  /** The epochs that have begun, the present one last. */
+  /** The epochs that have begun. The last one is the current epoch. */
   readonly #past: number[] = [];
   readonly #hasBegun = new Set<number>();
-  /** Reads left of epochs that have begun. */
+  /** The number of remaining reads in epochs that have begun. */
   #due = 0;
-  /** Reads left, and those of them that several puts can lead to. */
+  /** The number of remaining reads, and how many of them could come from more than one put. */
   #left = 0;
   #severalLeft = 0;
 
@@ -47,21 +47,21 @@ export class Epochs {
     this.begin(START);
   }
 
-  /** The put `i` is placed. */
+  /** Records that put `i` was linearized. */
   begin(i: number): void {
     this.#past.push(i);
     this.#hasBegun.add(i);
     this.#due += this.#epochs.get(i)?.left ?? 0;
   }
 
-  /** The put that was placed last, `i`, is not placed any more. */
+  /** Undoes the most recent `begin`, which was for put `i`. */
   undoBegin(i: number): void {
     this.#past.pop();
     this.#hasBegun.delete(i);
     this.#due -= this.#epochs.get(i)?.left ?? 0;
   }
 
-  /** The read `i` is placed. */
+  /** Records that read `i` was linearized. */
   take(i: number): void {
     this.#left--;
     const epoch = this.#epochOfRead(i);
@@ -74,7 +74,7 @@ export class Epochs {
     if (this.#hasBegun.has(this.#epochOf[i] as number)) this.#due--;
   }
 
-  /** The read `i`, the last one that was placed, is not placed any more. */
+  /** Undoes the most recent `take`, which was for read `i`. */
   untake(i: number): void {
     this.#left++;
     const epoch = this.#epochOfRead(i);
@@ -87,25 +87,25 @@ export class Epochs {
     if (this.#hasBegun.has(this.#epochOf[i] as number)) this.#due++;
   }
 
-  /** Whether a read is left whose epoch is over. */
+  /** Whether a read remains whose epoch has ended. */
   hasMissed(): boolean {
     return this.#due > (this.#present()?.left ?? 0);
   }
 
-  /** The shortest read of the present epoch that is left. */
+  /** Returns the shortest remaining read of the current epoch. */
   shortest(): number | undefined {
     const present = this.#present();
     return present === undefined ? undefined : present.reads[present.list.first() - 1];
   }
 
-  /** Whether a read may be left for the epoch that the put `i` begins. */
+  /** Whether a remaining read could belong to the epoch of put `i`. */
   mayHaveReads(i: number): boolean {
     return this.#severalLeft > 0 || (this.#epochs.get(i)?.left ?? 0) > 0;
   }
 
   presentMayHaveReads(): boolean {
     const present = this.#past.at(-1) as number;
-    // Appends to the absent key can lead to what begins like a later put.
+    // Appends to a missing key can produce a value that starts like a later put's value.
     return present === START ? this.#left > 0 : this.mayHaveReads(present);
   }
 
@@ -130,7 +130,7 @@ export class Epochs {
   }
 }
 
-/** Of each read: the only put that can begin its epoch, `START` or `SEVERAL`. Of others: `SEVERAL`. */
+/** Maps each read to the only put that can begin its epoch, or to `START` or `SEVERAL`. Writes map to `SEVERAL`. */
 function epochsOf(candidates: readonly Candidate[], text: readonly (string | undefined)[]): number[] {
   const putsByText = new Map<string, number[]>();
   for (const [i, { operation }] of candidates.entries()) {

@@ -4,20 +4,20 @@ import type { Candidate, Guide } from './model.ts';
 import { isBeginning, type ValueNode } from './value-node.ts';
 
 /**
- * Looks ahead by two rules. The reads of the present epoch must still be possible: the shortest one begins with
- * the present value. And the read that returns first must still be possible: it begins with the present value, or
- * with that of a put that can come before it returns.
+ * Prunes the search with two rules. The shortest remaining read of the current epoch must start with the
+ * current value. The read that returns first must start with the current value, or with the value of a put
+ * that can precede its return.
  */
 export class AppendGuide implements Guide<ValueNode> {
   readonly #candidates: readonly Candidate[];
   readonly #text: readonly (string | undefined)[];
-  /** In order of return. */
+  /** The reads, in order of return. */
   readonly #reads: readonly number[];
-  /** In order of call. */
+  /** The puts, in order of call. */
   readonly #puts: readonly number[];
   readonly #readList: LinkedList;
   readonly #putList: LinkedList;
-  /** Place in the list of reads or puts, from 1 on. */
+  /** Each operation's 1-based position in the list of reads or puts. */
   readonly #place: Int32Array;
   readonly #epochs: Epochs;
 
@@ -63,7 +63,7 @@ export class AppendGuide implements Guide<ValueNode> {
     }
   }
 
-  /** What nobody is left to read is all the same. */
+  /** All states that no remaining read can observe are equivalent. */
   keyOf(state: ValueNode): number {
     return this.#epochs.presentMayHaveReads() ? state.id : -1;
   }
@@ -76,19 +76,19 @@ export class AppendGuide implements Guide<ValueNode> {
     return first !== 0 && !this.#canComeToBe(state, this.#reads[first - 1] as number);
   }
 
-  /** An append is needed if the present epoch has reads to come, a put if its own has. */
+  /** An append is useful if the current epoch has reads left, and a put if its own epoch has. */
   isUseful(i: number): boolean {
     return this.#kind(i) === 'put' ? this.#epochs.mayHaveReads(i) : this.#epochs.presentMayHaveReads();
   }
 
-  /** Whether appends can make of the value what the read `i` saw. */
+  /** Whether appends can turn the state into the value that read `i` saw. */
   #canBecome(state: ValueNode, i: number): boolean {
     const text = this.#text[i];
     if (text === undefined || state.id === 0) return state.id === 0;
     return isBeginning(state, text);
   }
 
-  /** Whether appends and puts can make of the value what the read `i` saw, in time. */
+  /** Whether appends and puts can produce the value that read `i` saw before it returns. */
   #canComeToBe(state: ValueNode, i: number): boolean {
     if (this.#canBecome(state, i)) return true;
     const text = this.#text[i];

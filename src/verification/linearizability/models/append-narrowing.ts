@@ -2,25 +2,25 @@ import { narrowByClusters, Spans, type Cluster } from '../clusters.ts';
 import { appendTextsOf, TextIndex } from './append-texts.ts';
 import type { Candidate } from './model.ts';
 
-/** As often as it may help; each round takes up what the one before has found. */
+/** The maximum number of narrowing rounds. Each round builds on the previous one. */
 const ROUNDS_MAX = 8;
-/** The time before the first put. */
+/** The epoch before the first put. */
 const START = -1;
 
-/** The reads of the time from one put to the next, in groups of those that read the same, shortest first. */
+/** The reads between one put and the next, grouped by value, shortest first. */
 interface Epoch {
-  /** The put that it begins with, or `START`. */
+  /** The put that begins the epoch, or `START`. */
   readonly put: number;
   readonly groups: readonly (readonly number[])[];
 }
 
-/** Operations that took effect one after the other; those of one element in any order. */
+/** Groups of operations that took effect in sequence. The order within a group is unknown. */
 type Chain = readonly (readonly number[])[];
 
 /**
- * Narrows by what is known of values that only grow from one put to the next: a shorter value was there before a
- * longer one, and each lasted for one stretch of time; a piece that only one append can have added was added
- * between the reads that lack it and those that have it. Undefined if there is no legal order for sure.
+ * Narrows intervals using the fact that a value only grows between puts. A shorter value precedes a longer
+ * one, and each lasts for one period. A suffix that only one append can have added was added between the
+ * reads that lack it and those that have it. Returns undefined if no legal order can exist.
  */
 export function narrowByGrowth(candidates: readonly Candidate[]): Candidate[] | undefined {
   const { texts } = appendTextsOf(candidates);
@@ -64,7 +64,7 @@ export function narrowByGrowth(candidates: readonly Candidate[]): Candidate[] | 
   return spans.apply(candidates);
 }
 
-/** The epochs of reads of which that is sure; undefined if a read cannot have come about. */
+/** Groups the reads whose epoch is certain. Returns undefined if no write can explain some read. */
 function epochsOf(
   reads: readonly number[],
   texts: readonly (string | undefined)[],
@@ -93,7 +93,7 @@ function epochsOf(
   return epochs;
 }
 
-/** The reads by text, shortest first; undefined if one does not begin with the one before. */
+/** Groups the reads by value, shortest first. Returns undefined if a value does not extend the previous one. */
 function groupsOf(reads: number[], texts: readonly (string | undefined)[]): number[][] | undefined {
   const textOf = (i: number): string => texts[i] as string;
   reads.sort((a, b) => textOf(a).length - textOf(b).length || a - b);
@@ -108,7 +108,7 @@ function groupsOf(reads: number[], texts: readonly (string | undefined)[]): numb
   return groups;
 }
 
-/** The put, the groups of reads, and between them the appends that must have made the difference. */
+/** Returns an epoch's put and groups of reads, with the appends that must lie between them. */
 function chainOf({ put, groups }: Epoch, texts: readonly (string | undefined)[], appends: TextIndex): Chain {
   const chain: (readonly number[])[] = put === START ? [] : [[put]];
   let length = put === START ? 0 : (texts[put] as string).length;
@@ -120,10 +120,10 @@ function chainOf({ put, groups }: Epoch, texts: readonly (string | undefined)[],
   return chain;
 }
 
-/** The appends that make up `text` from `offset` on, one after the other, if there is only one way. */
+/** Returns the sequence of appends that makes up `text` from `offset` on, if that sequence is unique. */
 function onlyTiling(text: string, offset: number, appends: TextIndex): number[] | undefined {
   const length = text.length - offset;
-  /** By offset: how many ways lead to the end (2 for more), and the first append on one of them. */
+  /** For each offset: the number of tilings that reach the end (capped at 2), and the first append of one of them. */
   const ways = new Uint8Array(length + 1);
   const firsts = new Int32Array(length + 1).fill(-1);
   const lengths = new Int32Array(length + 1);
@@ -143,7 +143,7 @@ function onlyTiling(text: string, offset: number, appends: TextIndex): number[] 
   return tiling;
 }
 
-/** What stands later in a chain takes effect later. */
+/** Narrows the intervals so that the groups of a chain take effect in order. */
 function narrowChain(spans: Spans, chain: Chain): void {
   let latestCallMs = -Infinity;
   for (const element of chain) {
@@ -157,7 +157,7 @@ function narrowChain(spans: Spans, chain: Chain): void {
   }
 }
 
-/** No put comes before a read of what was there before the first put. */
+/** Makes every put follow the reads of the epoch before the first put. */
 function keepPutsBehind(
   spans: Spans,
   { groups }: Epoch,
@@ -169,7 +169,7 @@ function keepPutsBehind(
   for (const i of all) if (kindOf(i) === 'put') spans.after(i, latestCallMs);
 }
 
-/** The clusters that groups and epochs are, and which of them an operation belongs to. */
+/** Builds a cluster for each group and each epoch, and maps every operation to its clusters. */
 function homesOf(
   epochs: readonly Epoch[],
   count: number,

@@ -2,21 +2,24 @@ import { assert } from '../../../base/assert.ts';
 import { byteString, isRaw } from '../text.ts';
 import type { Candidate } from './model.ts';
 
-/** What the operations wrote or read, in a form that can be joined and compared by prefix. */
+/** The values that operations wrote or read, in a form that can be concatenated and compared by prefix. */
 export interface AppendTexts {
-  /** By candidate; undefined for a read that found nothing. */
+  /** The value of each candidate, or undefined for a read of a missing key. */
   readonly texts: readonly (string | undefined)[];
-  /** Whether a character of a text stands for a byte. */
+  /** True if each character represents one byte. */
   readonly isBinary: boolean;
 }
 
 export function appendTextsOf(candidates: readonly Candidate[]): AppendTexts {
   const texts = candidates.map(({ operation }) => {
     const { kind, value, result } = operation;
-    assert(kind === 'put' || kind === 'append' || kind === 'get', `a log of appends knows no ${kind}`);
+    assert(
+      kind === 'put' || kind === 'append' || kind === 'get',
+      `the append model does not support ${kind}`,
+    );
     return kind === 'get' ? result?.value : value;
   });
-  // Pieces that are no UTF-8 may join to something that is, so all are compared byte by byte.
+  // Fragments of invalid UTF-8 can concatenate to valid UTF-8, so compare all values as bytes.
   const isBinary = texts.some((text) => text !== undefined && isRaw(text));
   return {
     texts: isBinary ? texts.map((text) => (text === undefined ? text : byteString(text))) : texts,
@@ -24,7 +27,7 @@ export function appendTextsOf(candidates: readonly Candidate[]): AppendTexts {
   };
 }
 
-/** Finds the texts of operations that other texts begin with. */
+/** Finds the operations whose values occur at a given offset in a text. */
 export class TextIndex {
   readonly #operations = new Map<string, number[]>();
   readonly #lengths: number[] = [];
@@ -46,7 +49,7 @@ export class TextIndex {
     return this.#lengthOf.get(i) as number;
   }
 
-  /** The operations whose texts stand in `text` at `offset`. */
+  /** Yields the operations whose values occur in `text` at `offset`. */
   *at(text: string, offset: number): Generator<number> {
     for (const length of this.#lengths) {
       if (offset + length > text.length) continue;

@@ -8,7 +8,7 @@ import { textOfBytes } from '../text.ts';
 const verdictOf = (...operations: Operation[]): Verdict =>
   checkHistory(history(operations, { model: 'append' })).verdict;
 
-test('an append adds to the end, and to an absent key as to an empty one', () => {
+test('an append extends the value, and treats a missing key as empty', () => {
   assert.equal(verdictOf(append('a', [0, 1], 'x'), append('a', [2, 3], 'y'), get('a', [4, 5], 'xy')), 'ok');
   assert.equal(
     verdictOf(append('a', [0, 1], 'x'), append('a', [2, 3], 'y'), get('a', [4, 5], 'yx')),
@@ -30,7 +30,7 @@ test('a lost append is illegal', () => {
   );
 });
 
-test('appends that overlap may take effect in either order, but in one for all readers', () => {
+test('concurrent appends can take effect in either order, but all readers see the same one', () => {
   const both = [append('a', [0, 5], 'x'), append('b', [0, 5], 'y')];
   assert.equal(verdictOf(...both, get('c', [6, 7], 'xy')), 'ok');
   assert.equal(verdictOf(...both, get('c', [6, 7], 'yx')), 'ok');
@@ -51,7 +51,7 @@ test('a value never becomes shorter by itself', () => {
   assert.equal(verdictOf(append('a', [0, 1], 'x'), get('b', [2, 3], 'x'), get('b', [4, 5], null)), 'illegal');
 });
 
-test('an append without an answer may take effect late or never, but not twice', () => {
+test('an append without a response may take effect late or never, but not twice', () => {
   const lost = append('a', [0], 'x');
   const known = append('b', [3, 4], 'y');
   assert.equal(verdictOf(lost, known, get('b', [5, 6], 'y')), 'ok');
@@ -61,21 +61,21 @@ test('an append without an answer may take effect late or never, but not twice',
   assert.equal(verdictOf(lost, known, get('b', [5, 6], 'xy'), get('b', [7, 8], 'y')), 'illegal');
 });
 
-test('a put without an answer may hide what was appended before it', () => {
+test('a put without a response may overwrite earlier appends', () => {
   const lost = put('a', [0], 'p');
   const known = append('b', [1, 2], 'y');
   assert.equal(verdictOf(lost, known, get('c', [3, 4], 'y'), get('c', [5, 6], 'p')), 'ok');
   assert.equal(verdictOf(lost, known, get('c', [3, 4], 'p'), get('c', [5, 6], 'y')), 'illegal');
 });
 
-test('halves of a character join to that character', () => {
+test('appending the two bytes of a UTF-8 character produces that character', () => {
   const halves = [textOfBytes(Uint8Array.of(0xc3)), textOfBytes(Uint8Array.of(0xa9))] as const;
   const appends = [append('a', [0, 1], halves[0]), append('a', [4, 5], halves[1])];
   assert.equal(verdictOf(...appends, get('b', [2, 3], halves[0]), get('b', [6, 7], 'é')), 'ok');
   assert.equal(verdictOf(...appends, get('b', [6, 7], 'è')), 'illegal');
 });
 
-test('the same value by other pieces is the same value', () => {
+test('equal values built from different appends are equal', () => {
   const appends = [
     append('a', [0, 9], 'ab'),
     append('b', [0, 9], 'c'),

@@ -5,7 +5,7 @@ import { appendTextsOf } from './append-texts.ts';
 import type { Candidate, Guide, Model, PreparedModel } from './model.ts';
 import { isBeginning, type ValueNode } from './value-node.ts';
 
-/** `put` replaces the value of a key, `append` adds to its end (to an absent key as to an empty one), `get` reads it. */
+/** `put` replaces a key's value, `append` extends it (treating a missing key as empty), and `get` reads it. */
 export const appendModel: Model = {
   name: 'append',
   narrow: narrowByGrowth,
@@ -13,10 +13,10 @@ export const appendModel: Model = {
 };
 
 class AppendLog implements PreparedModel<ValueNode> {
-  /** The absent value; the others descend from it. */
+  /** The state of a missing key, which is the root of all other states. */
   readonly initial: ValueNode = { id: 0, parent: undefined, piece: '', length: 0, children: new Map() };
   readonly #candidates: readonly Candidate[];
-  /** What the operation writes or read; undefined if it found nothing. */
+  /** The value that each operation writes or read. Undefined for a read of a missing key. */
   readonly #text: readonly (string | undefined)[];
   readonly #isBinary: boolean;
   #nodes = 1;

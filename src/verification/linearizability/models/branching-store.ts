@@ -8,29 +8,31 @@ import { VersionOrder } from './version-order.ts';
 import { absentFromStart, expiredBy, stateKey, type VersionedState } from './versioned-state.ts';
 import { ofVersion, VersionedSteps } from './versioned-steps.ts';
 
-/** All that a key may hold: what is appended to a key that may have expired leads to two states. At least one. */
+/** The possible states of a key (at least one). Appending to a key that may have expired yields two. */
 type States = readonly VersionedState[];
 
-/** The operations that a candidate consists of, as places in the list of all parts. */
+/** The operations that make up a candidate, as a range of indexes into the list of all parts. */
 interface Parts {
   readonly from: number;
   readonly to: number;
-  /** Those from here on are part of a batch that was not done, behind the first one that would have changed something. */
+  /**
+   * In a batch that was not applied, parts from this index on are hypothetical: the first would have changed the key.
+   */
   readonly supposedFrom: number;
 }
 
-/** A versioned store with operations that make a value from the one that there is, and with batches. */
+/** The versioned model, extended with read-modify-write operations and batches. */
 export class BranchingStore implements PreparedModel<States> {
   readonly initial: States = [absentFromStart];
   readonly #candidates: readonly Candidate[];
   readonly #values = new ValueTable();
   readonly #parts: readonly Candidate[];
   readonly #partsOf: readonly Parts[];
-  /** By part. */
+  /** Whether each part belongs to a batch or a transaction. */
   readonly #isInBatch: readonly boolean[];
   readonly #steps: VersionedSteps;
 
-  /** `isPart`: whether a candidate belongs to something larger, within which no key expires. */
+  /** `isPart` returns whether a candidate belongs to a larger atomic operation, during which no key expires. */
   constructor(
     candidates: readonly Candidate[],
     toleranceMs: number,
@@ -83,7 +85,8 @@ export class BranchingStore implements PreparedModel<States> {
       ttlMs = 0,
       result,
     } = (this.#candidates[i] as Candidate).operation;
-    // A time to live counts from the call, so no two such writes are alike; and an answer has its own version.
+    // Two writes with a TTL are never interchangeable, since a TTL counts from the call. Neither are writes
+    // with a result, which has its own version.
     if (result !== undefined || ttlMs > 0 || kind === 'touch' || kind === 'batch') return undefined;
     return JSON.stringify([kind, when, version, value, by, initial]);
   }
@@ -113,15 +116,15 @@ export class BranchingStore implements PreparedModel<States> {
         return to - from > 1 ? `operation ${p - from + 1} of the batch: ${why()}` : why();
       before = next;
     }
-    return `it cannot be in ${this.describe(states)}`;
+    return `it cannot take effect in the state ${this.describe(states)}`;
   }
 
-  /** What was asked, and answered. */
+  /** Returns the operation of candidate `i`. */
   operation(i: number): Operation {
     return (this.#candidates[i] as Candidate).operation;
   }
 
-  /** A key expires before a batch or behind it, not in the middle. */
+  /** Steps through a batch. A key can expire before or after a batch, but not during it. */
   #batch(states: States, i: number, tries: (before: States) => States): States {
     const { operation, returnMs } = this.#candidates[i] as Candidate;
     const isDone = operation.result?.status !== 'not-applied';
@@ -129,13 +132,13 @@ export class BranchingStore implements PreparedModel<States> {
       if (returnMs < state.notBeforeMs) return [];
       const gone = expiredBy(state, returnMs);
       const reached = tries([state]);
-      // Of a state that stays as it is, the key may as well expire later.
+      // If the batch leaves the state unchanged, the expiry can be deferred.
       return gone === undefined || (!isDone && reached.length > 0) ? reached : [...reached, ...tries([gone])];
     });
     return distinct(next);
   }
 
-  /** What is known behind a batch that was not done: the rest of it has to be possible only. */
+  /** Returns the states after a batch that was not applied. Its hypothetical parts only need to be possible. */
   #suppose(states: States, i: number): States {
     const { from, supposedFrom, to } = this.#partsOf[i] as Parts;
     return this.#run(states, from, supposedFrom).filter(
@@ -143,7 +146,7 @@ export class BranchingStore implements PreparedModel<States> {
     );
   }
 
-  /** What the parts lead to, one after the other. */
+  /** Applies a range of parts in order and returns the resulting states. */
   #run(states: States, from: number, to: number): States {
     let next = states;
     for (let p = from; p < to; p++) next = distinct(next.flatMap((state) => this.#successors(state, p)));
@@ -156,7 +159,7 @@ export class BranchingStore implements PreparedModel<States> {
     const isDone = result === undefined || result.status === 'ok' || result.status === 'not-applied';
     const { effect } = kinds[kind];
     if (isDone && typeof effect === 'function') return this.#update(state, p, part, effect);
-    // In a batch: that there is nothing to delete is no reason not to do the others.
+    // Deleting a missing key does not make a batch fail.
     const mayBeIdle = kind === 'delete' && version === undefined && this.#isInBatch[p];
     if (mayBeIdle && isDone && result?.status !== 'ok')
       return defined([this.#steps.step(state, p), this.#steps.absent(state, p)]);
@@ -165,7 +168,7 @@ export class BranchingStore implements PreparedModel<States> {
     return defined([this.#steps.step(state, p)]);
   }
 
-  /** The key is there and its value is changed; or it is not, maybe because it has expired. */
+  /** Applies an update in both possible cases: the key exists, or it is missing (perhaps because it expired). */
   #update(state: VersionedState, p: number, part: Candidate, update: Update): VersionedState[] {
     if (part.returnMs < state.notBeforeMs) return [];
     const { operation } = part;
@@ -187,7 +190,7 @@ export class BranchingStore implements PreparedModel<States> {
   }
 }
 
-/** The operations of a batch as candidates of their own; of any other operation itself. */
+/** Splits a batch into one candidate per operation. Any other candidate is its own only part. */
 function partsOf(candidate: Candidate): Candidate[] {
   const { operation } = candidate;
   const { ops, result } = operation;
@@ -200,7 +203,7 @@ function partsOf(candidate: Candidate): Candidate[] {
   });
 }
 
-/** Whether it changes nothing, and was not only supposed to. */
+/** Whether the operation only observes the key: a check, or an operation that was rejected. */
 function tells({ kind, result }: Operation): boolean {
   return (
     kind === 'check' || (result !== undefined && result.status !== 'ok' && result.status !== 'not-applied')

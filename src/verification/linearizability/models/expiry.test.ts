@@ -14,13 +14,13 @@ const get = (span: Span, value: string, result: Partial<OperationResult> = {}): 
   operation('r', span, { kind: 'get' }, { value, ...result });
 const missing = (span: Span): Operation => operation('r', span, { kind: 'get' }, { status: 'not-found' });
 
-test('a key with a time to live may be gone when that has passed since the call, not before', () => {
+test('a key may expire once its TTL has passed since the call, but not before', () => {
   assert.equal(verdictOf(set([0, 10], '1', 1, 100), missing([20, 99])), 'illegal');
   assert.equal(verdictOf(set([0, 10], '1', 1, 100), missing([20, 100])), 'ok');
   assert.equal(verdictOf(set([0, 10], '1', 1), missing([200, 201])), 'illegal');
 });
 
-test('a key may outlive its time, as the system has its own clock', () => {
+test('a key may outlive its TTL, because the system has its own clock', () => {
   assert.equal(verdictOf(set([0, 10], '1', 1, 100), get([500, 501], '1'), missing([502, 503])), 'ok');
 });
 
@@ -36,14 +36,14 @@ test('an expired key does not come back by itself', () => {
   assert.equal(verdictOf(...before, set([202, 203], '1', 3), get([204, 205], '1')), 'ok');
 });
 
-test('a key that expires while reads overlap is gone for all that start later', () => {
+test('once a read has seen a key expired, all later reads must too', () => {
   const write = set([0, 10], '1', 1, 100);
   assert.equal(verdictOf(write, missing([90, 120]), get([95, 130], '1')), 'ok');
   assert.equal(verdictOf(write, missing([90, 120]), get([121, 130], '1')), 'illegal');
 });
 
-test('what follows a seen expiry cannot have ended before the key could expire', () => {
-  // The set must come behind the expiry that the cas tells of, and was over by then.
+test('an operation ordered after an observed expiry cannot return before the earliest expiry time', () => {
+  // The set must follow the expiry that the cas observed, but it returned before the key could expire.
   const operations = [
     set([0, 1], '1', 1, 100),
     operation('b', [5, 200], { kind: 'cas', value: 'x', version: 1 }, { status: 'not-found' }),
@@ -54,7 +54,7 @@ test('what follows a seen expiry cannot have ended before the key could expire',
   assert.equal(verdictOf(...operations.slice(0, 2), late), 'ok');
 });
 
-test('every operation that finds no key tells of an expiry', () => {
+test('every operation that finds no key is evidence of an expiry', () => {
   const write = set([0, 1], '1', 1, 100);
   const after = [
     operation('b', [150, 151], { kind: 'getm' }, { status: 'not-found' }),
@@ -70,21 +70,21 @@ test('every operation that finds no key tells of an expiry', () => {
   }
 });
 
-test('a later write takes the expiry back, or sets another', () => {
+test('a later write clears or replaces the TTL', () => {
   const first = set([0, 1], '1', 1, 100);
   assert.equal(verdictOf(first, set([50, 51], '2', 2), missing([500, 501])), 'illegal');
   assert.equal(verdictOf(first, set([50, 51], '2', 2, 100), missing([120, 121])), 'illegal');
   assert.equal(verdictOf(first, set([50, 51], '2', 2, 100), missing([160, 161])), 'ok');
 });
 
-test('a write without an answer may set a time to live', () => {
+test('a write without a response may set a TTL', () => {
   const lost = operation('b', [10], { kind: 'set', value: 'lost', ttlMs: 100 });
   assert.equal(verdictOf(set([0, 1], '1', 1), lost, missing([120, 121])), 'ok');
   assert.equal(verdictOf(set([0, 1], '1', 1), lost, missing([90, 91])), 'illegal');
   assert.equal(verdictOf(set([0, 1], '1', 1), lost, missing([120, 121]), get([130, 131], '1')), 'illegal');
 });
 
-test('the time to live that a read is told fits what was written and the time since', () => {
+test('the TTL that a read returns must match the written TTL and the elapsed time', () => {
   const write = set([0, 10], '1', 1, 5_000);
   assert.equal(verdictOf(write, get([11, 12], '1', { ttlMs: 5_000 })), 'ok');
   assert.equal(verdictOf(write, get([3_000, 3_001], '1', { ttlMs: 2_000 })), 'ok');

@@ -15,7 +15,7 @@ const seen = (value: string, version: number): OperationResult => ({ status: 'ok
 const missing: OperationResult = { status: 'not-found' };
 const made = (version: number): OperationResult => ({ status: 'ok', version });
 
-/** Of which it is known what it did. */
+/** Builds a transaction with a known result. */
 const transaction = (
   span: Span,
   conditions: readonly KeyCondition[],
@@ -40,7 +40,7 @@ const read = (span: Span, x: OperationResult, y: OperationResult): Operation =>
     [getm('y'), y],
   ]);
 
-test('nobody sees a part of a transaction', () => {
+test('a transaction is never partly visible', () => {
   const writes = [both([0, 9], '1', 2), both([0, 9], '2', 4)];
   assert.equal(verdictOf(...writes, read([0, 9], seen('1', 2), seen('1', 2))), 'ok');
   assert.equal(verdictOf(...writes, read([0, 9], seen('1', 2), seen('2', 4))), 'illegal');
@@ -49,7 +49,7 @@ test('nobody sees a part of a transaction', () => {
   assert.equal(verdictOf(...writes, single), 'illegal', 'the later one has changed both');
 });
 
-test('a transaction goes the way that its conditions lead to', () => {
+test('a transaction takes the branch that its conditions select', () => {
   const first = operation('a', [0, 1], set('x', '1'), made(1));
   const decided = (condition: Omit<KeyCondition, 'key'>, held: boolean): Verdict =>
     verdictOf(first, transaction([2, 3], [{ key: 'x', ...condition }], held, [[set('y', '2'), made(2)]]));
@@ -67,7 +67,7 @@ test('a transaction goes the way that its conditions lead to', () => {
   }
 });
 
-test('a transaction without an answer did all of it, or nothing', () => {
+test('a transaction without a response took effect completely or not at all', () => {
   const lost = operation('l', [0], { kind: 'transaction', ifHeld: [set('x', '1'), set('y', '1')] });
   const of = (key: string, span: Span, result: OperationResult): Operation =>
     operation('r', span, getm(key), result);
@@ -76,7 +76,7 @@ test('a transaction without an answer did all of it, or nothing', () => {
   assert.equal(verdictOf(lost, of('x', [1, 2], seen('1', 3)), of('y', [3, 4], missing)), 'illegal');
 });
 
-test('transactions that may have gone either way cost a check no more than its steps', () => {
+test('transactions with unknown branches cannot make a check exceed its step budget', () => {
   const lost = Array.from({ length: 24 }, (_, i) =>
     operation(`l${i}`, [i], {
       kind: 'transaction',
@@ -85,12 +85,12 @@ test('transactions that may have gone either way cost a check no more than its s
       otherwise: [{ kind: 'delete', key: 'x' }, set('y', `${i}`)],
     }),
   );
-  const wrong = operation('r', [100, 101], getm('x'), seen('of nobody', 1));
+  const wrong = operation('r', [100, 101], getm('x'), seen('never written', 1));
   const { verdict } = checkHistory(history([...lost, wrong], { model: 'versioned' }), { stepsMax: 30_000 });
-  assert.equal(verdict, 'unknown', 'without an end in sight');
+  assert.equal(verdict, 'unknown', 'the search does not finish');
 });
 
-test('keys that no transaction ties together are decided by themselves', () => {
+test('keys that no transaction links are checked independently', () => {
   const other = operation('o', [0, 1], { ...getm('z') }, seen('1', 1));
   const { keys } = checkHistory(history([both([0, 1], '1', 2), other], { model: 'versioned' }));
   assert.deepEqual(
@@ -102,7 +102,7 @@ test('keys that no transaction ties together are decided by themselves', () => {
   );
 });
 
-// Small histories by chance, held against every order that there is.
+// Small random histories, compared with a brute-force search.
 
 interface Cell {
   readonly value: string | null;
@@ -122,7 +122,10 @@ const holds = (cells: Cells, { key, version, value, when }: KeyCondition): boole
 /** The highest version that a change may have. */
 let versionMax = 0;
 
-/** All states that an operation can lead to with the answer that it got, if it got one. `before`: what conditions are about. */
+/**
+ * Returns all states that an operation can produce, given its result if it has one. Conditions are evaluated
+ * on `before`.
+ */
 function outcomes(
   asked: Invocation,
   result: OperationResult | undefined,
@@ -197,11 +200,11 @@ function drawStep(prng: Prng, depth: number): Invocation {
     return { key: pick(prng, KEYS), ...pick(prng, what) };
   });
   const steps = (): Invocation[] => Array.from({ length: prng.below(3) }, () => drawStep(prng, depth - 1));
-  // A transaction of nothing would be none.
+  // Add a read, because a transaction must not be empty.
   return transactionOf({ conditions, ifHeld: [...steps(), { kind: 'getm', key }], otherwise: steps() });
 }
 
-/** Does it as a store would, with versions that begin at 1 for each key. */
+/** Executes the operation as a store would, with versions that start at 1 for each key. */
 function execute(asked: Invocation, cells: Cells, before = cells): [OperationResult, Cells] {
   const cell = cells[asked.key] as Cell;
   const next = (value: string | null): [OperationResult, Cells] => {
@@ -221,7 +224,7 @@ function execute(asked: Invocation, cells: Cells, before = cells): [OperationRes
   return [{ status: 'ok', held, results }, after];
 }
 
-/** The answer with something else in it. */
+/** Returns the result with one detail altered. */
 function otherAnswer(prng: Prng, result: OperationResult): OperationResult {
   if (result.held !== undefined) {
     const results = result.results ?? [];
@@ -234,7 +237,7 @@ function otherAnswer(prng: Prng, result: OperationResult): OperationResult {
   return result.value === undefined ? result : { ...result, value: pick(prng, ['a', 'b']) };
 }
 
-test('the verdict on small histories with transactions is that of trying every order', () => {
+test('the verdict matches brute force on small histories with transactions', () => {
   const verdicts = { ok: 0, illegal: 0 };
   const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 1_000 : 5_000;
   for (let seed = 0; seed < runs; seed++) {

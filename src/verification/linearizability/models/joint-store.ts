@@ -13,46 +13,46 @@ import {
   type VersionedState,
 } from './versioned-state.ts';
 
-/** A step of one state of several keys takes as long as so many of one key that only has values. */
+/** The cost of one step on a multi-key state, relative to a step on a simple single-key state. */
 const STEP_WEIGHT = 10;
 
-/** What each of the keys holds, in the order of their numbers. */
+/** The state of each key, indexed by key number. */
 type Joint = readonly VersionedState[];
 
-/** All that they may hold together: at least one. */
+/** All possible joint states. There is at least one. */
 type Joints = readonly Joint[];
 
-/** An operation on one key: its place in the store of single keys, and the number of its key. */
+/** A single-key operation: its index in the single-key store, and the number of its key. */
 interface Part {
   readonly i: number;
   readonly key: number;
 }
 
-/** A transaction. Reads that were not answered are left out: they tell nothing. */
+/** A transaction. Reads without a response are omitted, because they constrain nothing. */
 interface Plan {
   readonly conditions: readonly Part[];
-  /** Null: nobody knows whether the conditions held. */
+  /** Whether the conditions held, or null if that is unknown. */
   readonly held: boolean | null;
   readonly ifHeld: readonly (Part | Plan)[];
   readonly otherwise: readonly (Part | Plan)[];
 }
 
-/** What is known of the keys where a transaction goes some way, and all that it does there. */
+/** One possible branch of a transaction: the state that it implies and the steps that it runs. */
 interface Chosen {
   readonly joint: Joint;
   readonly parts: readonly Part[];
 }
 
-/** Several keys that transactions change together, each of which is a versioned store. */
+/** The versioned model for several keys that transactions change together. */
 export class JointStore implements PreparedModel<Joints> {
   readonly initial: Joints;
   readonly #candidates: readonly Candidate[];
   readonly #numbers = new Map<Text, number>();
-  /** What each candidate is. */
+  /** The single-key operation or transaction plan of each candidate. */
   readonly #asked: readonly (Part | Plan)[];
-  /** Of each candidate, the numbers of the keys that it is about. */
+  /** The numbers of the keys that each candidate touches. */
   readonly #keys: readonly (readonly number[])[];
-  /** The candidates, and behind them the conditions and steps of transactions. */
+  /** A single-key store over the candidates, followed by the conditions and steps of their transactions. */
   readonly #single: BranchingStore;
 
   constructor(candidates: readonly Candidate[], toleranceMs: number) {
@@ -139,7 +139,7 @@ export class JointStore implements PreparedModel<Joints> {
     return number;
   }
 
-  /** The plan of a transaction, whose conditions and steps are added to the parts. */
+  /** Builds the plan of a transaction and appends its conditions and steps to `parts`. */
   #planOf(
     candidate: Candidate,
     { conditions = [], ifHeld = [], otherwise = [] }: KeyInvocation,
@@ -175,13 +175,13 @@ export class JointStore implements PreparedModel<Joints> {
     return next.map((each) => (each === state ? joint : joint.with(key, each)));
   }
 
-  /** Keys expire before a transaction or behind it, not in the middle. */
+  /** Steps through a transaction. Keys can expire before or after a transaction, but not during it. */
   #transact(joint: Joint, i: number, plan: Plan): Joint[] {
     const { returnMs } = this.#candidates[i] as Candidate;
     const keys = this.#keys[i] ?? [];
     if (keys.some((key) => returnMs < (joint[key] as VersionedState).notBeforeMs)) return [];
     const reached = this.#run(joint, plan);
-    // Of keys that stay as they are, some may as well expire later.
+    // If the transaction leaves the state unchanged, any expiry can be deferred.
     if (reached.length === 1 && reached[0] === joint) return reached;
     let before: Joint[] = [joint];
     for (const key of keys)
@@ -192,14 +192,14 @@ export class JointStore implements PreparedModel<Joints> {
     return [...reached, ...before.slice(1).flatMap((each) => this.#run(each, plan))];
   }
 
-  /** What the transaction leads to, whichever way it may go. */
+  /** Returns the states that result from every possible branch of the transaction. */
   #run(joint: Joint, plan: Plan): Joint[] {
     return this.#choose(joint, plan).flatMap(({ joint, parts }) =>
       parts.reduce<Joint[]>((joints, part) => joints.flatMap((each) => this.#do(each, part)), [joint]),
     );
   }
 
-  /** Conditions, those of inner transactions as well, are about the keys before anything is done. */
+  /** Returns the possible branches. All conditions, including nested ones, are evaluated before any step runs. */
   #choose(joint: Joint, { conditions, held, ifHeld, otherwise }: Plan): Chosen[] {
     const add = (chosen: Chosen[], step: Part | Plan): Chosen[] =>
       chosen.flatMap(({ joint, parts }) =>
@@ -215,7 +215,7 @@ export class JointStore implements PreparedModel<Joints> {
     );
   }
 
-  /** What is known of the keys where all conditions hold, or where one does not. */
+  /** Returns the states in which all conditions hold or, if `held` is false, at least one fails. */
   #decided(joint: Joint, conditions: readonly Part[], held: boolean): readonly Joint[] {
     if (!held) return distinct(conditions.flatMap((condition) => this.#without(joint, condition)));
     return conditions.reduce<Joint[]>(
@@ -240,7 +240,7 @@ export class JointStore implements PreparedModel<Joints> {
     return held !== null && (held ? ifHeld : otherwise).every((step) => this.#onlyTells(step));
   }
 
-  /** By the number of the key: what the operation made or saw there. */
+  /** Returns the lowest version that the operation wrote or saw, by key number. */
   #leastVersions(operation: Operation): ReadonlyMap<number, number> {
     const least = new Map<number, number>();
     const note = (key: Text, version: number | undefined): void => {
@@ -254,7 +254,7 @@ export class JointStore implements PreparedModel<Joints> {
   }
 }
 
-/** A condition that holds, as an operation that was answered so. */
+/** Expresses a condition that held as an equivalent successful operation. */
 function sightOf({ key, version, value, when }: KeyCondition): [Invocation, OperationResult] {
   if (version !== undefined) return [{ kind: 'check', key, version }, { status: 'ok' }];
   if (when === 'absent') return [{ kind: 'check', key, when }, { status: 'ok' }];

@@ -7,7 +7,7 @@ import { get, history, put } from '../handmade.test-support.ts';
 const verdictOf = (...operations: Operation[]): Verdict =>
   checkHistory(history(operations, { model: 'register' })).verdict;
 
-test('operations one after the other read what was written last', () => {
+test('sequential reads return the last value written', () => {
   assert.equal(verdictOf(get('a', [0, 1], null), put('a', [2, 3], '1'), get('b', [4, 5], '1')), 'ok');
   assert.equal(verdictOf(put('a', [0, 1], '1'), put('a', [2, 3], '2'), get('b', [4, 5], '2')), 'ok');
 });
@@ -25,7 +25,7 @@ test('a lost update is illegal', () => {
   );
 });
 
-test('a read of what nobody wrote is illegal', () => {
+test('a read of a value that was never written is illegal', () => {
   assert.equal(verdictOf(put('a', [0, 1], '1'), get('b', [0, 5], '7')), 'illegal');
 });
 
@@ -54,26 +54,26 @@ test('two readers may not see two puts in different orders', () => {
   );
 });
 
-test('operations that meet at one moment count as concurrent', () => {
+test('a return and a call at the same time count as concurrent', () => {
   assert.equal(verdictOf(put('a', [0, 5], '1'), get('b', [5, 6], null)), 'ok');
   assert.equal(verdictOf(put('a', [0, 5], '1'), get('b', [5.000001, 6], null)), 'illegal');
 });
 
-test('a put without an answer may take effect late, or never', () => {
+test('a put without a response may take effect late, or never', () => {
   const lost = put('a', [0], '1');
   assert.equal(verdictOf(lost, get('b', [1, 2], '1')), 'ok');
   assert.equal(verdictOf(lost, get('b', [1, 2], null), get('b', [100, 101], '1')), 'ok');
   assert.equal(verdictOf(lost, get('b', [1, 2], null), get('b', [100, 101], null)), 'ok');
 });
 
-test('a put without an answer does not take effect twice, nor before its call', () => {
+test('a put without a response does not take effect twice, or before its call', () => {
   const lost = put('a', [0], '1');
   const between = put('b', [3, 4], '2');
   assert.equal(verdictOf(lost, get('b', [1, 2], '1'), between, get('b', [5, 6], '1')), 'illegal');
   assert.equal(verdictOf(put('a', [3], '1'), get('b', [1, 2], '1')), 'illegal');
 });
 
-test('a put that failed did not happen, and a read without an answer says nothing', () => {
+test('a failed put has no effect, and a read without a response is ignored', () => {
   const failed: Operation = {
     client: 'a',
     kind: 'put',

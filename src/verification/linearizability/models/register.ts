@@ -4,7 +4,7 @@ import type { Candidate, Guide, Model, PreparedModel } from './model.ts';
 import { narrowByValue, type ValueEffect } from './value-narrowing.ts';
 import { ValueCounts, ValueTable } from './values.ts';
 
-/** `put` replaces the value of a key, `get` reads it. The state is the number of the value, 0 if there is none. */
+/** `put` replaces a key's value and `get` reads it. The state is the value's ID, or 0 if the key is missing. */
 export const registerModel: Model = {
   name: 'register',
   narrow: (candidates) => narrowByValue(candidates, effectOf, true),
@@ -21,7 +21,7 @@ class Register implements PreparedModel<number> {
   readonly initial = 0;
   readonly #candidates: readonly Candidate[];
   readonly #values = new ValueTable();
-  /** The value that the operation writes or read. */
+  /** The ID of the value that each operation writes or read. */
   readonly #value: Int32Array;
   readonly #isRead: boolean[];
 
@@ -30,7 +30,7 @@ class Register implements PreparedModel<number> {
     this.#isRead = candidates.map(({ operation }) => operation.kind === 'get');
     this.#value = Int32Array.from(candidates, ({ operation }) => {
       const { kind, result } = operation;
-      assert(kind === 'put' || kind === 'get', `a register knows no ${kind}`);
+      assert(kind === 'put' || kind === 'get', `the register model does not support ${kind}`);
       const text = kind === 'put' ? operation.value : result?.value;
       return text === undefined ? 0 : this.#values.idOf(text);
     });
@@ -64,10 +64,10 @@ class Register implements PreparedModel<number> {
         else counts.removeWrite(value);
       },
       untake,
-      // What nobody is left to read is all the same.
+      // All values that no remaining read observes are equivalent.
       keyOf: (state) => (counts.readsOf(state) > 0 ? state : -1),
       isHopeless: (state) => counts.isHopeless(state),
-      // A value that nobody is left to read is overwritten before anybody looks, or never looked at.
+      // An optional write is useless if no remaining read observes its value.
       isUseful: (i) => counts.readsOf(this.#value[i] as number) > 0,
     };
   }

@@ -4,10 +4,10 @@ import type { Text } from '../text.ts';
 import { answersOf, takenWay } from '../transactions.ts';
 import type { Candidate } from './model.ts';
 
-/** They leave the values that they say, or none. */
+/** The kinds of operations that write only literal values, or none. */
 const plainKinds: readonly OperationKind[] = ['get', 'getm', 'set', 'cas', 'delete', 'check', 'transaction'];
 
-/** The values that an operation writes, whichever way it goes. */
+/** Yields the values that an operation may write, on any branch. */
 function* written({
   kind,
   key,
@@ -20,12 +20,13 @@ function* written({
 }
 
 /**
- * Who has seen a value of a key that only one operation can have written comes behind that one: so one without an answer that was seen
- * is optional no more. Undefined if there is no legal order for sure.
+ * Orders each read after the write of its value, if only one operation can have written that value. A write
+ * with an unknown outcome becomes mandatory once it has been read. Returns undefined if no legal order can
+ * exist.
  */
 export function narrowBySight(candidates: readonly Candidate[]): readonly Candidate[] | undefined {
   if (!candidates.every(({ operation }) => plainKinds.includes(operation.kind))) return candidates;
-  /** By key and value; null: there are several. */
+  /** The writer of each key and value, or null if there are several. */
   const writers = new Map<string, number | null>();
   for (const [i, { operation }] of candidates.entries())
     for (const each of written(operation)) {
@@ -33,7 +34,7 @@ export function narrowBySight(candidates: readonly Candidate[]): readonly Candid
       writers.set(name, writers.has(name) && writers.get(name) !== i ? null : i);
     }
   const spans = new Spans(candidates);
-  /** Values that somebody saw and only one operation can have written. */
+  /** The values that were read and have a unique writer. */
   const seen = new Set<string>();
   for (const [i, { operation }] of candidates.entries())
     for (const { key, kind, result } of answersOf(operation, operation.result)) {
@@ -54,7 +55,7 @@ export function narrowBySight(candidates: readonly Candidate[]): readonly Candid
         [...written(step)].some((each) => seen.has(JSON.stringify(each))),
       ),
     );
-    // Whoever saw what it wrote knows which way it went.
+    // A read of a value that the transaction wrote reveals which branch it took.
     return held === undefined
       ? candidate
       : { ...candidate, operation: { ...operation, result: { status: 'ok', held } } };

@@ -14,7 +14,7 @@ const set = (span: Span, value: string, version?: number): Operation =>
 const get = (span: Span, value: string | null): Operation =>
   ask(span, { kind: 'get' }, value === null ? { status: 'not-found' } : { value });
 
-/** The second operation is legal behind the first, and is not with the other answer, or with the other read behind it. */
+/** Asserts that after `first` and `asked`, reading `read` is legal and reading a different value is not. */
 function tells(
   first: Operation,
   asked: KeyInvocation,
@@ -25,7 +25,7 @@ function tells(
   assert.equal(verdictOf(first, ask([2, 3], asked, right), get([4, 5], `${read}!`)), 'illegal');
 }
 
-test('append and prepend add to the value that there was, whatever its bytes', () => {
+test('append and prepend extend the existing value, whatever its bytes', () => {
   tells(set([0, 1], 'b'), { kind: 'append', value: 'c' }, {}, 'bc');
   tells(set([0, 1], 'b'), { kind: 'prepend', value: 'a' }, {}, 'ab');
   tells(get([0, 1], null), { kind: 'prepend', value: 'a' }, {}, 'a');
@@ -37,7 +37,7 @@ test('append and prepend add to the value that there was, whatever its bytes', (
   tells(set([0, 1], 'b', 4), { kind: 'append', value: 'c', version: 3 }, { status: 'version-mismatch' }, 'b');
 });
 
-test('two appends that both happened are both read, in one order for all', () => {
+test('two completed appends are both visible, in the same order for all readers', () => {
   const both = [ask([0, 9], { kind: 'append', value: 'a' }), ask([0, 9], { kind: 'append', value: 'b' })];
   assert.equal(verdictOf(...both, get([10, 11], 'ab'), get([10, 11], 'ab')), 'ok');
   assert.equal(verdictOf(...both, get([10, 11], 'ba')), 'ok');
@@ -45,18 +45,18 @@ test('two appends that both happened are both read, in one order for all', () =>
   assert.equal(verdictOf(...both, get([10, 11], 'a')), 'illegal');
 });
 
-test('what is appended to a key that may have expired leads to either value', () => {
+test('appending to a key that may have expired can produce either value', () => {
   const short = ask([0, 1], { kind: 'set', value: 'a', ttlMs: 5 });
   const add = (span: Span): Operation => ask(span, { kind: 'append', value: 'b' });
   assert.equal(verdictOf(short, add([10, 11]), get([12, 13], 'ab')), 'ok');
   assert.equal(verdictOf(short, add([10, 11]), get([12, 13], 'b')), 'ok');
   assert.equal(verdictOf(short, add([2, 3]), get([12, 13], 'b')), 'illegal');
-  // What was appended to goes with the key, and what was appended to nothing has no time to live.
+  // Appended data expires with the key, but an append to a missing key creates it without a TTL.
   assert.equal(verdictOf(short, add([2, 3]), get([12, 13], null)), 'ok');
   assert.equal(verdictOf(short, add([10, 11]), get([12, 13], 'b'), get([99, 100], null)), 'illegal');
 });
 
-test('increment and decrement count with unsigned numbers of 64 bits', () => {
+test('increment and decrement use unsigned 64-bit integers', () => {
   tells(set([0, 1], '5'), { kind: 'increment', by: '3' }, { value: '8' }, '8');
   tells(set([0, 1], '5'), { kind: 'decrement', by: '3' }, { value: '2' }, '2');
   tells(set([0, 1], '5'), { kind: 'decrement', by: '9' }, { value: '0' }, '0');
@@ -76,7 +76,7 @@ test('increment and decrement count with unsigned numbers of 64 bits', () => {
   );
 });
 
-test('no two increments are answered with the same number', () => {
+test('no two increments return the same number', () => {
   const add = (value: string): Operation => ask([2, 9], { kind: 'increment', by: '1' }, { value });
   assert.equal(verdictOf(set([0, 1], '0'), add('1'), add('2')), 'ok');
   assert.equal(verdictOf(set([0, 1], '0'), add('1'), add('1')), 'illegal');
@@ -84,7 +84,7 @@ test('no two increments are answered with the same number', () => {
   assert.equal(verdictOf(set([0, 1], '0'), ask([2], { kind: 'increment', by: '1' }), add('2')), 'ok');
 });
 
-test('a touch gives another time to live and nothing else', () => {
+test('a touch changes only the TTL', () => {
   const short = ask([0, 1], { kind: 'set', value: 'a', ttlMs: 5 }, { version: 3 });
   const touch = (ttlMs: number): Operation =>
     ask([2, 3], { kind: 'touch', ttlMs }, { value: 'a', version: 3 });
@@ -100,7 +100,7 @@ test('a touch gives another time to live and nothing else', () => {
   assert.equal(verdictOf(ask([2, 3], { kind: 'touch' }, { status: 'not-found' })), 'ok');
 });
 
-test('getset tells the old value, leaves the new one, and ends a time to live', () => {
+test('getset returns the old value, stores the new one, and clears the TTL', () => {
   tells(get([0, 1], null), { kind: 'getset', value: 'a' }, { value: '' }, 'a');
   tells(set([0, 1], 'foo'), { kind: 'getset', value: 'bar' }, { value: 'foo' }, 'bar');
   const getset = (value: string): Operation => ask([2, 3], { kind: 'getset', value: 'b' }, { value });
@@ -110,8 +110,8 @@ test('getset tells the old value, leaves the new one, and ends a time to live', 
   assert.equal(verdictOf(short, getset('a'), get([10, 11], null)), 'illegal');
 });
 
-test('put-hash makes the hash of the old value and the new one', () => {
-  // FNV-1a of "a" and of "foobar" by its authors' test vectors.
+test('put-hash stores the hash of the old and the new value', () => {
+  // The published FNV-1a test vectors for "a" and "foobar".
   tells(get([0, 1], null), { kind: 'put-hash', value: 'a' }, { value: '' }, String(0xe40c292c));
   tells(set([0, 1], 'foo'), { kind: 'put-hash', value: 'bar' }, { value: 'foo' }, String(0xbf9cf968));
   assert.equal(
@@ -120,7 +120,7 @@ test('put-hash makes the hash of the old value and the new one', () => {
   );
 });
 
-test('a check tells of the version at one moment', () => {
+test('a check observes the version at one instant', () => {
   const check = (asked: Omit<KeyInvocation, 'kind'>, result: Partial<OperationResult> = {}): Verdict =>
     verdictOf(set([0, 1], 'a', 4), ask([2, 3], { kind: 'check', ...asked }, result));
   assert.equal(check({ version: 4 }), 'ok');
@@ -133,7 +133,7 @@ test('a check tells of the version at one moment', () => {
   assert.equal(verdictOf(ask([2, 3], { kind: 'check', when: 'absent' })), 'ok');
 });
 
-test('a delete for a version removes that version only', () => {
+test('a conditional delete removes only the given version', () => {
   const removal = (version: number, result: Partial<OperationResult>, read: string | null): Verdict =>
     verdictOf(set([0, 1], 'a', 4), ask([2, 3], { kind: 'delete', version }, result), get([4, 5], read));
   assert.equal(removal(4, { version: 5 }, null), 'ok');
@@ -152,7 +152,7 @@ const batch = (span: Span, ops: KeyInvocation[], results?: OperationResult[]): O
   );
 };
 
-test('a batch takes effect at one moment, and wholly', () => {
+test('a batch takes effect atomically', () => {
   const both = batch(
     [0, 9],
     [
@@ -165,7 +165,7 @@ test('a batch takes effect at one moment, and wholly', () => {
   assert.equal(verdictOf(both, ask([1, 9], { kind: 'append', value: 'c' }), get([10, 11], 'acb')), 'illegal');
 });
 
-test('a batch that was not done changed nothing, and had a reason', () => {
+test('a batch that was not applied changes nothing and must have a possible cause', () => {
   const ops: KeyInvocation[] = [
     { kind: 'append', value: 'b' },
     { kind: 'check', version: 3 },
@@ -175,12 +175,12 @@ test('a batch that was not done changed nothing, and had a reason', () => {
   const first = set([0, 1], 'a', 4);
   assert.equal(verdictOf(first, undone({ status: 'version-mismatch' }), get([4, 5], 'a')), 'ok');
   assert.equal(verdictOf(first, undone({ status: 'version-mismatch' }), get([4, 5], 'ab')), 'illegal');
-  // Behind the append the key would have been there.
+  // The key would have existed after the append.
   assert.equal(verdictOf(first, undone({ status: 'not-found' })), 'illegal');
   assert.equal(verdictOf(undone({ status: 'not-found' })), 'illegal');
 });
 
-test('a batch for a version is done once for each version', () => {
+test('only one batch conditional on a given version can succeed', () => {
   const next = (value: string, version: number): Operation =>
     batch(
       [2, 9],
@@ -194,7 +194,7 @@ test('a batch for a version is done once for each version', () => {
   assert.equal(verdictOf(set([0, 1], 'a', 4), next('b', 5), next('c', 6)), 'illegal');
 });
 
-test('a batch of unknown fate happened wholly or not at all', () => {
+test('a batch with an unknown outcome took effect completely or not at all', () => {
   const lost = operation('c', [2], {
     kind: 'batch',
     ops: [{ kind: 'delete' }, { kind: 'append', value: 'b' }],

@@ -2,23 +2,23 @@ import { fnv1a } from '../../../base/fnv1a.ts';
 import type { KeyInvocation } from '../history.ts';
 import { bytesOfText, joinTexts, type Text } from '../text.ts';
 
-/** What an operation leaves, and what it answers of that or of the value before. */
+/** The new value that an update stores, and the value that it returns. */
 export interface Updated {
   readonly made: Text;
   readonly answer?: Text;
-  /** Nothing else of the old record is kept, and so no time to live. */
+  /** True if nothing of the old record is kept, including its TTL. */
   readonly isFresh?: true;
 }
 
-/** What an operation makes of the value that there is, or of an absent key; undefined if it cannot be done there. */
+/** Computes an update from the old value (undefined for a missing key). Returns undefined if the update would fail. */
 export type Update = (asked: KeyInvocation, old: Text | undefined) => Updated | undefined;
 
 const UINT64_END = 2n ** 64n;
-/** Neither zeros in front count nor blanks at the end: memcached leaves some when a number gets shorter. */
+/** Ignores leading zeros and trailing spaces. Memcached pads with spaces when a number gets shorter. */
 const NUMBER = /^0*(0|[1-9]\d{0,19}) *$/;
 const NUMBER_LENGTH_MAX = 64;
 
-/** The number that a value is; undefined if it is none. */
+/** Parses a value as an unsigned 64-bit integer. Returns undefined if it is not one. */
 export function numberOf(text: Text): bigint | undefined {
   const digits = text.length <= NUMBER_LENGTH_MAX ? NUMBER.exec(text)?.[1] : undefined;
   const number = digits === undefined ? undefined : BigInt(digits);
@@ -48,7 +48,7 @@ const counting =
 export const increment: Update = counting((number, by) => (number + by) % UINT64_END);
 export const decrement: Update = counting((number, by) => (number > by ? number - by : 0n));
 
-// An absent key is told as an empty value.
+// A missing key is reported as an empty value.
 
 export const putHash: Update = ({ value = '' }, old = '') => ({
   made: String(fnv1a(bytesOfText(old), bytesOfText(value))),

@@ -1,23 +1,23 @@
 import { narrowByClusters, Spans, type Cluster } from '../clusters.ts';
 import type { Candidate } from './model.ts';
 
-/** What an operation has to do with values; for models in which a write makes the value anew. */
+/** The values that an operation reads and writes, for models in which a write replaces the whole value. */
 export interface ValueEffect {
-  /** The value that it makes, if it takes effect. */
+  /** The value that the operation writes if it takes effect. */
   readonly writes?: string;
-  /** The value that it saw; null: that there was none. */
+  /** The value that the operation read, or null if the key was missing. */
   readonly reads?: string | null;
-  /** Whether it cannot take effect while some other value than its own lasts, without ending that. */
+  /** True if the operation cannot take effect while another value lasts without replacing that value. */
   readonly isOutsider: boolean;
 }
 
-/** As often as it may help; each round takes up what the one before has found. */
+/** The maximum number of narrowing rounds. Each round builds on the previous one. */
 const ROUNDS_MAX = 8;
 
 /**
- * Narrows by values that only one operation can have written: such a value lasts from its write to its last
- * read, and never comes back. `isAbsentOnce` says that a key that has a value keeps one. Returns undefined if
- * there is no legal order for sure.
+ * Narrows intervals using values that have a unique writer: such a value lasts from its write to its last
+ * read and never returns. `isAbsentOnce` means that keys are never removed. Returns undefined if no legal
+ * order can exist.
  */
 export function narrowByValue(
   candidates: readonly Candidate[],

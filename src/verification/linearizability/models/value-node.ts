@@ -1,24 +1,24 @@
 /**
- * A value, as its last piece and the value before it: long values that grow by small pieces share what they have
- * in common, and nobody copies them. Values that were built in different ways are different nodes, even if they
- * read the same; a search then knows a configuration twice, which costs time only.
+ * A value, represented as its last chunk and the preceding value, so that long values share their common
+ * prefix without copying. Equal values that were built differently are different nodes. The search may then
+ * visit a configuration twice, which only costs time.
  */
 export interface ValueNode {
   /** 0 for the absent value, from which all others descend. */
   readonly id: number;
-  /** What the piece was added to; undefined for a value that was put. */
+  /** The value that the chunk was appended to, or undefined for a value written by a put. */
   readonly parent: ValueNode | undefined;
   readonly piece: string;
   readonly length: number;
-  /** By piece. */
+  /** The values derived from this one, by appended chunk. */
   readonly children: Map<string, ValueNode>;
   /** The whole value, once it is known to be equal to one that was read. */
   whole?: string;
-  /** A text that is known to begin with this value. */
+  /** A text that is known to start with this value. */
   beginningOf?: string;
 }
 
-/** Whether `text` begins with the value; looks only at pieces of which that is not known. */
+/** Whether `text` starts with the value. Skips chunks that are already known to match. */
 export function isBeginning(value: ValueNode, text: string): boolean {
   if (value.length > text.length) return false;
   for (let node: ValueNode | undefined = value; node !== undefined; node = node.parent) {

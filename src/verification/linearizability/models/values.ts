@@ -1,11 +1,11 @@
 import type { Text } from '../text.ts';
 
-/** Numbers for values, so that states compare and hash as numbers. 0 stands for no value. */
+/** Interns values as IDs, so that states compare and hash as numbers. ID 0 means no value. */
 export class ValueTable {
   readonly #ids = new Map<Text, number>();
   readonly #texts: Text[] = [''];
 
-  /** How many numbers there are, 0 included. */
+  /** The number of IDs, including 0. */
   get size(): number {
     return this.#texts.length;
   }
@@ -20,20 +20,20 @@ export class ValueTable {
     return id;
   }
 
-  /** The value with the number `id`, which is not 0. */
+  /** Returns the value with the nonzero ID `id`. */
   textOf(id: number): Text {
     return this.#texts[id] as Text;
   }
 }
 
 /**
- * Counts the reads and writes of each value that are left. A value that somebody still has to read, and that
- * nobody is left to write, must be the present one.
+ * Counts the remaining reads and writes of each value. A value with reads left but no writes left must be the
+ * current one.
  */
 export class ValueCounts {
   readonly #reads: Int32Array;
   readonly #writes: Int32Array;
-  /** Reads left of values without writes left. */
+  /** The number of remaining reads of values that have no writes left. */
   #stranded = 0;
 
   constructor(size: number) {
@@ -65,7 +65,7 @@ export class ValueCounts {
     if (this.#writes[value] === 0) this.#stranded += this.readsOf(value);
   }
 
-  /** Whether a read of some other value than the present one is left that no write can serve any more. */
+  /** Whether a read remains that neither the current value nor any remaining write can satisfy. */
   isHopeless(present: number): boolean {
     return this.#stranded > (this.#writes[present] === 0 ? this.readsOf(present) : 0);
   }

@@ -1,15 +1,18 @@
 import { LinkedList } from '../linked-list.ts';
 import { isOptional, type Candidate } from './model.ts';
 
-/** The operations left that must find a version, or make one, by that version: as versions grow, the least one tells. */
+/**
+ * The remaining operations that see or create a version, sorted by version. Versions only increase, so only
+ * the lowest matters.
+ */
 export class VersionOrder {
   readonly #list: LinkedList;
-  /** By place in the list, from 1 on. */
+  /** The version at each 1-based list position. */
   readonly #versions: readonly number[];
-  /** Place in the list; 0 for none. */
+  /** Each operation's position in the list, or 0 if it is not listed. */
   readonly #place: Int32Array;
 
-  /** `versionOf`: the least one that must be the present one when the operation takes effect, or is made by it. */
+  /** `versionOf` returns the lowest version that the operation requires to be current, or creates. */
   constructor(
     candidates: readonly Candidate[],
     versionOf: (candidate: Candidate, i: number) => number | undefined = leastVersion,
@@ -36,7 +39,7 @@ export class VersionOrder {
     if (place > 0) this.#list.restore(place);
   }
 
-  /** Whether an operation is left that needs a version below this one. */
+  /** Whether a remaining operation needs a version below `floor`. */
   isPassed(floor: number): boolean {
     const first = this.#list.first();
     return first !== 0 && (this.#versions[first] as number) < floor;

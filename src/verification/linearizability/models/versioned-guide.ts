@@ -3,12 +3,12 @@ import { ValueCounts } from './values.ts';
 import { VersionOrder } from './version-order.ts';
 import { stateKey, type VersionedState } from './versioned-state.ts';
 
-/** What an operation tells of the key at the moment it takes effect, apart from value and version. */
+/** What an operation implies about the key's presence at the moment it takes effect. */
 type Presence = 'present' | 'absent' | 'either';
 
 /**
- * Looks ahead by two rules: versions grow, so nothing that saw or replaces a version may be left when the present
- * one is greater; and a value that is still to be read must be present or still to be written.
+ * Prunes the search with two rules. Versions only increase, so no remaining operation may need a version
+ * below the current one. A value that has yet to be read must be the current one or have a write left.
  */
 export class VersionedGuide implements Guide<VersionedState> {
   readonly #candidates: readonly Candidate[];
@@ -16,7 +16,7 @@ export class VersionedGuide implements Guide<VersionedState> {
   readonly #counts: ValueCounts;
   readonly #order: VersionOrder;
   readonly #presence: readonly Presence[];
-  /** Operations left that depend on the key being present, and on its being absent. */
+  /** The number of remaining operations that need the key to be present, absent, or either. */
   readonly #left = { present: 0, absent: 0, either: 0 };
 
   constructor(candidates: readonly Candidate[], value: Int32Array, valueCount: number) {
@@ -48,8 +48,9 @@ export class VersionedGuide implements Guide<VersionedState> {
   }
 
   /**
-   * A write is needed if its value is read, if something depends on there being a key, or, as it may expire, on
-   * there being none. A deletion is needed if something depends on there being none; a touch may always be.
+   * A write is useful if its value is read, if an operation needs the key to be present, or if it can expire
+   * and an operation needs the key to be absent. A delete is useful if an operation needs the key to be
+   * absent. A touch of an existing key is always useful.
    */
   isUseful(i: number, state: VersionedState): boolean {
     const { kind, ttlMs } = (this.#candidates[i] as Candidate).operation;
@@ -66,7 +67,7 @@ export class VersionedGuide implements Guide<VersionedState> {
     if (value === 0) return;
     const { operation } = this.#candidates[i] as Candidate;
     const isRead = ['get', 'getm', 'touch'].includes(operation.kind);
-    // A write that was refused writes nothing.
+    // A rejected write writes nothing.
     if (!isRead && operation.result !== undefined && operation.result.status !== 'ok') return;
     if (isRead && sign > 0) this.#counts.addRead(value);
     else if (isRead) this.#counts.removeRead(value);
@@ -89,7 +90,7 @@ function presenceOf({ operation }: Candidate): Presence {
     case 'not-applied':
       if (when === 'absent') return 'absent';
       if (kind === 'touch' || when === 'present' || version !== undefined) return 'present';
-      // A deletion without an answer does not ask for a key to delete.
+      // A delete with an unknown outcome does not require the key to exist.
       return kind === 'delete' && result !== undefined ? 'present' : 'either';
   }
 }

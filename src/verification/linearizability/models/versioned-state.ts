@@ -1,18 +1,18 @@
-/** What a key of the versioned store holds; see `versioned.ts`. */
+/** The state of one key in the versioned model. See `versioned.ts`. */
 export interface VersionedState {
-  /** The number of the value; 0: the key is absent. */
+  /** The value's ID, or 0 if the key is absent. */
   readonly value: number;
-  /** The version of the value; 0: not known yet, as nobody saw the answer of its write. */
+  /** The value's version, or 0 if it is unknown because no client saw the write's response. */
   readonly version: number;
-  /** The version of the next change is greater; an unknown version is at least this. */
+  /** The next write's version must exceed this. An unknown current version is at least this. */
   readonly floor: number;
-  /** Versions above `floor` that an unknown version is not, in rising order. */
+  /** Versions above `floor` that an unknown version is known not to be, in ascending order. */
   readonly notVersions: readonly number[];
-  /** The time to live that the value was written with; 0: it does not expire. */
+  /** The TTL that the value was written with, or 0 if it does not expire. */
   readonly ttlMs: number;
-  /** The key cannot have expired before; Infinity if it does not expire. */
+  /** The earliest time at which the key can expire, or Infinity if it has no TTL. */
   readonly expiryFromMs: number;
-  /** An expiry was seen that cannot have happened earlier: what follows takes effect at this time or later. */
+  /** The earliest time at which later operations can take effect, as implied by an observed expiry. */
   readonly notBeforeMs: number;
 }
 
@@ -26,19 +26,19 @@ export const absentFromStart: VersionedState = {
   notBeforeMs: -Infinity,
 };
 
-/** The absent key that an expiry leaves; undefined if the key cannot have expired by then. */
+/** Returns the state after the key expires, or undefined if it cannot have expired by `ms`. */
 export function expiredBy(state: VersionedState, ms: number): VersionedState | undefined {
   const { floor, notBeforeMs, expiryFromMs } = state;
   if (ms < expiryFromMs) return undefined;
   return { ...absentFromStart, floor, notBeforeMs: Math.max(notBeforeMs, expiryFromMs) };
 }
 
-/** The absent key that a deletion leaves. */
+/** Returns the state after the key is deleted. */
 export function deleted(state: VersionedState): VersionedState {
   return { ...absentFromStart, floor: state.floor, notBeforeMs: state.notBeforeMs };
 }
 
-/** The state in which the present version is known to be `version`; undefined if it cannot be. */
+/** Refines the state so that the current version is `version`. Returns undefined if that is impossible. */
 export function withVersion(state: VersionedState, version: number): VersionedState | undefined {
   if (state.version !== 0) return state.version === version ? state : undefined;
   if (version < state.floor || state.notVersions.includes(version)) return undefined;
@@ -46,8 +46,8 @@ export function withVersion(state: VersionedState, version: number): VersionedSt
 }
 
 /**
- * The state behind a change that makes this version, or one that nobody saw; undefined if it cannot be. The rest is
- * as it was.
+ * Returns the state with the version that a write created (undefined if unseen). Returns undefined if that
+ * version is impossible.
  */
 export function withNewVersion(
   state: VersionedState,
@@ -57,20 +57,20 @@ export function withNewVersion(
   return version <= state.floor ? undefined : { ...state, version, floor: version, notVersions: [] };
 }
 
-/** The state behind a change that was only supposed: nobody ever sees the version that it would have made. */
+/** Returns the state after a hypothetical write, whose version no client ever sees. */
 export const withSupposedVersion = (state: VersionedState): VersionedState => ({
   ...state,
   version: Infinity,
   notVersions: [],
 });
 
-/** Different for states that are different. */
+/** Returns a string that uniquely identifies the state. */
 export function stateKey(state: VersionedState): string {
   const { value, version, floor, notVersions, ttlMs, expiryFromMs, notBeforeMs } = state;
   return `${value} ${version} ${floor} ${notVersions.join()} ${ttlMs} ${expiryFromMs} ${notBeforeMs}`;
 }
 
-/** The state in which the present version is known not to be `version`; undefined if it is. */
+/** Refines the state so that the current version is not `version`. Returns undefined if it is. */
 export function withoutVersion(state: VersionedState, version: number): VersionedState | undefined {
   if (state.version !== 0) return state.version === version ? undefined : state;
   if (version < state.floor || state.notVersions.includes(version)) return state;

@@ -12,16 +12,16 @@ import {
 } from './versioned-state.ts';
 import type { ValueTable } from './values.ts';
 
-/** What each operation does that does not depend on the value that there was. */
+/** The state transitions of operations whose effect does not depend on the previous value. */
 export class VersionedSteps {
   readonly #candidates: readonly Candidate[];
   readonly #toleranceMs: number;
   readonly #values: ValueTable;
   readonly #isInBatch: (i: number) => boolean;
-  /** The number of the value that the operation writes or read, 0 for none. */
+  /** The ID of the value that each operation writes or read, or 0 for none. */
   readonly value: Int32Array;
 
-  /** `isInBatch`: whether no key expires right before the operation, as it is not the first of its batch. */
+  /** `isInBatch` returns whether the operation is inside a batch, where no key can expire just before it. */
   constructor(
     candidates: readonly Candidate[],
     toleranceMs: number,
@@ -38,7 +38,7 @@ export class VersionedSteps {
     });
   }
 
-  /** The state after the operation, or undefined if it cannot come next with what it answered. */
+  /** Returns the state after the operation, or undefined if its result is impossible in this state. */
   step(state: VersionedState, i: number): VersionedState | undefined {
     const candidate = this.#at(i);
     if (candidate.returnMs < state.notBeforeMs) return undefined;
@@ -46,7 +46,7 @@ export class VersionedSteps {
     switch (operation.result?.status) {
       case undefined:
       case 'ok':
-      // It could have been done, but its batch was not.
+      // The operation would have succeeded, but its batch was not applied.
       case 'not-applied':
         return this.#succeed(state, i, operation);
       case 'not-found':
@@ -60,7 +60,7 @@ export class VersionedSteps {
     }
   }
 
-  /** The state in which the operation has written the value; `ttlMs` is left as it is if the operation does not set it. */
+  /** Returns the state after the operation writes `value`. If `ttlMs` is undefined, the TTL is unchanged. */
   write(
     state: VersionedState,
     i: number,
@@ -72,13 +72,13 @@ export class VersionedSteps {
     const isSupposed = result?.status === 'not-applied';
     const made = isSupposed ? withSupposedVersion(state) : withNewVersion(state, result?.version);
     if (made === undefined) return undefined;
-    // What is placed after this one is over only after its call, so an earlier bound says nothing more.
+    // Later operations take effect after this one's call anyway, so an earlier bound is redundant.
     const notBeforeMs = callMs >= state.notBeforeMs ? -Infinity : state.notBeforeMs;
     const written = { ...made, value, notBeforeMs };
     return ttlMs === undefined ? written : this.#withTtl(written, operation, ttlMs);
   }
 
-  /** The state after an operation that found no key: there was none, or it has expired by then. */
+  /** Returns the state after an operation that found no key: the key was absent or has expired. */
   absent(state: VersionedState, i: number): VersionedState | undefined {
     if (state.value === 0) return state;
     return this.#isInBatch(i) ? undefined : expiredBy(state, this.#at(i).returnMs);
@@ -87,15 +87,15 @@ export class VersionedSteps {
   describe(state: VersionedState): string {
     if (state.value === 0) return state.floor === 0 ? 'absent' : `absent, versions used up to ${state.floor}`;
     const version =
-      state.version === 0 ? `an unknown version from ${state.floor} on` : `version ${state.version}`;
-    const expiry = state.ttlMs === 0 ? '' : `, may expire from ${roundMs(state.expiryFromMs)} on`;
+      state.version === 0 ? `an unknown version of at least ${state.floor}` : `version ${state.version}`;
+    const expiry = state.ttlMs === 0 ? '' : `, cannot expire before ${roundMs(state.expiryFromMs)}`;
     return `${showText(this.#values.textOf(state.value))}, ${version}${expiry}`;
   }
 
   whyNot(state: VersionedState, i: number): string {
     const { operation, returnMs } = this.#at(i);
     if (returnMs < state.notBeforeMs) {
-      return `a key was seen expired that could not expire before ${roundMs(state.notBeforeMs)}, and this had ended by then`;
+      return `it returned before ${roundMs(state.notBeforeMs)}, the earliest time of an expiry that was already observed`;
     }
     return `${saidOf(operation)}, but the key is ${this.describe(state)}`;
   }
@@ -104,7 +104,7 @@ export class VersionedSteps {
     return this.#candidates[i] as Candidate;
   }
 
-  /** The step of an operation that did what it is for; also of one with an unknown outcome, if it took effect. */
+  /** Applies an operation that succeeded, or one with an unknown outcome that is assumed to have taken effect. */
   #succeed(state: VersionedState, i: number, operation: Operation): VersionedState | undefined {
     const { kind, version, when, ttlMs = 0, result } = operation;
     const value = this.value[i] as number;
@@ -139,8 +139,8 @@ export class VersionedSteps {
   }
 
   #withTtl(state: VersionedState, { callMs }: Operation, ttlMs: number): VersionedState {
-    // Counted from the call as it was: the system reads its clock some time after it, also for a write that takes
-    // effect late.
+    // Count the TTL from the original call time. The system reads its clock after that, even if the write
+    // takes effect late.
     return { ...state, ttlMs, expiryFromMs: ttlMs === 0 ? Infinity : callMs + ttlMs - this.#toleranceMs };
   }
 
@@ -150,7 +150,7 @@ export class VersionedSteps {
     return this.#sees(state, i, result);
   }
 
-  /** The state if the key is there, with the value and version that the operation saw. */
+  /** Returns the state if the key exists with the value and version that the operation saw. */
   #sees(state: VersionedState, i: number, result: OperationResult | undefined): VersionedState | undefined {
     if (state.value === 0) return undefined;
     if (result?.value !== undefined && state.value !== this.value[i]) return undefined;
@@ -161,7 +161,7 @@ export class VersionedSteps {
 const sees = (state: VersionedState, result: OperationResult | undefined): VersionedState | undefined =>
   result?.version === undefined ? state : withVersion(state, result.version);
 
-/** The state if the key is there, and of the version, if one is asked for. */
+/** Returns the state if the key exists and has `version`, when one is given. */
 export function ofVersion(state: VersionedState, version: number | undefined): VersionedState | undefined {
   if (state.value === 0) return undefined;
   return version === undefined ? state : withVersion(state, version);
@@ -178,34 +178,34 @@ function mismatch(
 }
 
 /**
- * A time to live, exact or rounded up to whole seconds, is at most what was written, and not shorter by more than
- * the time that has passed since.
+ * A reported TTL, exact or rounded up to whole seconds, is at most the written TTL and at least that minus
+ * the elapsed time.
  */
 function isPossibleTtl(state: VersionedState, ttlMs: number, returnMs: number): boolean {
   if (state.ttlMs === 0 || ttlMs === 0) return state.ttlMs === ttlMs;
   return ttlMs <= Math.ceil(state.ttlMs / 1000) * 1000 && ttlMs >= state.expiryFromMs - returnMs;
 }
 
-/** What the operation says of the key, for people. */
+/** Describes what the operation observed, for failure messages. */
 export function saidOf({ kind, version, when, result }: Operation): string {
   if (result?.status === 'version-mismatch') {
-    const there = result.version === undefined ? '' : ` (there was ${result.version})`;
-    return `the ${kind} for version ${version} met another version${there}`;
+    const there = result.version === undefined ? '' : ` (${result.version})`;
+    return `the ${kind} for version ${version} found a different version${there}`;
   }
   if (result?.status === 'not-found') return `the ${kind} found no key`;
   if (result?.status === 'exists') return `the ${kind} found the key present`;
-  if (result?.status === 'not-a-number') return `the ${kind} found no number`;
-  if (result?.status === 'not-applied') return `the ${kind} was not done`;
+  if (result?.status === 'not-a-number') return `the ${kind} found a non-numeric value`;
+  if (result?.status === 'not-applied') return `the ${kind} was not applied`;
   const made = result?.version === undefined ? '' : `, version ${result.version}`;
   if (result?.value !== undefined) {
-    const ttl = result.ttlMs === undefined ? '' : `, to live for ${result.ttlMs} ms`;
-    const did = kind === 'increment' || kind === 'decrement' ? `the ${kind} made` : 'it read';
+    const ttl = result.ttlMs === undefined ? '' : `, TTL ${result.ttlMs} ms`;
+    const did = kind === 'increment' || kind === 'decrement' ? `the ${kind} returned` : 'it read';
     return `${did} ${showText(result.value)}${made}${ttl}`;
   }
-  const making = made && `, making${made.slice(1)}`;
+  const making = made && `, creating${made.slice(1)}`;
   if (kind === 'cas') return `the cas replaced version ${version}${making}`;
   if (kind === 'check' && version !== undefined) return `the check found version ${version}`;
-  if (when === 'absent' || when === 'present') return `the ${kind} was for a key that is ${when}${made}`;
+  if (when === 'absent' || when === 'present') return `the ${kind} required the key to be ${when}${made}`;
   return `the ${kind} succeeded${making}`;
 }
 

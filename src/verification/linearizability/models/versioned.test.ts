@@ -26,7 +26,7 @@ const missing = (span: Span, kind: 'get' | 'getm' = 'get'): Operation =>
 const remove = (span: Span, status: 'ok' | 'not-found'): Operation =>
   operation('d', span, { kind: 'delete' }, { status });
 
-test('set, getm, cas and delete one after the other', () => {
+test('a sequential run of set, getm, cas and delete is legal', () => {
   assert.equal(
     verdictOf(
       missing([0, 1]),
@@ -50,14 +50,14 @@ test('two cas for one version cannot both win', () => {
   assert.equal(verdictOf(first, winner, cas('b', [2, 9], '3', 1, { version: 3 })), 'illegal');
 });
 
-test('a cas may not be refused when its version is the present one', () => {
+test('a cas with the current version must not be rejected', () => {
   const refused = cas('b', [4, 5], '3', 1, { status: 'version-mismatch' });
   assert.equal(verdictOf(set('a', [0, 1], '1', 1), refused), 'illegal');
   assert.equal(verdictOf(set('a', [0, 1], '1', 1), set('a', [2, 3], '2', 2), refused), 'ok');
   assert.equal(verdictOf(cas('b', [4, 5], '3', 1, { status: 'version-mismatch' })), 'illegal');
 });
 
-test('a version that a refused cas is told must be the present one', () => {
+test('the version that a rejected cas reports must be the current one', () => {
   const first = set('a', [0, 1], '1', 7);
   assert.equal(verdictOf(first, cas('b', [2, 3], '2', 3, { status: 'version-mismatch', version: 7 })), 'ok');
   assert.equal(
@@ -66,7 +66,7 @@ test('a version that a refused cas is told must be the present one', () => {
   );
 });
 
-test('a version that goes back is illegal', () => {
+test('a decreasing version is illegal', () => {
   assert.equal(verdictOf(set('a', [0, 1], '1', 5), set('a', [2, 3], '2', 4)), 'illegal');
   assert.equal(
     verdictOf(set('a', [0, 9], '1', 5), set('b', [0, 9], '2', 4), getm([10, 11], '2', 4)),
@@ -75,7 +75,7 @@ test('a version that goes back is illegal', () => {
   assert.equal(verdictOf(set('a', [0, 9], '1', 5), set('b', [0, 9], '2', 4), getm([10, 11], '1', 5)), 'ok');
 });
 
-test('a version goes on growing after a deletion', () => {
+test('versions keep increasing after a delete', () => {
   const before = [set('a', [0, 1], '1', 5), remove([2, 3], 'ok')];
   assert.equal(verdictOf(...before, set('a', [4, 5], '2', 7)), 'ok');
   assert.equal(verdictOf(...before, set('a', [4, 5], '2', 5)), 'illegal');
@@ -86,13 +86,13 @@ test('a deleted key does not come back by itself', () => {
   assert.equal(verdictOf(set('a', [0, 1], '1', 1), remove([2, 9], 'ok'), get([4, 5], '1')), 'ok');
 });
 
-test('a key may not be missing, nor refuse to be deleted, while it is there', () => {
+test('a get or delete must not report an existing key as missing', () => {
   assert.equal(verdictOf(set('a', [0, 1], '1', 1), missing([2, 3])), 'illegal');
   assert.equal(verdictOf(set('a', [0, 1], '1', 1), remove([2, 3], 'not-found')), 'illegal');
   assert.equal(verdictOf(remove([2, 3], 'ok')), 'illegal');
 });
 
-test('a set for an absent key needs it to be absent, one for a present key to be there', () => {
+test('a conditional set requires the key to be absent or present, as requested', () => {
   const first = set('a', [0, 1], '1', 1);
   assert.equal(verdictOf(first, setWhen([2, 3], 'absent', { status: 'exists' })), 'ok');
   assert.equal(verdictOf(first, setWhen([2, 3], 'absent', { version: 2 })), 'illegal');
@@ -104,7 +104,7 @@ test('a set for an absent key needs it to be absent, one for a present key to be
   assert.equal(verdictOf(setWhen([2, 3], 'present', { status: 'not-found' })), 'ok');
 });
 
-test('a set without an answer may take effect late, with any version that fits', () => {
+test('a set without a response may take effect late, with any consistent version', () => {
   const lost = set('b', [0], 'lost');
   const first = set('a', [0, 1], '1', 3);
   assert.equal(verdictOf(first, lost, getm([4, 5], '1', 3), getm([6, 7], 'lost', 9)), 'ok');
@@ -115,7 +115,7 @@ test('a set without an answer may take effect late, with any version that fits',
   assert.equal(verdictOf(first, lost, get([4, 5], 'lost'), set('a', [6, 7], '2', 5)), 'ok');
 });
 
-test('a write without an answer does not take effect twice', () => {
+test('a write without a response does not take effect twice', () => {
   const lost = set('b', [0], 'lost');
   const between = set('a', [4, 5], '1', 8);
   assert.equal(verdictOf(lost, get([2, 3], 'lost'), between, get([6, 7], 'lost')), 'illegal');
@@ -125,7 +125,7 @@ test('a write without an answer does not take effect twice', () => {
   assert.equal(verdictOf(removal, first, missing([2, 3]), between, get([6, 7], '1')), 'ok');
 });
 
-test('a cas without an answer takes effect only on its version', () => {
+test('a cas without a response takes effect only if its version matches', () => {
   const lost = operation('b', [0], { kind: 'cas', value: 'lost', version: 3 });
   assert.equal(verdictOf(set('a', [0, 1], '1', 3), lost, get([2, 3], 'lost')), 'ok');
   assert.equal(verdictOf(set('a', [0, 1], '1', 4), lost, get([2, 3], 'lost')), 'illegal');

@@ -13,18 +13,18 @@ import { ValueTable } from './values.ts';
 export const DEFAULT_CLOCK_TOLERANCE_MS = 50;
 
 /**
- * A store in which every change gives a key a greater version, and in which keys expire.
+ * A store in which every write gives the key a higher version, and in which keys expire.
  *
- * An expiry is an event inside the system, after the write that set the time to live, whose time no client sees.
- * What is checked (and argued in docs/internals/history-format.md): it does not happen before `ttlMs` have passed since the
- * write was called, less the clock tolerance; it may happen at any time from then on, or never; once a client saw
- * a key expired, it stays absent until it is written again.
+ * An expiry is an internal event whose time no client sees. The model checks these rules (see
+ * docs/internals/history-format.md): a key does not expire until `ttlMs` after the write was called, minus
+ * the clock tolerance; it may expire at any later time, or never; once a client has seen it expired, it stays
+ * absent until it is written again.
  */
 export const versionedModel: Model = {
   name: 'versioned',
   narrow(candidates) {
     if (candidates.some(isTransaction)) return narrowBySight(candidates);
-    // Values that are made from other values may be made in many ways.
+    // A value derived from other values can arise in many ways, so narrowing by value does not apply.
     return candidates.some(isBranching) ? candidates : narrowByValue(candidates, effectOf, false);
   },
   prepare(candidates, header): PreparedModel<unknown> {
@@ -41,7 +41,7 @@ const isTransaction = ({ operation }: Candidate): boolean => operation.kind === 
 const toleranceOf = ({ clockToleranceMs }: HistoryHeader): number =>
   clockToleranceMs ?? DEFAULT_CLOCK_TOLERANCE_MS;
 
-/** Whether its effect depends on the value that there was. */
+/** Whether the operation's effect depends on the previous value. */
 function isBranching({ operation }: Candidate): boolean {
   const { effect } = kinds[operation.kind];
   return effect === 'batch' || typeof effect === 'function';
@@ -57,7 +57,7 @@ function effectOf({ operation }: Candidate): ValueEffect {
   return { isOutsider: kind === 'delete' || when === 'absent' };
 }
 
-/** Of each operation it is known what it leaves, whatever the value was. */
+/** The versioned model for histories in which no write depends on the previous value. */
 class VersionedStore implements PreparedModel<VersionedState> {
   readonly initial = absentFromStart;
   readonly #candidates: readonly Candidate[];
@@ -80,7 +80,8 @@ class VersionedStore implements PreparedModel<VersionedState> {
 
   effectOf(i: number): string | undefined {
     const { kind, when, version, ttlMs, result } = (this.#candidates[i] as Candidate).operation;
-    // A time to live counts from the call, so no two such writes are alike; and an answer has its own version.
+    // Two writes with a TTL are never interchangeable, since a TTL counts from the call. Neither are writes
+    // with a result, which has its own version.
     if (result !== undefined || (ttlMs ?? 0) > 0) return undefined;
     return `${kind} ${when} ${version} ${this.#steps.value[i]}`;
   }

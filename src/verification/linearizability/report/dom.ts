@@ -1,4 +1,4 @@
-/** As much of the browser's interfaces as the page uses; the rest of the program does not know of browsers. */
+/** The subset of the DOM that the page uses. The rest of the program is compiled without browser types. */
 
 export interface PageElement {
   textContent: string | null;

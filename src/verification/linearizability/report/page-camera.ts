@@ -1,13 +1,13 @@
 import { timeAt, type Bar, type Layout } from './page-layout.ts';
 
-/** What part of a layout is in view, and where on the canvas it is. */
+/** The visible part of a layout and its mapping to the canvas. */
 export interface Camera {
-  /** Whether the axis counts events, each as wide as the others, or milliseconds. */
+  /** True if the axis spaces events evenly, false if it is in milliseconds. */
   isEven: boolean;
   /** The left and right end of the view, in ranks or in milliseconds. */
   from: number;
   to: number;
-  /** How many pixels are scrolled away above. */
+  /** The vertical scroll offset, in pixels. */
   top: number;
   /** The size of the canvas in CSS pixels. */
   width: number;
@@ -28,7 +28,7 @@ export function metrics(): Metrics {
   return { gutter: 120, axis: 26, states: 28, row: 25, bar: 20, laneGap: 4 };
 }
 
-/** The place of a rank on the axis, in ranks or in milliseconds. */
+/** Converts a rank to an axis position, in ranks or milliseconds. */
 export function axisOf(camera: Camera, layout: Layout, rank: number): number {
   return camera.isEven ? rank : timeAt(layout.timesMs, rank);
 }
@@ -52,7 +52,7 @@ export function axisAtX(camera: Camera, x: number): number {
   return camera.from + ((x - gutter) / (camera.width - gutter)) * (camera.to - camera.from);
 }
 
-/** The left edge of the rank on the canvas. */
+/** Returns the x coordinate of a rank on the canvas. */
 export function xOfRank(camera: Camera, layout: Layout, rank: number): number {
   return xOf(camera, axisOf(camera, layout, rank));
 }
@@ -69,7 +69,7 @@ export function contentHeight(layout: Layout): number {
   return axis + states + laneGap + layout.rows.length * row + layout.lanes.length * laneGap;
 }
 
-/** Keeps the view within the layout, and its span neither wider than everything nor narrower than an event or two. */
+/** Clamps the view to the layout, and its width to between a few events and the whole history. */
 export function confine(camera: Camera, layout: Layout): void {
   const [first, last] = extentOf(camera, layout);
   const least = camera.isEven ? 4 : Math.max((last - first) / 1e6, 1e-6);
@@ -80,7 +80,7 @@ export function confine(camera: Camera, layout: Layout): void {
   camera.top = Math.max(0, Math.min(camera.top, contentHeight(layout) - camera.height));
 }
 
-/** Makes the view wider or narrower by a factor; the place `at` on the axis stays where it is. */
+/** Scales the width of the view by `factor`, keeping the axis position `at` fixed. */
 export function zoom(camera: Camera, layout: Layout, factor: number, at: number): void {
   const [first, last] = extentOf(camera, layout);
   const least = camera.isEven ? 4 : Math.max((last - first) / 1e6, 1e-6);
@@ -91,7 +91,7 @@ export function zoom(camera: Camera, layout: Layout, factor: number, at: number)
   confine(camera, layout);
 }
 
-/** How many events are in view when most labels can be read: a bar of middle width has room for one. */
+/** Returns how many events fit in the view while a bar of median width can still show its label. */
 export function readableSpan(camera: Camera, layout: Layout): number {
   const widths = layout.bars.map(({ from, to }) => to - from).sort((a, b) => a - b);
   const pixelsPerEvent = Math.min(80, Math.max(5, 120 / (widths[widths.length >>> 1] ?? 1)));
@@ -105,7 +105,7 @@ export function showRanks(camera: Camera, layout: Layout, from: number, span: nu
   confine(camera, layout);
 }
 
-/** Brings a bar into the middle of the view, at least `widthMin` pixels wide, unless it can be seen like that already. */
+/** Centers a bar in the view at a width of at least `widthMin` pixels, unless it is already visible at that width. */
 export function showBar(camera: Camera, layout: Layout, bar: Bar, widthMin: number): void {
   const { gutter, axis, states, row } = metrics();
   const [left, right] = [xOfRank(camera, layout, bar.from), xOfRank(camera, layout, bar.to)];

@@ -9,7 +9,7 @@ export interface Scene {
   readonly layout: Layout;
   readonly camera: Camera;
   readonly theme: Theme;
-  /** The operation under the mouse, and the one that was chosen. */
+  /** The operation under the pointer, and the selected one. */
   readonly hovered: Bar | undefined;
   readonly chosen: Bar | undefined;
 }
@@ -52,7 +52,7 @@ export function drawBands(ctx: Canvas2d, { layout, camera, theme }: Scene): void
   }
 }
 
-/** Places on the axis for its labels, some 120 pixels apart. */
+/** Returns axis positions for labels, about 120 pixels apart. */
 export function ticksOf(camera: Camera): number[] {
   const { gutter } = metrics();
   const count = Math.max(1, (camera.width - gutter) / 120);
@@ -157,7 +157,7 @@ export function drawStates(ctx: Canvas2d, { camera, layout, theme }: Scene): voi
   ctx.stroke();
 }
 
-/** The last state is drawn for a while. */
+/** Returns the rank at which the last state ends, a little after the last operation. */
 export function endOfStates({ order, barOf }: Layout): number {
   const last = order.at(-1);
   return (last === undefined ? 0 : (barOf.get(last)?.point ?? 0)) + 3;
@@ -173,7 +173,7 @@ export function drawRow(ctx: Canvas2d, scene: Scene, row: number): void {
     const left = xOfRank(camera, layout, bar.from);
     const widthMin = bar.status === 'blocked' ? 5 : 2;
     const right = Math.max(xOfRank(camera, layout, bar.to), left + widthMin);
-    // Where many bars share a pixel, one of them is enough, unless it is the one that matters.
+    // Draw only one of the bars that share a pixel, but always draw the blocked one.
     if (right <= drawnTo + 0.5 && bar.status !== 'blocked') continue;
     drawnTo = right;
     drawBar(ctx, scene, bar, data.operations[bar.index] as ReportOperation, left, right, top);
@@ -222,12 +222,12 @@ export function drawBar(
   fillTextWithin(ctx, labelOf(operation), visibleLeft + 6, top + height / 2 + 0.5, room);
 }
 
-/** A write says what it wrote, a read what it read. */
+/** Returns a bar's label: the request, followed by the result unless that is just "ok". */
 export function labelOf({ asked, answered }: ReportOperation): string {
   return answered === 'ok' ? asked : `${asked} → ${answered}`;
 }
 
-/** The bars of the order that are in view, and one more on each side; none if they are too many to tell apart. */
+/** Returns the linearized bars in view, plus one on each side. Returns none if there are too many to distinguish. */
 export function pathOf({ camera, layout }: Scene): Bar[] {
   const points = layout.orderPoints;
   const first = Math.max(0, countBefore(points, (point) => axisOf(camera, layout, point) < camera.from) - 1);
@@ -236,7 +236,7 @@ export function pathOf({ camera, layout }: Scene): Bar[] {
   return inView.length * 5 > camera.width ? [] : inView;
 }
 
-/** Joins the points of operations that follow each other in the order; drawn behind the bars. */
+/** Draws the line that connects consecutive linearization points, behind the bars. */
 export function drawPath(ctx: Canvas2d, { camera, layout, theme }: Scene, path: readonly Bar[]): void {
   const { bar: height } = metrics();
   ctx.strokeStyle = theme.path;
@@ -253,7 +253,7 @@ export function drawPath(ctx: Canvas2d, { camera, layout, theme }: Scene, path: 
   ctx.globalAlpha = 1;
 }
 
-/** Marks where each operation takes effect, at the lower edge of its bar, so that the label stays free. */
+/** Marks each linearization point at the lower edge of its bar, where it does not cover the label. */
 export function drawPoints(ctx: Canvas2d, { camera, layout, theme }: Scene, path: readonly Bar[]): void {
   const { bar: height } = metrics();
   const radius = path.length * 12 < camera.width ? 3.5 : 2;
@@ -272,7 +272,7 @@ export function drawPoints(ctx: Canvas2d, { camera, layout, theme }: Scene, path
   }
 }
 
-/** An operation without an answer may take effect long after its bar ends. */
+/** Draws a dashed line to the linearization point of an operation without a response, which can lie beyond its bar. */
 export function drawReach(
   ctx: Canvas2d,
   camera: Camera,
@@ -292,7 +292,7 @@ export function drawReach(
   ctx.setLineDash([]);
 }
 
-/** Writes a text, cut to what fits: measuring every label would take longer than drawing it, so it is clipped. */
+/** Draws text clipped to `width`. Clipping is cheaper than measuring every label. */
 export function fillTextWithin(ctx: Canvas2d, text: string, x: number, y: number, width: number): void {
   const lettersMax = Math.floor(width / 4) + 1;
   ctx.save();
@@ -303,7 +303,7 @@ export function fillTextWithin(ctx: Canvas2d, text: string, x: number, y: number
   ctx.restore();
 }
 
-/** Draws all of the layout as a strip: how much happened when, what is in view, and where it went wrong. */
+/** Draws the overview strip: activity over time, the visible range, and any blocked operations. */
 export function drawOverview(
   ctx: Canvas2d,
   { camera, layout, theme }: Scene,
@@ -349,7 +349,7 @@ export function drawOverview(
   }
 }
 
-/** Where a strip's pixel is on the axis. */
+/** Converts an x coordinate in the overview strip to an axis position. */
 export function overviewAxisAt(camera: Camera, extent: readonly [number, number], x: number): number {
   const { gutter } = metrics();
   const share = (x - gutter) / (camera.width - gutter);

@@ -40,7 +40,7 @@ test('every operation has one bar, and bars of one row do not overlap', () => {
   }
 });
 
-test('the points of an order rise, and each lies between call and return', () => {
+test('linearization points increase, and each lies between its call and return', () => {
   const layout = layOut(made, 0);
   assert.ok(layout.order.length > 100);
   for (const [place, index] of layout.order.entries()) {
@@ -52,7 +52,7 @@ test('the points of an order rise, and each lies between call and return', () =>
   }
 });
 
-test('bars say what became of their operations', () => {
+test("each bar has its operation's status", () => {
   const failed: Operation = {
     client: 'a',
     kind: 'put',
@@ -77,7 +77,7 @@ test('bars say what became of their operations', () => {
   assert.deepEqual(statuses, ['placed', 'left-out', 'blocked', 'later', 'failed']);
 });
 
-test('the state changes where an operation changed it, and nowhere else', () => {
+test('a new state span starts only where an operation changes the state', () => {
   const data = dataOf(
     history([put('a', [0, 1], '1'), get('a', [2, 3], '1'), put('a', [4, 5], '2'), get('a', [6, 7], '2')]),
   );
@@ -90,7 +90,7 @@ test('the state changes where an operation changed it, and nowhere else', () => 
   );
 });
 
-test('a bar that is shown can be hit by the mouse, by event and by time', () => {
+test('a visible bar can be hit by the pointer on both axes', () => {
   for (const isEven of [true, false]) {
     const layout = layOut(made, 0);
     const camera = cameraOn(layout, isEven);
@@ -104,7 +104,7 @@ test('a bar that is shown can be hit by the mouse, by event and by time', () => 
   }
 });
 
-test('zooming keeps the place under the mouse, and stops at everything', () => {
+test('zooming keeps the point under the pointer fixed, and stops at its limits', () => {
   const layout = layOut(made, 0);
   const camera = cameraOn(layout);
   const [first, last] = extentOf(camera, layout);
@@ -129,7 +129,7 @@ test('only the bars in view are drawn', () => {
   }
 });
 
-test('between two events time passes evenly', () => {
+test('time is interpolated linearly between events', () => {
   assert.deepEqual(
     [-1, 0, 0.5, 1, 1.25, 9].map((rank) => timeAt([10, 20, 40], rank)),
     [10, 10, 15, 20, 25, 40],

@@ -1,19 +1,19 @@
 import type { ReportData, ReportOperation } from './report-data.ts';
 
 /**
- * Everything in the files `page-*.ts` runs in the browser: the functions are written into the page as they are,
- * so they use nothing but each other, and hold no constants outside of functions.
+ * The `page-*.ts` files run in the browser. Their functions are embedded in the page verbatim, so they may
+ * use only each other and must not have module-level constants.
  */
 
-/** An operation as it is drawn. Ranks count the calls and returns in view, from 0 on. */
+/** An operation as drawn. A rank is the 0-based position of a call or return among those shown. */
 export interface Bar {
-  /** Its place in the history. */
+  /** The operation's index in the history. */
   readonly index: number;
   readonly from: number;
   readonly to: number;
-  /** Where in time it takes effect in the order shown, as a rank with a fraction; null: it is not in the order. */
+  /** The linearization point as a fractional rank, or null if the operation is not linearized. */
   readonly point: number | null;
-  /** Its place in the order shown, from 1 on; 0: it is not in it. */
+  /** The 1-based position in the linearization, or 0 if the operation is not in it. */
   readonly place: number;
   readonly status: 'placed' | 'blocked' | 'left-out' | 'failed' | 'later';
   readonly row: number;
@@ -26,7 +26,7 @@ export interface Lane {
   readonly rows: number;
 }
 
-/** The operations on one key, or on all of them, laid out. */
+/** The layout of the operations on one key or on all keys. */
 export interface Layout {
   readonly bars: readonly Bar[];
   readonly barOf: ReadonlyMap<number, Bar>;
@@ -35,9 +35,9 @@ export interface Layout {
   readonly lanes: readonly Lane[];
   /** When each event happened, by rank. */
   readonly timesMs: readonly number[];
-  /** The states of the key: each from its point on; without a key, none. */
+  /** The key's successive states. Empty when all keys are shown. */
   readonly states: readonly StateSpan[];
-  /** The operations of the order shown, and their points. */
+  /** The linearized operations and their linearization points. */
   readonly order: readonly number[];
   readonly orderPoints: readonly number[];
 }
@@ -102,7 +102,7 @@ export function layOut(data: ReportData, key: number): Layout {
   };
 }
 
-/** Of each operation, the rank of the next call by the same client. */
+/** Maps each operation to the rank of the same client's next call. */
 export function nextCallsOf(
   data: ReportData,
   events: readonly CallOrReturn[],
@@ -120,7 +120,7 @@ export function nextCallsOf(
   return nextCalls;
 }
 
-/** Where the operations of all keys stand in the orders of their keys, and what that makes of them. */
+/** Returns each operation's position in its key's linearization, and its display status. */
 export function placementOf(data: ReportData): {
   readonly places: ReadonlyMap<number, number>;
   readonly statusOf: (index: number) => Bar['status'];
@@ -140,8 +140,8 @@ export function placementOf(data: ReportData): {
 }
 
 /**
- * Moments for the operations of an order, one after the other: each as soon as all before it and itself were
- * called. Those that share the latest call have the time up to the next event in equal parts.
+ * Chooses linearization points: each operation takes effect as soon as it and all its predecessors have been
+ * called. Operations that share the same latest call are spread evenly up to the next event.
  */
 export function pointsOf(order: readonly number[], calls: ReadonlyMap<number, number>): Map<number, number> {
   const points = new Map<number, number>();
@@ -176,7 +176,7 @@ export function spansOf(
   return spans;
 }
 
-/** Gives each client as many rows as it had operations at once. */
+/** Gives each client as many rows as it had concurrent operations. */
 export function stack(
   bars: readonly Bar[],
   data: ReportData,
@@ -202,7 +202,7 @@ export function stack(
   return { placed, rows, lanes };
 }
 
-/** The number of elements, which are sorted, that `isBefore` holds for. */
+/** Counts the leading elements of a sorted list for which `isBefore` is true, by binary search. */
 export function countBefore<Element>(
   elements: readonly Element[],
   isBefore: (element: Element) => boolean,
@@ -217,7 +217,7 @@ export function countBefore<Element>(
   return low;
 }
 
-/** The time at a rank, also between two events. */
+/** Returns the time at a rank, interpolating between events. */
 export function timeAt(timesMs: readonly number[], rank: number): number {
   const last = timesMs.length - 1;
   if (last < 0) return 0;
@@ -228,7 +228,7 @@ export function timeAt(timesMs: readonly number[], rank: number): number {
   return a + (b - a) * (rank - below);
 }
 
-/** Milliseconds for people, as exact as the span in view asks for. */
+/** Formats milliseconds with a precision that suits the visible span. */
 export function formatTime(ms: number, spanMs: number): string {
   const digits = spanMs > 5_000 ? 0 : spanMs > 50 ? 1 : spanMs > 0.5 ? 3 : 6;
   return `${ms.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })} ms`;

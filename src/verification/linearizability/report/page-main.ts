@@ -21,7 +21,7 @@ import type { ReportData, ReportOperation } from './report-data.ts';
 declare const document: PageDocument;
 declare const window: PageWindow;
 
-/** The state of the page, and how it changes. */
+/** The report page's state and event handlers. */
 export class Page {
   readonly #data: ReportData;
   readonly #canvas = document.getElementById('timeline') as PageCanvas;
@@ -39,7 +39,7 @@ export class Page {
     this.#layout = layOut(data, this.#key);
   }
 
-  /** Shows the first key, and from then on what the reader asks for. */
+  /** Shows the first key and starts handling user input. */
   start(): void {
     const verdict = document.getElementById('verdict');
     verdict.textContent = verdictWord(this.#data.verdict);
@@ -68,7 +68,7 @@ export class Page {
     else this.#choose(blocked);
   }
 
-  /** The bar that the order ends at. */
+  /** Returns the bar of the operation that cannot be linearized, if any. */
   #blocked(): Bar | undefined {
     const blocked = this.#data.keys[this.#key]?.blocked;
     if (blocked) return this.#layout.barOf.get(blocked.operation);
@@ -82,7 +82,7 @@ export class Page {
     if (bar !== undefined) this.#choose(bar);
   }
 
-  /** Marks a bar and brings it into view. */
+  /** Selects a bar and scrolls it into view. */
   #choose(bar: Bar): void {
     this.#chosen = bar;
     showBar(this.#camera, this.#layout, bar, bar.status === 'blocked' ? 120 : 12);
@@ -91,7 +91,7 @@ export class Page {
     this.#change();
   }
 
-  /** To the operation before or after the chosen one in the order. */
+  /** Selects the previous or next operation in the linearization. */
   #step(by: number): void {
     const { order } = this.#layout;
     const blocked = this.#blocked();
@@ -135,7 +135,7 @@ export class Page {
     });
   }
 
-  /** The canvas' context, with its pixels those of the screen. */
+  /** Returns the canvas's context, scaled to the device pixel ratio. */
   #context(canvas: PageCanvas): Canvas2d {
     const ratio = window.devicePixelRatio;
     const [width, height] = [Math.round(canvas.clientWidth * ratio), Math.round(canvas.clientHeight * ratio)];
@@ -258,7 +258,7 @@ export class Page {
     this.#draw();
   }
 
-  /** Says in full what the state is under the mouse. */
+  /** Shows the full text of the state under the pointer. */
   #hoverState(event: PageEvent): void {
     const rank = rankAtX(this.#camera, this.#layout, event.offsetX);
     const span = this.#layout.states.findLast(({ from }) => from <= rank);

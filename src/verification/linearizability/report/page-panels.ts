@@ -6,7 +6,7 @@ import type { ReportData, ReportKey, ReportOperation } from './report-data.ts';
 declare const document: PageDocument;
 declare const window: PageWindow;
 
-/** An element with a class and a text; texts never become markup. */
+/** Creates an element with a class and text. The text is never parsed as markup. */
 export function element(tag: string, className: string, text = ''): PageElement {
   const made = document.createElement(tag);
   made.className = className;
@@ -14,7 +14,7 @@ export function element(tag: string, className: string, text = ''): PageElement 
   return made;
 }
 
-/** Shows the keys whose name contains what was typed; the list is cut where nobody would read on. */
+/** Lists the keys whose names contain the filter text, up to a limit. */
 export function fillKeyList(
   data: ReportData,
   chosen: number,
@@ -38,17 +38,16 @@ export function fillKeyList(
   all.append(element('span', 'count', data.operations.length.toLocaleString('en')));
   all.addEventListener('click', () => choose(-1));
   const more = matching.length - shownMax;
-  const note =
-    more > 0 ? [element('div', 'note', `${more.toLocaleString('en')} more: type to find them`)] : [];
+  const note = more > 0 ? [element('div', 'note', `${more.toLocaleString('en')} more: type to filter`)] : [];
   list.replaceChildren(all, ...rows, ...note);
 }
 
 export function verdictWord(verdict: ReportData['verdict']): string {
   if (verdict === 'ok') return 'linearizable';
-  return verdict === 'illegal' ? 'not linearizable' : 'not decided';
+  return verdict === 'illegal' ? 'not linearizable' : 'undecided';
 }
 
-/** What there is to say about the chosen key. */
+/** Explains the verdict for the selected key. */
 export function fillExplanation(data: ReportData, key: number, show: (operation: number) => void): void {
   const box = document.getElementById('explanation');
   const shown = data.keys[key];
@@ -57,8 +56,8 @@ export function fillExplanation(data: ReportData, key: number, show: (operation:
     const illegal = data.keys.filter(({ verdict }) => verdict === 'illegal').length;
     const text =
       illegal === 0
-        ? 'All operations, by client. Choose a key to see the order in which its operations took effect.'
-        : `All operations, by client. ${illegal.toLocaleString('en')} of ${data.keys.length.toLocaleString('en')} keys have no legal order; choose one to see where it ends.`;
+        ? 'All operations, by client. Select a key to see the order in which its operations took effect.'
+        : `All operations, by client. ${illegal.toLocaleString('en')} of ${data.keys.length.toLocaleString('en')} keys are not linearizable; select one to see the violation.`;
     box.replaceChildren(element('p', '', text));
     return;
   }
@@ -68,9 +67,9 @@ export function fillExplanation(data: ReportData, key: number, show: (operation:
     element('span', `word ${shown.verdict}`, verdictWord(shown.verdict)),
   );
   const texts = {
-    ok: `A legal order of ${count(shown.order.length)}: the line through the timeline, and the list on the right.`,
+    ok: `A legal order of ${count(shown.order.length)}, shown as the line through the timeline and the list on the right.`,
     illegal: shown.blocked?.text ?? '',
-    unknown: `The budget ran out; ${count(shown.order.length)} stood in an order when it did.`,
+    unknown: `The budget ran out after ordering ${count(shown.order.length)}.`,
   };
   const text = element('p', '', `${texts[shown.verdict]} `);
   const writers = shown.blocked?.writers ?? [];
@@ -78,12 +77,12 @@ export function fillExplanation(data: ReportData, key: number, show: (operation:
     const { asked, client, callMs } = data.operations[operation] as ReportOperation;
     const link = element('button', 'link', `${asked} by ${data.clients[client]} at ${formatTime(callMs, 1)}`);
     link.addEventListener('click', () => show(operation));
-    text.append(element('span', '', operation === writers[0] ? 'That value is from ' : 'or '), link);
+    text.append(element('span', '', operation === writers[0] ? 'That value was written by ' : 'or '), link);
   }
   box.replaceChildren(title, text);
 }
 
-/** The rows of the order that can be seen, in a list as high as all of them. */
+/** Renders the visible rows of the linearization in a virtual list. */
 export function fillOrderList(
   data: ReportData,
   layout: Layout,
@@ -112,7 +111,7 @@ export function fillOrderList(
     const what = element('span', 'what');
     what.append(element('span', 'label', labelOf(operation)));
     what.append(element('span', 'who', data.clients[operation.client]));
-    const state = isBlocked ? 'no place for it' : (data.keys[key]?.states[place] ?? '');
+    const state = isBlocked ? 'cannot be linearized' : (data.keys[key]?.states[place] ?? '');
     row.append(
       element('span', 'place', isBlocked ? '✗' : String(place + 1)),
       what,
@@ -125,7 +124,7 @@ export function fillOrderList(
   inner.replaceChildren(...rows);
 }
 
-/** Scrolls the list of the order so that an operation can be seen. */
+/** Scrolls the linearization list to an operation. */
 export function revealInOrder(data: ReportData, layout: Layout, key: number, bar: Bar): void {
   const rowHeight = 40;
   const list = document.getElementById('order');
@@ -137,53 +136,54 @@ export function revealInOrder(data: ReportData, layout: Layout, key: number, bar
   list.scrollTop = top - list.clientHeight / 2;
 }
 
-/** Everything that is known of one operation, in lines of a label and a text. */
+/** Returns the details of one operation as label and text pairs. */
 export function detailsOf(data: ReportData, bar: Bar): [label: string, text: string][] {
   const operation = data.operations[bar.index] as ReportOperation;
   const key = data.keys[operation.key] as ReportKey;
   const { callMs, returnMs, outcome } = operation;
   const took = returnMs === null ? '' : `, took ${formatTime(returnMs - callMs, returnMs - callMs)}`;
-  const ended = returnMs === null ? 'no answer' : formatTime(returnMs, 1);
+  const ended = returnMs === null ? 'no response' : formatTime(returnMs, 1);
   const lines: [string, string][] = [
-    ['asked', operation.asked],
-    ['answered', outcome === 'unknown' ? 'unknown: may have taken effect, or may still' : operation.answered],
+    ['request', operation.asked],
+    [
+      'result',
+      outcome === 'unknown' ? 'unknown: may have taken effect, or may do so later' : operation.answered,
+    ],
     ['key', key.name],
     ['client', data.clients[operation.client] ?? ''],
     ['time', `${formatTime(callMs, 1)} – ${ended}${took}`],
-    ['order', endpointsText(bar, key)],
+    ['order', positionText(bar, key)],
   ];
   if (bar.place > 0) {
-    const before = bar.place === 1 ? 'the start' : (key.states[bar.place - 2] ?? '');
+    const before = bar.place === 1 ? 'initial state' : (key.states[bar.place - 2] ?? '');
     const after = key.states[bar.place - 1] ?? '';
     if (before === after) lines.push(['state', after]);
     else lines.push(['before', before], ['after', after]);
   }
   if (bar.index === key.blocked?.operation) {
-    lines.push(['state', key.states.at(-1) ?? 'the start'], ['why', key.blocked.text]);
+    lines.push(['state', key.states.at(-1) ?? 'initial state'], ['why', key.blocked.text]);
   }
   for (const { message, operations } of data.faults)
     if (operations.includes(bar.index)) lines.push(['why', message]);
   return lines;
 }
 
-export function endpointsText(bar: Bar, key: ReportKey): string {
+export function positionText(bar: Bar, key: ReportKey): string {
   switch (bar.status) {
     case 'blocked':
-      return bar.place > 0 ? `${bar.place} of ${key.order.length}` : 'it has no place';
+      return bar.place > 0 ? `${bar.place} of ${key.order.length}` : 'cannot be linearized';
     case 'placed':
       return `${bar.place} of ${key.order.length}`;
     case 'left-out':
-      return 'left out: nothing shows that it took effect';
+      return 'omitted: nothing shows that it took effect';
     case 'failed':
-      return 'left out: it failed';
+      return 'omitted: it failed';
     case 'later':
-      return key.verdict === 'illegal'
-        ? 'it returned after the place where the order ends'
-        : 'not placed yet';
+      return key.verdict === 'illegal' ? 'returned after the violation' : 'not ordered yet';
   }
 }
 
-/** Shows the details of a bar beside the mouse, or hides them. */
+/** Shows a bar's details next to the pointer, or hides them if `bar` is undefined. */
 export function showTip(data: ReportData, bar: Bar | undefined, x: number, y: number): void {
   const tip = document.getElementById('tip');
   tip.hidden = bar === undefined;
@@ -201,7 +201,7 @@ export function showTip(data: ReportData, bar: Bar | undefined, x: number, y: nu
   tip.style['top'] = `${Math.max(4, top)}px`;
 }
 
-/** Versions that contradict each other, each with its operations to go to. */
+/** Lists contradictory versions, with links to the operations involved. */
 export function fillFaults(data: ReportData, show: (operation: number) => void): void {
   const shownMax = 20;
   const box = document.getElementById('faults');
@@ -209,7 +209,7 @@ export function fillFaults(data: ReportData, show: (operation: number) => void):
   const rows = data.faults.slice(0, shownMax).map(({ message, operations }) => {
     const row = element('p', 'fault', `${message} `);
     for (const [i, operation] of operations.entries()) {
-      const link = element('button', 'link', i === 0 ? 'show the one' : 'show the other');
+      const link = element('button', 'link', i === 0 ? 'first operation' : 'second operation');
       link.addEventListener('click', () => show(operation));
       row.append(link);
     }

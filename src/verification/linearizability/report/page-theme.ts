@@ -1,6 +1,6 @@
 import type { Bar } from './page-layout.ts';
 
-/** Colours; `write` and `read` are the fills of operations in the order. */
+/** The canvas colours. `write` and `read` are the fills of linearized operations. */
 export interface Theme {
   readonly paper: string;
   readonly band: string;
@@ -67,7 +67,7 @@ export function themeOf(isDark: boolean): Theme {
   };
 }
 
-/** How a bar looks. */
+/** The colours and outline style of a bar. */
 export interface Paint {
   readonly fill: string;
   readonly text: string;

@@ -11,7 +11,7 @@ import type {
 import { isRead } from '../kinds.ts';
 import { clientName, showText } from '../text.ts';
 
-/** What the page shows, as JSON in it. All texts are for people, shortened and escaped. */
+/** The data that is embedded in the page as JSON. All strings are shortened and escaped for display. */
 export interface ReportData {
   readonly title: string;
   readonly verdict: CheckResult['verdict'];
@@ -32,7 +32,7 @@ export interface ReportKey {
   readonly blocked: ReportBlocked | null;
 }
 
-/** The operation without a place, why it has none, and the operations that wrote what it read. */
+/** The operation that cannot be linearized, the explanation, and the operations that wrote the value it read. */
 export interface ReportBlocked {
   readonly operation: number;
   readonly text: string;
@@ -40,13 +40,13 @@ export interface ReportBlocked {
 }
 
 export interface ReportOperation {
-  /** Places in `clients` and `keys`. */
+  /** Indexes into `clients` and `keys`. */
   readonly client: number;
   readonly key: number;
-  /** What was asked, and what was answered. */
+  /** The request and the response, formatted for display. */
   readonly asked: string;
   readonly answered: string;
-  /** Whether it changes something, as far as is known. */
+  /** Whether the operation changed the key, or may have. */
   readonly isWrite: boolean;
   readonly outcome: OperationOutcome;
   readonly callMs: number;
@@ -58,14 +58,14 @@ export interface ReportFault {
   readonly operations: readonly number[];
 }
 
-/** Brings the result of a check into the form that the page shows: illegal keys first. */
+/** Converts a check result to the page's data, with illegal keys first. */
 export function reportData(title: string, history: History, result: CheckResult): ReportData {
   const { compare } = new Intl.Collator('en', { numeric: true });
   const rank = { illegal: 0, unknown: 1, ok: 2 };
   const checked = result.keys.toSorted((a, b) => rank[a.verdict] - rank[b.verdict] || compare(a.key, b.key));
   const places = new Map(checked.flatMap(({ keys }, place) => keys.map((key) => [key, place] as const)));
   const keys = checked.map((key) => reportKey(key, history));
-  // A key on which nothing had to be checked is shown all the same.
+  // Also list the keys that had no operations to check.
   for (const { key } of history.operations) {
     if (places.has(key)) continue;
     places.set(key, keys.length);
@@ -96,7 +96,7 @@ export function reportData(title: string, history: History, result: CheckResult)
 function summaryOf({ operations }: History, result: CheckResult, keys: number, clients: number): string {
   const count = (n: number, noun: string): string => `${n.toLocaleString('en')} ${noun}${n === 1 ? '' : 's'}`;
   const limit = result.limit === undefined ? '' : ` · ran out of ${result.limit}`;
-  return `${count(operations.length, 'operation')} of ${count(clients, 'client')} on ${count(keys, 'key')} · model ${result.model}${limit}`;
+  return `${count(operations.length, 'operation')} by ${count(clients, 'client')} on ${count(keys, 'key')} · model ${result.model}${limit}`;
 }
 
 function reportKey(key: KeyResult, history: History): ReportKey {
@@ -120,11 +120,11 @@ function reportBlocked(key: KeyResult, blocked: Blocked, { operations }: History
       : `After the ${count.toLocaleString('en')} operation${count === 1 ? '' : 's'} in the order shown`;
   const exact = blocked.isFirst
     ? ''
-    : ' An earlier operation may be the first one without a place: the budget ran out.';
+    : ' The budget ran out, so an earlier operation may be the first violation.';
   const read = operation.result?.value;
   return {
     operation: blocked.operation,
-    text: `${after}, the ${operation.kind} by ${clientName(operation.client)} has no place: ${blocked.reason}. Nor has it one in any other order.${exact}`,
+    text: `${after}, the ${operation.kind} by ${clientName(operation.client)} cannot be linearized: ${blocked.reason}. No other order works either.${exact}`,
     writers: read === undefined ? [] : key.operations.filter((index) => operations[index]?.value === read),
   };
 }
@@ -165,10 +165,10 @@ function askedText(asked: KeyInvocation): string {
   const parts: string[] = [kind];
   if (value !== undefined) parts.push(showText(value));
   if (by !== undefined) parts.push(`by ${by}`);
-  if (initial !== undefined) parts.push(`from ${initial}`);
+  if (initial !== undefined) parts.push(`initial ${initial}`);
   if (version !== undefined) parts.push(`for version ${version}`);
   if (when !== undefined && when !== 'always') parts.push(`if ${when}`);
-  if (ttlMs !== undefined && ttlMs > 0) parts.push(`for ${ttlMs} ms`);
+  if (ttlMs !== undefined && ttlMs > 0) parts.push(`TTL ${ttlMs} ms`);
   if (ops !== undefined) parts.push(`of ${ops.map(askedText).join('; ')}`);
   return parts.join(' ');
 }
@@ -184,7 +184,7 @@ function resultText({ status, value, version, ttlMs, results, held }: OperationR
   if (status !== 'ok') parts.push(status);
   if (value !== undefined) parts.push(showText(value));
   if (version !== undefined) parts.push(`version ${version}`);
-  if (ttlMs !== undefined && ttlMs > 0) parts.push(`for ${ttlMs} ms`);
+  if (ttlMs !== undefined && ttlMs > 0) parts.push(`TTL ${ttlMs} ms`);
   if (results !== undefined) parts.push(results.map(resultText).join('; '));
   return parts.length === 0 ? 'ok' : parts.join(', ');
 }

@@ -2,9 +2,9 @@ import type { AccessChange } from '../../../kv/access/access-change.ts';
 import type { Outcome } from '../../../base/errors.ts';
 import { PermissionsModel, type Badge } from './rights-model.ts';
 
-/** While a call was under way: after a change of rights that somebody was told of, and before a time. */
+/** The period in which a call was in flight: from an acknowledged permission change until a point in time. */
 export interface Span {
-  /** The version of the change. */
+  /** The version of the last permission change acknowledged before the call. */
   readonly since: number;
   readonly untilMs: number;
 }
@@ -14,7 +14,7 @@ interface Write {
   readonly isAllowed: (rights: PermissionsModel) => boolean;
   readonly change: AccessChange | null;
   fate: 'ok' | Outcome;
-  /** That the caller was told. */
+  /** The version that was reported to the caller. */
   version: number;
 }
 
@@ -24,14 +24,17 @@ interface Claim {
   readonly holds: (rights: PermissionsModel) => boolean;
 }
 
-/** A write in a session that belongs to somebody else, if he was known when he made it. */
+/**
+ * An attempt to write in another user's session. It must fail if the owner was authenticated when the session
+ * was created.
+ */
 interface Theft {
   readonly key: string;
   readonly owner: Badge;
   readonly madeIn: Span;
 }
 
-/** A change of rights that happened, and what is true from its version on. */
+/** A permission change that took effect, and the permissions from its version on. */
 interface Turn {
   readonly version: number;
   readonly sentMs: number;
@@ -39,8 +42,9 @@ interface Turn {
 }
 
 /**
- * What clients with names did, and were told. Every write makes a key of its own, and a change of rights makes one with it, in the same
- * command: so the versions of these keys say in the end what happened, and in which order.
+ * Records the requests and results of authenticated clients. Every write creates its own key, and every
+ * permission change creates one in the same command, so the final versions of these keys show what happened
+ * and in which order.
  */
 export class AccessLog {
   readonly #nowMs: () => number;
@@ -53,18 +57,18 @@ export class AccessLog {
     this.#nowMs = nowMs;
   }
 
-  /** The version of the last change of rights that anybody was told of. */
+  /** The version of the latest permission change that was acknowledged to any client. */
   get toldOf(): number {
     return this.#toldOf;
   }
 
-  /** A call begins; returns what ends its span. */
+  /** Starts a call's span and returns the function that ends it. */
   begin(): () => Span {
     const since = this.#toldOf;
     return () => ({ since, untilMs: this.#nowMs() });
   }
 
-  /** Somebody is about to make this key. */
+  /** Records that a client is about to create this key. */
   writes(
     key: string,
     isAllowed: (rights: PermissionsModel) => boolean,
@@ -81,7 +85,7 @@ export class AccessLog {
     if (write.change !== null) this.#toldOf = Math.max(this.#toldOf, version);
   }
 
-  /** This must have been so at a moment of the span. */
+  /** Records a condition on the permissions that must have held at some moment in the span. */
   claim(text: string, span: Span, holds: (rights: PermissionsModel) => boolean): void {
     this.#claims.push({ text, span, holds });
   }
@@ -90,7 +94,7 @@ export class AccessLog {
     this.#thefts.push(theft);
   }
 
-  /** What is wrong; null if nothing is. `found` are the versions of all keys that are there in the end. */
+  /** Returns the first violation, or null. `found` has the final version of every existing key. */
   check(found: ReadonlyMap<string, number>): string | null {
     const turns = this.#turns(found);
     const before = (version: number): PermissionsModel =>
@@ -100,7 +104,7 @@ export class AccessLog {
       const wrong = faultOf(write, version);
       if (wrong !== null) return `${key} ${wrong}`;
       if (version !== undefined && !write.isAllowed(before(version)))
-        return `${key} was written at ${version} by somebody who might not do that then`;
+        return `${key} was written at version ${version} by a user without permission`;
     }
     for (const { text, span, holds } of this.#claims)
       if (!during(turns, span).some(holds)) return `${text}, from ${span.since} until ${span.untilMs} ms`;
@@ -108,7 +112,7 @@ export class AccessLog {
       const version = found.get(key);
       const isStolen = during(turns, madeIn).every((rights) => rights.knows(owner));
       if (version !== undefined && before(version).isOn && isStolen)
-        return `${key} was written in a session of ${owner.user}, by somebody else`;
+        return `${key} was written in a session of ${owner.user} by another user`;
     }
     return null;
   }
@@ -131,13 +135,17 @@ export class AccessLog {
 const FIRST: Turn = { version: 0, sentMs: 0, rights: new PermissionsModel() };
 
 function faultOf({ fate, version }: Write, found: number | undefined): string | null {
-  if (fate === 'ok' && found === undefined) return 'was confirmed, and is not there';
-  if (fate === 'ok' && found !== version) return `was confirmed as version ${version}, and has ${found}`;
-  if (fate === 'not-applied' && found !== undefined) return 'was refused, and is there';
+  if (fate === 'ok' && found === undefined) return 'was acknowledged but does not exist';
+  if (fate === 'ok' && found !== version)
+    return `was acknowledged with version ${version} but has version ${found}`;
+  if (fate === 'not-applied' && found !== undefined) return 'was rejected but exists';
   return null;
 }
 
-/** All that may have been true at some moment of the span: nothing that was sent later has happened before its end. */
+/**
+ * Returns every set of permissions that may have been in force during the span. A change sent after its end
+ * is excluded.
+ */
 function during(turns: readonly Turn[], { since, untilMs }: Span): PermissionsModel[] {
   const first = turns.findLastIndex(({ version }) => version <= since);
   const later = turns.findIndex(({ sentMs }, at) => at > first && sentMs > untilMs);

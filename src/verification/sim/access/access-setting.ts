@@ -7,23 +7,23 @@ import type { AccessLog } from './access-log.ts';
 import { teams } from './draw-change.ts';
 import type { Badge } from './rights-model.ts';
 
-/** What all clients with names have in common. */
+/** The state shared by all authenticated clients. */
 export interface AccessSetting {
   readonly log: AccessLog;
   readonly world: WorldOptions;
   readonly transcript: Transcript;
-  /** All whose rights change. */
+  /** The users whose permissions change. */
   readonly members: readonly Badge[];
-  /** No further call is begun. */
+  /** Set when clients must start no more calls. */
   isOver: boolean;
-  /** Everybody has become a user: from now on rights change. */
+  /** Set once all users have been created. Random permission changes start then. */
   isFounded: boolean;
-  /** Calls that were not answered. */
+  /** The number of calls in flight. */
   pending: number;
   ended(fate: 'ok' | Outcome): void;
 }
 
-/** One client, of which no two keys are the same. */
+/** One client's identity and random generator. It never generates the same key twice. */
 export class Seat {
   readonly name: string;
   readonly badge: Badge;
@@ -44,13 +44,13 @@ export class Seat {
     return teams[this.prng.below(teams.length)] as string;
   }
 
-  /** A key that somebody may have made. */
+  /** Returns a key that some client may have created. */
   anyKey(members: number): string {
     return `${this.anyTeam()}m${this.prng.below(members)}.${1 + this.prng.below(this.#keys + 1)}`;
   }
 }
 
-/** Makes a key that is not there yet: done a second time, it would say so. */
+/** A create-only write, so that a second execution is detected. */
 export const making = (key: string): Op => ({
   ...{ op: 'set', key, value: Buffer.from(key), flags: 0, ttlMs: 0 },
   when: 'absent',

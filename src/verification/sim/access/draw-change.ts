@@ -4,27 +4,27 @@ import type { AccessChange, Grants } from '../../../kv/access/access-change.ts';
 import type { Credentials } from '../../../wire/credentials.ts';
 import type { Badge } from './rights-model.ts';
 
-/** What keys begin with. */
+/** The key prefixes that permissions are granted on. */
 export const teams = ['team-a/', 'team-b/', 'team-c/'] as const;
 const roles = ['role-1', 'role-2', 'role-3'] as const;
 
 /** The secret of all tokens, and its hash. */
 const SECRET = 'x'.repeat(43);
 const SECRET_HASH = createHash('sha256').update(SECRET).digest('base64');
-/** Of tokens that nobody uses: each one that ends is a change, too. */
+/** The maximum TTL of the tokens that no client uses. Their expiry is a permission change too. */
 const TOKEN_MS_MAX = 500;
 
-/** What somebody shows; null: his connection has a certificate. */
+/** Returns the credentials that a client presents, or null if it uses a certificate. */
 export function credentialsOf(badge: Badge): Credentials | null {
   if (badge.by === 'certificate') return null;
   if (badge.by === 'token') return { token: `kvraft_${badge.token}_${SECRET}` };
   return { user: badge.user, password: badge.password };
 }
 
-/** Simulated servers hold a password against its hash itself. */
+/** Simulated servers compare the password directly with the `hash` field. */
 const hashOf = (password: string) => ({ salt: 'c2FsdA==', hash: password, cost: [2, 1, 1] }) as const;
 
-/** What makes everybody a user and then has everybody asked who he is. Those of the first list may do everything. */
+/** Returns the changes that create all users and then enable authentication. `admins` get the admin role. */
 export function founding(admins: readonly string[], members: readonly Badge[]): AccessChange[] {
   return [
     ...roles.map((role) => ({ action: 'set-role', role, grants: grantsOn(teams) }) as const),
@@ -34,7 +34,7 @@ export function founding(admins: readonly string[], members: readonly Badge[]): 
   ];
 }
 
-/** Any change that leaves the first administrator as he is. */
+/** Draws a random change that leaves the first administrator untouched. */
 export function drawChange(prng: Prng, members: readonly Badge[]): AccessChange {
   const pick = <T>(choices: readonly T[]): T => choices[prng.below(choices.length)] as T;
   const some = <T>(choices: readonly T[]): T[] => choices.filter(() => prng.chance(0.4));
@@ -42,7 +42,7 @@ export function drawChange(prng: Prng, members: readonly Badge[]): AccessChange 
   const { user } = member;
   switch (prng.below(11)) {
     case 10: {
-      // Nobody comes to an end of it: that all servers count the same is seen by their state hashes.
+      // The quota is never reached. The state hashes verify that all servers count the same usage.
       const prefix = pick(['', ...teams]);
       return prng.chance(0.3)
         ? { action: 'remove-quota', prefix }
@@ -84,7 +84,7 @@ export function drawChange(prng: Prng, members: readonly Badge[]): AccessChange 
 
 const grantsOn = (prefixes: readonly string[]): Grants => ({ read: [], write: prefixes, manage: [] });
 
-/** Makes a user of somebody, who can show it then. */
+/** Returns the changes that create a user and its credentials. */
 function entry(member: Badge, roles: readonly string[]): AccessChange[] {
   const { user } = member;
   const password = member.by === 'password' ? hashOf(member.password) : null;

@@ -16,18 +16,18 @@ import { CHANGES, RpcMember, type MadeSessions } from './rpc-member.ts';
 import { VisitingMember } from './visiting-member.ts';
 
 const ADMIN = 'root';
-/** Other typed clients go by a certificate with this name, and may always do everything. */
+/** The certificate name of the other typed clients, which always have all permissions. */
 export const TYPED_USER = 'typed';
 const RETRY_MS = 20;
 const PAGE_ENTRIES_MAX = 1_000;
-/** Nobody gives up looking for a server while a world lasts. */
+/** Long enough that no client stops looking for a server during a simulation. */
 const CONNECT_MS_MAX = 10_000_000;
-/** What partitions call their machines: below those of other clients. */
+/** The first network ID of these clients. Their IDs are below those of other clients. */
 const FIRST_ID = -100;
 
 /**
- * Clients that are users, while an administrator changes what they may do. In the end, everything that happened is held against the
- * rights that there were at its place in the log.
+ * Authenticated clients that work while an administrator changes their permissions. At the end, every request
+ * is checked against the permissions in force at its position in the log.
  */
 export class NamedClients {
   readonly counts = { ok: 0, failed: 0, unknown: 0, undecided: 0 };
@@ -36,7 +36,7 @@ export class NamedClients {
   readonly #servers: readonly SimRpcServer[];
   readonly #setting: AccessSetting;
   readonly #sessions: MadeSessions = [];
-  /** Begin once they are users. */
+  /** Clients that start once their users exist. */
   readonly #later: RpcMember[] = [];
 
   constructor(
@@ -61,7 +61,7 @@ export class NamedClients {
     members.forEach((badge, at) => this.#join(new Seat(badge.user, badge, fork()), at % 2 === 0));
     const admin = this.#rpcMember(new Seat(ADMIN, { by: 'certificate', user: ADMIN }, fork()));
     admin.begin();
-    // Until then nobody has a name, and what is under way is of nobody.
+    // Until this point no users exist, so requests in flight are anonymous.
     scheduler.schedule(prng.float() * world.faultMs * 0.7, () =>
       this.#govern(admin, founding([ADMIN, TYPED_USER], members), fork()),
     );
@@ -87,7 +87,7 @@ export class NamedClients {
   #join(seat: Seat, isTyped: boolean): void {
     if (!isTyped) return new VisitingMember(this.#setting, seat, this.#scheduler, this.#servers).next();
     const member = this.#rpcMember(seat);
-    // A client that shows what nobody knows gives up for a while.
+    // A client with unknown credentials backs off, so start it only once its user exists.
     if (seat.badge.by === 'certificate') member.begin();
     else this.#later.push(member);
   }
@@ -108,7 +108,7 @@ export class NamedClients {
     return new RpcMember(this.#setting, seat, client, this.#sessions);
   }
 
-  /** One change after the other: what is to be done first, then any. */
+  /** Applies permission changes one at a time: those in `first`, then random ones. */
   #govern(admin: RpcMember, first: readonly AccessChange[], prng: Prng): void {
     const { world, members } = this.#setting;
     const [next = drawChange(prng, members), ...rest] = first;
@@ -121,7 +121,7 @@ export class NamedClients {
       if (this.#setting.isOver) return;
       admin.change(next, (isDone) => {
         if (isDone) return this.#govern(admin, rest, prng);
-        // The cluster has not risen to the release that knows users, perhaps.
+        // Retry: the cluster version may not support users yet.
         this.#scheduler.schedule(RETRY_MS, () => this.#govern(admin, first, prng));
       });
     });
@@ -139,7 +139,7 @@ function badgeOf(user: string, at: number): Badge {
   }
 }
 
-/** The versions of all keys that these clients have made. */
+/** Returns the versions of all keys that these clients created. */
 function keysOf(machine: KvStateMachine): Map<string, number> {
   const found = new Map<string, number>();
   for (const prefix of [...teams, CHANGES]) {

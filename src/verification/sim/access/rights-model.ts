@@ -1,7 +1,7 @@
 import type { AccessChange, Grants } from '../../../kv/access/access-change.ts';
 import type { Right } from '../../../kv/access/permissions.ts';
 
-/** By what somebody shows who he is. */
+/** How a client authenticates. */
 export type Badge =
   | { readonly by: 'certificate'; readonly user: string }
   | { readonly by: 'password'; readonly user: string; readonly password: string }
@@ -22,8 +22,8 @@ const holding = {
 } as const;
 
 /**
- * Users and what they may do, as simply as can be said: what servers are held against. A change makes another model. A password
- * is what its hash says, and nobody ever takes the last administrator's role.
+ * A minimal, immutable reference model of users and permissions that servers are checked against. A password
+ * is equal to its hash, and the last administrator never loses the admin role.
  */
 export class PermissionsModel {
   readonly #isOn: boolean;
@@ -40,7 +40,7 @@ export class PermissionsModel {
     this.#roles = roles;
   }
 
-  /** Whether everybody is asked who he is. */
+  /** Whether authentication is enabled. */
   get isOn(): boolean {
     return this.#isOn;
   }
@@ -56,7 +56,7 @@ export class PermissionsModel {
     return !this.#isOn || this.#has(badge, right, key);
   }
 
-  /** Who has everybody asked must be one who may take that back. */
+  /** Only a user who could disable authentication again is allowed to enable it. */
   mayChange(badge: Badge, change: AccessChange): boolean {
     const begins = change.action === 'switch' && change.on;
     return begins ? this.#has(badge, 'manage', '') : this.may(badge, 'manage', '');

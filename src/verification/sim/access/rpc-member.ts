@@ -12,12 +12,12 @@ import { isAccessError, making, type AccessSetting, type Seat } from './access-s
 import { drawChange } from './draw-change.ts';
 import type { Badge, PermissionsModel } from './rights-model.ts';
 
-/** Of changes of rights, beside each of which stands a key. */
+/** The prefix of the key that is written along with each permission change. */
 export const CHANGES = 'rights/';
 const WATCHED_VERSIONS = 5;
 const PAGE_ENTRIES_MAX = 100;
 
-/** A session that somebody has made and does not use. */
+/** A session that a client has created but does not use. */
 interface MadeSession {
   readonly id: number;
   readonly owner: Badge;
@@ -25,18 +25,18 @@ interface MadeSession {
   batches: number;
 }
 
-/** Whose sessions there are, for those who try to use one. */
+/** The sessions that other clients try to write in. */
 export type MadeSessions = MadeSession[];
 
-/** Somebody with a typed client. He tries what he may do, and what he may not. */
+/** A user with a typed client, who attempts both allowed and forbidden requests. */
 export class RpcMember {
   readonly #setting: AccessSetting;
   readonly #seat: Seat;
   readonly #client: TypedClient;
   readonly #sessions: MadeSessions;
-  /** His connection, and the change of rights before which he surely had not shown yet on it who he is. */
+  /** The current connection, and a permission change that is known to precede its authentication. */
   #entry: { readonly link: ClientCore['link']; readonly since: number } = { link: null, since: 0 };
-  /** The last change that anybody had been told of when he did something last. */
+  /** The latest acknowledged permission change at the time of this client's previous operation. */
   #lastToldOf = 0;
 
   constructor(setting: AccessSetting, seat: Seat, client: TypedClient, sessions: MadeSessions) {
@@ -48,19 +48,19 @@ export class RpcMember {
 
   begin(): void {
     this.#client.core.start((error) => {
-      // Who is no user yet tries again.
+      // A client whose user does not exist yet retries.
       if (error !== null && !isAccessError(error))
-        throw new SimFailure(`somebody with a name cannot connect: ${error.message}`);
+        throw new SimFailure(`an authenticated client cannot connect: ${error.message}`);
     });
     this.#next();
   }
 
-  /** Changes rights, by a command that makes a key, too. */
+  /** Changes permissions with a command that also creates a key. */
   change(change: AccessChange, done: (isDone: boolean) => void): void {
     const key = this.#seat.newKey(CHANGES);
     const op = { op: 'access', change } as const;
     const isAllowed = (rights: PermissionsModel): boolean => rights.mayChange(this.#seat.badge, change);
-    this.#setting.transcript.add(`${this.#seat.name} wants ${JSON.stringify(change)}`);
+    this.#setting.transcript.add(`${this.#seat.name} requests ${JSON.stringify(change)}`);
     this.#write(key, [making(key), op], isAllowed, done, change);
   }
 
@@ -115,11 +115,12 @@ export class RpcMember {
       const span = end(outcome);
       if (outcome.ok) {
         const [made] = outcome.value;
-        if (made?.status !== 'ok') throw new SimFailure(`${key} was made twice, or is ${made?.status}`);
+        if (made?.status !== 'ok')
+          throw new SimFailure(`${key} was created twice, or has the status ${made?.status}`);
         log.written(key, 'ok', made.version);
       } else {
         log.written(key, outcome.error.outcome);
-        this.#claimRefusal(outcome.error, span, `${name} was refused ${key}`, isAllowed);
+        this.#claimRefusal(outcome.error, span, `${name} was denied access to ${key}`, isAllowed);
       }
       done(outcome.ok);
     });
@@ -131,8 +132,8 @@ export class RpcMember {
     const request = { type: 'get', stale: false, keys: [key] } as const;
     const mayRead = (rights: PermissionsModel): boolean => rights.may(badge, 'read', key);
     this.#call(request, parseReply.get, (outcome, span) => {
-      if (outcome.ok) this.#setting.log.claim(`${name} was shown ${key}`, span, mayRead);
-      else this.#claimRefusal(outcome.error, span, `${name} was refused ${key}`, mayRead);
+      if (outcome.ok) this.#setting.log.claim(`${name} was allowed to read ${key}`, span, mayRead);
+      else this.#claimRefusal(outcome.error, span, `${name} was denied access to ${key}`, mayRead);
       done();
     });
   }
@@ -158,7 +159,7 @@ export class RpcMember {
   #watch(done: () => void): void {
     const from = Math.max(1, this.#setting.log.toldOf - WATCHED_VERSIONS);
     this.#call<RpcWatchPage>({ type: 'watch', prefix: '', from }, parseReply.watch, (outcome, span) => {
-      // A server that is behind tells what it knows, to whom it knows that he may see it.
+      // A lagging server filters events by the permissions that it knows, which are at least as new as the event.
       if (outcome.ok)
         for (const { key, version } of outcome.value.events)
           this.#claimSight([key], { ...span, since: version });
@@ -166,11 +167,13 @@ export class RpcMember {
     });
   }
 
-  /** All that he was shown at once: he might see each of them, at some moment. */
+  /** Records that the user must have been allowed to read each returned key at some moment in the span. */
   #claimSight(keys: readonly string[], span: Span): void {
     const { badge, name } = this.#seat;
     for (const key of keys)
-      this.#setting.log.claim(`${name} was shown ${key}`, span, (rights) => rights.may(badge, 'read', key));
+      this.#setting.log.claim(`${name} was allowed to read ${key}`, span, (rights) =>
+        rights.may(badge, 'read', key),
+      );
   }
 
   #makeSession(done: () => void): void {
@@ -179,13 +182,14 @@ export class RpcMember {
     this.#client.core.link?.send({ type: 'register' }, parseReply.register, (reply) => {
       if (reply.kind !== 'ok') return;
       const { session: id } = reply.value;
-      // While nobody is asked who he is, a user who was removed and made again since then is nobody, and so is his session.
+      // While authentication is off, a user who was removed and recreated since connecting is anonymous, and
+      // so is the session.
       this.#sessions.push({ id, owner: this.#seat.badge, madeIn: { ...spanOf(), since }, batches: 0 });
     });
     done();
   }
 
-  /** Writes in a session of somebody else. What becomes of it is seen in the end. */
+  /** Tries to write in another user's session. The outcome is checked at the end. */
   #steal(done: () => void): void {
     const { prng, badge } = this.#seat;
     const session = this.#sessions[prng.below(this.#sessions.length + 1)];
@@ -220,7 +224,7 @@ export class RpcMember {
     );
   }
 
-  /** Returns what ends the call. */
+  /** Starts a call and returns the function that ends it. */
   #begin(): (outcome: { readonly ok: boolean; readonly error?: KvraftError }) => Span {
     const spanOf = this.#setting.log.begin();
     this.#setting.pending++;
@@ -231,14 +235,14 @@ export class RpcMember {
     };
   }
 
-  /** Who might do it all the time is not told that he may not. */
+  /** Records that a denied user must have lacked permission at some moment in the span. */
   #claimRefusal(
     error: KvraftError,
     span: Span,
     text: string,
     isAllowed: (rights: PermissionsModel) => boolean,
   ): void {
-    // A client that showed something wrong waits before it does so again.
+    // After a failed login the client backs off, so this error may predate the call.
     const isOld = error.code === 'UNAUTHENTICATED' && this.#seat.badge.by !== 'certificate';
     if (isAccessError(error) && !isOld)
       this.#setting.log.claim(`${text}: ${error.message}`, span, (rights) => !isAllowed(rights));

@@ -10,22 +10,22 @@ import type { Span } from './access-log.ts';
 import { isAccessError, making, type AccessSetting, type Seat } from './access-setting.ts';
 import { credentialsOf } from './draw-change.ts';
 
-/** A connection to one process of a server, by which he has shown who he is. */
+/** An authenticated connection to one server process. */
 interface Entry {
   readonly process: SimProcess;
   readonly principal: Principal;
-  /** When he began to show it: he may have to do so again if he was somebody else meanwhile. */
+  /** The span since authentication began. The client must authenticate again if its user changed within it. */
   readonly since: () => Span;
 }
 
-/** Something that he asked for on it. */
+/** A request on an authenticated connection. */
 interface Call extends Entry {
   readonly spanOf: () => Span;
 }
 
 /**
- * Somebody who speaks a protocol without sessions, so that servers write for him in a session of theirs. He shows a password, a token
- * or a certificate.
+ * A user of a protocol without sessions, so servers write on its behalf in their own session. It
+ * authenticates with a password, a token or a certificate.
  */
 export class VisitingMember {
   readonly #setting: AccessSetting;
@@ -69,7 +69,9 @@ export class VisitingMember {
     this.next();
   }
 
-  /** Does something there, after which he goes on; also when the server dies meanwhile, or says nothing. */
+  /**
+   * Runs `act` in the server's process, then schedules the next operation, even if the server dies or never replies.
+   */
   #inProcess(server: ClientServer, act: (done: () => void) => void): void {
     let isOver = false;
     this.#setting.pending++;
@@ -101,15 +103,15 @@ export class VisitingMember {
     }
     gate.enter(principal, credentials, this.#deadlineMs(process), (refusal) => {
       if (!process.alive) return;
-      // A server that is behind may let somebody in. It looks again whenever he asks for something.
+      // A lagging server may accept outdated credentials. It checks them again on every request.
       if (refusal === null) this.#entry = { process, principal, since };
       else if (isAccessError(refusal))
-        this.#setting.log.claim(`${name} was not let in`, since(), (rights) => !rights.knows(badge));
+        this.#setting.log.claim(`${name} failed to authenticate`, since(), (rights) => !rights.knows(badge));
       done();
     });
   }
 
-  /** Several at once, as the requests of a connection go together: each is looked at by itself. */
+  /** Sends several writes together, like pipelined requests. Each is authorized separately. */
   #write(server: ClientServer, entry: Entry, done: () => void): void {
     const { log } = this.#setting;
     const { badge, prng } = this.#seat;
@@ -134,11 +136,12 @@ export class VisitingMember {
       return;
     }
     const result = outcome.ok ? outcome.results[at] : undefined;
-    if (result?.status !== 'ok') throw new SimFailure(`${key} was made twice, or is ${result?.status}`);
+    if (result?.status !== 'ok')
+      throw new SimFailure(`${key} was created twice, or has the status ${result?.status}`);
     log.written(key, 'ok', result.version);
   }
 
-  /** As all those protocols read: under a barrier, by what he may then. */
+  /** Reads as the sessionless protocols do: after a read barrier, with the permissions in force at that point. */
   #read(server: ClientServer, entry: Entry, done: () => void): void {
     const { badge, name } = this.#seat;
     const { service } = server;
@@ -151,7 +154,7 @@ export class VisitingMember {
         : outcome.error;
       if (refusal !== null) this.#claimRefusal(refusal, key, 'read', { ...entry, spanOf });
       else
-        this.#setting.log.claim(`${name} was shown ${key}`, spanOf(), (rights) =>
+        this.#setting.log.claim(`${name} was allowed to read ${key}`, spanOf(), (rights) =>
           rights.may(badge, 'read', key),
         );
       done();
@@ -161,11 +164,11 @@ export class VisitingMember {
   #claimRefusal(refusal: KvraftError, key: string, right: 'read' | 'write', { since, spanOf }: Call): void {
     const { badge, name } = this.#seat;
     if (!isAccessError(refusal)) return;
-    const text = `${name} was refused ${key}: ${refusal.message}`;
+    const text = `${name} was denied access to ${key}: ${refusal.message}`;
     const isForgotten = refusal.code === 'UNAUTHENTICATED';
     const span = isForgotten && badge.by !== 'certificate' ? since() : spanOf();
     this.#setting.log.claim(text, span, (rights) => !rights.may(badge, right, key));
-    // Who is not known any more has to show anew who he is.
+    // A client whose credentials are no longer valid must authenticate again.
     if (isForgotten) this.#leave();
   }
 

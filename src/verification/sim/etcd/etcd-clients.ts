@@ -30,10 +30,10 @@ const PREFIX = 'etcd-';
 const KEYS = ['a', 'b', 'c'].map((name) => PREFIX + name);
 const ALL = { key: bytesOf(PREFIX), range_end: bytesOf(`${PREFIX}\xff`) };
 
-/** After a failure, a client waits for so much longer, at most. */
+/** The maximum extra delay before a client's next request after a failure. */
 const FAILED_MS_MAX = 20;
 
-/** One client, which asks for one thing after the other. */
+/** One client, which sends one request at a time. */
 interface Seat {
   readonly name: string;
   readonly prng: Prng;
@@ -41,15 +41,15 @@ interface Seat {
   hasFailed: boolean;
 }
 
-/** What a client asks for, and how. */
+/** A request as it appears in the history, and the function that sends it. */
 interface Request {
   readonly asked: Invocation;
   readonly send: (entrance: EtcdEntrance, call: MakeCall<OperationResult>) => void;
 }
 
 /**
- * Clients that speak etcd's messages with any server: they read and write a few keys by single requests and by transactions, follow them by
- * watches, read them as they were, and compact.
+ * etcd clients that talk to random servers. They read and write a few keys with single requests and
+ * transactions, watch them, read them at past revisions, and compact.
  */
 export class EtcdClients {
   readonly #scheduler: Scheduler;
@@ -59,10 +59,10 @@ export class EtcdClients {
   readonly #caller: EtcdCaller;
   readonly #recorder: HistoryRecorder;
   readonly #watchers: readonly EtcdWatcher[];
-  /** What any of them saw of a key last. */
+  /** The last record of each key that any client saw. */
   readonly #seen = new Map<string, SeenRecord>();
   readonly #confirmed: ConfirmedVersion[] = [];
-  /** That any of them was told of, the last one last. */
+  /** The revisions that were reported to clients, in ascending order. */
   readonly #revisions: number[] = [1];
   #working = true;
   #pending = 0;
@@ -108,7 +108,7 @@ export class EtcdClients {
     const lasting = { keys: KEYS, checkAppend: () => null };
     for (const { log } of this.#watchers) {
       const wrong = log.check(this.#confirmed, lasting);
-      if (wrong !== null) return `${wrong} (as a client of etcd)`;
+      if (wrong !== null) return `${wrong} (etcd client)`;
     }
     const { verdict, keys, versionFaults } = checkHistory(this.#recorder.history(), {
       stepsMax: CHECK_STEPS_MAX,
@@ -117,7 +117,7 @@ export class EtcdClients {
     if (verdict !== 'illegal') return null;
     const why =
       versionFaults[0]?.message ?? keys.find(({ blocked }) => blocked !== undefined)?.blocked?.reason;
-    return `what clients of etcd saw is not linearizable: ${why}`;
+    return `the history of the etcd clients is not linearizable: ${why}`;
   }
 
   #anyRevision(prng: Prng): number {
@@ -148,7 +148,7 @@ export class EtcdClients {
         ),
       (ending) => {
         this.#pending--;
-        // The version of a revision is one below it, and can be read still.
+        // Revision r is version r - 1, which stays readable, so only versions up to r - 2 are compacted.
         if (ending === true || ending === 'compacted') this.#past.gone(revision - 2);
         this.#next(seat);
       },
@@ -160,7 +160,7 @@ export class EtcdClients {
     const { asked, send } = this.#draw(seat);
     const call = this.#recorder.call(name, asked);
     this.#pending++;
-    this.#transcript.add(`${name} asks for a ${asked.kind}`);
+    this.#transcript.add(`${name} sends a ${asked.kind}`);
     this.#caller.ask(prng, send, (ending) => {
       this.#pending--;
       seat.hasFailed = typeof ending === 'string';
@@ -245,7 +245,7 @@ function put(key: string, value: string): Request {
   };
 }
 
-/** What tells of what was there before is a read and a write in one. */
+/** A put with `prev_kv`, recorded as a transaction that reads and then writes. */
 function exchange(key: string, value: string): Request {
   const request = filled(PutRequest, { key: bytesOf(key), value: bytesOf(value), prev_kv: true });
   return {
@@ -332,6 +332,6 @@ const did = (...results: readonly OperationResult[]): OperationResult => ({
 
 type KeyValues = NonNullable<Parameters<typeof found>[0]>;
 
-/** What was found of each of the keys. */
+/** Returns the read result for each of `KEYS`. */
 const eachKey = (kvs: readonly KeyValues[] = []): OperationResult[] =>
   KEYS.map((key) => found(kvs.find((kv) => textOf(kv.key) === key)));

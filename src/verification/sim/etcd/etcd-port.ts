@@ -16,14 +16,14 @@ import type { SimRpcServer } from '../rpc-server.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { WorldOptions } from '../world-options.ts';
 
-/** What answers the clients of etcd in one process of a server. */
+/** The etcd request handlers of one server process. */
 export interface EtcdEntrance {
   readonly kv: Required<Answers<'etcdserverpb.KV'>>;
   readonly backend: EtcdBackend;
   readonly principal: Principal;
 }
 
-/** The answers of production to the clients of etcd, at one simulated server; what goes over the network is taken for granted. */
+/** Runs the production etcd handlers on one simulated server. The wire protocol is not simulated. */
 export class SimEtcdPort {
   readonly rpc: SimRpcServer;
   readonly #requestTimeoutMs: number;
@@ -34,7 +34,7 @@ export class SimEtcdPort {
     this.#requestTimeoutMs = requestTimeoutMs;
   }
 
-  /** Null while the server is down. */
+  /** The handlers of the current process, or null while the server is down. */
   get entrance(): EtcdEntrance | null {
     const { open, process, id, service } = this.rpc.server;
     if (open === null || process === null || service === null) return null;
@@ -46,7 +46,7 @@ export class SimEtcdPort {
       ...{ clock: process.clock, service },
       ...{ requestTimeoutMs: this.#requestTimeoutMs, compacts: true },
       get cluster(): EtcdCluster {
-        throw new SimFailure('nobody asks for the members here');
+        throw new SimFailure('simulated etcd clients do not use the cluster service');
       },
       header: (revision = revisionOf(machine.version)) => ({
         ...{ cluster_id: 1, member_id: id, revision, raft_term: 1 },
@@ -59,10 +59,10 @@ export class SimEtcdPort {
   }
 }
 
-/** How a request ended: `compacted`, it was about what is gone. */
+/** The outcome of a request. `compacted` means that its revision has been compacted. */
 export type EtcdEnding<Answer> = Ending<Answer> | 'compacted';
 
-/** Makes the call that a server answers; `see` takes of an answer what is the client's to keep. */
+/** Creates the call object for a handler. `see` extracts the part of the response that the client keeps. */
 export type MakeCall<Answer> = <Response>(see: (response: Draft<Response>) => Answer) => Call<Response>;
 
 const COMPACTED = refusal('compacted').message;
@@ -70,13 +70,13 @@ const FUTURE = refusal('futureRevision').message;
 
 function endingOf(error: EtcdError | KvraftError): 'compacted' | 'failed' | 'unknown' {
   if (error.message === FUTURE)
-    throw new SimFailure('a server does not know a revision that another one has told');
+    throw new SimFailure('a server does not know a revision that another server has reported');
   if (error.message === COMPACTED) return 'compacted';
-  // An error of etcd's own says why nothing was done.
+  // An etcd protocol error means that the request had no effect.
   return error instanceof EtcdError || error.outcome === 'not-applied' ? 'failed' : 'unknown';
 }
 
-/** Takes the requests of clients to servers that are drawn at random. */
+/** Sends client requests to random servers. */
 export class EtcdCaller {
   readonly #ports: readonly SimEtcdPort[];
   readonly #scheduler: Scheduler;

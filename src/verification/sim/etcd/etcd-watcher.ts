@@ -19,36 +19,36 @@ import type { EtcdCaller, EtcdEnding } from './etcd-port.ts';
 import { bytesOf, recordOf, textOf } from './requests.ts';
 
 const RETRY_MS = 20;
-/** Between two things that a watcher does besides, at most. */
+/** The maximum pause between a watcher's reads, and between its progress requests. */
 const PAUSE_MS_MAX = 100;
-/** A client that is slow to take what it is told takes the rest so much later, at most. */
+/** The maximum time for which a slow client applies backpressure. */
 const SLOW_MS_MAX = 100;
 
 export interface EtcdWatcherOptions {
   readonly name: string;
-  /** All keys that it is about begin so, and no others do. */
+  /** The prefix of exactly the keys that are watched. */
   readonly prefix: string;
   readonly caller: EtcdCaller;
   readonly scheduler: Scheduler;
   readonly prng: Prng;
   readonly transcript: Transcript;
   readonly past: PastLog;
-  /** A revision that some client was told of, an earlier one; 0: the present one. */
+  /** Returns a past revision that was reported to some client, or 0 for the current one. */
   readonly earlierRevision: () => number;
 }
 
 type Event = NonNullable<Draft<ValueOf<typeof WatchResponse>>['events']>[number];
 
 /**
- * Keeps up with keys as etcd's clients do: reads them all, as they are or as they were, then has a watch tell every change since, at one server
- * after the other. Meanwhile it reads the same keys again and again, at any revision.
+ * Follows keys as etcd clients do: reads them all at the current or a past revision, then watches from there,
+ * moving from server to server. It also keeps rereading the keys at random revisions.
  */
 export class EtcdWatcher {
   readonly log: WatchLog;
   readonly #options: EtcdWatcherOptions;
   readonly #range: { readonly key: Uint8Array; readonly range_end: Uint8Array };
   readonly #withPrevious: boolean;
-  /** Of an answer that comes in parts. */
+  /** The events collected so far from a fragmented response. */
   readonly #events: SeenChange[] = [];
   #working = true;
   #isReading = false;
@@ -63,12 +63,12 @@ export class EtcdWatcher {
     this.#readLater();
   }
 
-  /** It goes on watching, and reads no further ranges. */
+  /** Stops the range reads. The watch continues. */
   stop(): void {
     this.#working = false;
   }
 
-  /** Whether it has its last range, and was told of everything up to this revision. */
+  /** Whether no read is in flight and the watch has delivered everything up to `revision`. */
   hasSeen(revision: number): boolean {
     return !this.#isReading && this.log.through >= revision;
   }
@@ -97,7 +97,7 @@ export class EtcdWatcher {
     });
   }
 
-  /** Reads all keys, often as they were; null: that came to nothing. */
+  /** Reads all keys, often at a past revision. Passes null to `done` if the read fails. */
   #read(done: (range: SeenRange | null) => void): void {
     const { caller, prng, scheduler, past, prefix, earlierRevision } = this.#options;
     const askedMs = scheduler.nowMs;
@@ -113,8 +113,8 @@ export class EtcdWatcher {
       (ending: EtcdEnding<SeenRange>) => {
         if (typeof ending !== 'string') {
           const { records } = ending;
-          // The first revision is that of version 0.
-          if (revision > 0) past.read(`${prefix}* of etcd`, { version: revision - 1, records }, askedMs);
+          // Revision 1 corresponds to version 0.
+          if (revision > 0) past.read(`${prefix}* (etcd)`, { version: revision - 1, records }, askedMs);
           return done(ending);
         }
         if (ending === 'compacted') past.gone(revision - 1);
@@ -123,7 +123,7 @@ export class EtcdWatcher {
     );
   }
 
-  /** Goes on behind all that it was told, at any server. */
+  /** Resumes the watch on a random server, after the last revision received. */
   #watch(): void {
     const { caller, prng, transcript, name } = this.#options;
     const { rpc, entrance } = caller.anyPort(prng);
@@ -131,7 +131,7 @@ export class EtcdWatcher {
     if (process === null || entrance === null) return this.#later(RETRY_MS, () => this.#watch());
     const from = this.log.through + 1;
     this.#events.length = 0;
-    transcript.add(`${name} watches from ${from} on at ${rpc.id}`);
+    transcript.add(`${name} watches from revision ${from} on server ${rpc.id}`);
     const stream = new WatchEnd(process, prng, entrance.principal, (response) => this.#told(response, end));
     const end = (next: () => void): void => {
       if (!stream.close()) return;
@@ -157,7 +157,7 @@ export class EtcdWatcher {
     });
   }
 
-  /** Now and then it asks how far the watch is, or leaves. */
+  /** Periodically requests a progress notification, or moves to another server. */
   #askLater(process: SimProcess, stream: WatchEnd, end: (next: () => void) => void): void {
     const { prng } = this.#options;
     process.after(prng.float() * PAUSE_MS_MAX, () => {
@@ -175,9 +175,9 @@ export class EtcdWatcher {
       const { through } = this.log;
       if (oldest <= through + 1)
         throw new SimFailure(
-          `a watch from ${through + 1} on ended, though all is there from ${oldest} on: ${response.cancel_reason}`,
+          `a watch from revision ${through + 1} was canceled, although revisions from ${oldest} on are retained: ${response.cancel_reason}`,
         );
-      // The present revision can be read in any case.
+      // The current revision is always readable.
       this.#options.past.gone(Math.min(oldest, revision) - 2);
       return end(() => this.#begin());
     }
@@ -206,7 +206,7 @@ function rangeOf({ header, kvs = [] }: Draft<ValueOf<typeof RangeResponse>>, rev
 
 type Told = (response: Draft<ValueOf<typeof WatchResponse>>) => void;
 
-/** The client's end of a stream of watches. Now and then the client is slow to take what it is told. */
+/** The client's end of a watch stream. It occasionally applies backpressure. */
 class WatchEnd implements Stream<ValueOf<typeof WatchResponse>> {
   readonly principal: Stream<unknown>['principal'];
   readonly #process: SimProcess;
@@ -232,11 +232,11 @@ class WatchEnd implements Stream<ValueOf<typeof WatchResponse>> {
     if (!this.isOver) this.#receiver?.received(request);
   }
 
-  /** Whether it was open. */
+  /** Closes the stream. Returns false if it was already closed. */
   close(): boolean {
     if (this.isOver) return false;
     this.isOver = true;
-    // Not inside of what the server does just now.
+    // Defer the call, so that it does not re-enter the server.
     this.#process.after(0, () => this.#receiver?.abandoned());
     return true;
   }
@@ -253,10 +253,10 @@ class WatchEnd implements Stream<ValueOf<typeof WatchResponse>> {
   }
 
   end(): void {
-    throw new SimFailure('a stream of watches ended by itself');
+    throw new SimFailure('a watch stream ended unexpectedly');
   }
 
   fail(error: Error): void {
-    throw new SimFailure(`a stream of watches failed: ${error.message}`);
+    throw new SimFailure(`a watch stream failed: ${error.message}`);
   }
 }

@@ -1,4 +1,4 @@
-/** Operations of histories as etcd's requests, and its answers as results of histories: a version is a revision there. */
+/** Converts history operations to etcd requests, and etcd responses to history results. Revisions serve as versions. */
 import type { Prng } from '../../../base/prng.ts';
 import { filled } from '../../../protocols/etcd/answers/calling.ts';
 import type { Draft, ValueOf } from '../../../protocols/etcd/wire/message.ts';
@@ -53,7 +53,7 @@ export const txnOf = ({ conditions = [], ifHeld = [], otherwise = [] }: KeyInvoc
   failure: otherwise.map(requestOf),
 });
 
-/** What a key was found as. */
+/** Converts a key-value pair, or its absence, to a read result. */
 export const found = (kv: Draft<ValueOf<typeof KeyValue>> | undefined): OperationResult =>
   kv === undefined
     ? { status: 'not-found' }
@@ -82,7 +82,7 @@ function resultOf(step: Invocation, response: Draft<ResponseOp>, revision: numbe
   }
 }
 
-/** `revision`: of the store, right behind the transaction. */
+/** Converts a transaction's response. `revision` is the store's revision just after the transaction. */
 export function txnResult(
   asked: KeyInvocation,
   { succeeded: held = false, responses = [] }: Draft<TxnResponse>,
@@ -94,12 +94,12 @@ export function txnResult(
 
 export interface TransactionDraws {
   readonly keys: readonly string[];
-  /** What somebody saw of a key last. */
+  /** Returns the last record of a key that any client saw. */
   readonly seen: (key: string) => SeenRecord | undefined;
   readonly value: () => string;
 }
 
-/** A transaction by chance, perhaps with others in it, which gives no key two values: etcd refuses that. */
+/** Draws a random, possibly nested transaction. It never writes a key twice, because etcd rejects that. */
 export function drawTransaction(prng: Prng, draws: TransactionDraws, depth = 2): Invocation {
   const { keys, seen } = draws;
   const anyKey = (): string => keys[prng.below(keys.length)] as string;

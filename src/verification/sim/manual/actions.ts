@@ -1,28 +1,31 @@
-/** What people can do to a simulated cluster by hand, as data: a run replays from its seed and the list of them. */
+/**
+ * The manual actions on a simulated cluster, with their fields. A run can be replayed from its seed and its
+ * list of actions.
+ */
 
 const kinds = {
-  /** The process is killed. */
+  /** Kills the process. */
   kill: ['server'],
   start: ['server'],
-  /** What was not synced may be gone. */
+  /** Cuts the power, so unsynced data may be lost. */
   'lose-power': ['server'],
-  /** The process stands still for so long, as in a long garbage collection. */
+  /** Suspends the process for `ms`, like a long garbage collection. */
   pause: ['server', 'ms'],
-  /** Nothing passes from one to the other. */
+  /** Blocks messages from `server` to `other`. */
   cut: ['server', 'other'],
   join: ['server', 'other'],
-  /** Nothing passes to and from the server. */
+  /** Blocks all messages to and from the server. */
   isolate: ['server'],
   rejoin: ['server'],
-  /** Messages from one to the other take longer by so much; 0: no longer. */
+  /** Delays messages from `server` to `other` by `ms`. 0 removes the delay. */
   'slow-link': ['server', 'other', 'ms'],
-  /** Every sync of the disk takes so long; 0: as in the beginning. */
+  /** Makes every disk sync take `ms`. 0 restores the original latency. */
   'slow-disk': ['server', 'ms'],
   'fill-disk': ['server'],
   'empty-disk': ['server'],
-  /** The wall clock jumps by so much. */
+  /** Moves the wall clock by `ms`. */
   'jump-clock': ['server', 'ms'],
-  /** A client asks this server. */
+  /** Sends a client request to the server. */
   put: ['server', 'key', 'value'],
   get: ['server', 'key'],
 } as const satisfies Record<string, readonly Field[]>;
@@ -39,7 +42,7 @@ export interface Action {
   readonly value?: string;
 }
 
-/** A deed, and when it was done: all events up to that moment had happened. */
+/** An action and its time. All events up to that time ran before the action. */
 export interface TimedAction extends Action {
   readonly atMs: number;
 }
@@ -49,18 +52,18 @@ const KEY_CHARACTERS_MAX = 40;
 const VALUE_CHARACTERS_MAX = 200;
 const MS_MAX = 86_400_000;
 
-/** In words: `812.5 put 3 x hello`. */
+/** Formats an action as text, such as `812.5 put 3 x hello`. */
 export function formatAction(deed: TimedAction): string {
   return [deed.atMs, deed.kind, ...kinds[deed.kind].map((field) => deed[field] ?? '')].join(' ');
 }
 
-/** What `formatAction` wrote; null if it is nothing that can be done to a cluster of so many servers. */
+/** Parses the output of `formatAction`. Returns null if the action is invalid for a cluster of this size. */
 export function parseAction(text: string, servers: number): TimedAction | null {
   const [time = '', kind = '', ...words] = text.split(' ');
   const atMs = Number(time);
   if (time === '' || !(atMs >= 0 && atMs <= MS_MAX) || !Object.hasOwn(kinds, kind)) return null;
   const fields: readonly Field[] = kinds[kind as ActionKind];
-  // The last one may hold spaces.
+  // The last field may contain spaces.
   const given = [...words.slice(0, fields.length - 1), words.slice(fields.length - 1).join(' ')];
   const entries = fields.map((field, at): [Field, string | number] => [
     field,

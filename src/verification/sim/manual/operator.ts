@@ -7,11 +7,11 @@ export interface HandOptions {
   readonly cluster: SimCluster;
   /** How clients reach the servers. */
   readonly way: ClientWay<SimServer>;
-  /** Called when something was changed at a server's machine that its process need not notice. */
+  /** Called after each action, since some change a server's machine without causing an event in its process. */
   readonly look: (server: SimServer) => void;
 }
 
-/** Does to a simulated cluster what people want to see done. */
+/** Applies a user's manual actions to a simulated cluster. */
 export class Operator {
   readonly #cluster: SimCluster;
   readonly #way: ClientWay<SimServer>;
@@ -35,7 +35,7 @@ export class Operator {
     const { id } = server;
     switch (kind) {
       case 'kill':
-        // Not of those that come back by themselves.
+        // Hold the server down so that it is not restarted automatically.
         this.#cluster.held.add(id);
         return server.crash();
       case 'start':
@@ -94,5 +94,5 @@ export class Operator {
 }
 
 const QUICK_SYNC_MS = 0.5;
-/** Who watches the way sees the answer. */
+/** Responses are ignored here. Observers of the client transport see them. */
 const ignore = (_answer: Answer): void => undefined;

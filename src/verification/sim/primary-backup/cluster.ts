@@ -22,7 +22,7 @@ const RESTART_MS_MAX = 300;
 
 type Machine = SimMachine<OpenParts>;
 
-/** The servers and view servers of one world and their network: every promise is checked after every event. */
+/** The servers, monitors and network of one primary-backup simulation. All invariants are checked after every event. */
 export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCluster<AnyMachine> {
   readonly network: SimNetwork;
   readonly servers: readonly PrimaryBackupMachine[];
@@ -33,7 +33,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
   readonly #prng: Prng;
   readonly #transcript: Transcript;
   readonly #invariants = new PrimaryBackupInvariants();
-  /** By index: the hash of the state there, as the first server that applied it had it. */
+  /** The state hash at each index, as computed by the first server that applied it. */
   readonly #states = new Map<
     number,
     { readonly view: number; readonly hash: string; readonly server: number }
@@ -74,7 +74,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     return { deaths: this.#deaths, views: this.views()?.view.number ?? 0 };
   }
 
-  /** The latest state of the view service that any running view server has applied. */
+  /** Returns the latest view state that any running monitor has applied. */
   views(): ViewState | null {
     const states = this.viewServers.flatMap(({ open }) => (open === null ? [] : [open.machine.state]));
     return states.reduce<ViewState | null>(
@@ -100,12 +100,12 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     const leader = kind === 'hand-over' ? this.leader() : null;
     if (leader === null) return null;
     leader.run(() => leader.open?.replica.handOver());
-    // It says so because it is about to stop.
+    // A primary hands over only when it is about to stop.
     this.#scheduler.schedule(this.#prng.below(RESTART_MS_MAX), () => leader.stop());
     return `by ${leader.id}`;
   }
 
-  /** A lost server may be the only one with the data: all are needed. */
+  /** Returns all machines, because any one of them may hold the only copy of the data. */
   core(): readonly AnyMachine[] {
     return this.machines;
   }
@@ -130,7 +130,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     }
   }
 
-  // What machines say.
+  // The MachineEvents interface.
 
   started(machine: Machine): void {
     if (!(machine instanceof PrimaryBackupMachine) || machine.open === null) return;
@@ -138,7 +138,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     const { term, lastIndex } = machine.promised;
     this.log(machine, `started in v${node.term} with log ${node.firstIndex}..${node.lastIndex}`);
     if (node.term < term || node.lastIndex < lastIndex)
-      this.fail(`server ${machine.id} forgot what was durable: v${term} last ${lastIndex}`);
+      this.fail(`server ${machine.id} lost durable state: v${term} last ${lastIndex}`);
     this.#guard(() => this.#invariants.restarted(node));
     this.#checkState(machine.id, machine.open.store.position, machine.open.machine.stateHash());
   }
@@ -154,7 +154,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
   }
 
   ended(machine: Machine, reason: string, ownAccord: boolean): void {
-    this.log(machine, `ended: ${reason}`);
+    this.log(machine, `exited: ${reason}`);
     if (!ownAccord) return;
     this.#deaths++;
     this.startAfter(machine, this.#prng.below(RESTART_MS_MAX));
@@ -170,7 +170,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
   }
 
   log(machine: Machine, text: string): void {
-    const name = machine instanceof ViewServerMachine ? 'view server' : 'server';
+    const name = machine instanceof ViewServerMachine ? 'monitor' : 'server';
     this.#transcript.add(`${name} ${machine.id}: ${text}`);
   }
 
@@ -181,17 +181,17 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
   /** The view service's state in one line. */
   describeViews(): string {
     const state = this.views();
-    return state === null
-      ? 'no view server'
-      : `${describeView(state.view)}${state.inSync ? ', in sync' : ''}`;
+    return state === null ? 'no monitor' : `${describeView(state.view)}${state.inSync ? ', in sync' : ''}`;
   }
 
-  /** Servers at the same operation hold the same state. */
+  /** Checks that all servers have the same state after the same operation. */
   #checkState(server: number, { index, term: view }: Position, hash: string): void {
     const known = this.#states.get(index);
     if (known === undefined) this.#states.set(index, { view, hash, server });
     else if (known.hash !== hash || known.view !== view)
-      this.fail(`server ${server} has another state at ${index}/${view} than server ${known.server} had`);
+      this.fail(
+        `the state of server ${server} at ${index}/${view} differs from that of server ${known.server}`,
+      );
   }
 
   #guard(check: () => void): void {

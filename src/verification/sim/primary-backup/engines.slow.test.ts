@@ -10,7 +10,7 @@ const stages = {
   'primary-backup': () => new PrimaryBackupStage(1, { servers: 1 }),
 };
 
-/** What a server has on its disk after it has served. */
+/** Returns the disk image of a server that has run the given engine. */
 function imageBy(engine: keyof typeof stages): Image {
   const stage = stages[engine]();
   stage.startAll();
@@ -23,7 +23,7 @@ for (const [engine, other] of [
   ['raft', 'primary-backup'],
   ['primary-backup', 'raft'],
 ] as const) {
-  test(`a folder of the engine ${engine} is refused by ${other}, which leaves it as it is`, () => {
+  test(`the ${other} engine rejects a ${engine} data directory and leaves it unchanged`, () => {
     const image = imageBy(engine);
     const stage = stages[other]();
     const disk = stage.servers[0]?.disk;

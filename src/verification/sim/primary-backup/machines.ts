@@ -14,7 +14,7 @@ import { plainPasswords } from '../access/plain-passwords.ts';
 const FOLDER = 'data';
 
 export interface PrimaryBackupMachineOptions extends MachineOptions<SimMachine<OpenParts>> {
-  /** The ids of all servers, and of all view servers, on the network. */
+  /** The network IDs of all servers and all monitors. */
   readonly serverIds: readonly number[];
   readonly viewServerIds: readonly number[];
   readonly timings: PrimaryBackupTimings;
@@ -34,7 +34,7 @@ export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMa
     return this.open === null ? null : this.#service;
   }
 
-  /** Whether it believes to be the primary. */
+  /** Whether this server believes that it is the primary. */
   get leads(): boolean {
     return !this.isStopping && this.open?.replica.isLeader === true;
   }
@@ -64,7 +64,7 @@ export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMa
   }
 }
 
-/** One server of the view service. */
+/** One monitor (a server of the view service). */
 export class ViewServerMachine extends SimMachine<OpenViewServer> {
   readonly #options: PrimaryBackupMachineOptions;
 

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { runSeeds } from '../run-seeds.test-support.ts';
 import { runPrimaryBackupWorld } from './world.ts';
 
-/** `KVRAFT_SEEDS` asks for more worlds. */
+/** Set `KVRAFT_SEEDS` to run more simulations. */
 const SEEDS = Number(process.env['KVRAFT_SEEDS'] ?? (process.env['KVRAFT_TEST_FULL'] === '1' ? 2_000 : 12));
 const SEEDS_RUN_TWICE = 2;
 
-test(`${SEEDS} worlds of primary, backup and view servers full of faults keep every promise`, () => {
+test(`${SEEDS} primary-backup simulations with random faults pass all checks`, () => {
   runSeeds(SEEDS, (seed) => runPrimaryBackupWorld(seed));
 });
 

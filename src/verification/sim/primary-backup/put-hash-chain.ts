@@ -12,7 +12,7 @@ interface Call {
   readonly old: string;
 }
 
-/** The decimal text of the 32-bit FNV-1a hash, as the specification of put-hash has it. */
+/** Returns the 32-bit FNV-1a hash in decimal, as put-hash specifies. */
 function fnv1a(text: string): string {
   let hash = 0x811c9dc5;
   for (const byte of Buffer.from(text)) hash = Math.imul(hash ^ byte, 0x01000193);
@@ -20,13 +20,13 @@ function fnv1a(text: string): string {
 }
 
 /**
- * Clients hash values into one key, while primaries and backups die. Each reply is the value before, so the replies
- * form one chain from the empty value to the last: a call that was lost or executed twice breaks it.
+ * Clients hash values into one key while primaries and backups die. Each reply is the previous value, so the
+ * replies form a chain from the empty value to the final one. A lost or duplicated call breaks the chain.
  */
 export function putHashChain(stage: PrimaryBackupStage): void {
   const { primary, backup, spare } = stage.pair();
   const calls: Call[] = [];
-  // It works for the clients and stays: it is told how every call ended.
+  // The clients use the spare, which never crashes, so the outcome of every call is known.
   for (let client = 0; client < CLIENTS; client++) callOn(stage, spare, calls, { client, number: 1 });
   for (const [i, victim] of [primary, backup, primary].entries()) {
     stage.until('calls are answered', () => calls.length >= (CLIENTS * CALLS * (i + 1)) / 5);
@@ -38,9 +38,9 @@ export function putHashChain(stage: PrimaryBackupStage): void {
   check(calls, read(stage, spare));
 }
 
-/** Not as a client whose history is checked: that would not know of the calls. */
+/** Reads the key outside the recorded history, which does not contain the put-hash calls. */
 function read(stage: PrimaryBackupStage, { service, process }: PrimaryBackupMachine): string {
-  if (service === null || process === null) throw new SimFailure('the server of the clients stays');
+  if (service === null || process === null) throw new SimFailure("the clients' server is down");
   let value: string | null = null;
   process.run(() =>
     service.read(service.self, process.clock.monotonicMs() + stage.world.requestTimeoutMs, (view) => {
@@ -58,7 +58,7 @@ function callOn(
   { client, number }: { readonly client: number; readonly number: number },
 ): void {
   const { service, process } = server;
-  if (service === null || process === null) throw new SimFailure('the server of the clients stays');
+  if (service === null || process === null) throw new SimFailure("the clients' server is down");
   const value = `${client}.${number};`;
   const deadlineMs = process.clock.monotonicMs() + stage.world.requestTimeoutMs;
   process.run(() =>
@@ -80,13 +80,13 @@ function callOn(
 
 function check(calls: readonly Call[], last: string): void {
   const byOld = new Map(calls.map((call) => [call.old, call]));
-  if (byOld.size !== calls.length) throw new SimFailure('two calls found the same value');
+  if (byOld.size !== calls.length) throw new SimFailure('two calls returned the same value');
   let value = '';
   for (let i = 0; i < calls.length; i++) {
     const call = byOld.get(value);
     if (call === undefined)
-      throw new SimFailure(`nobody was told ${value}: the chain breaks after ${i} calls`);
+      throw new SimFailure(`no call returned ${value}: the chain breaks after ${i} calls`);
     value = fnv1a(value + call.value);
   }
-  if (value !== last) throw new SimFailure(`the replies add up to ${value}, the key holds ${last}`);
+  if (value !== last) throw new SimFailure(`the replies hash to ${value}, but the key holds ${last}`);
 }

@@ -5,10 +5,10 @@ import { primaryBackupSabotages } from './sabotages.test-support.ts';
 
 for (const sabotage of primaryBackupSabotages) {
   const { name, seedsMax } = sabotage;
-  test(`found within ${seedsMax} seeds: ${name}`, (context) => {
+  test(`detected within ${seedsMax} seeds: ${name}`, (context) => {
     const found = find(sabotage);
-    assert.ok(found !== null, 'the simulator finds nothing');
+    assert.ok(found !== null, 'the simulator did not detect the bug');
     context.diagnostic(`seed ${found.seed}: ${found.failure}`);
-    assert.equal(play(sabotage, found.seed), null, 'the same seed is clean without it');
+    assert.equal(play(sabotage, found.seed), null, 'the same seed passes without the bug');
   });
 }

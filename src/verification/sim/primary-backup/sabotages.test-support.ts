@@ -24,14 +24,14 @@ const inWorld =
   (seed: number): string | null =>
     runPrimaryBackupWorld(seed, { world: { ...world, ...more, seed } }).failure;
 
-/** A view service that makes every view that its leading view server wants, whatever the rules of succession say. */
+/** Patches the view service to accept any view that `change` proposes, ignoring the rules of succession. */
 function lawless(change: (service: ViewService, state: ViewState) => ReturnType<ViewService['next']>): Undo {
   let isAsked = false;
   return all(
     patch(ViewService.prototype, 'next', (next) => {
       return function (this: ViewService, state) {
         const lawful = next.call(this, state);
-        // What is waited for is told from what would come next.
+        // `waiting` calls `next`, so guard against recursion.
         if (lawful !== null || isAsked) return lawful;
         isAsked = true;
         const command = change(this, state);
@@ -51,7 +51,7 @@ function lawless(change: (service: ViewService, state: ViewState) => ReturnType<
   );
 }
 
-/** The lives that each service has heard, whoever they are. */
+/** Records the latest incarnation of every server that has pinged each view service. */
 function rememberLives(): { undo: Undo; of: (service: ViewService) => Map<MemberId, Incarnation> } {
   const lives = new WeakMap<ViewService, Map<MemberId, Incarnation>>();
   const of = (service: ViewService): Map<MemberId, Incarnation> => {
@@ -68,7 +68,7 @@ function rememberLives(): { undo: Undo; of: (service: ViewService) => Map<Member
   return { undo, of };
 }
 
-/** Faults in the primary/backup engine and its view service. */
+/** Bugs injected into the primary-backup engine and its view service, which the simulator must detect. */
 export const primaryBackupSabotages: readonly Sabotage[] = [
   {
     name: 'reply before the backup has accepted',
@@ -142,7 +142,7 @@ export const primaryBackupSabotages: readonly Sabotage[] = [
       lawless((service, state) => {
         const { view } = state;
         if (view.primary === null || service.waiting(state) === '') return null;
-        // As if it had come: whoever is next to the primary that never said so takes its place.
+        // Promote the backup as if the primary had acknowledged the view.
         const { backup } = view;
         if (backup === null || !service.servers().includes(backup.server)) return null;
         return { command: 'change', after: view.number, primary: backup, backup: null };

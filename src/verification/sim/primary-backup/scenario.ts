@@ -1,10 +1,10 @@
 import type { PrimaryBackupStage } from './stage.ts';
 import type { PrimaryBackupWorldOptions } from './world-options.ts';
 
-/** A story of faults that servers and view servers must come through. */
+/** A scripted sequence of faults that the servers and monitors must survive. */
 export interface PrimaryBackupScenario {
   readonly name: string;
-  /** What it shows, in a sentence. */
+  /** A one-sentence description of what the scenario checks. */
   readonly about: string;
   readonly options?: Partial<PrimaryBackupWorldOptions>;
   readonly play: (stage: PrimaryBackupStage) => void;

@@ -8,10 +8,10 @@ function primaryDies(stage: PrimaryBackupStage): void {
   const load = stage.clients.append({ clients: 3 });
   load.progress(20);
   primary.crash();
-  stage.until('the backup leads', () => stage.leader() === backup);
+  stage.until('the backup becomes the primary', () => stage.leader() === backup);
   load.progress(20);
   stage.until(
-    'the spare stepped in',
+    'the spare becomes the backup',
     () => stage.views.view.backup?.server === spare.id && stage.views.inSync,
   );
 }
@@ -22,9 +22,9 @@ function backupDies(stage: PrimaryBackupStage): void {
   load.progress(20);
   backup.crash();
   load.progress(20);
-  stage.expect(stage.leader() === primary, 'the primary stays');
+  stage.expect(stage.leader() === primary, 'the primary is unchanged');
   stage.until(
-    'the spare stepped in',
+    'the spare becomes the backup',
     () => stage.views.view.backup?.server === spare.id && stage.views.inSync,
   );
 }
@@ -49,8 +49,8 @@ function restartsAtOnce(stage: PrimaryBackupStage): void {
   const number = stage.viewNumber;
   primary.crash();
   primary.start();
-  stage.until('the backup leads', () => stage.leader() === backup);
-  stage.expect(stage.viewNumber === number + 1, 'the one that restarted has lost its place');
+  stage.until('the backup becomes the primary', () => stage.leader() === backup);
+  stage.expect(stage.viewNumber === number + 1, 'the restarted primary is replaced in the next view');
   load.progress(20);
 }
 
@@ -69,7 +69,7 @@ function bothRestart(stage: PrimaryBackupStage): void {
   }
 }
 
-/** Neither is missed at once, and only one of them comes back: either holds all that was answered. */
+/** Both servers die before either is missed, and only one restarts. Either one has all acknowledged writes. */
 function oneOfBothReturns(stage: PrimaryBackupStage): void {
   const load = stage.clients.append({ clients: 3 });
   for (let round = 0; round < 6; round++) {
@@ -88,7 +88,7 @@ function oneOfBothReturns(stage: PrimaryBackupStage): void {
   }
 }
 
-/** The promoted backup dies before it acknowledged its view: it may have answered, and nobody else knows what. */
+/** The promoted backup dies before acknowledging its view. It may have acknowledged writes that no other server has. */
 function diesUnacknowledged(stage: PrimaryBackupStage): void {
   const { clients } = stage;
   const { primary, backup } = stage.pair();
@@ -98,20 +98,22 @@ function diesUnacknowledged(stage: PrimaryBackupStage): void {
     (message, from) => message.type === 'Ping' && from === backup.id && message.acknowledged > number,
   );
   primary.crash();
-  stage.until('the backup leads', () => backup.leads && stage.viewNumber === number + 1);
+  stage.until('the backup becomes the primary', () => backup.leads && stage.viewNumber === number + 1);
   clients.mustCall('c', backup, { kind: 'append', key: 'k', value: 'b;' });
   backup.crash();
   release('drop');
   primary.start();
   stage.run(1_000);
-  stage.expect(stage.viewNumber === number + 1, 'no view follows');
-  stage.expect(/died before it acknowledged/.test(stage.waiting), 'the service says so');
+  stage.expect(stage.viewNumber === number + 1, 'the view does not change');
+  stage.expect(/died before it acknowledged/.test(stage.waiting), 'the view service reports the reason');
   backup.start();
   const value = clients.mustCall('c', stage.leader([backup]), { kind: 'get', key: 'k' }).value;
-  stage.expect(value === 'a;b;', 'it comes back with what it answered');
+  stage.expect(value === 'a;b;', 'the restarted primary has all acknowledged writes');
 }
 
-/** The first operation of a view bears the stamp of the one before, which is old: nobody is to count on from there. */
+/**
+ * The first operation of a view repeats the previous, possibly old timestamp. Log time must not resume from that value.
+ */
 function diesAfterRest(stage: PrimaryBackupStage): void {
   const { primary, backup, spare } = stage.pair();
   const timeAt = ({ open }: PrimaryBackupMachine): number => open?.replica.status().logTimeMs ?? 0;
@@ -120,42 +122,42 @@ function diesAfterRest(stage: PrimaryBackupStage): void {
   const restedMs = timeAt(primary);
   backup.crash();
   stage.until(
-    'the spare stepped in',
+    'the spare becomes the backup',
     () => stage.views.view.backup?.server === spare.id && stage.views.inSync,
   );
   primary.crash();
-  stage.expect(timeAt(stage.leader([spare])) >= restedMs, 'the time of the cluster went on');
+  stage.expect(timeAt(stage.leader([spare])) >= restedMs, 'log time includes the idle period');
 }
 
-/** Servers die, one after the other and together. */
+/** Scenarios in which servers die, one at a time or together. */
 export const deathScenarios: readonly PrimaryBackupScenario[] = [
-  { name: 'PrimaryDies', about: 'the backup takes over with all that was answered', play: primaryDies },
-  { name: 'BackupDies', about: 'the primary goes on, and a spare steps in', play: backupDies },
+  { name: 'PrimaryDies', about: 'the backup takes over with all acknowledged writes', play: primaryDies },
+  { name: 'BackupDies', about: 'the primary continues, and a spare replaces the backup', play: backupDies },
   { name: 'BothDieInTurn', about: 'primary and backup die in turn, six times', play: bothInTurn },
   {
     name: 'PrimaryRestartsAtOnce',
-    about: 'a primary that restarts before anybody missed it has lost its place',
+    about: 'a primary that restarts before it is declared dead is replaced',
     play: restartsAtOnce,
   },
   {
     name: 'BothRestart',
-    about: 'both copies lose power at once and come back: nothing that was answered is lost',
+    about: 'primary and backup lose power together and restart without losing acknowledged writes',
     play: bothRestart,
   },
   {
     name: 'OneOfBothReturns',
-    about: 'both copies die at once and one comes back, whichever: it goes on with all that was answered',
+    about: 'primary and backup die together, and either one can resume alone with all acknowledged writes',
     play: oneOfBothReturns,
   },
   {
     name: 'PrimaryDiesUnacknowledged',
-    about: 'no view follows one whose primary died before it acknowledged it, until that comes back',
+    about: 'if the primary dies before acknowledging its view, the view does not change until it returns',
     play: diesUnacknowledged,
   },
   {
     name: 'PrimaryDiesAfterRest',
-    about: 'the time in which nobody wrote counts, though the primary dies right after a change of the view',
-    // Else the others are told the time soon enough by chance.
+    about: 'log time includes an idle period, even if the primary dies right after a view change',
+    // With a shorter timeout, the other servers would happen to learn the log time early enough.
     options: { replica: { ...SMALL_LOG, electionTimeoutMs: 20_000 } },
     play: diesAfterRest,
   },

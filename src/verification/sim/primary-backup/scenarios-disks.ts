@@ -1,7 +1,7 @@
 import type { PrimaryBackupScenario } from './scenario.ts';
 import type { PrimaryBackupStage } from './stage.ts';
 
-/** Of the primary, then of a backup. */
+/** Fills the primary's disk, then a backup's. */
 function oneDiskIsFull(stage: PrimaryBackupStage): void {
   const load = stage.clients.append({ clients: 3, padding: 500 });
   for (const place of ['primary', 'backup'] as const) {
@@ -11,7 +11,7 @@ function oneDiskIsFull(stage: PrimaryBackupStage): void {
     const { primary, backup } = stage.views.view;
     stage.expect(![primary?.server, backup?.server].includes(full.id), `the ${place} is replaced`);
     full.disk.capacityBytes = Infinity;
-    stage.until('it takes changes again', () => full.open?.replica.status().refusal === '');
+    stage.until('the server accepts writes again', () => full.open?.replica.status().refusal === '');
   }
 }
 
@@ -27,25 +27,25 @@ function allDisksAreFull(stage: PrimaryBackupStage): void {
   clients.mustCall('c', primary, write);
   tell(new Error('the disk is full'));
   stage.run(1_000);
-  stage.expect(!clients.call('c', primary, write).ok, 'no write is taken');
-  stage.expect(clients.mustCall('c', backup, get).value === 'a;', 'reads go on');
-  stage.expect(stage.viewNumber === number, 'no view follows: nothing would be gained');
+  stage.expect(!clients.call('c', primary, write).ok, 'writes are rejected');
+  stage.expect(clients.mustCall('c', backup, get).value === 'a;', 'reads still succeed');
+  stage.expect(stage.viewNumber === number, 'the view does not change, since that would not help');
   primary.crash();
   stage.expect(clients.mustCall('c', stage.leader([backup]), get).value === 'a;', 'the backup takes over');
   tell(null);
   clients.mustCall('c', backup, write);
 }
 
-/** Disks without room. */
+/** Scenarios with full disks. */
 export const diskScenarios: readonly PrimaryBackupScenario[] = [
   {
     name: 'OneDiskIsFull',
-    about: 'a primary or backup without room is replaced, and writes go on',
+    about: 'a primary or backup with a full disk is replaced, and writes continue',
     play: oneDiskIsFull,
   },
   {
     name: 'AllDisksAreFull',
-    about: 'where no server has room the pair stays, reads go on, and the backup can still take over',
+    about: 'when all disks are full, the view stays, reads continue, and the backup can still take over',
     options: { servers: 2 },
     play: allDisksAreFull,
   },

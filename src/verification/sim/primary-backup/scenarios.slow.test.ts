@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { primaryBackupScenarios, runPrimaryBackupScenario } from './scenarios.ts';
 
-/** The fixed sample is small: `npm run test:full` plays more. */
+/** The default sample is small. `npm run test:full` runs more seeds. */
 const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 100 : 1;
 
 for (const scenario of primaryBackupScenarios) {

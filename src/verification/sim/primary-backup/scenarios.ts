@@ -19,19 +19,19 @@ function cutFromViewServers(stage: PrimaryBackupStage): void {
   const { primary, backup } = stage.pair();
   clients.mustCall('c', primary, append('old;'));
   stage.cut(primary, ...stage.viewServers);
-  // It still reaches its backup: until that hears of its promotion, the two go on together.
+  // The primary still reaches its backup, so the pair keeps working until the backup learns of its promotion.
   clients.mustCall('c', primary, append('both;'));
   stage.until('the backup is promoted', () => stage.views.view.primary?.server === backup.id);
-  stage.until('it knows', () => backup.leads);
+  stage.until('the backup learns of its promotion', () => backup.leads);
   const refused: string[] = [];
   clients.send('d', primary, get, (answer) =>
     refused.push(answer.ok ? (answer.result.value ?? '') : answer.code),
   );
   clients.mustCall('c', backup, append('new;'));
-  stage.until('the old one has answered', () => refused.length > 0);
-  stage.expect(refused[0] !== 'old;both;', 'the old primary does not answer from what it has');
+  stage.until('the old primary replies', () => refused.length > 0);
+  stage.expect(refused[0] !== 'old;both;', 'the old primary does not serve a stale read');
   stage.heal();
-  stage.expect(clients.mustCall('c', primary, get).value === 'old;both;new;', 'all three are there');
+  stage.expect(clients.mustCall('c', primary, get).value === 'old;both;new;', 'all three writes are present');
 }
 
 function cutFromBackup(stage: PrimaryBackupStage): void {
@@ -39,33 +39,33 @@ function cutFromBackup(stage: PrimaryBackupStage): void {
   const { primary, backup, spare } = stage.pair();
   stage.cut(primary, backup);
   clients.mustCall('c', primary, append('a;'));
-  stage.expect(stage.views.view.primary?.server === primary.id, 'the primary stays');
+  stage.expect(stage.views.view.primary?.server === primary.id, 'the primary is unchanged');
   stage.until('the spare is the backup', () => stage.views.view.backup?.server === spare.id);
-  stage.until('it is in sync', () => stage.views.inSync);
+  stage.until('the new backup is in sync', () => stage.views.inSync);
   clients.mustCall('c', primary, append('b;'));
 }
 
-/** It is cut off from everybody but its clients, and does not hear that it was replaced. */
+/** The primary is cut off from all but its clients, and does not learn that it was replaced. */
 function deposedStillAsked(stage: PrimaryBackupStage): void {
   const { clients } = stage;
   const { primary: old, backup } = stage.pair();
   clients.mustCall('c', old, append('a;'));
   stage.partition([old], [...stage.others(old), ...stage.viewServers]);
-  stage.until('the backup leads', () => backup.leads);
+  stage.until('the backup becomes the primary', () => backup.leads);
   clients.mustCall('c', backup, append('b;'));
   const answers: boolean[] = [];
   for (let i = 0; i < 5; i++) {
     clients.send(`r${i}`, old, get, ({ ok }) => answers.push(ok));
     clients.send(`w${i}`, old, append(`w${i};`), ({ ok }) => answers.push(ok));
   }
-  stage.until('all have been told', () => answers.length === 10);
-  stage.expect(!answers.includes(true), 'a replaced primary answers nothing');
+  stage.until('all requests complete', () => answers.length === 10);
+  stage.expect(!answers.includes(true), 'no request to a deposed primary succeeds');
 }
 
 function transferIncomplete(stage: PrimaryBackupStage): void {
   const { clients } = stage;
   const { primary, backup, spare } = stage.pair();
-  // The spare follows, too: it is not to have anything.
+  // The spare also replicates, so crash it to keep it from getting the data.
   spare.crash();
   backup.crash();
   stage.until('the primary is alone', () => stage.views.view.backup === null);
@@ -77,33 +77,33 @@ function transferIncomplete(stage: PrimaryBackupStage): void {
   clients.mustCall('c', primary, append('still alone;'));
   primary.crash();
   stage.run(1_000);
-  stage.expect(stage.views.view.primary?.server === primary.id, 'nobody takes its place');
+  stage.expect(stage.views.view.primary?.server === primary.id, 'the primary is not replaced');
   stage.expect(
     /only server \d+ has the acknowledged writes/.test(stage.waiting),
-    'the service says what it waits for',
+    'the view service reports what it is waiting for',
   );
   release('deliver');
   primary.start();
   const value = clients.mustCall('c', stage.leader(), get).value;
-  stage.expect(value === 'alone;still alone;', 'nothing is lost');
+  stage.expect(value === 'alone;still alone;', 'no write is lost');
 }
 
 function serviceDown(stage: PrimaryBackupStage): void {
   const { clients } = stage;
   const { primary, backup, spare } = stage.pair();
-  // Only the view service can tell it whom to ask.
+  // The spare can learn the primary's identity only from the view service.
   stage.until('the spare knows the view', () => spare.open?.replica.node.term === stage.viewNumber);
   for (const viewServer of stage.viewServers) viewServer.crash();
   stage.run(2_000);
   clients.mustCall('c', primary, append('a;'));
-  stage.expect(clients.mustCall('c', spare, get).value === 'a;', 'clients are served by all');
+  stage.expect(clients.mustCall('c', spare, get).value === 'a;', 'all servers still serve clients');
   primary.crash();
   const answer = clients.call('c', backup, append('b;'));
-  stage.expect(!answer.ok, 'without the primary nothing is answered');
-  stage.expect(!clients.call('c', backup, get).ok, 'nor read');
+  stage.expect(!answer.ok, 'writes fail without the primary');
+  stage.expect(!clients.call('c', backup, get).ok, 'reads fail without the primary');
   for (const viewServer of stage.viewServers) viewServer.start();
   const value = clients.mustCall('c', stage.leader([backup]), get).value ?? '';
-  stage.expect(value.startsWith('a;'), 'what was answered is there');
+  stage.expect(value.startsWith('a;'), 'the acknowledged write is present');
 }
 
 function serviceDownBackupDies(stage: PrimaryBackupStage): void {
@@ -113,16 +113,16 @@ function serviceDownBackupDies(stage: PrimaryBackupStage): void {
   for (const viewServer of stage.viewServers) viewServer.crash();
   backup.crash();
   for (const server of [primary, spare]) {
-    stage.expect(!clients.call('c', server, get).ok, 'the primary confirms no read alone');
-    stage.expect(!clients.call('c', server, append('b;')).ok, 'nor answers a write');
+    stage.expect(!clients.call('c', server, get).ok, 'reads fail without the backup');
+    stage.expect(!clients.call('c', server, append('b;')).ok, 'writes fail without the backup');
   }
   for (const viewServer of stage.viewServers) viewServer.start();
-  stage.until('the spare stepped in', () => stage.views.view.backup?.server === spare.id);
+  stage.until('the spare becomes the backup', () => stage.views.view.backup?.server === spare.id);
   const value = clients.mustCall('c', primary, get).value ?? '';
-  stage.expect(value.startsWith('a;'), 'what was answered is there');
+  stage.expect(value.startsWith('a;'), 'the acknowledged write is present');
 }
 
-/** The old primary's operations reach its backup late, and twice, when that leads already. */
+/** The old primary's operations reach its backup late, and twice, after the backup has been promoted. */
 function delayedForwards(stage: PrimaryBackupStage): void {
   const { clients } = stage;
   const { primary: old, backup } = stage.pair();
@@ -138,15 +138,21 @@ function delayedForwards(stage: PrimaryBackupStage): void {
   clients.send('c', old, append('late;'), () => undefined);
   stage.run(20);
   stage.cut(old, ...stage.viewServers);
-  stage.until('the backup leads', () => backup.leads);
+  stage.until('the backup becomes the primary', () => backup.leads);
   clients.mustCall('d', backup, append('b;'));
   release('deliver');
   for (const again of late) again();
   stage.run(200);
-  stage.expect(clients.mustCall('d', backup, get).value?.startsWith('a;b;') === true, 'it was refused');
+  stage.expect(
+    clients.mustCall('d', backup, get).value?.startsWith('a;b;') === true,
+    'the late operation was rejected',
+  );
 }
 
-/** A server forwards; the backup accepts; the primary dies before it tells; the server sends again, to the next one. */
+/**
+ * A server forwards a write, the backup accepts it, and the primary dies before replying. The server then
+ * retries on the next primary.
+ */
 function retryReachesNext(stage: PrimaryBackupStage): void {
   const { clients } = stage;
   const { primary, backup, spare } = stage.pair();
@@ -160,12 +166,12 @@ function retryReachesNext(stage: PrimaryBackupStage): void {
   );
   let isAnswered = false;
   clients.send('c', spare, append('b;'), ({ ok }) => (isAnswered = ok));
-  stage.until('the backup has it', () => (backup.open?.wal.durableIndex ?? 0) > before);
+  stage.until('the backup has the write', () => (backup.open?.wal.durableIndex ?? 0) > before);
   primary.crash();
   spareIsDeaf('drop');
   release('drop');
-  stage.until('the client is answered', () => isAnswered);
-  stage.expect(clients.mustCall('c', spare, get).value === 'a;b;', 'it was executed once');
+  stage.until('the client gets its reply', () => isAnswered);
+  stage.expect(clients.mustCall('c', spare, get).value === 'a;b;', 'the write was executed once');
 }
 
 function transferRestarts(stage: PrimaryBackupStage): void {
@@ -192,12 +198,12 @@ function transferRestarts(stage: PrimaryBackupStage): void {
   load.progress(10);
   const arrivesAgain = chunks(backup);
   backup.start();
-  stage.until('another one has begun', arrivesAgain);
+  stage.until('a second transfer has begun', arrivesAgain);
   primary.crash();
   primary.start();
   stage.until('primary and backup are in sync', () => stage.views.inSync);
   load.progress(20);
-  stage.expect(stage.pair().primary === primary, 'who holds the data is the primary');
+  stage.expect(stage.pair().primary === primary, 'the server with the data is the primary');
 }
 
 function viewServerDies(stage: PrimaryBackupStage): void {
@@ -210,22 +216,23 @@ function viewServerDies(stage: PrimaryBackupStage): void {
     const leading = viewServers.find(({ leads }) => leads);
     leading?.crash();
     load.progress(30);
-    stage.until('another view server leads', () => viewServers.some(({ leads }) => leads));
+    stage.until('another monitor is elected', () => viewServers.some(({ leads }) => leads));
     load.progress(30);
     leading?.start();
     stage.run(500);
   }
-  stage.expect(stage.viewNumber === number, 'no view changed for that');
+  stage.expect(stage.viewNumber === number, 'the view is unchanged');
 }
 
-/** The only view server comes back with an empty disk, and is another view service. */
+/** The only monitor restarts with an empty disk, and so forms a different view service. */
 function viewServerLosesData(stage: PrimaryBackupStage): void {
   const { clients, network, servers } = stage;
   const { primary, backup, spare } = stage.pair();
-  // Nobody else could tell it, later.
+  // The spare cannot learn the view from any other server later.
   stage.until('the spare knows the view', () => spare.open?.replica.status().term === stage.viewNumber);
   const viewServer = stage.viewServers[0] as ViewServerMachine;
-  // Connections are made before it has founded its own cluster, and stay: what it says then comes through.
+  // The monitor connects before it has bootstrapped its own cluster. The connections stay open, so its later
+  // messages arrive.
   const { onDelivery } = network;
   network.onDelivery = (from, to, message, checksum) => {
     onDelivery(from, to, message, checksum);
@@ -236,29 +243,32 @@ function viewServerLosesData(stage: PrimaryBackupStage): void {
   viewServer.disk.wipe();
   Object.assign(viewServer.disk.faults, { syncMsMin: 20, syncMsMax: 20 });
   viewServer.start();
-  stage.until('it asks for its data', () => /knows view .* the view service knows none/.test(stage.waiting));
+  stage.until('the monitor reports its missing data', () =>
+    /knows view .* the view service knows none/.test(stage.waiting),
+  );
   stage.run(100);
   clients.mustCall('c', primary, append('a;'));
-  stage.expect(clients.mustCall('c', backup, get).value === 'a;', 'clients notice nothing');
+  stage.expect(clients.mustCall('c', backup, get).value === 'a;', 'clients are unaffected');
 }
 
-/** The faults that the engine is to come through, one by one. */
+/** All primary-backup scenarios. */
 export const primaryBackupScenarios: readonly PrimaryBackupScenario[] = [
   ...deathScenarios,
   ...diskScenarios,
   {
     name: 'PrimaryCutOffFromMonitors',
-    about: 'a primary that reaches its backup but not the view service is replaced, and answers nothing old',
+    about:
+      'a primary that reaches its backup but not the view service is replaced, and serves no stale reads',
     play: cutFromViewServers,
   },
   {
     name: 'PrimaryCutOffFromBackup',
-    about: 'a backup that its primary cannot reach is replaced, though the view service hears it',
+    about: 'a backup that its primary cannot reach is replaced, even though the view service can reach it',
     play: cutFromBackup,
   },
   {
     name: 'DeposedPrimaryIsAsked',
-    about: 'a primary that has not heard that it was replaced answers no client',
+    about: 'a primary that does not know that it was replaced completes no request',
     play: deposedStillAsked,
   },
   {
@@ -268,51 +278,51 @@ export const primaryBackupScenarios: readonly PrimaryBackupScenario[] = [
   },
   {
     name: 'ViewServiceDown',
-    about: 'without monitors clients are served until a copy dies, then nothing wrong is answered',
+    about: 'without monitors, clients are served until the primary dies, and requests then fail safely',
     play: serviceDown,
   },
   {
     name: 'ViewServiceDownBackupDies',
     about:
-      'without view servers a primary whose backup died answers nothing, until another backup is appointed',
+      'without monitors, a primary whose backup died completes no request until a new backup is appointed',
     play: serviceDownBackupDies,
   },
   {
     name: 'DelayedForwards',
-    about: 'operations of a former primary that come late, and twice, are refused',
+    about: 'late and duplicated operations from a former primary are rejected',
     play: delayedForwards,
   },
   {
     name: 'RetryReachesNextPrimary',
-    about: 'an operation that is sent again to the next primary is executed once',
+    about: 'an operation that is retried on the next primary is executed once',
     play: retryReachesNext,
   },
   {
     name: 'TransferRestarts',
-    about: 'the transfer of the state begins anew when either end dies, with operations going on',
+    about: 'a state transfer restarts when either end dies, while writes continue',
     options: { replica: { ...SMALL_LOG }, segmentBytes: 65_536 },
     play: transferRestarts,
   },
   {
     name: 'LeadingMonitorDies',
-    about: 'the death of the leading monitor changes no view and holds nobody up',
+    about: 'losing the leading monitor changes no view and blocks no client',
     options: { viewServers: 3 },
     play: viewServerDies,
   },
   {
     name: 'MonitorLosesItsData',
-    about: 'servers go on when the only monitor has lost its data and founds another cluster',
+    about: 'servers keep working when the only monitor loses its data and bootstraps a new cluster',
     play: viewServerLosesData,
   },
   {
     name: 'PutHashChain',
-    about: 'a chain of put-hash calls shows that each took effect once, over deaths of primaries and backups',
+    about: 'a chain of put-hash calls shows that each took effect once while primaries and backups died',
     options: { requestTimeoutMs: 20_000, clientTimeoutMs: 30_000 },
     play: putHashChain,
   },
   {
     name: 'PutHashChainUnreliable',
-    about: 'the same while messages are lost, repeated and reordered',
+    about: 'each put-hash call takes effect once while messages are also lost, duplicated and reordered',
     options: { requestTimeoutMs: 20_000, clientTimeoutMs: 30_000, network: UNRELIABLE_NETWORK },
     play: putHashChain,
   },

@@ -6,7 +6,7 @@ import { PrimaryBackupCluster } from './cluster.ts';
 import type { AnyMachine, ViewServerMachine, PrimaryBackupMachine } from './machines.ts';
 import type { PrimaryBackupWorldOptions } from './world-options.ts';
 
-/** A simulated cluster of the primary/backup engine that a scenario tells what to do. */
+/** A simulated primary-backup cluster that a scenario controls. */
 export class PrimaryBackupStage extends AnyStage<AnyMachine, PrimaryBackupMachine, PrimaryBackupCluster> {
   constructor(
     seed: number,
@@ -32,10 +32,10 @@ export class PrimaryBackupStage extends AnyStage<AnyMachine, PrimaryBackupMachin
     return this.views.view.number;
   }
 
-  /** Waits for a primary among the servers whose view is the last one and acknowledged. */
+  /** Waits until one of the given servers is the primary of the latest view and has acknowledged it. */
   leader(among: readonly PrimaryBackupMachine[] = this.servers): PrimaryBackupMachine {
     let found: PrimaryBackupMachine | undefined;
-    this.until('a primary', () => {
+    this.until('there is a primary', () => {
       found = among.find(({ id, leads }) => leads && id === this.views.view.primary?.server);
       return found !== undefined && isAcknowledged(this.views);
     });
@@ -52,13 +52,13 @@ export class PrimaryBackupStage extends AnyStage<AnyMachine, PrimaryBackupMachin
     return { primary, backup, spare };
   }
 
-  /** What the leading view server says to whoever asks why nothing happens. */
+  /** The leading monitor's explanation of what the view service is waiting for. */
   get waiting(): string {
     const statuses = this.viewServers.map(({ open }) => open?.viewServer.status().waiting ?? '');
     return statuses.find((text) => text !== '') ?? '';
   }
 
-  /** Nothing passes between the two, in either direction. */
+  /** Blocks all messages between `a` and each of the others, in both directions. */
   cut(a: AnyMachine, ...others: readonly AnyMachine[]): void {
     for (const b of others) {
       this.network.cut(a.id, b.id);

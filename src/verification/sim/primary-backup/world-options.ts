@@ -1,17 +1,17 @@
 import { createPrng } from '../../../base/prng.ts';
 import { drawWorld, faultKinds, type FaultKind, type WorldOptions } from '../world-options.ts';
 
-/** All that makes one world of the primary/backup engine differ from another. */
+/** The parameters of one primary-backup simulation. */
 export interface PrimaryBackupWorldOptions extends WorldOptions {
   readonly viewServers: number;
   readonly pingIntervalMs: number;
   readonly deadPings: number;
 }
 
-/** What only Raft's membership knows, and what may take the only copy of what was acknowledged. */
+/** Faults that are specific to Raft membership, or that could destroy the only copy of acknowledged data. */
 const NOT_HERE: readonly FaultKind[] = ['transfer', 'reconfigure', 'damage', 'wipe', 'move'];
 
-/** Draws as for Raft, with fewer servers, and view servers. */
+/** Draws the same options as for Raft, but with fewer servers and with monitors. */
 export function drawPrimaryBackupWorld(seed: number): PrimaryBackupWorldOptions {
   const world = drawWorld(seed);
   const prng = createPrng(seed + 31_337);

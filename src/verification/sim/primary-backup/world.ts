@@ -3,11 +3,11 @@ import { PrimaryBackupCluster } from './cluster.ts';
 import { drawPrimaryBackupWorld, type PrimaryBackupWorldOptions } from './world-options.ts';
 
 export interface PrimaryBackupRunOptions extends Omit<RunOptions, 'world'> {
-  /** Takes the place of what the seed draws. */
+  /** Overrides the options that are drawn from the seed. */
   readonly world?: Partial<PrimaryBackupWorldOptions>;
 }
 
-/** As `runWorld`, with the primary/backup engine and a view service. */
+/** Like `runWorld`, but with the primary-backup engine and a view service. */
 export function runPrimaryBackupWorld(seed: number, options: PrimaryBackupRunOptions = {}): RunResult {
   const world = { ...drawPrimaryBackupWorld(seed), ...options.world };
   return new World(world, options, (scheduler, prng, transcript) => {

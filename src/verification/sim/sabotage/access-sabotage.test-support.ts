@@ -11,10 +11,10 @@ import { roughWorld } from './world.test-support.ts';
 
 const world = { ...roughWorld, clients: 1, namedClients: 6, thinkMsMax: 10 };
 
-/** Faults in who may do what. */
+/** Injected bugs in access control. */
 export const accessSabotages: readonly Sabotage[] = [
   {
-    name: 'execute what somebody might do when he was looked at, whatever has changed since',
+    name: 'execute a write that was authorized earlier, ignoring later permission changes',
     seedsMax: 5,
     world,
     apply: () =>
@@ -29,13 +29,13 @@ export const accessSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'let everybody use every session',
+    name: 'let any user write in any session',
     seedsMax: 5,
     world,
     apply: () => patch(Sessions.prototype, 'belongsTo', () => () => true),
   },
   {
-    name: 'remember for good what somebody may do',
+    name: "cache a user's permissions forever",
     seedsMax: 3,
     world,
     apply: () => {
@@ -52,7 +52,7 @@ export const accessSabotages: readonly Sabotage[] = [
     },
   },
   {
-    name: 'count keys for a quota at the pace of each server',
+    name: 'count keys for a quota at a different pace on each server',
     seedsMax: 5,
     world,
     apply: () => {
@@ -68,9 +68,9 @@ export const accessSabotages: readonly Sabotage[] = [
     },
   },
   {
-    name: 'take a server at its word that is behind',
+    name: 'skip the read barrier on a lagging server',
     seedsMax: 5,
-    // Who waits for long at a server that is cut off asks nothing else there.
+    // A short timeout lets clients send more requests to a partitioned server.
     world: { ...world, clientTimeoutMs: 50 },
     apply: () =>
       patch(Service.prototype, 'readBarrier', () => {

@@ -4,10 +4,10 @@ import { playLives } from '../scenarios/incarnations.ts';
 import { onStart, patch, patchGetter } from './patch.test-support.ts';
 import type { Sabotage } from './sabotage.test-support.ts';
 
-/** Faults in backups, and in how a cluster begins with one. */
+/** Injected bugs in backup and restore. */
 export const backupSabotages: readonly Sabotage[] = [
   {
-    name: 'back up what is on disk, whatever was acknowledged since',
+    name: 'back up the local state without waiting for acknowledged writes',
     seedsMax: 2,
     play: playLives,
     apply: () =>
@@ -16,7 +16,7 @@ export const backupSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'have the versions of every restored cluster begin at the same place',
+    name: 'start the versions of every restored cluster at the same number',
     seedsMax: 1,
     play: playLives,
     apply: () =>
@@ -27,7 +27,7 @@ export const backupSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'serve a part of a backup',
+    name: 'serve a partly restored backup',
     seedsMax: 2,
     play: playLives,
     apply: () => patchGetter(KvStateMachine.prototype, 'isHalfRestored', () => () => false),

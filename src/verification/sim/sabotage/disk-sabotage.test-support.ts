@@ -11,7 +11,7 @@ import { roughWorld } from './world.test-support.ts';
 
 const withoutVote = (hardState: HardState): HardState => ({ ...hardState, votedFor: NO_MEMBER });
 
-/** Faults in what is kept, and when it is kept. */
+/** Injected bugs in what is persisted, and when. */
 export const diskSabotages: readonly Sabotage[] = [
   {
     name: 'acknowledge before the sync',
@@ -69,7 +69,7 @@ export const diskSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'skip the sync of the folder after a segment is created',
+    name: 'skip the directory sync after a segment is created',
     seedsMax: 10,
     world: { ...roughWorld, rates: { ...roughWorld.rates, 'power-loss': 4 } },
     apply: () =>
@@ -82,7 +82,7 @@ export const diskSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'drop the sessions from what is saved and sent as a snapshot',
+    name: 'omit the sessions from checkpoints and snapshots',
     seedsMax: 5,
     world: roughWorld,
     apply: () => patch(Sessions.prototype, 'save', () => () => undefined),
@@ -103,7 +103,7 @@ export const diskSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'cut the log before the state is on disk',
+    name: 'compact the log before the state is on disk',
     seedsMax: 10,
     world: { ...roughWorld, rates: { ...roughWorld.rates, crash: 5 }, checkpointBytes: 4_000 },
     apply: () =>

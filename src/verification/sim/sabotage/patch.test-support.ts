@@ -4,10 +4,10 @@ import type { SimProcess } from '../process.ts';
 import { SimMachine, type OpenParts } from '../machine.ts';
 import { SimServer } from '../sim-server.ts';
 
-/** Takes a patch back. */
+/** Reverts a patch. */
 export type Undo = () => void;
 
-/** Puts another method in the place of one of a class, for all objects of it. */
+/** Replaces a method of a class for all its instances. */
 export function patch<T extends object, K extends keyof T>(
   prototype: T,
   name: K,
@@ -19,7 +19,7 @@ export function patch<T extends object, K extends keyof T>(
   }));
 }
 
-/** Puts another getter in the place of one of a class. */
+/** Replaces a getter of a class for all its instances. */
 export function patchGetter<T extends object, K extends keyof T>(
   prototype: T,
   name: K,
@@ -48,7 +48,7 @@ export function all(...undos: readonly Undo[]): Undo {
   };
 }
 
-/** Changes the parts of every server that starts, before it does anything. */
+/** Patches the components of every Raft server as it starts, before it handles any event. */
 export function onStart(
   change: (parts: { open: OpenReplica<KvStateMachine>; process: SimProcess }) => void,
 ): Undo {

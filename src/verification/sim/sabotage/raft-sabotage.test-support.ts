@@ -15,7 +15,7 @@ import { all, onStart, patch, patchGetter } from './patch.test-support.ts';
 import type { Sabotage } from './sabotage.test-support.ts';
 import { roughWorld } from './world.test-support.ts';
 
-/** Counts an answer that comes again as one of somebody who has not answered. */
+/** Counts a duplicated vote as the vote of a member that has not responded. */
 class RepeatedVotes extends Map<MemberId, boolean> {
   readonly #voters: readonly MemberId[];
 
@@ -33,13 +33,13 @@ class RepeatedVotes extends Map<MemberId, boolean> {
 
 const scenarioOf = (name: string): Scenario => {
   const scenario = scenarios.find((each) => each.name === name);
-  assert(scenario !== undefined, `there is a scenario ${name}`);
+  assert(scenario !== undefined, `unknown scenario: ${name}`);
   return scenario;
 };
 
 const fiveServers = { ...roughWorld, servers: 5 };
 
-/** Faults in what Raft and the replica decide. */
+/** Injected bugs in Raft and the replica. */
 export const raftSabotages: readonly Sabotage[] = [
   {
     name: 'commit entries of an earlier term by counting replicas (figure 8)',
@@ -61,7 +61,7 @@ export const raftSabotages: readonly Sabotage[] = [
     apply: () => patch(ReadOnly.prototype, 'acknowledgedBy', () => () => true),
   },
   {
-    name: 'begin a term without an entry of it',
+    name: 'begin a term without a no-op entry',
     seedsMax: 1,
     scenario: scenarioOf('ReadBeforeNoOp'),
     apply: () =>
@@ -76,20 +76,20 @@ export const raftSabotages: readonly Sabotage[] = [
       ),
   },
   {
-    name: 'reuse a read index after a change of the leader',
+    name: 'reuse a read index after a leader change',
     seedsMax: 1,
     scenario: scenarioOf('ReadBeforeNoOp'),
     apply: () =>
       patch(ReadOnly.prototype, 'add', (add) => {
         return function (this: ReadOnly, read, commitIsKnown, commitIndex) {
-          // The commit index that it knew before it was elected stands for one that it gave out as an earlier leader.
+          // The commit index from before the election stands in for a read index that an earlier leader gave out.
           return add.call(this, read, true, commitIsKnown ? commitIndex : read.minIndex);
         };
       }),
   },
   {
-    name: 'take the read index of an earlier leader for a read that was asked later',
-    // In every other seed the reader itself is elected, and asks nobody.
+    name: "use an earlier leader's read index for a later read",
+    // In about half of the seeds the reader itself is elected, and needs no read index from another server.
     seedsMax: 5,
     scenario: scenarioOf('LateReadIndexAnswer'),
     apply: () =>
@@ -103,7 +103,7 @@ export const raftSabotages: readonly Sabotage[] = [
         patch(AskedReads.prototype, 'take', () => () => true),
         patch(Reads.prototype, 'confirm', (confirm) => {
           return function (this: Reads, state, nowMs) {
-            // The newest question, whatever was answered.
+            // Confirm the newest request, whichever one the response was for.
             this.takeBackAll();
             if (this.hasUnasked) confirm.call(this, { ...state, context: this.ask(0) }, nowMs);
           };
@@ -139,7 +139,7 @@ export const raftSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'count a vote that is repeated as another one',
+    name: 'count a duplicated vote twice',
     seedsMax: 20,
     world: fiveServers,
     apply: () =>
@@ -151,7 +151,7 @@ export const raftSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'give a request that is sent again a new number',
+    name: 'give a retried request a new sequence number',
     seedsMax: 20,
     world: roughWorld,
     apply: () => {
@@ -168,7 +168,7 @@ export const raftSabotages: readonly Sabotage[] = [
     },
   },
   {
-    name: 'give a request that the typed client sends again a new number',
+    name: "give the typed client's retried request a new sequence number",
     seedsMax: 10,
     world: { ...roughWorld, clients: 1, typedClients: 3 },
     apply: () => {
@@ -184,7 +184,7 @@ export const raftSabotages: readonly Sabotage[] = [
     },
   },
   {
-    name: 'let no session make room before it is due',
+    name: 'never evict a session before it expires',
     seedsMax: 1,
     scenario: scenarioOf('ClientsThatNeverClose'),
     apply: () =>
@@ -195,19 +195,19 @@ export const raftSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'take every write whose session is gone for one that was never executed',
+    name: 'assume that a write whose session is gone was never executed',
     seedsMax: 1,
     scenario: scenarioOf('CutOffClient'),
     apply: () => patchGetter(WriteBatch.prototype, 'mayBeApplied', () => () => false),
   },
   {
-    name: 'forget that a snapshot may hold what was asked for',
+    name: 'ignore that a snapshot may contain a pending proposal',
     seedsMax: 1,
     scenario: scenarioOf('RetryOfWhatIsForgotten'),
     apply: () => patch(Proposals.prototype, 'replacedState', () => () => undefined),
   },
   {
-    name: 'do what can be done of an atomic batch whose rest cannot',
+    name: 'apply an atomic batch partially',
     seedsMax: 2,
     world: { ...roughWorld, clients: 1, typedClients: 2 },
     apply: () =>

@@ -7,10 +7,10 @@ import { roughWorld } from './world.test-support.ts';
 
 const mixedWorld = { ...roughWorld, mixesReleases: true };
 
-/** Faults in how a cluster rises from one release to the next. */
+/** Injected bugs in cluster version upgrades. */
 export const releaseSabotages: readonly Sabotage[] = [
   {
-    name: 'take every server for one that knows the newest release',
+    name: 'assume that every server supports the newest release',
     seedsMax: 3,
     world: mixedWorld,
     apply: () =>
@@ -21,7 +21,7 @@ export const releaseSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'migrate records at the pace of each server',
+    name: 'migrate records at a different pace on each server',
     seedsMax: 3,
     world: { ...mixedWorld, clients: 8 },
     apply: () => {

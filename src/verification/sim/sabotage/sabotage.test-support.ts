@@ -3,29 +3,29 @@ import { runWorld } from '../world.ts';
 import type { WorldOptions } from '../world-options.ts';
 import type { Undo } from './patch.test-support.ts';
 
-/** A deliberate fault in all servers, and where it is to be found. */
+/** A bug that is deliberately injected into all servers, and the simulation that must detect it. */
 export interface Sabotage {
   readonly name: string;
-  /** Puts the fault in. */
+  /** Injects the bug. */
   readonly apply: () => Undo;
-  /** It must be found within so many seeds, from 1 on. */
+  /** The bug must be detected by one of the seeds from 1 to this number. */
   readonly seedsMax: number;
-  /** The world to look in; every seed gives it other faults at other times. */
+  /** The simulation options to use. Each seed injects different faults at different times. */
   readonly world?: Partial<WorldOptions>;
-  /** Or the scenario, for what chance seldom comes upon. */
+  /** A scenario to run instead, for bugs that random faults rarely trigger. */
   readonly scenario?: Scenario;
-  /** Or another way to play a seed: what is found wrong, null if nothing is. */
+  /** A custom way to run a seed instead. Returns the failure, or null. */
   readonly play?: (seed: number) => string | null;
 }
 
-/** What is found wrong with a seed; null if nothing is. */
+/** Runs one seed and returns the failure, or null. */
 export function play({ world, scenario, play }: Sabotage, seed: number): string | null {
   if (play !== undefined) return play(seed);
   if (scenario !== undefined) return runScenario(scenario, seed).failure;
   return runWorld(seed, { world: { ...world, seed } }).failure;
 }
 
-/** The first seed that shows the fault, and as what; null when none does. */
+/** Returns the first seed that detects the bug, with its failure, or null if none does. */
 export function find(sabotage: Sabotage): { seed: number; failure: string } | null {
   const undo = sabotage.apply();
   try {

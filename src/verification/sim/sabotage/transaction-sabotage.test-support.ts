@@ -5,10 +5,10 @@ import { roughWorld } from './world.test-support.ts';
 
 const world = { ...roughWorld, clients: 1, furtherClients: 3, mixesReleases: false };
 
-/** Faults in transactions that go by conditions. */
+/** Injected bugs in conditional transactions. */
 export const transactionSabotages: readonly Sabotage[] = [
   {
-    name: 'decide which way a transaction goes without a look at the keys',
+    name: "choose a transaction's branch without reading the keys",
     seedsMax: 2,
     world,
     apply: () =>
@@ -19,7 +19,7 @@ export const transactionSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'give each change of a transaction a version of its own alone',
+    name: 'give each write of a transaction its own version',
     seedsMax: 2,
     world,
     apply: () => patch(KeySpace.prototype, 'beginTransaction', () => () => undefined),

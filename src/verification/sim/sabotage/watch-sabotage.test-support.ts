@@ -9,10 +9,10 @@ import { roughWorld } from './world.test-support.ts';
 const world = { ...roughWorld, clients: 1, typedClients: 2, changeLogBytesMax: 500 };
 const etcdWorld = { ...roughWorld, clients: 1, etcdClients: 3 };
 
-/** Faults in what watches are told and ranges show. */
+/** Injected bugs in watches and range reads. */
 export const watchSabotages: readonly Sabotage[] = [
   {
-    name: 'tell a watch only the last of the changes that it has missed',
+    name: 'send a watch only the last of the changes that it missed',
     seedsMax: 2,
     world,
     apply: () =>
@@ -24,7 +24,7 @@ export const watchSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'go on with a watch behind changes that are not in memory any more',
+    name: 'resume a watch past changes that are no longer in memory',
     seedsMax: 2,
     world,
     apply: () =>
@@ -35,7 +35,7 @@ export const watchSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'read each page of a range from the state that there is then',
+    name: 'read each page of a range from the current state',
     seedsMax: 2,
     world,
     apply: () =>
@@ -49,13 +49,13 @@ export const watchSabotages: readonly Sabotage[] = [
       }),
   },
   {
-    name: 'say how far watches are before they have told what there is',
+    name: 'report watch progress before pending events are sent',
     seedsMax: 5,
     world: etcdWorld,
     apply: () => patch(WatchHub.prototype, 'isIdle', () => () => true),
   },
   {
-    name: 'read the keys at a version that was compacted',
+    name: 'read the keys at a compacted version',
     seedsMax: 2,
     world: etcdWorld,
     apply: () =>

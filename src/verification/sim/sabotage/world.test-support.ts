@@ -1,7 +1,7 @@
 import { limits } from '../../../base/limits.ts';
 import type { WorldOptions } from '../world-options.ts';
 
-/** A rough world of three servers, the same for every seed but for chance itself: it is what a sabotage is shown in. */
+/** The fault-heavy three-server simulation in which sabotages are run. Only the random draws differ between seeds. */
 export const roughWorld: Partial<WorldOptions> = {
   servers: 3,
   hasSecondMachines: false,

@@ -23,7 +23,7 @@ export const RELIABLE_NETWORK: WorldOptions['network'] = {
 
 const WAIT_MS_MAX = 30_000;
 
-/** What a stage needs of the cluster on it, whatever engine replicates there. */
+/** The part of a cluster that a stage uses, for either engine. */
 export type StageCluster<Machine extends SimMachine<OpenParts>, Server extends Machine & StageServer> = Omit<
   SimulatedCluster<Machine>,
   'servers'
@@ -31,7 +31,7 @@ export type StageCluster<Machine extends SimMachine<OpenParts>, Server extends M
 
 export type MakeCluster<Cluster> = (scheduler: Scheduler, prng: Prng, transcript: Transcript) => Cluster;
 
-/** A simulated cluster of either engine that a scenario tells what to do, and that keeps watch over every promise. */
+/** A simulated cluster of either engine that a scenario controls, with all invariants checked throughout. */
 export abstract class AnyStage<
   Machine extends SimMachine<OpenParts>,
   Server extends Machine & StageServer,
@@ -67,12 +67,12 @@ export abstract class AnyStage<
     return this.cluster.network;
   }
 
-  /** The last events. */
+  /** Returns the last lines of the trace. */
   transcript(): readonly string[] {
     return this.#transcript.tail();
   }
 
-  /** Of everything that happened. */
+  /** A digest of all events so far. */
   get digest(): string {
     return this.#transcript.digest;
   }
@@ -89,17 +89,17 @@ export abstract class AnyStage<
     this.scheduler.runFor(durationMs);
   }
 
-  /** Runs until it holds; a failure if it does not in time. */
+  /** Runs until the condition holds, and fails if that takes longer than `limitMs`. */
   until(what: string, holds: () => boolean, limitMs = WAIT_MS_MAX): void {
     if (!this.scheduler.runUntil(holds, this.scheduler.nowMs + limitMs))
-      throw new SimFailure(`${what}: not within ${limitMs} ms`);
+      throw new SimFailure(`timed out after ${limitMs} ms waiting until ${what}`);
   }
 
   expect(holds: boolean, what: string): void {
     if (!holds) throw new SimFailure(`expected that ${what}`);
   }
 
-  /** Waits for a server that orders operations, and knows that it may. */
+  /** Waits for a leader or primary that is ready to serve requests. */
   abstract leader(among?: readonly Server[]): Server;
 
   /** Splits the network into these groups. */
@@ -113,7 +113,10 @@ export abstract class AnyStage<
     this.network.heal();
   }
 
-  /** Holds messages up from now on; the returned function ends it, and lets them go or drops them. */
+  /**
+   * Holds back matching messages from now on. The returned function stops that, and delivers or drops the
+   * held messages.
+   */
   hold(
     holds: (message: PeerMessage, from: number, to: number) => boolean,
   ): (then: 'deliver' | 'drop') => void {
@@ -136,7 +139,9 @@ export abstract class AnyStage<
     this.#transcript.add(text);
   }
 
-  /** Everything is healed and started; then all must come to the same state and the clients must have seen no wrong. */
+  /**
+   * Heals the network and starts all machines, then checks that the servers converge and the clients saw nothing wrong.
+   */
   finish(): void {
     this.clients.stop();
     this.heal();
@@ -150,6 +155,6 @@ export abstract class AnyStage<
     this.clients.check();
   }
 
-  /** Whether all are there and agree, and no client waits. */
+  /** Whether all servers are up and agree, and no request is in flight. */
   protected abstract isSettled(): boolean;
 }

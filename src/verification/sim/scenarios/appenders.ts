@@ -5,19 +5,19 @@ import type { ClientStage, StageServer } from './client-stage.ts';
 
 export interface AppendersOptions<Server> {
   readonly clients: number;
-  /** The key that a client appends to; no two groups of appenders share one. */
+  /** Returns the key that a client appends to. Different groups of appenders must not share a key. */
   readonly key?: (client: number) => string;
-  /** Servers that they talk to; all by default. */
+  /** The servers that the clients use. Default: all. */
   readonly servers?: readonly Server[];
-  /** Pause between an answer and the next request. */
+  /** The average pause between a response and the next request. */
   readonly thinkMs?: number;
-  /** Bytes that each token is filled up with. */
+  /** The number of padding bytes in each token. */
   readonly padding?: number;
 }
 
-/** Makes the requests of the appenders. */
+/** Sends the appenders' requests. */
 interface Requests<Server> {
-  /** Waits for the answer; a failure if it is no good one. */
+  /** Waits for the response, and fails the scenario unless it is a success. */
   mustCall(client: string, server: Server, invocation: Invocation): OperationResult;
   sendToAny(
     client: string,
@@ -30,9 +30,9 @@ interface Requests<Server> {
 type Fate = 'ok' | 'unknown' | 'failed';
 
 /**
- * Clients that each append one token after the other, all of them unique, and read now and then. A token that surely
- * did not get there is sent again, to another server; one whose fate is unknown is not. In the end every confirmed
- * token must stand there once, in the order of its client's calls, no failed one, and nothing twice.
+ * Clients that each append a sequence of unique tokens and occasionally read. A token that definitely failed
+ * is retried on another server; one with an unknown outcome is not. At the end, every acknowledged token must
+ * appear exactly once and in its client's order, no failed token may appear, and no token may appear twice.
  */
 export class Appenders<Server extends StageServer = StageServer> {
   readonly #stage: ClientStage<Server>;
@@ -41,10 +41,10 @@ export class Appenders<Server extends StageServer = StageServer> {
   readonly #fates = new Map<string, Map<string, Fate>>();
   readonly #name: string;
   #working = true;
-  /** Tokens that were confirmed. */
+  /** The number of acknowledged tokens. */
   ok = 0;
 
-  /** `name` starts the tokens, and must be nobody else's. */
+  /** `name` is the prefix of the tokens and must be unique. */
   constructor(
     name: string,
     stage: ClientStage<Server>,
@@ -70,10 +70,10 @@ export class Appenders<Server extends StageServer = StageServer> {
     this.#working = false;
   }
 
-  /** Runs until so many more tokens were confirmed. */
+  /** Runs until `tokens` more appends have been acknowledged. */
   progress(tokens: number, limitMs?: number): void {
     const goal = this.ok + tokens;
-    this.#stage.until(`${tokens} more appends`, () => this.ok >= goal, limitMs);
+    this.#stage.until(`${tokens} more appends are acknowledged`, () => this.ok >= goal, limitMs);
   }
 
   check(): void {
@@ -128,16 +128,16 @@ function checkTokens(key: string, value: string, fates: ReadonlyMap<string, Fate
   tokens.forEach((text, place) => {
     const token = `${text};`;
     if (places.has(token)) throw new SimFailure(`${key}: ${token} was appended twice`);
-    if (!fates.has(token)) throw new SimFailure(`${key}: nobody appended ${token}`);
+    if (!fates.has(token)) throw new SimFailure(`${key}: ${token} was never appended`);
     places.set(token, place);
   });
   const lastOf = new Map<string, number>();
   for (const [token, fate] of fates) {
     const place = places.get(token);
     if (fate === 'failed' && place !== undefined)
-      throw new SimFailure(`${key}: ${token} was said to have failed`);
+      throw new SimFailure(`${key}: ${token} is present although its append failed`);
     if (fate !== 'ok') continue;
-    if (place === undefined) throw new SimFailure(`${key}: ${token} was confirmed and is lost`);
+    if (place === undefined) throw new SimFailure(`${key}: ${token} was acknowledged but has been lost`);
     const client = token.slice(0, token.lastIndexOf('.'));
     if (place < (lastOf.get(client) ?? -1)) throw new SimFailure(`${key}: ${token} is out of order`);
     lastOf.set(client, place);

@@ -3,13 +3,13 @@ import type { Prng } from '../../../base/prng.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { WorldOptions } from '../world-options.ts';
 
-/** What clients need of the stage that they are on. */
+/** The part of a stage that clients use. */
 export interface ClientStage<Server> {
   readonly world: Pick<WorldOptions, 'clientTimeoutMs' | 'requestTimeoutMs'>;
   readonly scheduler: Scheduler;
   readonly prng: Prng;
   readonly servers: readonly Server[];
-  /** Waits for the server that orders operations. */
+  /** Waits for the leader or primary. */
   leader(): Server;
   until(what: string, holds: () => boolean, limitMs?: number): void;
 }

@@ -1,7 +1,7 @@
 import type { Outcome } from '../../../base/errors.ts';
 import type { Invocation, ModelName, OperationResult } from '../../linearizability/index.ts';
 
-/** A request of a client to any of the servers. */
+/** A client's request, which may go to any of `servers`. */
 export interface Request<Server> {
   readonly client: string;
   readonly servers: readonly Server[];
@@ -9,12 +9,12 @@ export interface Request<Server> {
   readonly model: ModelName;
 }
 
-/** How a request ended for its client. */
+/** The outcome of a request as its client sees it. */
 export type Answer =
   | { readonly ok: true; readonly result: OperationResult }
   | { readonly ok: false; readonly outcome: Outcome; readonly code: string };
 
-/** How requests get from clients to servers, and answers back. `done` is called once. */
+/** Carries requests from clients to servers, and responses back. `done` is called exactly once. */
 export interface ClientWay<Server> {
   ask(request: Request<Server>, done: (answer: Answer) => void): void;
 }

@@ -15,10 +15,10 @@ import { SessionWay } from './session-way.ts';
 const CHECK_STEPS_MAX = 5_000_000;
 const CLOCK_TOLERANCE_MS = 10;
 
-/** Clients of a stage: single requests that a scenario makes, and appenders that work on their own. */
+/** The clients of a stage: single requests that a scenario sends, and appenders that run in the background. */
 export class Clients<Server extends StageServer = StageServer> {
   readonly #stage: ClientStage<Server>;
-  /** How requests get to servers, and answers back. */
+  /** Carries requests to servers, and responses back. */
   way: ClientWay<Server>;
   readonly #recorders = new Map<ModelName, HistoryRecorder>();
   readonly #appenders: Appenders<Server>[] = [];
@@ -29,12 +29,12 @@ export class Clients<Server extends StageServer = StageServer> {
     this.way = new SessionWay(stage, prng);
   }
 
-  /** Whether nobody waits for an answer. */
+  /** Whether no request is in flight. */
   get idle(): boolean {
     return this.#pending === 0;
   }
 
-  /** Sets clients to work, each appending one unique token after the other. */
+  /** Starts clients that each append a sequence of unique tokens. */
   append(options: AppendersOptions<Server>): Appenders<Server> {
     const appenders = new Appenders(`a${this.#appenders.length}`, this.#stage, this, options);
     this.#appenders.push(appenders);
@@ -45,22 +45,22 @@ export class Clients<Server extends StageServer = StageServer> {
     for (const appenders of this.#appenders) appenders.stop();
   }
 
-  /** Waits for the answer to one request. */
+  /** Sends one request and waits for its outcome. */
   call(client: string, server: Server, invocation: Invocation, model: ModelName = 'append'): Answer {
     let answer: Answer | null = null;
     this.send(client, server, invocation, (given) => (answer = given), model);
-    this.#stage.until(`${invocation.kind} by ${client}`, () => answer !== null);
+    this.#stage.until(`the ${invocation.kind} by ${client} completes`, () => answer !== null);
     return answer as unknown as Answer;
   }
 
-  /** As `call`; a failure if it has no good answer. */
+  /** Like `call`, but fails the scenario unless the request succeeds. */
   mustCall(client: string, server: Server, invocation: Invocation, model?: ModelName): OperationResult {
     const answer = this.call(client, server, invocation, model);
-    if (!answer.ok) throw new SimFailure(`${invocation.kind} at server ${server.id} fails: ${answer.code}`);
+    if (!answer.ok) throw new SimFailure(`${invocation.kind} on server ${server.id} failed: ${answer.code}`);
     return answer.result;
   }
 
-  /** Asks one server. */
+  /** Sends a request to one server. */
   send(
     client: string,
     server: Server,
@@ -71,7 +71,7 @@ export class Clients<Server extends StageServer = StageServer> {
     this.sendToAny(client, [server], invocation, done, model);
   }
 
-  /** Asks whichever of the servers the client likes. */
+  /** Sends a request to any of the given servers. */
   sendToAny(
     client: string,
     servers: readonly Server[],
@@ -90,17 +90,17 @@ export class Clients<Server extends StageServer = StageServer> {
     });
   }
 
-  /** What was seen must be possible: by the appenders, and by all together. */
+  /** Checks the appenders' tokens, and that all recorded histories are linearizable. */
   check(): void {
     for (const appenders of this.#appenders) appenders.check();
     for (const [model, recorder] of this.#recorders) {
       const { verdict, keys } = checkHistory(recorder.history(), { stepsMax: CHECK_STEPS_MAX });
       if (verdict === 'ok') continue;
       if (verdict === 'unknown')
-        throw new SimFailure(`whether the history of ${model} is linearizable was not decided`);
+        throw new SimFailure(`the linearizability check of the ${model} history ran out of budget`);
       const illegal = keys.find((key) => key.verdict === 'illegal');
       throw new SimFailure(
-        `the history of ${model} is not linearizable: key ${illegal?.key}, ${illegal?.blocked?.reason}`,
+        `the ${model} history is not linearizable: key ${illegal?.key}, ${illegal?.blocked?.reason}`,
       );
     }
   }

@@ -3,35 +3,38 @@ import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, type Stage } from './stage.ts';
 
-/** Bits of a log flip at rest: its server says so instead of voting, and is rebuilt; nothing is lost meanwhile. */
+/** Bits flip in a stored log. The server reports the damage instead of voting and is rebuilt, with no data lost. */
 function damagedDisk(stage: Stage): void {
   const loss = new DataLoss(stage.cluster, stage.prng, stage.world);
   const work = stage.clients.append({ clients: 3, thinkMs: 10, padding: 60 });
   for (let round = 0; round < 2; round++) {
     work.progress(20);
-    stage.until('all know one another', () => stage.cluster.isWhole() && stage.leader() !== null);
+    stage.until(
+      'the cluster is complete and has a leader',
+      () => stage.cluster.isWhole() && stage.leader() !== null,
+    );
     const server = stage.others(stage.leader())[round] as SimServer;
-    // Not every byte of a file means something.
+    // Repeat, because some bytes of a file are unused.
     for (let tries = 0; server.refusal === null && tries < 20; tries++) {
       server.crash();
       server.disk.writeBack();
       server.isDamaged = false;
-      stage.expect(loss.damage(server) !== null, 'a byte of its log is changed');
+      stage.expect(loss.damage(server) !== null, 'a byte of the log is corrupted');
       server.start();
     }
     stage.expect(server.refusal !== null, 'a damaged server does not start');
-    stage.say(`server ${server.id} says: ${server.refusal}`);
+    stage.say(`server ${server.id} reports: ${server.refusal}`);
     work.progress(20);
-    stage.until('it is rebuilt and votes', () => server.isIntact && stage.cluster.isWhole());
+    stage.until('the server is rebuilt and votes', () => server.isIntact && stage.cluster.isWhole());
   }
-  stage.say('the rebuilt ones are needed, and hold everything');
+  stage.say('crash the leader, so that the rebuilt servers are needed for a quorum');
   stage.leader().crash();
   work.progress(10);
 }
 
 /**
- * A follower's write brings it the entries that replace its own, and how far those are committed. Power fails when
- * only the begin of that write has reached the disk.
+ * A single write on a follower contains both the entries that replace its own and their commit index. Power
+ * fails when only the start of that write is on disk.
  */
 function commitAheadOfEntries(stage: Stage): void {
   const { clients } = stage;
@@ -44,13 +47,13 @@ function commitAheadOfEntries(stage: Stage): void {
     const own = { kind: 'append', key: `lost-${round}`, value } as const;
     for (let i = 0; i < 3; i++) clients.send(`lost-${round}-${i}`, old, own, () => undefined);
     const tail = (old.open?.wal.durableIndex ?? 0) + 1;
-    stage.until('the old leader has a tail of its own', () => (old.open?.wal.durableIndex ?? 0) >= tail);
+    stage.until('the old leader has uncommitted entries', () => (old.open?.wal.durableIndex ?? 0) >= tail);
     const next = stage.leader(stage.others(old));
     for (let i = 0; i < 5; i++) clients.mustCall('c', next, { kind: 'append', key: 'k', value });
     Object.assign(old.disk.faults, { syncMsMin: 50, syncMsMax: 50 });
     stage.heal();
     const isWriting = (): boolean => old.disk.unsyncedSectors().filter(({ path }) => isLog(path)).length > 4;
-    stage.until('the entries that replace its tail are being written', isWriting);
+    stage.until("the entries that replace the old leader's tail are being written", isWriting);
     loseEntries(old);
     Object.assign(old.disk.faults, { syncMsMin: 0.1, syncMsMax: 0.5 });
     old.start();
@@ -58,11 +61,11 @@ function commitAheadOfEntries(stage: Stage): void {
   }
 }
 
-/** Power fails: of what the log was being written, only the first record has reached the disk, which is no entry. */
+/** Cuts the power so that only the first record of the pending log write survives. That record is not an entry. */
 function loseEntries(server: SimServer): void {
   const first = server.disk.unsyncedSectors().find(({ path }) => isLog(path));
   server.losePower({
-    // Each record was a write of its own to the sectors that it lies in: the first one made their first version.
+    // Each record was written separately, so version 1 of the first sector contains only the first record.
     sector: (path, sector) => ({
       version: path === first?.path && sector === first.sector ? 1 : 0,
       tornAt: null,
@@ -72,7 +75,7 @@ function loseEntries(server: SimServer): void {
 
 const isLog = (path: string): boolean => path.startsWith('data/log/') && !path.includes('hard-state');
 
-/** Processes die in the middle of changes of their disks from the very first one on, while the cluster is founded. */
+/** Processes crash during blocking disk operations, starting with the very first ones during bootstrap. */
 function crashPoints(stage: Stage): void {
   const work = stage.clients.append({ clients: 3, thinkMs: 10, padding: 100 });
   work.progress(20);
@@ -80,7 +83,10 @@ function crashPoints(stage: Stage): void {
   work.progress(10);
 }
 
-/** Two servers of five cannot write down whom they meet: that ends them alone, and the others found the cluster. */
+/**
+ * Two of five servers cannot record the peers that they meet. Only those two exit, and the others bootstrap
+ * the cluster.
+ */
 function fullDiskWhileFounding(stage: Stage): void {
   const full = stage.servers.slice(0, 2);
   for (const { disk } of full) disk.capacityBytes = disk.usedBytes;
@@ -90,39 +96,39 @@ function fullDiskWhileFounding(stage: Stage): void {
   work.progress(10);
 }
 
-/** The disk of a leader gets full, at any moment between two counts of who is there: another one leads at once. */
+/** The leader's disk fills at a random point between two quorum checks. Another server must take over promptly. */
 function fullDiskOfLeader(stage: Stage): void {
   stage.clients.append({ clients: 2, thinkMs: 5 }).progress(5);
   const server = stage.leader();
   stage.run(stage.prng.float() * stage.world.replica.electionTimeoutMs);
   server.disk.capacityBytes = server.disk.usedBytes;
-  stage.until('it takes no changes', () => server.open?.replica.status().refusal !== '');
-  stage.until('another one leads', () => !server.leads, 500);
+  stage.until('the leader rejects writes', () => server.open?.replica.status().refusal !== '');
+  stage.until('the leader steps down', () => !server.leads, 500);
 }
 
-/** Disks that lose or change what they hold. */
+/** Scenarios with disks that lose or corrupt data. */
 export const damageScenarios: readonly Scenario[] = [
   {
     name: 'DamagedDiskRebuilt',
-    about: 'a server with a damaged log does not vote, is rebuilt, and nothing is lost',
+    about: 'a server with a damaged log does not vote and is rebuilt, with no data lost',
     options: { servers: 3, replica: SMALL_LOG, checkpointBytes: 500 },
     play: damagedDisk,
   },
   {
     name: 'CommitIndexBeforeItsEntries',
-    about: 'a commit index that outlives the entries it came with commits nothing else',
+    about: 'a commit index that survives without its entries does not commit other entries',
     options: { servers: 3, requestTimeoutMs: 500 },
     play: commitAheadOfEntries,
   },
   {
     name: 'CrashPointsFromTheStart',
-    about: 'processes die in the middle of changes of their disks, while a cluster is founded and after',
+    about: 'processes crash during disk operations, both during and after bootstrap',
     options: { crashPointChance: 0.15 },
     play: crashPoints,
   },
   {
     name: 'FullDiskWhileFounding',
-    about: 'servers whose disks are full while a cluster is founded take no others with them',
+    about: 'servers with full disks during bootstrap do not bring down the others',
     options: { requestTimeoutMs: 500 },
     play: fullDiskWhileFounding,
   },

@@ -3,14 +3,14 @@ import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import { commitsInItsTerm, type Stage } from './stage.ts';
 
-/** With what the command adds, more than is gathered into one message: the entry travels alone. */
+/** With the command's overhead this exceeds the batch limit of a message, so the entry is sent alone. */
 const LARGE_BYTES = limits.appendBytesMax;
 
-/** Waits until one of the servers has just won an election: what it sends as the leader has not left yet. */
+/** Runs until one of the servers has just won an election, before its first messages as leader are sent. */
 function winner(stage: Stage, among: readonly SimServer[], termAbove: number): SimServer {
   const won = (server: SimServer): boolean =>
     server.leads && (server.open?.replica.node.term ?? 0) > termAbove;
-  stage.until('somebody wins an election', () => among.some(won));
+  stage.until('a server wins an election', () => among.some(won));
   return among.find(won) as SimServer;
 }
 
@@ -18,8 +18,8 @@ const termOf = (server: SimServer): number => server.open?.replica.node.term ?? 
 const lastOf = (server: SimServer): number => server.open?.replica.node.lastIndex ?? 0;
 
 /**
- * Figure 8 of the paper: an old entry stands on a majority and is replaced all the same, so its leader must not
- * take it for committed. Roles 1 and 5 fall to whoever wins the elections of states (a) and (b).
+ * Figure 8 of the paper: an entry from an old term is on a majority and still gets replaced, so its leader
+ * must not consider it committed. S1 and S5 are whichever servers win the elections in steps (a) and (b).
  */
 function figure8(stage: Stage): void {
   const s1 = stage.leader();
@@ -32,14 +32,14 @@ function figure8(stage: Stage): void {
   const value = 'x'.repeat(LARGE_BYTES);
   const answer = { ok: false };
   stage.clients.send('c', s1, { kind: 'append', key: 'k', value }, ({ ok }) => (answer.ok = ok));
-  stage.until('the entry stands on two servers', () => s2.open?.wal.durableIndex === index);
+  stage.until('the entry is on two servers', () => s2.open?.wal.durableIndex === index);
   const term = termOf(s1);
   s1.crash();
-  stage.say('(b) another leader, without the entry, has one of its own');
+  stage.say('(b) a new leader without the entry appends its own');
   s2.crash();
   const s5 = winner(stage, rest, term);
   stage.partition();
-  stage.until('its entry is on its disk', () => s5.open?.wal.durableIndex === index);
+  stage.until("the new leader's entry is on its disk", () => s5.open?.wal.durableIndex === index);
   const later = termOf(s5);
   s5.crash();
   stage.say('(c) the first two are back, and the entry is copied to a majority');
@@ -56,23 +56,23 @@ function figure8(stage: Stage): void {
       message.entries.some((entry) => entry.term > later) &&
       lastOf(stage.server(to)) >= index,
   );
-  stage.until('the entry stands on a majority', copied);
+  stage.until('the entry is on a majority', copied);
   stage.run(50);
   stage.expect(
     (again.open?.replica.node.commitIndex ?? 0) < index,
     'an entry of an old term is not committed',
   );
-  stage.say('(d) they crash, and the later leader replaces the entry');
+  stage.say('(d) both crash, and the second leader replaces the entry');
   for (const server of [s1, s2]) server.crash();
   release('drop');
   s5.start();
   const replacing = winner(stage, [s5], termOf(s4));
   stage.until('the entry is replaced', () => s3.open?.replica.node.termAt(index) !== term);
-  stage.expect(replacing === s5 && !answer.ok, 'nobody was told of the entry');
-  stage.say('(e) with an entry of its own term it would have been safe, as the others are now');
+  stage.expect(replacing === s5 && !answer.ok, 'the entry was never acknowledged');
+  stage.say("(e) an entry from the leader's own term would have made it safe, as it does for the others now");
 }
 
-/** A read that comes to a new leader before it knows how far the log is committed must wait for that. */
+/** A read that reaches a new leader must wait until the leader knows the commit index. */
 function readBeforeNoOp(stage: Stage): void {
   const { clients } = stage;
   const old = stage.leader();
@@ -94,14 +94,17 @@ function readBeforeNoOp(stage: Stage): void {
     value = answer.ok ? answer.result.value : 'an error';
   });
   stage.run(80);
-  stage.expect(value === undefined || value.includes('new;'), 'a read sees what was confirmed before it');
+  stage.expect(
+    value === undefined || value.includes('new;'),
+    'a read sees all writes acknowledged before it',
+  );
   stage.expect(value === undefined || !next.leads, 'a leader that does not know the commit index waits');
   releaseAnswers('deliver');
   stage.until('the read is answered', () => value !== undefined);
-  stage.expect(value === 'old;new;', 'a read sees what was confirmed before it');
+  stage.expect(value === 'old;new;', 'a read sees all writes acknowledged before it');
 }
 
-/** The leader's answer to a follower's read arrives after an election, and after a write that it does not know of. */
+/** The leader's response to a follower's read arrives after an election and after a newer write. */
 function lateReadIndex(stage: Stage): void {
   const { clients } = stage;
   const old = stage.leader();
@@ -124,7 +127,7 @@ function lateReadIndex(stage: Stage): void {
     later = answer.ok ? answer.result.value : 'an error';
   });
   stage.run(5);
-  stage.say('the answer to the first read arrives, the second read was asked after the write');
+  stage.say('the response to the first read arrives; the second read was sent after the write');
   stage.heal();
   askedBefore('deliver');
   release('deliver');
@@ -132,7 +135,10 @@ function lateReadIndex(stage: Stage): void {
   stage.expect(later === 'old;new;', 'a read after the write sees it');
 }
 
-/** Two leaders of different terms each remove one member of four: without care both could have a majority. */
+/**
+ * Two leaders of different terms each remove one of four members. Without the rule on first commits, both
+ * could have a majority.
+ */
 function twoChanges(stage: Stage): void {
   const s1 = stage.leader();
   stage.run(100);
@@ -149,15 +155,15 @@ function twoChanges(stage: Stage): void {
   const term = termOf(s1);
   const [a, b, c] = stage.others(s1) as [SimServer, SimServer, SimServer];
   stage.partition([s1], [a, b, c]);
-  stage.expect(remove(s1, c) === base + 1, 'the first leader removes a member, on its own disk');
-  stage.until('the change is on its disk', () => s1.open?.wal.durableIndex === base + 1);
+  stage.expect(remove(s1, c) === base + 1, 'the first leader appends a removal to its own log');
+  stage.until("the change is on the first leader's disk", () => s1.open?.wal.durableIndex === base + 1);
   s1.crash();
   const next = winner(stage, [a, b, c], term);
   const [friend, third] = stage.others(s1, next) as [SimServer, SimServer];
   stage.partition([next, friend], [third]);
   const early = remove(next, s1);
   if (typeof early === 'number') {
-    // So the second change is in force: both servers of the new majority get it, and the first leader must not win.
+    // The second change is in force: both servers of the new majority get it, and the first leader must not win.
     stage.until(
       'the second change is committed',
       () => (next.open?.replica.node.commitIndex ?? 0) >= early,
@@ -170,13 +176,13 @@ function twoChanges(stage: Stage): void {
   }
   stage.expect(
     early === 'conf-change-pending',
-    'nothing is changed before an entry of the term is committed',
+    'no membership change is accepted before an entry of the term is committed',
   );
   stage.heal();
   stage.leader();
 }
 
-/** With pre-vote and check-quorum, the only server that may win sits in an old term. */
+/** With pre-vote and check-quorum, the only server that can win is in an old term. */
 function longestLogLowTerm(stage: Stage): void {
   const { clients } = stage;
   const leader = stage.leader();
@@ -186,7 +192,7 @@ function longestLogLowTerm(stage: Stage): void {
   clients.mustCall('c', leader, { kind: 'append', key: 'k', value: 'b;' });
   leader.crash();
   stage.partition([leader], [longest], [short]);
-  // The one with the short log asks for votes again and again, and comes into later terms on its own.
+  // The server with the short log campaigns repeatedly and reaches higher terms on its own.
   for (let i = 0; i < 5; i++) {
     short.run(() => short.open?.replica.node.campaign());
     stage.run(100);
@@ -195,14 +201,17 @@ function longestLogLowTerm(stage: Stage): void {
   const startMs = stage.scheduler.nowMs;
   stage.expect(stage.leader([longest, short]) === longest, 'the longest log wins');
   const { electionTimeoutMs } = stage.world.replica;
-  stage.expect(stage.scheduler.nowMs - startMs < 8 * electionTimeoutMs, 'and soon');
+  stage.expect(
+    stage.scheduler.nowMs - startMs < 8 * electionTimeoutMs,
+    'the election takes only a few timeouts',
+  );
   stage.expect(
     clients.mustCall('c', longest, { kind: 'get', key: 'k' }).value === 'a;b;',
-    'nothing confirmed is lost',
+    'no acknowledged write is lost',
   );
 }
 
-/** A leader is stopped for minutes (a suspended machine) and goes on as if no time had passed. */
+/** A leader is suspended for minutes and then resumes as if no time had passed. */
 function resumedLeader(stage: Stage): void {
   const { clients } = stage;
   const old = stage.leader();
@@ -213,7 +222,7 @@ function resumedLeader(stage: Stage): void {
   const next = stage.leader(stage.others(old));
   clients.mustCall('c', next, { kind: 'append', key: 'k', value: 'new;' });
   stage.run(300_000 - stage.scheduler.nowMs);
-  stage.until('the old leader goes on', () => stage.scheduler.nowMs > 300_400);
+  stage.until('the old leader resumes', () => stage.scheduler.nowMs > 300_400);
   const stale: (string | undefined)[] = [];
   for (let i = 0; i < 3; i++) {
     clients.send(`r${i}`, old, { kind: 'get', key: 'k' }, ({ ok, ...rest }) => {
@@ -223,16 +232,16 @@ function resumedLeader(stage: Stage): void {
   stage.run(5_000);
   stage.expect(
     stale.every((value) => value === 'old;new;'),
-    'a resumed leader answers nothing old',
+    'a resumed leader serves no stale reads',
   );
   stage.expect(
     clients.mustCall('c', next, { kind: 'getm', key: 'lease' }, 'versioned').status === 'not-found',
-    'a lease of a minute is over after five',
+    'a one-minute TTL has expired after five minutes',
   );
-  stage.expect(commitsInItsTerm(stage.leader()), 'one of them leads');
+  stage.expect(commitsInItsTerm(stage.leader()), 'there is a leader');
 }
 
-/** Power fails after a server has decided for whom to vote, and before that is on its disk. */
+/** Power fails after a server has decided on its vote, but before the vote is on disk. */
 function crashBetweenVoteAndSync(stage: Stage): void {
   for (let round = 0; round < 4; round++) {
     const old = stage.leader();
@@ -266,24 +275,24 @@ const COARSE_TICKS = {
   finishUpgradeMs: 0,
 };
 
-/** Traps of elections, reads and membership that other systems fell into. */
+/** Bugs in elections, reads and membership changes that other systems have had. */
 export const electionTraps: readonly Scenario[] = [
   {
     name: 'Figure8',
     about:
-      'an entry of an old term on a majority is not committed by that (§5.4.2), in the five states of the figure',
+      'an entry from an old term is not committed by being on a majority (§5.4.2), in the five steps of the figure',
     options: { segmentBytes: 2 ** 22 },
     play: figure8,
   },
   {
     name: 'ReadBeforeNoOp',
-    about: 'a read asked of a new leader waits until an entry of its term is committed',
+    about: 'a read on a new leader waits until an entry of its term is committed',
     options: { servers: 3 },
     play: readBeforeNoOp,
   },
   {
     name: 'LateReadIndexAnswer',
-    about: 'an answer to a read that arrives after another election is not used',
+    about: 'a read index that arrives after another election is not used',
     options: { servers: 3 },
     play: lateReadIndex,
   },
@@ -295,19 +304,19 @@ export const electionTraps: readonly Scenario[] = [
   },
   {
     name: 'LongestLogInLowTerm',
-    about: 'with pre-vote and check-quorum, who alone can win is elected within a few timeouts',
+    about: 'with pre-vote and check-quorum, the only electable server wins within a few timeouts',
     options: { servers: 3 },
     play: longestLogLowTerm,
   },
   {
     name: 'LeaderResumedAfterMinutes',
-    about: 'a leader that was stopped for five minutes answers nothing old',
+    about: 'a leader that was suspended for five minutes serves no stale reads',
     options: { servers: 3, replica: COARSE_TICKS, requestTimeoutMs: 15_000, clientTimeoutMs: 20_000 },
     play: resumedLeader,
   },
   {
     name: 'CrashBetweenVoteAndSync',
-    about: 'a vote that was not durable when the power failed was never given',
+    about: 'a vote that was not durable when the power failed was never sent',
     options: { servers: 3 },
     play: crashBetweenVoteAndSync,
   },

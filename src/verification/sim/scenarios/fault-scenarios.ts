@@ -3,14 +3,14 @@ import { repartition } from './partition-scenarios.ts';
 import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, UNRELIABLE_NETWORK, type Stage } from './stage.ts';
 
-/** A follower that is down while the log is cut needs a snapshot, and gets it over a bad network. */
+/** A follower that is down while the log is compacted needs a snapshot, and gets it over an unreliable network. */
 function snapshots(stage: Stage): void {
   const work = stage.clients.append({ clients: 4, thinkMs: 10, padding: 60 });
   for (let round = 0; round < 2; round++) {
     const away = stage.others(stage.leader())[0] as SimServer;
     const appliedIndex = away.open?.store.position.index ?? 0;
     away.crash();
-    stage.until('the log is cut behind what the server has', () => {
+    stage.until("the log is compacted past the follower's position", () => {
       const first = stage.cluster.leader()?.open?.replica.node.firstIndex ?? 0;
       return first > appliedIndex + 1;
     });
@@ -19,7 +19,7 @@ function snapshots(stage: Stage): void {
   }
 }
 
-/** Clients pinned to a leader that nobody hears: errors, never a value, and nothing that the others do not see. */
+/** Clients pinned to an isolated leader get errors, never a value, and nothing that the other servers do not see. */
 function isolatedLeader(stage: Stage): void {
   const { clients } = stage;
   const old = stage.leader();
@@ -38,20 +38,20 @@ function isolatedLeader(stage: Stage): void {
   const next = stage.leader(others);
   clients.mustCall('c', next, { kind: 'append', key: 'k', value: 'new;' });
   stage.until('the isolated leader answers its clients', () => answers === 2);
-  stage.expect(values === 0, 'no value comes from an isolated leader');
-  stage.expect(!old.leads, 'a leader that reaches nobody steps down');
+  stage.expect(values === 0, 'an isolated leader returns no value');
+  stage.expect(!old.leads, 'an isolated leader steps down');
   stage.heal();
   const { value } = clients.mustCall('pinned', old, { kind: 'get', key: 'k' });
   stage.expect(value === 'old;new;', 'the healed server reads what the others wrote');
 }
 
-/** The leader is heard but hears nobody, or one follower is; the cluster must not be stuck for long. */
+/** One-way partitions of the leader and then of a follower must not stall the cluster for long. */
 function asymmetric(stage: Stage): void {
   const work = stage.clients.append({ clients: 3, thinkMs: 10 });
   const deaf = stage.leader();
-  stage.say(`nothing reaches server ${deaf.id}`);
+  stage.say(`server ${deaf.id} receives no messages`);
   for (const other of stage.others(deaf)) stage.network.cut(other.id, deaf.id);
-  stage.until('a leader that hears nobody is replaced', () => {
+  stage.until('a leader that receives no messages is replaced', () => {
     const leader = stage.cluster.leader();
     return leader !== null && leader !== deaf && !deaf.leads;
   });
@@ -60,16 +60,19 @@ function asymmetric(stage: Stage): void {
   stage.heal();
   const mute = stage.others(stage.leader())[0] as SimServer;
   const { term } = stage.leader().open?.replica.node ?? { term: 0 };
-  stage.say(`server ${mute.id} hears only, and is not heard`);
+  stage.say(`server ${mute.id} can receive but not send`);
   for (const other of stage.others(mute)) stage.network.cut(mute.id, other.id);
   stage.run(1_000);
-  stage.expect(stage.leader().open?.replica.node.term === term, 'who hears the leader starts no election');
+  stage.expect(
+    stage.leader().open?.replica.node.term === term,
+    'a follower that hears from the leader starts no election',
+  );
   healthy.progress(10);
   stage.heal();
   work.progress(10);
 }
 
-/** Every server is stopped and started, one after the other; at most a request timeout is without progress. */
+/** Restarts every server in turn. Progress must not stall for longer than a request timeout. */
 function rollingRestart(stage: Stage): void {
   const work = stage.clients.append({ clients: 3, thinkMs: 10 });
   work.progress(10);
@@ -85,7 +88,9 @@ function rollingRestart(stage: Stage): void {
   }
 }
 
-/** A leader with a slow disk goes on, as the majority need not wait for it; one whose disk stalls hands over. */
+/**
+ * A leader with a slow disk keeps leading, since the quorum need not include it. One with a stalled disk hands over.
+ */
 function slowDisk(stage: Stage): void {
   const work = stage.clients.append({ clients: 3, thinkMs: 15 });
   work.progress(10);
@@ -95,7 +100,7 @@ function slowDisk(stage: Stage): void {
   stage.run(300);
   const before = work.ok;
   stage.run(200);
-  stage.expect(work.ok - before > 5, 'a majority commits without the disk of its leader');
+  stage.expect(work.ok - before > 5, "a quorum commits without waiting for the leader's disk");
   Object.assign(slow.disk.faults, { syncMsMin: 5_000, syncMsMax: 5_000 });
   stage.say(`the disk of server ${slow.id} has stalled`);
   stage.until('a leader whose disk has stalled is replaced', () => {
@@ -106,7 +111,7 @@ function slowDisk(stage: Stage): void {
   Object.assign(slow.disk.faults, { syncMsMin: 0.1, syncMsMax: 0.5 });
 }
 
-/** A rebuilt server learns first, while the others have work, and votes only when it has caught up. */
+/** A rebuilt server joins as a learner under load, and votes only once it has caught up. */
 function learner(stage: Stage): void {
   const work = stage.clients.append({ clients: 3, thinkMs: 10, padding: 100 });
   work.progress(60);
@@ -120,17 +125,17 @@ function learner(stage: Stage): void {
     const votes = own !== undefined && own.confState().voters.includes(own.id);
     return votes && voters?.includes(lost.id) === true && learners?.length === 0;
   });
-  stage.expect(learned, 'it was a learner before');
+  stage.expect(learned, 'the rebuilt server was a learner first');
   work.progress(20);
 }
 
-/** Every server gets a new life, one after the other, under load: in the end nobody is left who founded the cluster. */
+/** Rebuilds every server in turn under load, until no original incarnation is left. */
 function replaceAll(stage: Stage): void {
   const work = stage.clients.append({ clients: 3, thinkMs: 10, padding: 60 });
   for (const server of stage.servers) {
     work.progress(10);
     stage.rebuild(server);
-    stage.until(`server ${server.id} votes in its new life`, () => {
+    stage.until(`the new incarnation of server ${server.id} votes`, () => {
       const node = server.open?.replica.node;
       const leader = stage.cluster.leader()?.open?.replica.node;
       const conf = leader?.confState();
@@ -142,17 +147,17 @@ function replaceAll(stage: Stage): void {
   work.progress(10);
 }
 
-/** What else a cluster has to live with. */
+/** Scenarios with snapshots, partitions, restarts, slow disks and rebuilds. */
 export const faultScenarios: readonly Scenario[] = [
   {
     name: 'SnapshotsUnreliable',
-    about: 'snapshots reach servers that were away, over an unreliable network',
+    about: 'servers that were down receive snapshots over an unreliable network',
     options: { network: UNRELIABLE_NETWORK, replica: SMALL_LOG, checkpointBytes: 500, servers: 3 },
     play: snapshots,
   },
   {
     name: 'SnapshotsPartitions',
-    about: 'the log is cut and snapshots are sent while the network falls apart',
+    about: 'the log is compacted and snapshots are sent during repeated partitions',
     options: { replica: SMALL_LOG, checkpointBytes: 500 },
     play: (stage) => {
       const work = stage.clients.append({ clients: 4, thinkMs: 10, padding: 60 });
@@ -168,7 +173,7 @@ export const faultScenarios: readonly Scenario[] = [
   },
   {
     name: 'AsymmetricPartition',
-    about: 'a leader that hears nobody is replaced, a follower that is not heard disturbs nobody',
+    about: 'a leader that cannot receive is replaced, and a follower that cannot send causes no election',
     options: {},
     play: asymmetric,
   },
@@ -180,13 +185,13 @@ export const faultScenarios: readonly Scenario[] = [
   },
   {
     name: 'SlowLeaderDisk',
-    about: 'nobody waits for a slow disk of the leader, and a stalled one ends its leadership',
+    about: "commits do not wait for the leader's slow disk, and a stalled disk ends its leadership",
     options: {},
     play: slowDisk,
   },
   {
     name: 'LearnerCatchesUp',
-    about: 'a rebuilt server learns first and votes when it has caught up',
+    about: 'a rebuilt server joins as a learner and votes once it has caught up',
     options: { replica: SMALL_LOG, checkpointBytes: 500, servers: 3 },
     play: learner,
   },

@@ -7,15 +7,15 @@ const LONG_MS = 20_000;
 const isFounded = ({ open }: SimServer): boolean => open?.replica.status().clusterId !== '';
 
 /**
- * Leaves one voter of three, which holds everything: of the others one is removed and one only learns. They are a
- * majority of the configuration by which a cluster is founded, and lose their folders.
+ * Leaves one of three servers as the only voter, removes the second and demotes the third to learner. Those
+ * two, a majority of the bootstrap configuration, then lose their data directories.
  */
 function emptyMajority(stage: Stage): { voter: SimServer; emptied: readonly SimServer[] } {
   stage.clients.append({ clients: 2, thinkMs: 10 }).progress(10);
   const voter = stage.leader();
   const emptied = stage.others(voter);
   const [removed, learner] = emptied as [SimServer, SimServer];
-  stage.until('all know one another', () => stage.cluster.isWhole());
+  stage.until('the cluster is complete', () => stage.cluster.isWhole());
   voter.run(() => {
     const node = voter.open?.replica.node;
     const steps = [
@@ -24,7 +24,7 @@ function emptyMajority(stage: Stage): { voter: SimServer; emptied: readonly SimS
     ] as const;
     node?.proposeConfChange({ steps, context: new Uint8Array(0) }, node.lastStampMs);
   });
-  stage.until('one server votes alone', () => {
+  stage.until('only one voter is left', () => {
     const conf = voter.open?.replica.node.confState();
     return conf?.voters.length === 1 && conf.votersOutgoing.length === 0;
   });
@@ -35,11 +35,11 @@ function emptyMajority(stage: Stage): { voter: SimServer; emptied: readonly SimS
 function expectNothingFounded(stage: Stage, emptied: readonly SimServer[]): void {
   for (let passedMs = 0; passedMs < LONG_MS; passedMs += 100) {
     stage.run(100);
-    stage.expect(!emptied.some(isFounded), 'servers that lost their folders found no second cluster');
+    stage.expect(!emptied.some(isFounded), 'servers that lost their data do not bootstrap a second cluster');
   }
 }
 
-/** Where all must meet, emptied servers that never hear of the one that is left found nothing. */
+/** If bootstrap requires all servers, wiped servers that never hear from the remaining one do not bootstrap. */
 function emptiedAndCutOff(stage: Stage): void {
   const { voter, emptied } = emptyMajority(stage);
   stage.partition([voter], emptied);
@@ -49,7 +49,7 @@ function emptiedAndCutOff(stage: Stage): void {
   for (const server of emptied) stage.rebuild(server);
 }
 
-/** Where a majority may begin, one word of the cluster is enough, also for processes that start later. */
+/** If a majority may bootstrap, one message from the existing cluster prevents it, even after a restart. */
 function emptiedAndTold(stage: Stage): void {
   const { voter, emptied } = emptyMajority(stage);
   for (const server of emptied) server.start();
@@ -65,27 +65,33 @@ function emptiedAndTold(stage: Stage): void {
   for (const server of emptied) stage.rebuild(server);
 }
 
-/** Two of five are not there at the first start: the others wait for them for a while, and begin without them. */
+/** Two of five servers are missing at the first start. The others wait for a while, then bootstrap without them. */
 function foundedByMajority(stage: Stage): void {
   const absent = stage.servers.slice(0, 2);
   for (const server of absent) server.crash();
   stage.run(800);
-  stage.expect(!stage.servers.some((server) => server.isUp && isFounded(server)), 'they wait');
+  stage.expect(
+    !stage.servers.some((server) => server.isUp && isFounded(server)),
+    'the other servers wait before bootstrapping',
+  );
   stage.clients.append({ clients: 2, thinkMs: 10 }).progress(10);
   for (const server of absent) server.start();
 }
 
-/** One of five is not there at the first start, and all must be: then the cluster begins at once. */
+/** Bootstrap requires all five servers and one is missing. The cluster starts as soon as it arrives. */
 function foundedByAll(stage: Stage): void {
   const absent = stage.servers[0] as SimServer;
   absent.crash();
   stage.run(LONG_MS);
-  stage.expect(!stage.servers.some((server) => server.isUp && isFounded(server)), 'they wait');
+  stage.expect(
+    !stage.servers.some((server) => server.isUp && isFounded(server)),
+    'the other servers wait before bootstrapping',
+  );
   absent.start();
   stage.clients.append({ clients: 2, thinkMs: 10 }).progress(10);
 }
 
-/** A server that joins late hears of the leader, gets nothing of the log, and is needed for the next election. */
+/** A late server hears from the leader but receives no entries, and is then needed for the next election. */
 function lateServerVotes(stage: Stage): void {
   const late = stage.servers[0] as SimServer;
   late.crash();
@@ -98,44 +104,45 @@ function lateServerVotes(stage: Stage): void {
   other.crash();
   leader.crash();
   leader.start();
-  stage.until('it helps to elect the one that has the log', () => stage.cluster.leader() === leader);
+  stage.until(
+    'the late server helps to elect the one that has the log',
+    () => stage.cluster.leader() === leader,
+  );
   release('drop');
   other.start();
 }
 
 const waiting = (foundingWaitMs: number): typeof SMALL_LOG => ({ ...SMALL_LOG, foundingWaitMs });
 
-/** How a cluster begins, and that no second one does beside it. */
+/** Scenarios that bootstrap a cluster and check that no second cluster forms beside it. */
 export const foundingScenarios: readonly Scenario[] = [
   {
     name: 'EmptiedServersCutOff',
-    about:
-      'where founding takes all servers, a majority of them that lost their folders founds no second cluster',
+    about: 'if bootstrap requires all servers, a majority that lost its data does not form a second cluster',
     options: { servers: 3, replica: waiting(Infinity) },
     play: emptiedAndCutOff,
   },
   {
     name: 'EmptiedServersTold',
-    about: 'servers that lost their folders and have heard of their cluster never found a second one',
+    about: 'servers that lost their data but have heard from their cluster never form a second one',
     options: { servers: 3, replica: waiting(1_000) },
     play: emptiedAndTold,
   },
   {
     name: 'FoundedByMajority',
-    about: 'a majority begins without servers that are not there at the first start',
+    about: 'a majority bootstraps without the servers that are missing at the first start',
     options: { replica: waiting(1_000) },
     play: foundedByMajority,
   },
   {
     name: 'FoundedByAll',
-    about: 'where founding takes all servers, nothing begins without one of them',
+    about: 'if bootstrap requires all servers, the cluster waits for the last one',
     options: { replica: waiting(Infinity) },
     play: foundedByAll,
   },
   {
     name: 'LateServerVotes',
-    about:
-      'a server that holds nothing of the log yet notices when its leader is gone, and votes for the next',
+    about: 'a server with an empty log notices that its leader is gone, and votes in the next election',
     options: { servers: 3, replica: waiting(1_000) },
     play: lateServerVotes,
   },

@@ -11,25 +11,25 @@ import { TypedClients, type TypedClient } from './typed-clients.ts';
 const STEP_MS_MAX = 5_000;
 const RETRY_MS = 50;
 const LIVES = 3;
-/** With their values more than one block of a backup holds. */
+/** Enough keys that a backup needs more than one block. */
 const KEYS = 70;
 const VALUE_BYTES = 8_000;
-/** A follower that no snapshot has reached several times is left alone for some minutes. */
+/** After several failed snapshot transfers, a leader backs off from the follower for minutes. */
 const SNAPSHOT_MS_MAX = 600_000;
-/** Accidents are not noticed at once. */
+/** The wall time between the loss of a cluster and its restore. */
 const BETWEEN_MS = 1_000;
 
 const STAGE: StageOptions = {
   servers: 3,
   network: UNRELIABLE_NETWORK,
-  // Who was away for a while needs a snapshot.
+  // A server that was down for a while needs a snapshot.
   replica: { ...SMALL_LOG, logBytesMax: 600_000 },
   segmentBytes: 2 ** 21,
-  // Much of the state is in memory alone.
+  // Much of the state is only in memory.
   checkpointBytes: 200_000,
 };
 
-/** What somebody was told that a key has. */
+/** An acknowledged write. */
 interface Confirmed {
   readonly value: string;
   readonly version: number;
@@ -41,26 +41,26 @@ interface Backup {
   readonly logTimeMs: number;
   readonly takenAtMs: number;
   readonly blocks: readonly Uint8Array[];
-  /** What was confirmed before it was begun. */
+  /** The writes that were acknowledged before the backup started. */
   readonly holds: ReadonlyMap<string, Confirmed>;
 }
 
-/** Of all lives. */
+/** The state that carries over from one incarnation of the cluster to the next. */
 interface History {
-  /** Wall time, at which the life on the stage began. */
+  /** The wall time at which the current incarnation started. */
   wallMs: number;
-  /** The highest version that anybody was ever told. */
+  /** The highest version ever reported to a client. */
   versionMax: number;
 }
 
 /**
- * A cluster of which a backup is made while clients write and servers fail, and several more that begin with this backup, each after the
- * loss of the one before. Returns what is wrong: something that was confirmed before the backup and is not there, a part of it that is
- * served for the whole, or a version that was given out before; else null.
+ * Backs up a cluster while clients write and servers fail, then restores the backup several times, each time
+ * after losing the previous cluster. Returns the failure, or null: an acknowledged write that is missing, a
+ * partial restore that is served, or a version that is reused.
  */
 export function playLives(seed: number): string | null {
   const history: History = { wallMs: 0, versionMax: 0 };
-  // Clients take longer to find servers that may be at two places, so they see less of what is wrong for a moment only.
+  // Use second machines in only half of the seeds: they slow down server discovery, so clients miss short-lived errors.
   const options = { ...STAGE, hasSecondMachines: seed % 2 === 0 };
   try {
     const backup = firstLife(new Stage(seed, options), history);
@@ -106,7 +106,7 @@ function nextLife(stage: Stage, backup: Backup, history: History): void {
   let endsAt: number | null = null;
   const restore = (): void => {
     const client = clients.open();
-    // Whoever restores may be killed, and another one goes on.
+    // The restoring client may be killed, and another one then resumes.
     if (stage.prng.chance(0.5)) client.process.after(stage.prng.below(400), () => client.process.crash());
     const nowMs = history.wallMs + stage.scheduler.nowMs;
     fill(client, backup, nowMs, stage.prng, {
@@ -121,25 +121,25 @@ function nextLife(stage: Stage, backup: Backup, history: History): void {
   const look = (): void => {
     if (isOver || first === undefined) return;
     get(reader.core, first, reader.process.clock.monotonicMs() + 200, (record) => {
-      // It may have ended before anybody was told so.
-      if (endsAt === null) stage.expect(record === null, 'a part of a backup is not served');
+      // Once the final request is sent, the restore may be complete before any client knows.
+      if (endsAt === null) stage.expect(record === null, 'a partly restored backup is not served');
       reader.process.after(20, look);
     });
   };
   look();
-  stage.until('all is restored', () => isOver, 120_000);
+  stage.until('the restore completes', () => isOver, 120_000);
   trouble.end();
 
-  // One that connects now finds the leader: a follower that waits for a snapshot answers late.
+  // Use a new client, which connects to the leader. A follower that waits for a snapshot would reply late.
   const { core } = clients.open();
   const missing = new Set(backup.holds.keys());
   for (const [key, { value, version }] of backup.holds) {
     get(core, key, Infinity, (record) => {
       const isSame = record !== null && Buffer.from(record.value).toString() === value;
-      stage.expect(isSame, `${key} has come back`);
+      stage.expect(isSame, `${key} was restored`);
       stage.expect(
         record?.version === version,
-        `${key} has version ${version}, as before, not ${record?.version}`,
+        `${key} has its original version ${version}, not ${record?.version}`,
       );
       missing.delete(key);
     });
@@ -150,12 +150,15 @@ function nextLife(stage: Stage, backup: Backup, history: History): void {
   writer.write(5);
   stage.until('new keys are written', () => writer.isIdle);
   for (const { version } of writer.confirmed.values())
-    stage.expect(version > before, `version ${version} is above ${before}, which was given out before`);
+    stage.expect(
+      version > before,
+      `version ${version} is above ${before}, the highest version from before the restore`,
+    );
   stage.finish();
   history.wallMs += stage.scheduler.nowMs + BETWEEN_MS;
 }
 
-/** Writes one key after the other, each once, and remembers what it was told. */
+/** Writes a sequence of keys, each once, and records the acknowledgements. */
 class Writer {
   readonly confirmed = new Map<string, Confirmed>();
   readonly #core: ClientCore;
@@ -165,7 +168,7 @@ class Writer {
   constructor(stage: Stage, clients: TypedClients, history: History) {
     this.#core = clients.open().core;
     this.#history = history;
-    stage.say('somebody writes');
+    stage.say('a client starts writing');
   }
 
   get isIdle(): boolean {
@@ -193,7 +196,7 @@ class Writer {
   }
 }
 
-/** Calls back with null where the server was lost. */
+/** Takes a backup. Passes null to `done` if the server is lost. */
 function takeBackup(
   { core, process: { clock } }: TypedClient,
   takenAtMs: number,
@@ -220,7 +223,7 @@ function takeBackup(
 }
 
 interface Filling {
-  /** The cluster is about to be asked to serve. */
+  /** Called just before the request that completes the restore. */
   readonly ending: () => void;
   readonly ended: (isWhole: boolean) => void;
 }
@@ -235,7 +238,7 @@ function fill(
   const backup = { id, version: versionAfter(version, takenAtMs, nowMs), logTimeMs };
   const restorer = new Restorer(core, clock, STEP_MS_MAX, backup);
   restorer.begin(prng.uint32(), (begun) => {
-    // Somebody may have ended it, and died before he was told so.
+    // Another client may have completed the restore and died before it got the response.
     if (!begun.ok) return ended(begun.error.code === 'EXISTS');
     const { next, isOver } = begun.value;
     if (isOver) return ended(next === blocks.length);
@@ -254,7 +257,7 @@ function fill(
   });
 }
 
-/** Calls back with what there is; null also where nobody says. */
+/** Reads a key. Passes null to `done` if the key is missing or the read fails. */
 function get(
   core: ClientCore,
   key: string,
@@ -267,7 +270,7 @@ function get(
   );
 }
 
-/** Servers that die, stand still, are cut off or, where they may, move, one at a time, until it ends. */
+/** Crashes, pauses, isolates or (if enabled) moves one server at a time until `end` is called. */
 class Trouble {
   readonly #stage: Stage;
   #isOver = false;
@@ -281,7 +284,7 @@ class Trouble {
     this.#isOver = true;
     this.#stage.heal();
     for (const server of this.#stage.servers) {
-      // A leader leaves followers alone for minutes that a snapshot has not reached several times, unless they come anew.
+      // Restart every server to reset the leader's backoff after failed snapshot transfers, which can last minutes.
       server.crash();
       server.start();
     }

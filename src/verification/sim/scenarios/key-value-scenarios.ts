@@ -11,7 +11,7 @@ export const keyValueScenarios: readonly Scenario[] = [
   },
   {
     name: 'TestConcurrent',
-    about: 'many clients append and read at once, on keys of their own and on one of all',
+    about: 'many clients append and read concurrently, on their own keys and on a shared one',
     options: {},
     play: (stage) => {
       const own = stage.clients.append({ clients: 5 });
@@ -22,7 +22,7 @@ export const keyValueScenarios: readonly Scenario[] = [
   },
   {
     name: 'TestUnreliable',
-    about: 'messages between the servers are lost, repeated, delayed and reordered',
+    about: 'messages between the servers are lost, duplicated, delayed and reordered',
     options: { network: UNRELIABLE_NETWORK },
     play: (stage) => stage.clients.append({ clients: 5, thinkMs: 2 }).progress(100),
   },

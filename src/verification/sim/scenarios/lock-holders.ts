@@ -6,7 +6,7 @@ import { TypedClients, type TypedClient } from './typed-clients.ts';
 export interface LockHoldersOptions {
   readonly clients: number;
   readonly ttlMs: number;
-  /** Whether writes go under the fence of the lock. */
+  /** Whether writes carry the lock's fencing token. */
   readonly fenced: boolean;
 }
 
@@ -15,20 +15,20 @@ const JOURNAL = 'journal/';
 const WRITES_MAX = 4;
 const WRITE_MS_MAX = 5_000;
 
-/** A contender for the lock: one life of a client. */
+/** One client process that competes for the lock. */
 interface Contender {
   readonly client: TypedClient;
   keeper: LockKeeper | null;
 }
 
 /**
- * Clients that hand one lock on to one another. Whoever has it writes a few times and gives it back; he is killed and
- * paused meanwhile, and goes on writing when he wakes up, whatever happened to his lock: he does not know.
+ * Clients that pass one lock around. The holder writes a few times and releases it. Holders are also killed
+ * and paused, and a paused one resumes writing without knowing whether it still has the lock.
  */
 export class LockHolders {
-  /** The tokens under which the lock was acquired, as their holders learned them. */
+  /** The fencing token of each acquisition, in the order in which holders learned them. */
   readonly tokens: number[] = [];
-  /** Writes that were refused because the lock had gone, and locks that their holders learned to have lost. */
+  /** Counts of writes rejected by the fence, locks reported as lost, and writes sent without holding the lock. */
   readonly seen = { fenced: 0, lost: 0, stale: 0 };
   readonly #stage: Stage;
   readonly #options: LockHoldersOptions;
@@ -43,12 +43,12 @@ export class LockHolders {
     for (let place = 0; place < options.clients; place++) this.#start(place);
   }
 
-  /** The place of the client that has the lock, as it believes; -1 if none does. */
+  /** The index of the client that believes it holds the lock, or -1. */
   get holder(): number {
     return this.#contenders.findIndex((contender) => contender?.keeper?.isHeld === true);
   }
 
-  /** Kills the client in this place; another one takes it. */
+  /** Kills the client at this index and starts a replacement. */
   kill(place: number): void {
     this.#contenders[place]?.client.process.crash();
     this.#start(place);
@@ -64,8 +64,8 @@ export class LockHolders {
   }
 
   /**
-   * What was accepted must have been written by whoever held the lock then: in the order of the versions no token may
-   * follow a newer one. Reads the servers' state.
+   * Checks in a server's state that every accepted write came from the lock's holder at the time: in version
+   * order, no token may follow a newer one.
    */
   check(): void {
     const [server] = this.#stage.servers;
@@ -117,13 +117,13 @@ export class LockHolders {
       const holders = this.#contenders.filter((other) => other?.keeper?.isHeld === true);
       this.#stage.expect(
         holders.length <= 1,
-        'no two clients count on the lock at once, by their own clocks',
+        'no two clients believe that they hold the lock at the same time',
       );
       this.#write(contender, keeper, 1 + this.#stage.prng.below(WRITES_MAX));
     });
   }
 
-  /** Writes so many times, with breaks in which much may happen, then gives the lock back. */
+  /** Writes `left` times with random pauses, then releases the lock. */
   #write(contender: Contender, keeper: LockKeeper, left: number): void {
     const { core, process } = contender.client;
     const { prng } = this.#stage;

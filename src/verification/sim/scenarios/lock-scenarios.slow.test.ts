@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { handOver } from './lock-scenarios.ts';
 import { Stage } from './stage.ts';
 
-/** Plays hand-overs of one lock under kills and pauses; what its holders met, or why it failed. */
+/** Passes one lock around under kills and pauses, and returns what its holders encountered. Throws if a check fails. */
 function play(seed: number, times: number, fenced: boolean) {
   const stage = new Stage(seed, { servers: 3 });
   stage.startAll();
@@ -13,7 +13,7 @@ function play(seed: number, times: number, fenced: boolean) {
   return { ...locks.seen, acquired: locks.tokens.length };
 }
 
-test('no write of a former holder is accepted, over kills and pauses of clients and servers', () => {
+test("no former lock holder's write is accepted while clients and servers are killed and paused", () => {
   const [seeds, times] = process.env['KVRAFT_TEST_FULL'] === undefined ? [2, 150] : [4, 2_000];
   const met = { fenced: 0, lost: 0, stale: 0 };
   for (let seed = 1; seed <= seeds; seed++) {
@@ -24,10 +24,13 @@ test('no write of a former holder is accepted, over kills and pauses of clients 
     met.stale += stale;
   }
   assert(met.fenced > 0, 'writes of former holders were refused');
-  assert(met.lost > 0 && met.stale > 0, 'holders learned that they had lost it, and knew it from the clock');
+  assert(
+    met.lost > 0 && met.stale > 0,
+    'holders were notified of lost locks, and also detected the loss by their clocks',
+  );
 });
 
-test('without fences two holders write at once: the check sees it', () => {
+test('without fencing, the check detects two holders writing at once', () => {
   assert.throws(
     () => {
       for (let seed = 1; seed <= 10; seed++) play(seed, 60, false);

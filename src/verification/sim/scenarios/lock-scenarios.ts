@@ -9,7 +9,7 @@ const options: StageOptions = { servers: 3 };
 
 const TTL_MS = 400;
 
-/** Hands a lock on until it was acquired so often, under kills and pauses of clients and servers. */
+/** Passes a lock around until it has been acquired `times` times, while clients and servers are killed and paused. */
 export function handOver(stage: Stage, times: number, fenced: boolean): LockHolders {
   const { prng, scheduler } = stage;
   stage.leader();
@@ -32,13 +32,13 @@ export function handOver(stage: Stage, times: number, fenced: boolean): LockHold
     scheduler.schedule(prng.float() * 120, disturb);
   };
   disturb();
-  stage.until(`${times} times the lock was acquired`, () => locks.tokens.length >= times, 3_600_000);
+  stage.until(`the lock has been acquired ${times} times`, () => locks.tokens.length >= times, 3_600_000);
   isOver = true;
   locks.stop();
   return locks;
 }
 
-/** Has a server execute one operation, and waits for its result. */
+/** Executes one operation on a server and waits for its result. */
 function execute(stage: Stage, server: SimServer, op: WriteOp): WriteResult {
   const { service, process } = server;
   if (service === null || process === null) throw new SimFailure(`server ${server.id} is down`);
@@ -53,10 +53,10 @@ function execute(stage: Stage, server: SimServer, op: WriteOp): WriteResult {
 
 const LEASE_MS = 4_000;
 const KEY = 'under a lease';
-/** Elections, and messages on their way. */
+/** The allowance for elections and message latency. */
 const LATE_MS_MAX = 150;
 
-/** Leaders fall and clocks jump by hours: a lease has the time that it was given, neither less nor more. */
+/** Leaders crash and clocks jump by hours, but a lease must last exactly as long as it was granted for. */
 function leaseOverLeaders(stage: Stage): void {
   const { scheduler, prng } = stage;
   const isThere = (): boolean => {
@@ -67,35 +67,35 @@ function leaseOverLeaders(stage: Stage): void {
       if (!outcome.ok) throw outcome.error;
       seen = outcome.get(KEY) !== undefined;
     });
-    stage.until('a read', () => seen !== null);
+    stage.until('the read completes', () => seen !== null);
     return seen === true;
   };
   const { lease } = execute(stage, stage.leader(), { op: 'lease-grant', ttlMs: LEASE_MS });
   const grantedMs = scheduler.nowMs;
   const value = Buffer.from('x');
   const put = { op: 'set', key: KEY, value, flags: 0, ttlMs: 0, when: 'always', lease: lease ?? 0 } as const;
-  stage.expect(execute(stage, stage.leader(), put).status === 'ok', 'a key is put under the lease');
+  stage.expect(execute(stage, stage.leader(), put).status === 'ok', 'a key is attached to the lease');
   while (scheduler.nowMs - grantedMs < LEASE_MS * 0.7) {
     const old = stage.leader();
     for (const { skew } of stage.servers) skew.wallOffsetMs += (prng.float() - 0.5) * 20 * 3_600_000;
     old.crash();
     stage.leader(stage.others(old));
     old.start();
-    stage.expect(isThere(), 'no leader ends a lease before its time');
+    stage.expect(isThere(), 'no leader expires a lease early');
     stage.run(prng.float() * 300);
   }
   stage.run(Math.max(0, LEASE_MS - 100 - (scheduler.nowMs - grantedMs)));
   stage.expect(isThere(), 'the lease lasts as long as it was granted for');
   stage.run(LEASE_MS + LATE_MS_MAX - (scheduler.nowMs - grantedMs));
-  stage.expect(!isThere(), 'no leader gives a lease more time than it has');
+  stage.expect(!isThere(), 'no leader extends a lease');
 }
 
-/** Locks, leases and what hangs on them. */
+/** Scenarios for locks, leases and their keys. */
 export const lockScenarios: readonly Scenario[] = [
   {
     name: 'lock-hand-over',
     about:
-      'a lock goes from client to client under kills and pauses, and no write of a former holder is accepted',
+      "a lock passes between clients that are killed and paused, and no former holder's write is accepted",
     options,
     play(stage) {
       const locks = handOver(stage, 120, true);
@@ -106,7 +106,7 @@ export const lockScenarios: readonly Scenario[] = [
   },
   {
     name: 'lease-over-leaders',
-    about: 'leaders fall and wall clocks jump by hours: a lease ends neither early nor late',
+    about: 'a lease expires on time while leaders crash and wall clocks jump by hours',
     options,
     play: leaseOverLeaders,
   },

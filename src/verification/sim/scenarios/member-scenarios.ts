@@ -4,10 +4,13 @@ import type { Scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
 
 const ASK_EVERY_MS = 30;
-/** A server that lets its clients go hangs up soon on those that it has not answered. */
+/** A draining server soon closes the connections of clients that it has not answered. */
 const ANSWER_MS_MAX = 100;
 
-/** Asks whoever believes to lead until the server is no member, as `kvraft remove` does; `onBegun` once it was begun. */
+/**
+ * Repeats a removal request on every leader until it is done, like `kvraft remove`. Calls `onBegun` when it
+ * has started.
+ */
 function remove(
   stage: Stage,
   target: SimServer,
@@ -16,7 +19,7 @@ function remove(
   let isDone = false;
   let isBegun = false;
   const hear = (leader: SimServer, removal: ChangeAnswer): void => {
-    stage.expect(removal.state !== 'refused', `server ${target.id} may go`);
+    stage.expect(removal.state !== 'refused', `the removal of server ${target.id} is allowed`);
     isDone ||= removal.state === 'removed';
     if (removal.state !== 'begun' || isBegun) return;
     isBegun = true;
@@ -42,7 +45,7 @@ const isMember = (stage: Stage, { id }: SimServer): boolean => {
   return [...voters, ...learners].includes(id);
 };
 
-/** The leader is lost in the moment that it has begun to remove a server, itself the second time. */
+/** The leader crashes just after it starts a removal: first of a follower, then of itself. */
 function removalRacesLoss(stage: Stage): void {
   const work = stage.clients.append({ clients: 3, thinkMs: 10 });
   const removed: SimServer[] = [];
@@ -50,7 +53,7 @@ function removalRacesLoss(stage: Stage): void {
     work.progress(10);
     const leader = stage.leader();
     const target = removesItself ? leader : (stage.others(leader, ...removed)[0] as SimServer);
-    // Nobody but the leader ever hears of the change, the second time in half of the seeds.
+    // The change never leaves the leader. For its own removal, that applies in half of the seeds.
     const isSecret = !removesItself || stage.prng.chance(0.5);
     const release = stage.hold(
       (message, from) =>
@@ -60,7 +63,7 @@ function removalRacesLoss(stage: Stage): void {
         message.entries.some(({ type }) => type === 'conf-change'),
     );
     remove(stage, target, (begunBy) => {
-      // It is asked again meanwhile, and must not say that it is done.
+      // The request is repeated in the meantime, and the leader must not report it as done.
       stage.scheduler.schedule(isSecret ? 3 * ASK_EVERY_MS : 0, () => {
         begunBy.crash();
         release('drop');
@@ -69,15 +72,15 @@ function removalRacesLoss(stage: Stage): void {
     });
     removed.push(target);
     work.progress(10);
-    stage.until('the lost leader is back', () => leader.isUp);
+    stage.until('the crashed leader is back', () => leader.isUp);
     for (const server of removed) stage.expect(!isMember(stage, server), `server ${server.id} stays removed`);
   }
   for (const server of removed) stage.rebuild(server);
 }
 
 /**
- * It runs on, or comes back with a log that calls it a voter, and asks to be a member again like any rebuilt server that
- * lost its leader: only a new life is one.
+ * A removed server keeps running, or restarts with a log that lists it as a voter, and asks to rejoin like
+ * any rebuilt server that lost its leader. Only a new incarnation may rejoin.
  */
 function removedStaysOut(stage: Stage): void {
   const work = stage.clients.append({ clients: 2, thinkMs: 10 });
@@ -88,7 +91,7 @@ function removedStaysOut(stage: Stage): void {
     return leader?.confStateAt(leader.commitIndex).voters.includes(target.member) === true;
   };
   stage.rebuild(target);
-  stage.until('it votes in its second life', isVoter);
+  stage.until('the second incarnation of the server votes', isVoter);
   if (stage.prng.chance(0.5)) target.crash();
   remove(stage, target);
   const termOf = ({ open }: SimServer): number | undefined => open?.replica.node.term;
@@ -97,13 +100,13 @@ function removedStaysOut(stage: Stage): void {
   target.start();
   work.progress(10);
   stage.run(5_000);
-  stage.expect(leader.leads && termOf(leader) === term, 'it disturbs no leader');
-  stage.expect(!isMember(stage, target), 'it stays removed');
+  stage.expect(leader.leads && termOf(leader) === term, 'the removed server does not disrupt the leader');
+  stage.expect(!isMember(stage, target), 'the server stays removed');
   stage.rebuild(target);
-  stage.until('it votes in its third life', isVoter);
+  stage.until('the third incarnation of the server votes', isVoter);
 }
 
-/** Has a server begin its next life on its other machine. It runs on where it is. */
+/** Starts a server's next incarnation on its other machine while the current one keeps running. */
 export function moveBeside(stage: Stage, server: SimServer): void {
   const { cluster, scheduler } = stage;
   const change = { kind: 'move', server: server.serverId, place: server.nextPlace } as const;
@@ -120,13 +123,16 @@ export function moveBeside(stage: Stage, server: SimServer): void {
     );
   };
   ask();
-  stage.until(`server ${server.id} is expected elsewhere`, () => isDone);
+  stage.until(`the cluster expects server ${server.id} at its new address`, () => isDone);
   const next = cluster.otherMachineOf(server);
   next?.expect(server);
   if (next !== null) cluster.joinAfter(next, 0);
 }
 
-/** Each server in turn, the leader, too: whoever asks the process at the old place is answered, until that lets its clients go. */
+/**
+ * Moves each server in turn, including the leader. The old process must answer every request until it drains
+ * its clients.
+ */
 function movesBesideItself(stage: Stage): void {
   for (const server of stage.servers.filter(({ isSecond }) => !isSecond)) {
     const work = stage.clients.append({ clients: 5, servers: [server], thinkMs: 1 });
@@ -134,33 +140,34 @@ function movesBesideItself(stage: Stage): void {
     moveBeside(stage, server);
     const hasMoved = (): boolean => server.open?.replica.engine.isReplaced === true;
     stage.until(`server ${server.id} has moved`, hasMoved);
-    // It notices in its next tick.
+    // The server notices the move on its next tick.
     stage.run(stage.world.replica.tickMs);
     work.stop();
-    stage.until('what it was asked is answered', () => stage.clients.idle, ANSWER_MS_MAX);
+    stage.until('all pending requests are answered', () => stage.clients.idle, ANSWER_MS_MAX);
     stage.until(`server ${server.id} is stopped`, () => server.isOutside);
   }
   const moved = stage.servers.filter(({ isSecond }) => isSecond);
   stage.clients.append({ clients: 3, servers: moved, thinkMs: 5 }).progress(30);
 }
 
-/** Servers that are taken out of a cluster, or move. */
+/** Scenarios in which servers are removed or moved. */
 export const memberScenarios: readonly Scenario[] = [
   {
     name: 'RemovalRacesLeaderLoss',
-    about: 'a server is removed though the leader that began it is lost, also when it removes itself',
+    about: 'a removal completes even if the leader that started it crashes, including its own removal',
     options: {},
     play: removalRacesLoss,
   },
   {
     name: 'RemovedStaysOut',
-    about: 'a removed server that runs on, or again, disturbs nobody, and comes back only with a new life',
+    about:
+      'a removed server that keeps running or restarts disrupts nothing, and rejoins only as a new incarnation',
     options: { servers: 3 },
     play: removedStaysOut,
   },
   {
     name: 'MovesBesideItself',
-    about: 'servers move while they serve, and answer all that they are asked where they were',
+    about: 'servers move while serving, and answer all requests sent to their old address',
     options: { servers: 3, hasSecondMachines: true },
     play: movesBesideItself,
   },

@@ -3,10 +3,10 @@ import { moveBeside } from './member-scenarios.ts';
 import type { Scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
 
-/** Servers that reach one another have introduced themselves by then. */
+/** The time within which servers that can reach each other complete their handshakes. */
 const MEET_MS = 200;
 
-/** The next life of a server leads from now on. */
+/** Transfers leadership to a server's new incarnation. */
 function handOverTo(stage: Stage, next: SimServer): void {
   const ask = (): void => {
     if (next.leads) return;
@@ -18,26 +18,31 @@ function handOverTo(stage: Stage, next: SimServer): void {
   stage.until(`server ${next.id} leads`, () => next.leads);
 }
 
-/** A server that has lost its data is told of both lives of one that moves, of the earlier one last, and has to find the other one. */
+/**
+ * A wiped server hears of both incarnations of a moving server, the older one last, and must still find the newer one.
+ */
 function heardOfBothLives(stage: Stage): void {
   const [moving, , lost, next] = stage.servers as [SimServer, SimServer, SimServer, SimServer];
   stage.clients.append({ clients: 2, thinkMs: 10 }).progress(10);
   lost.wipe();
-  // Nobody stops what runs at the old place meanwhile.
+  // Holding a server down keeps the process at the old address from being stopped.
   stage.cluster.held.add(lost.id);
   moveBeside(stage, moving);
-  stage.until('it has moved', () => moving.open?.replica.engine.isReplaced === true);
+  stage.until('the server has moved', () => moving.open?.replica.engine.isReplaced === true);
   handOverTo(stage, next);
   stage.rebuild(lost);
   stage.run(MEET_MS);
   moving.crash();
   moving.start();
-  stage.until('the lost server votes again', () => !lost.isRebuilt);
+  stage.until('the wiped server votes again', () => !lost.isRebuilt);
   stage.cluster.held.clear();
-  stage.until('it is stopped where it was', () => moving.isOutside);
+  stage.until('the old incarnation is stopped', () => moving.isOutside);
 }
 
-/** Two servers without data meet, one of them at a place that the other one does not know; that one leads later. */
+/**
+ * Two servers without data meet, one of them at an address that the other does not know. That one later
+ * becomes the leader.
+ */
 function metBeforeTheyKnew(stage: Stage): void {
   const [moving, staying, lost, next] = stage.servers as [SimServer, SimServer, SimServer, SimServer];
   stage.clients.append({ clients: 2, thinkMs: 10 }).progress(10);
@@ -47,26 +52,26 @@ function metBeforeTheyKnew(stage: Stage): void {
   stage.rebuild(lost);
   stage.run(MEET_MS);
   stage.partition([moving, staying, next], [next, lost]);
-  stage.until('it is stopped where it was', () => moving.isOutside);
+  stage.until('the old incarnation is stopped', () => moving.isOutside);
   handOverTo(stage, next);
   stage.heal();
-  stage.until('the lost server votes again', () => !lost.isRebuilt);
+  stage.until('the wiped server votes again', () => !lost.isRebuilt);
 }
 
-/** A cluster of release 1 moves nobody, and does not rise while a server is away. */
+/** No mixed releases: cluster version 1 does not support moves, and cannot be upgraded while a server is down. */
 const OPTIONS = { servers: 3, hasSecondMachines: true, mixesReleases: false };
 
-/** Servers that others have to find at a new place. */
+/** Scenarios in which servers must find a peer at a new address. */
 export const moveScenarios: readonly Scenario[] = [
   {
     name: 'HeardOfBothLives',
-    about: 'a server that lost its data finds one that moves at both places, whichever it hears of last',
+    about: 'a wiped server finds a moving server at both addresses, whichever it hears of last',
     options: OPTIONS,
     play: heardOfBothLives,
   },
   {
     name: 'MetBeforeTheyKnew',
-    about: 'a server that joins at a new place is found by one that it met when neither had any data',
+    about: 'a server that joins at a new address is found by one that it met when neither had data',
     options: OPTIONS,
     play: metBeforeTheyKnew,
   },

@@ -2,7 +2,7 @@ import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
 
-/** Cuts the network at random, again and again, for `rounds` rounds of an election or two. */
+/** Partitions the network at random `rounds` times, each for long enough for an election or two. */
 export function repartition(stage: Stage, rounds: number): void {
   for (let round = 0; round < rounds; round++) {
     const groups: [SimServer[], SimServer[]] = [[], []];
@@ -13,7 +13,7 @@ export function repartition(stage: Stage, rounds: number): void {
   stage.heal();
 }
 
-/** Who is on the other side has no leader and answers with errors, though the majority works on. */
+/** The minority has no leader and returns errors, while the majority keeps working. */
 function onePartition(stage: Stage): void {
   const leader = stage.leader();
   const follower = stage.others(leader)[0] as SimServer;
@@ -39,10 +39,10 @@ function onePartition(stage: Stage): void {
   });
   clients.append({ clients: 3, servers: majority }).progress(40);
   stage.run(stage.world.requestTimeoutMs + 500);
-  stage.expect(late === 2 * held.length, 'a minority answers when the time of a request is over');
+  stage.expect(late === 2 * held.length, 'the minority replies when the request timeout passes');
   stage.expect(
     held.every(({ given }) => !given),
-    'nothing is confirmed in a minority',
+    'no request succeeds in the minority',
   );
 
   let completed = 0;
@@ -53,14 +53,14 @@ function onePartition(stage: Stage): void {
     });
   });
   stage.heal();
-  stage.until('what was asked of the minority is done when it is healed', () => completed === 2, 2_000);
+  stage.until('requests to the former minority complete after healing', () => completed === 2, 2_000);
   for (const server of minority) {
     const { value } = clients.mustCall('after', server, { kind: 'get', key: 'k' });
     stage.expect(value === 'before;', 'a healed minority reads what was written before');
   }
 }
 
-/** Networks that fall apart. */
+/** Scenarios with network partitions. */
 export const partitionScenarios: readonly Scenario[] = [
   {
     name: 'TestOnePartition',
@@ -70,7 +70,7 @@ export const partitionScenarios: readonly Scenario[] = [
   },
   {
     name: 'TestManyPartitionsOneClient',
-    about: 'the network is cut anew again and again under one client',
+    about: 'the network is repartitioned repeatedly while one client works',
     options: {},
     play: (stage) => {
       const work = stage.clients.append({ clients: 1 });
@@ -80,7 +80,7 @@ export const partitionScenarios: readonly Scenario[] = [
   },
   {
     name: 'TestManyPartitionsManyClients',
-    about: 'the network is cut anew again and again under many clients',
+    about: 'the network is repartitioned repeatedly while many clients work',
     options: {},
     play: (stage) => {
       const own = stage.clients.append({ clients: 3, thinkMs: 20 });

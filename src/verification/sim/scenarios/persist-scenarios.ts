@@ -22,35 +22,35 @@ function persist(stage: Stage, { clients, partitions = false }: PersistOptions):
   shared.progress(10);
 }
 
-/** The whole cluster loses power again and again; nothing that was confirmed may be lost. */
+/** The whole cluster loses power repeatedly. No acknowledged write may be lost. */
 export const persistScenarios: readonly Scenario[] = [
   {
     name: 'TestPersistOneClient',
-    about: 'the power of all servers fails under one client',
+    about: 'all servers lose power while one client works',
     options: {},
     play: (stage) => persist(stage, { clients: 1 }),
   },
   {
     name: 'TestPersistConcurrent',
-    about: 'the power of all servers fails under many clients',
+    about: 'all servers lose power while many clients work',
     options: {},
     play: (stage) => persist(stage, { clients: 4 }),
   },
   {
     name: 'TestPersistConcurrentUnreliable',
-    about: 'the power of all servers fails while the network is unreliable',
+    about: 'all servers lose power while the network is unreliable',
     options: { network: UNRELIABLE_NETWORK },
     play: (stage) => persist(stage, { clients: 4 }),
   },
   {
     name: 'TestPersistPartition',
-    about: 'the power of all servers fails between partitions',
+    about: 'all servers lose power between partitions',
     options: {},
     play: (stage) => persist(stage, { clients: 3, partitions: true }),
   },
   {
     name: 'TestPersistPartitionUnreliable',
-    about: 'the power of all servers fails between partitions of an unreliable network',
+    about: 'all servers lose power between partitions of an unreliable network',
     options: { network: UNRELIABLE_NETWORK },
     play: (stage) => persist(stage, { clients: 3, partitions: true }),
   },

@@ -8,21 +8,21 @@ const RARE_HEARTBEATS = { ...SMALL_LOG, tickMs: 100, heartbeatIntervalMs: 400, e
 
 const appliedOf = (server: SimServer): number => server.open?.store.position.index ?? 0;
 
-/** Stops a follower until the leader has cut its log behind what the follower has. */
+/** Keeps a follower down until the leader has compacted its log past the follower's position. */
 function fallBehind(stage: Stage): SimServer {
   const work = stage.clients.append({ clients: 2, thinkMs: 10, padding: 200 });
   const away = stage.others(stage.leader())[0] as SimServer;
   const appliedIndex = appliedOf(away);
   away.crash();
-  stage.until('the log is cut behind what the server has', () => {
+  stage.until("the log is compacted past the follower's position", () => {
     return (stage.cluster.leader()?.open?.replica.node.firstIndex ?? 0) > appliedIndex + 1;
   });
   work.stop();
-  stage.until('nobody works', () => stage.clients.idle);
+  stage.until('the clients are idle', () => stage.clients.idle);
   return away;
 }
 
-/** It has told the leader that it holds the whole snapshot, and dies before it installs it. */
+/** A follower acknowledges a whole snapshot and dies before installing it. */
 function crashBeforeInstall(stage: Stage): void {
   const away = fallBehind(stage);
   let lastPiece = Infinity;
@@ -35,19 +35,19 @@ function crashBeforeInstall(stage: Stage): void {
     return false;
   });
   away.start();
-  stage.until('it has staged the snapshot', () => staged);
+  stage.until('the follower has staged the snapshot', () => staged);
   release('deliver');
   stage.run(20);
   away.crash();
   const before = appliedOf(stage.leader());
   stage.run(50);
   away.start();
-  stage.until('an idle leader sends another one', () => appliedOf(away) >= before, 15_000);
+  stage.until('the idle leader sends another snapshot', () => appliedOf(away) >= before, 15_000);
 }
 
 /**
- * Entries that were durable here are replaced by committed ones that are not yet: the state must not run ahead of
- * the log with what it is told of these.
+ * A server's durable entries are replaced by committed ones that are not yet durable there. Its checkpointed
+ * state must not run ahead of its log.
  */
 function conflictTakesDurabilityBack(stage: Stage): void {
   const old = stage.leader();
@@ -59,20 +59,26 @@ function conflictTakesDurabilityBack(stage: Stage): void {
     for (let i = 0; i < 40; i++) node?.propose(new Uint8Array(0), node.lastStampMs);
   });
   const { lastIndex = 0 } = old.open?.replica.node ?? {};
-  stage.until('they are on its disk', () => old.open?.wal.durableIndex === lastIndex);
+  stage.until(
+    "the uncommitted entries are on the old leader's disk",
+    () => old.open?.wal.durableIndex === lastIndex,
+  );
   const next = stage.leader(stage.others(old));
   const value = 'y'.repeat(300);
   for (let i = 0; i < 20; i++) stage.clients.mustCall('c', next, { kind: 'append', key: 'k', value });
   holdUpLog(old);
   stage.heal();
-  stage.until('it has applied the others', () => appliedOf(old) >= appliedOf(next));
+  stage.until('the old leader has applied the replacement entries', () => appliedOf(old) >= appliedOf(next));
   stage.run(200);
-  stage.expect((old.open?.wal.durableIndex ?? 0) < appliedOf(old), 'they are not on its disk');
+  stage.expect(
+    (old.open?.wal.durableIndex ?? 0) < appliedOf(old),
+    'the replacement entries are not on its disk yet',
+  );
   old.losePower();
   old.start();
 }
 
-/** What this process appends to its log from now on takes the disk seconds; everything else is written as before. */
+/** Makes this process's log appends take seconds from now on. Other writes are unaffected. */
 function holdUpLog({ open, disk: { faults } }: SimServer): void {
   if (open === null) return;
   const append = open.wal.append.bind(open.wal);
@@ -84,13 +90,16 @@ function holdUpLog({ open, disk: { faults } }: SimServer): void {
   };
 }
 
-/** The rebuild is cut off when its folder is tied to the new life in the log, and done again with another folder. */
+/**
+ * A rebuild is interrupted after the log has bound the new incarnation to its data directory, and is repeated
+ * with a new directory.
+ */
 function rebuildInterrupted(stage: Stage): void {
   const work = stage.clients.append({ clients: 2, thinkMs: 10 });
   work.progress(10);
   const lost = stage.others(stage.leader())[0] as SimServer;
   stage.rebuild(lost);
-  stage.until('the log ties it to its folder', () =>
+  stage.until('the log binds the server to its data directory', () =>
     stage.others(lost).every((other) => knowsFolderOf(other, lost)),
   );
   lost.crash();
@@ -99,7 +108,7 @@ function rebuildInterrupted(stage: Stage): void {
   work.progress(10);
 }
 
-/** The change that makes it a learner reaches nobody but itself before its leader dies. */
+/** The change that adds a rebuilt server as a learner reaches only that server before the leader dies. */
 function rebuildForgotten(stage: Stage): void {
   const work = stage.clients.append({ clients: 2, thinkMs: 10 });
   work.progress(10);
@@ -110,7 +119,7 @@ function rebuildForgotten(stage: Stage): void {
     return message.entries.some(({ type }) => type === 'conf-change');
   });
   stage.rebuild(lost);
-  stage.until('it takes itself for a member', () => {
+  stage.until('the rebuilt server considers itself a member', () => {
     const conf = lost.open?.replica.node.confState();
     return conf !== undefined && membersOf(conf).includes(lost.member);
   });
@@ -122,18 +131,21 @@ function rebuildForgotten(stage: Stage): void {
   work.progress(10);
 }
 
-/** Often its entry is committed without it: then it has to be told when it has the entry, too. */
+/** A follower's entry is often committed without it, so it must also be sent the commit index once it has the entry. */
 function writesThroughFollower(stage: Stage): void {
   const follower = stage.others(stage.leader())[0] as SimServer;
   for (let i = 0; i < 50; i++) {
     const sentMs = stage.scheduler.nowMs;
     stage.clients.mustCall('c', follower, { kind: 'append', key: 'k', value: 'x;' });
     const tookMs = stage.scheduler.nowMs - sentMs;
-    stage.expect(tookMs < RARE_HEARTBEATS.heartbeatIntervalMs / 4, `an answer after ${tookMs} ms`);
+    stage.expect(
+      tookMs < RARE_HEARTBEATS.heartbeatIntervalMs / 4,
+      `the reply is prompt, but it took ${tookMs} ms`,
+    );
   }
 }
 
-/** Faults of this program that worlds and users found, each reduced to the few steps that it takes. */
+/** Regression tests for bugs found by simulations and users, each reduced to a few steps. */
 export const replicaRegressions: readonly Scenario[] = [
   {
     name: 'CrashBeforeInstall',
@@ -143,26 +155,25 @@ export const replicaRegressions: readonly Scenario[] = [
   },
   {
     name: 'ConflictTakesDurabilityBack',
-    about: 'the state on disk waits for entries that take the place of durable ones',
+    about: 'a checkpoint waits for entries that replace durable ones',
     options: { servers: 3, checkpointBytes: 500 },
     play: conflictTakesDurabilityBack,
   },
   {
     name: 'RebuildInterrupted',
-    about: 'a rebuild that was cut off can be done again, with a further life of the server',
+    about: 'an interrupted rebuild can be repeated with a new incarnation',
     options: { servers: 3 },
     play: rebuildInterrupted,
   },
   {
     name: 'RebuildForgotten',
-    about: 'a rebuilt server that alone knows that it is a member asks again to become one',
+    about: 'a rebuilt server whose membership was never committed asks to join again',
     options: {},
     play: rebuildForgotten,
   },
   {
     name: 'WritesThroughFollower',
-    about:
-      'a follower that was asked for a write answers as soon as it can, and not after the next heartbeat',
+    about: 'a follower answers a write promptly, without waiting for the next heartbeat',
     options: { servers: 3, replica: RARE_HEARTBEATS },
     play: writesThroughFollower,
   },

@@ -2,18 +2,18 @@ import { messageOf } from '../../../base/errors.ts';
 import { SimFailure } from '../sim-cluster.ts';
 import { Stage, type StageOptions } from './stage.ts';
 
-/** A story of faults that a whole cluster must come through. */
+/** A scripted sequence of faults that a cluster must survive. */
 export interface Scenario {
   readonly name: string;
-  /** What it shows, in a sentence. */
+  /** A one-sentence description of what the scenario checks. */
   readonly about: string;
   readonly options: StageOptions;
-  /** Called when all servers have been started. What it does not expect it throws. */
+  /** Runs the scenario once all servers have started. Throws on any unexpected behaviour. */
   readonly play: (stage: Stage) => void;
 }
 
 export interface ScenarioResult {
-  /** Null when everything was as promised. */
+  /** The failure message, or null if the scenario passed. */
   readonly failure: string | null;
   readonly stack: string | null;
   readonly transcript: readonly string[];
@@ -21,7 +21,7 @@ export interface ScenarioResult {
   readonly virtualMs: number;
 }
 
-/** Plays the scenario, then heals everything and checks all that clients saw and servers hold. */
+/** Runs the scenario, then heals all faults and checks the clients' histories and the servers' state. */
 export function runScenario(
   scenario: Scenario,
   seed: number,
@@ -30,7 +30,7 @@ export function runScenario(
   return playOn(new Stage(seed, scenario.options, onLine), scenario.play);
 }
 
-/** The same on a stage of either engine. */
+/** Like `runScenario`, on a given stage of either engine. */
 export function playOn<
   S extends Pick<Stage, 'startAll' | 'finish' | 'digest' | 'transcript'> & {
     readonly scheduler: { readonly nowMs: number };

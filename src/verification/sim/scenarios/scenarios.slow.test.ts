@@ -7,7 +7,7 @@ import { persistScenarios } from './persist-scenarios.ts';
 import type { Stage } from './stage.ts';
 import { TypedWay } from './typed-way.ts';
 
-/** The fixed sample is small: `npm run test:full` plays more. */
+/** The default sample is small. `npm run test:full` runs more seeds. */
 const full = process.env['KVRAFT_TEST_FULL'] === '1';
 const SEEDS = full ? 20 : 1;
 
@@ -22,7 +22,7 @@ for (const scenario of scenarios) {
   test(`${scenario.name}: ${scenario.about}`, () => play(scenario, SEEDS));
 }
 
-/** The twelve of the Raft service. */
+/** The twelve key-value, partition and persistence scenarios, which also run with typed clients. */
 const twelve = [...keyValueScenarios, ...partitionScenarios, ...persistScenarios];
 
 for (const scenario of twelve) {

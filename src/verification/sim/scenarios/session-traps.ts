@@ -4,13 +4,15 @@ import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, type Stage } from './stage.ts';
 import { TypedWay } from './typed-way.ts';
 
-/** What a follower forwarded is committed when the leader is lost, and comes again through the next one: once. */
+/**
+ * A forwarded write is committed just as the leader crashes, and is retried through the next leader. It must run once.
+ */
 function retriedThroughAnother(stage: Stage): void {
   const { clients } = stage;
   for (let round = 0; round < 3; round++) {
     const old = stage.leader();
     const asked = stage.others(old)[0] as SimServer;
-    // By then every server has heard of the leader.
+    // Wait until every server has heard from the leader.
     stage.run(50);
     const before = stage.cluster.commitIndex;
     const release = stage.hold(
@@ -18,18 +20,18 @@ function retriedThroughAnother(stage: Stage): void {
     );
     let answered = false;
     clients.send('c', asked, { kind: 'append', key: 'k', value: `${round};` }, ({ ok }) => (answered = ok));
-    stage.until('it is committed', () => stage.cluster.commitIndex > before);
+    stage.until('the write is committed', () => stage.cluster.commitIndex > before);
     stage.run(5);
     old.crash();
     release('drop');
-    stage.until('it is answered', () => answered);
+    stage.until('the write is acknowledged', () => answered);
     old.start();
   }
   const { value } = clients.mustCall('c', stage.leader(), { kind: 'get', key: 'k' });
   stage.expect(value === '0;1;2;', 'every append was executed once');
 }
 
-/** A server's session expires while nobody uses it; what comes next gets a new one, and is executed once. */
+/** A server's idle session expires. The next write gets a new session and is executed once. */
 function retriedAfterExpiry(stage: Stage): void {
   const { clients } = stage;
   for (let round = 0; round < 3; round++) {
@@ -41,7 +43,9 @@ function retriedAfterExpiry(stage: Stage): void {
   stage.expect(value.split(';').length === 3 * stage.servers.length + 1, 'every append was executed once');
 }
 
-/** More clients write than there may be sessions, and none ends its own. Between them servers start anew, and need one, too. */
+/**
+ * More clients write than there are session slots, and none closes its session. Restarting servers need sessions too.
+ */
 function clientsThatNeverClose(stage: Stage): void {
   const { clients } = stage;
   const typed = new TypedWay(stage);
@@ -66,8 +70,8 @@ function clientsThatNeverClose(stage: Stage): void {
 }
 
 /**
- * A write is executed, and its client does not hear of it before others have needed the room of its session. What it sends again
- * must not be executed, however little time has passed.
+ * A write is executed, but its session is evicted before the client gets the response. The retry must not be
+ * executed, however soon it comes.
  */
 function cutOffClient(stage: Stage): void {
   const { clients } = stage;
@@ -79,7 +83,7 @@ function cutOffClient(stage: Stage): void {
   const before = stage.cluster.commitIndex;
   const answers: Answer[] = [];
   clients.send('c', asked, { kind: 'append', key: 'k', value: 'second;' }, (answer) => answers.push(answer));
-  stage.until('it is committed', () => stage.cluster.commitIndex > before);
+  stage.until('the write is committed', () => stage.cluster.commitIndex > before);
   asked.crash();
   release('drop');
   clients.way = ofServers;
@@ -92,17 +96,17 @@ function cutOffClient(stage: Stage): void {
     }
   }
   asked.start();
-  stage.until('it has an answer', () => answers.length > 0);
+  stage.until('the client gets a response', () => answers.length > 0);
   const [answer] = answers;
-  stage.expect(answer?.ok === false && answer.outcome === 'unknown', 'nobody can say what became of it');
+  stage.expect(answer?.ok === false && answer.outcome === 'unknown', 'the outcome is reported as unknown');
   const { value } = clients.mustCall('s', stage.leader(), { kind: 'get', key: 'k' });
   stage.expect(value === 'first;second;', 'every append was executed once');
 }
 
 /**
- * A request is executed while its server hears nothing. When that hears again, the leader is a server that has all it
- * knows from a snapshot, and so has the asking server itself: only the sessions in there say that it was executed.
- * If the asking server's has expired by then, nobody can say it.
+ * A forwarded request is executed while its server receives no messages. Later, both that server and the new
+ * leader have their state from a snapshot, so only the snapshot's sessions show that the request was
+ * executed. If the forwarding server's session has expired by then, the outcome is unknown.
  */
 function retriedAfterSnapshot(stage: Stage): Answer {
   const { clients } = stage;
@@ -115,11 +119,11 @@ function retriedAfterSnapshot(stage: Stage): Answer {
   const answers: Answer[] = [];
   const second = { kind: 'append', key: 'k', value: 'second;' } as const;
   clients.send('c', asked, second, (answer) => answers.push(answer));
-  stage.until('it is committed', () => stage.cluster.commitIndex > before);
+  stage.until('the write is committed', () => stage.cluster.commitIndex > before);
   const work = clients.append({ clients: 2, servers: [old], thinkMs: 5, padding: 200 });
   const known = asked.open?.replica.node.lastIndex ?? 0;
   const isCut = ({ open }: SimServer): boolean => (open?.replica.node.firstIndex ?? 0) > known + 1;
-  stage.until('its log entry is cut off', () => isCut(old));
+  stage.until("the write's log entry is compacted", () => isCut(old));
   stage.rebuild(rebuilt);
   stage.until('a server that restored a snapshot votes', () => {
     const conf = old.open?.replica.node.confState();
@@ -128,33 +132,32 @@ function retriedAfterSnapshot(stage: Stage): Answer {
   work.stop();
   stage.run(200);
   old.run(() => old.open?.replica.node.transferLeadership(rebuilt.member));
-  stage.until('it leads', () => rebuilt.leads);
+  stage.until('the rebuilt server is the leader', () => rebuilt.leads);
   release('drop');
-  stage.until('the asking server restores a snapshot, too, and has its answer', () => answers.length > 0);
-  stage.expect(isCut(asked), 'it restored a snapshot');
+  stage.until('the forwarding server restores a snapshot and replies', () => answers.length > 0);
+  stage.expect(isCut(asked), 'the forwarding server restored a snapshot');
   const { value } = clients.mustCall('c', rebuilt, { kind: 'get', key: 'k' });
   stage.expect(value === 'first;second;', 'every append was executed once');
   return answers[0] as Answer;
 }
 
-/** Requests that are sent again. */
+/** Scenarios with retried requests. */
 export const sessionTraps: readonly Scenario[] = [
   {
     name: 'RetryThroughAnotherLeader',
-    about: 'a request that is sent again through another leader is executed once',
+    about: 'a request that is retried through another leader is executed once',
     options: { servers: 3 },
     play: retriedThroughAnother,
   },
   {
     name: 'RetryAfterSnapshotRestore',
-    about:
-      'a request that is sent again to a leader that restored its state from a snapshot is executed once',
+    about: 'a request that is retried on a leader restored from a snapshot is executed once',
     options: { replica: SMALL_LOG, checkpointBytes: 500, requestTimeoutMs: 30_000, clientTimeoutMs: 30_000 },
-    play: (stage) => stage.expect(retriedAfterSnapshot(stage).ok, 'the session knew it'),
+    play: (stage) => stage.expect(retriedAfterSnapshot(stage).ok, 'the session remembers the result'),
   },
   {
     name: 'RetryOfWhatIsForgotten',
-    about: 'a request that may have been executed in a session that is gone is not executed again',
+    about: 'a request that may have been executed in an expired session is not executed again',
     options: {
       replica: SMALL_LOG,
       checkpointBytes: 500,
@@ -164,24 +167,24 @@ export const sessionTraps: readonly Scenario[] = [
     },
     play(stage) {
       const answer = retriedAfterSnapshot(stage);
-      stage.expect(!answer.ok && answer.outcome === 'unknown', 'nobody can say what became of it');
+      stage.expect(!answer.ok && answer.outcome === 'unknown', 'the outcome is reported as unknown');
     },
   },
   {
     name: 'RetryAfterSessionExpiry',
-    about: 'requests in a session that has expired are executed once, in a new one',
+    about: 'after a session expires, requests are executed once in a new one',
     options: { servers: 3, sessionTtlMs: 300 },
     play: retriedAfterExpiry,
   },
   {
     name: 'ClientsThatNeverClose',
-    about: 'the sessions of clients that are gone make room for clients, and for servers that start anew',
+    about: 'the sessions of departed clients are evicted for new clients and restarted servers',
     options: { servers: 3, sessionsMax: 5, sessionTtlMs: 3_000 },
     play: clientsThatNeverClose,
   },
   {
     name: 'CutOffClient',
-    about: 'a write that may have been executed in a session that had to make room is not executed again',
+    about: 'a write that may have been executed in an evicted session is not executed again',
     options: { servers: 3, sessionsMax: 3, requestTimeoutMs: 30_000, clientTimeoutMs: 30_000 },
     play: cutOffClient,
   },

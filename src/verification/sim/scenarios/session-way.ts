@@ -6,10 +6,10 @@ import type { ClientStage, StageServer } from './client-stage.ts';
 
 type Stage<Server> = Pick<ClientStage<Server>, 'world' | 'scheduler' | 'prng' | 'servers'>;
 
-/** Clients without a memory, as those of the text protocol: one server, one try, by the session that the server has. */
+/** Stateless clients, like those of the text protocol: one attempt on one server, in that server's session. */
 export class SessionWay<Server extends StageServer> implements ClientWay<Server> {
   readonly #stage: Stage<Server>;
-  /** The time of one way between a client and a server, drawn anew. */
+  /** Draws a one-way latency between a client and a server. */
   readonly #delayMs: () => number;
 
   constructor(stage: Stage<Server>, prng: Prng, delayMs = (): number => 0.05 + prng.float() * 0.5) {

@@ -6,10 +6,10 @@ import { AnyStage, RELIABLE_NETWORK } from './any-stage.ts';
 
 export { RELIABLE_NETWORK } from './any-stage.ts';
 
-/** What a scenario wants to be otherwise than on a quiet stage. */
+/** A scenario's overrides of the fault-free default options. */
 export type StageOptions = Partial<WorldOptions>;
 
-/** Loses every tenth message, repeats some, delays and reorders all. */
+/** Loses a tenth of all messages, duplicates some, and delays and reorders the rest. */
 export const UNRELIABLE_NETWORK: WorldOptions['network'] = {
   delayMsMin: 0.2,
   delayMsMax: 15,
@@ -20,7 +20,7 @@ export const UNRELIABLE_NETWORK: WorldOptions['network'] = {
   slowMsMax: 200,
 };
 
-/** The log is cut after a few kilobytes, so that who was away for a moment needs a snapshot. */
+/** Compacts the log after a few kilobytes, so that a briefly absent server needs a snapshot. */
 export const SMALL_LOG: WorldOptions['replica'] = {
   tickMs: 10,
   heartbeatIntervalMs: 20,
@@ -31,11 +31,11 @@ export const SMALL_LOG: WorldOptions['replica'] = {
   uncommittedBytesMax: 1_000_000,
   foundingWaitMs: 0,
   finishUpgradeMs: 0,
-  // However long a command is, it is one entry, of which a scenario can say where it stands.
+  // Never split a command across entries, so that scenarios can predict its index.
   sliceBytes: Infinity,
 };
 
-/** A cluster in which nothing fails unless the scenario says so. */
+/** Returns options under which nothing fails unless the scenario causes it. */
 export function quietWorld(seed: number): WorldOptions {
   return {
     ...drawWorld(seed),
@@ -63,7 +63,7 @@ export function quietWorld(seed: number): WorldOptions {
   };
 }
 
-/** A simulated Raft cluster that a scenario tells what to do, and that keeps watch over every promise meanwhile. */
+/** A simulated Raft cluster that a scenario controls, with all invariants checked throughout. */
 export class Stage extends AnyStage<SimServer, SimServer, SimCluster> {
   constructor(seed: number, options: StageOptions = {}, onLine: ((line: string) => void) | null = null) {
     const world = { ...quietWorld(seed), ...options };
@@ -79,17 +79,17 @@ export class Stage extends AnyStage<SimServer, SimServer, SimCluster> {
   /** Waits for a leader among the servers that has committed an entry of its term. */
   leader(among: readonly SimServer[] = this.servers): SimServer {
     let found: SimServer | undefined;
-    this.until('a leader', () => {
+    this.until('there is a leader', () => {
       found = among.find((server) => server.leads && commitsInItsTerm(server));
       return found !== undefined && this.cluster.leader() === found;
     });
     return found as SimServer;
   }
 
-  /** Gives the server an empty folder and a new life, as `kvraft server --rebuild` does. */
+  /** Restarts the server as a new incarnation with an empty data directory, like `kvraft server --rebuild`. */
   rebuild(server: SimServer): void {
     this.leader();
-    this.expect(this.cluster.rebuild(server), 'another server tells of the cluster');
+    this.expect(this.cluster.rebuild(server), 'another server can provide the cluster ID');
   }
 
   protected isSettled(): boolean {
@@ -103,7 +103,7 @@ export class Stage extends AnyStage<SimServer, SimServer, SimCluster> {
   }
 }
 
-/** Whether it knows how far the log is committed. */
+/** Whether the server has committed an entry of its term, and so knows the commit index. */
 export function commitsInItsTerm({ open }: SimServer): boolean {
   const node = open?.replica.node;
   return node !== undefined && node.termAt(node.commitIndex) === node.term;

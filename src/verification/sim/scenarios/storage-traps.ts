@@ -4,7 +4,7 @@ import { SMALL_LOG, type Stage } from './stage.ts';
 
 const lastOf = (server: SimServer): number => server.open?.replica.node.lastIndex ?? 0;
 
-/** Power fails the moment that a client has its answer; a single server has nobody to ask. */
+/** Power fails just as a client gets its response. A single server has no replica to recover from. */
 function killedAfterReply(stage: Stage): void {
   const server = stage.leader();
   for (let round = 0; round < 8; round++) {
@@ -15,17 +15,17 @@ function killedAfterReply(stage: Stage): void {
   }
   stage.leader();
   const { value } = stage.clients.mustCall('c', server, { kind: 'get', key: 'k' });
-  stage.expect(value === '0;1;2;3;4;5;6;7;', 'every confirmed append is there once');
+  stage.expect(value === '0;1;2;3;4;5;6;7;', 'every acknowledged append is present once');
 }
 
-/** A follower that installs a snapshot loses power at its first change of the disk, then at its second, and so on. */
+/** A follower that installs a snapshot loses power at its first disk operation, then at its second, and so on. */
 function crashAtEveryStep(stage: Stage): void {
   const work = stage.clients.append({ clients: 2, thinkMs: 20, padding: 600 });
   for (let step = 1, crashed = true; crashed; step++) {
     const away = stage.others(stage.leader())[0] as SimServer;
     const appliedIndex = away.open?.store.position.index ?? 0;
     away.crash();
-    stage.until('the log is cut behind what the server has', () => {
+    stage.until("the log is compacted past the follower's position", () => {
       return (stage.cluster.leader()?.open?.replica.node.firstIndex ?? 0) > appliedIndex + 1;
     });
     away.start();
@@ -39,30 +39,30 @@ function crashAtEveryStep(stage: Stage): void {
     };
     const target = stage.cluster.commitIndex;
     stage.until(
-      'it is crashed or has caught up',
+      'the follower has crashed or caught up',
       () => !away.isUp || (away.open?.store.position.index ?? 0) >= target,
     );
     away.disk.onBlockingChange = () => undefined;
     away.start();
-    stage.until('it catches up', () => (away.open?.store.position.index ?? 0) >= target);
+    stage.until('the follower catches up', () => (away.open?.store.position.index ?? 0) >= target);
   }
   work.progress(5);
 }
 
-/** Somebody puts an older state beside a log that was cut: the server says so, and starts only when it is rebuilt. */
+/** An older state is put next to a compacted log. The server reports the gap and starts only after a rebuild. */
 function gapBehindSnapshot(stage: Stage): void {
   const work = stage.clients.append({ clients: 2, thinkMs: 10, padding: 300 });
   const server = stage.others(stage.leader())[0] as SimServer;
   const isState = (path: string): boolean => path.startsWith('data/state/');
   work.progress(5);
   server.stop();
-  stage.until('it stops', () => !server.isUp);
+  stage.until('the server stops', () => !server.isUp);
   const old = new Map([...server.disk.image()].filter(([path]) => isState(path)));
   server.start();
   const cutBehind = work.ok + 20;
-  stage.until('its log is cut', () => (server.open?.replica.node.firstIndex ?? 0) > cutBehind);
+  stage.until("the server's log is compacted", () => (server.open?.replica.node.firstIndex ?? 0) > cutBehind);
   server.stop();
-  stage.until('it stops', () => !server.isUp);
+  stage.until('the server stops', () => !server.isUp);
   const vfs = server.disk.mount();
   for (const name of vfs.list('data/state')) vfs.remove(`data/state/${name}`);
   vfs.syncDirectory('data/state');
@@ -74,7 +74,7 @@ function gapBehindSnapshot(stage: Stage): void {
   work.progress(5);
 }
 
-/** An old leader with hundreds of entries that nobody else has is brought back in a handful of messages. */
+/** An old leader with hundreds of uncommitted entries is repaired within a few messages. */
 function fastBackup(stage: Stage): void {
   const { clients } = stage;
   const old = stage.leader();
@@ -85,7 +85,7 @@ function fastBackup(stage: Stage): void {
     for (let i = 0; i < 300; i++) node?.propose(new Uint8Array(0), node.lastStampMs);
   });
   stage.run(100);
-  stage.expect(lastOf(old) > 300, 'the old leader has a long log of its own');
+  stage.expect(lastOf(old) > 300, 'the old leader has a long uncommitted log');
   const next = stage.leader(stage.others(old));
   for (let i = 0; i < 5; i++) clients.mustCall('c', next, { kind: 'append', key: 'k', value: 'y' });
   let refusals = 0;
@@ -96,12 +96,12 @@ function fastBackup(stage: Stage): void {
     onDelivery(from, to, message, checksum);
   };
   stage.heal();
-  stage.until('the old leader has the log of the next', () => lastOf(old) === lastOf(next) && !old.leads);
+  stage.until("the old leader has the new leader's log", () => lastOf(old) === lastOf(next) && !old.leads);
   stage.run(100);
-  stage.expect(refusals <= 4, `a long diverged log takes few refusals, not ${refusals}`);
+  stage.expect(refusals <= 4, `a long diverged log needs few rejections, not ${refusals}`);
 }
 
-/** Commands go to each peer once: counted in bytes. */
+/** Checks, by counting bytes, that each command is sent to each peer once. */
 function sentOnce(stage: Stage): void {
   const { clients, network } = stage;
   const leader = stage.leader();
@@ -119,23 +119,23 @@ function sentOnce(stage: Stage): void {
   );
 }
 
-/** Traps of disks, sessions and messages that other systems fell into. */
+/** Bugs in storage and replication that other systems have had. */
 export const storageTraps: readonly Scenario[] = [
   {
     name: 'SingleServerKilledAfterReply',
-    about: 'a single server that loses power right after its reply has kept what it confirmed',
+    about: 'a single server that loses power right after replying keeps the acknowledged write',
     options: { servers: 1 },
     play: killedAfterReply,
   },
   {
     name: 'CrashAtEveryStepOfSnapshot',
-    about: 'power fails at every step of taking a snapshot in: save, rename, log cut and install',
+    about: 'power fails at every step of receiving a snapshot: save, rename, log truncation and install',
     options: { servers: 3, replica: SMALL_LOG, checkpointBytes: 500 },
     play: crashAtEveryStep,
   },
   {
     name: 'GapBehindSnapshot',
-    about: 'a state that is older than the begin of the log is a hard error',
+    about: 'a state that is older than the start of the log is a hard error',
     options: { servers: 3, replica: SMALL_LOG, checkpointBytes: 500 },
     play: gapBehindSnapshot,
   },

@@ -4,7 +4,7 @@ import type { Stage } from './stage.ts';
 
 const HOUR_MS = 3_600_000;
 
-/** Wall clocks jump by an hour to and fro; keys expire by the cluster's own time all the same. */
+/** Wall clocks jump back and forth by up to an hour, but keys expire by log time. */
 function clockJumps(stage: Stage): void {
   const { clients } = stage;
   const work = clients.append({ clients: 2, thinkMs: 50 });
@@ -19,18 +19,18 @@ function clockJumps(stage: Stage): void {
     stage.run(300);
     const reader = stage.servers[stage.prng.below(stage.servers.length)] as SimServer;
     const early = clients.mustCall('r', reader, { kind: 'getm', key }, 'versioned');
-    stage.expect(early.status === 'ok', 'no clock ends a lease before its time');
+    stage.expect(early.status === 'ok', 'a clock jump does not expire a key early');
     jump();
     if (round === 1) stage.leader().crash();
     stage.run(1_500);
     const late = clients.mustCall('r', stage.leader(), { kind: 'getm', key }, 'versioned');
-    stage.expect(late.status === 'not-found', 'no clock keeps a lease beyond its time');
+    stage.expect(late.status === 'not-found', 'a clock jump does not delay an expiry');
     for (const each of stage.servers) each.start();
   }
   work.progress(5);
 }
 
-/** Leadership goes round servers whose clocks differ by hours, while a key waits for its end. */
+/** Leadership moves between servers whose clocks differ by hours, while a key's TTL runs. */
 function hourApart(stage: Stage): void {
   const { clients } = stage;
   stage.servers.forEach(({ skew }, at) => (skew.wallOffsetMs = (at + 1) * HOUR_MS));
@@ -43,24 +43,24 @@ function hourApart(stage: Stage): void {
     for (let change = 0; change < 3; change++) {
       const old = stage.leader();
       const next = stage.others(old)[stage.prng.below(stage.servers.length - 1)] as SimServer;
-      stage.say(`leadership goes from ${old.id} to ${next.id}, whose clock is hours away`);
+      stage.say(`transfer leadership from ${old.id} to ${next.id}, whose clock differs by hours`);
       old.run(() => old.open?.replica.node.transferLeadership(next.member));
-      stage.until('another one leads', () => stage.cluster.leader() !== old);
+      stage.until('the leader changes', () => stage.cluster.leader() !== old);
       work.progress(2);
       const { status } = clients.mustCall('r', stage.leader(), { kind: 'getm', key }, 'versioned');
       const isEarly = stage.scheduler.nowMs - startMs < ttlMs;
-      stage.expect(status === 'ok' || !isEarly, 'a leader whose clock is ahead ends no lease');
+      stage.expect(status === 'ok' || !isEarly, 'a leader whose clock is ahead does not expire a key early');
     }
-    // Time in which nobody leads may be given to keys on top: a few elections of it.
+    // Time without a leader may extend a TTL, so allow for a few elections.
     stage.run(startMs + ttlMs + 1_000 - stage.scheduler.nowMs);
     for (const server of stage.servers) {
       const { status } = clients.mustCall('r', server, { kind: 'getm', key }, 'versioned');
-      stage.expect(status === 'not-found', 'a leader whose clock is behind keeps no lease');
+      stage.expect(status === 'not-found', 'a leader whose clock is behind does not delay an expiry');
     }
   }
 }
 
-/** A leader that does not know how late it is gives a key its time to live, and one that does leads next. */
+/** A leader with an outdated log time sets a TTL, and a server with the current log time leads next. */
 function leaderThatKnowsLess(stage: Stage): void {
   const { clients } = stage;
   const old = stage.leader();
@@ -82,13 +82,13 @@ function leaderThatKnowsLess(stage: Stage): void {
   clients.mustCall('c', behind, lease, 'versioned');
   handTo(ahead);
   const early = clients.mustCall('r', ahead, { kind: 'getm', key: 'lease' }, 'versioned');
-  stage.expect(early.status === 'ok', 'what the leaders before knew ends no lease');
+  stage.expect(early.status === 'ok', 'the time known to earlier leaders does not expire the key early');
   stage.run(1_500);
   const late = clients.mustCall('r', ahead, { kind: 'getm', key: 'lease' }, 'versioned');
-  stage.expect(late.status === 'not-found', 'it ends in its time');
+  stage.expect(late.status === 'not-found', 'the key expires on time');
 }
 
-/** A follower whose clock is faster than the leader's leads after a long term, right after a key was given a time to live. */
+/** A follower with a faster clock takes over after a long term, just after a key was given a TTL. */
 function fasterFollower(stage: Stage): void {
   const { clients } = stage;
   const [slow, , fast] = [...stage.servers].sort((a, b) => a.skew.rate - b.skew.rate) as [
@@ -109,14 +109,14 @@ function fasterFollower(stage: Stage): void {
   const { status, ttlMs = 0 } = clients.mustCall('r', fast, { kind: 'getm', key: 'lease' }, 'versioned');
   stage.expect(
     status === 'ok' && ttlMs > 500,
-    'what a fast clock counted too much in a long term ends no lease',
+    'clock drift accumulated over a long term does not expire the key early',
   );
   stage.run(1_500);
   const late = clients.mustCall('r', fast, { kind: 'getm', key: 'lease' }, 'versioned');
-  stage.expect(late.status === 'not-found', 'it ends in its time');
+  stage.expect(late.status === 'not-found', 'the key expires on time');
 }
 
-/** Keys that expired together wait for their removal while one leader dies and another one follows. */
+/** Keys that expired together are still waiting to be purged when the leader changes. */
 function goneTogether(stage: Stage): void {
   const { clients } = stage;
   const ttlMs = 2_000;
@@ -134,8 +134,8 @@ function goneTogether(stage: Stage): void {
   const isGone = (): void => {
     for (const server of stage.servers.filter(({ isUp }) => isUp)) {
       const { status } = clients.mustCall('r', server, { kind: 'getm', key: last }, 'versioned');
-      stage.expect(status === 'not-found', 'all keys are gone at one moment');
-      stage.expect(storedAt(server) > 0, 'some are still to be removed');
+      stage.expect(status === 'not-found', 'all keys expire at the same moment');
+      stage.expect(storedAt(server) > 0, 'some keys have not been purged yet');
     }
   };
   isGone();
@@ -144,12 +144,12 @@ function goneTogether(stage: Stage): void {
   stage.leader(stage.others(old));
   isGone();
   old.start();
-  stage.until('all are removed', () =>
+  stage.until('all keys are purged', () =>
     stage.servers.every((server) => server.isUp && storedAt(server) === 0),
   );
 }
 
-/** Servers at rest look at the time less often: that must not be noticed once something happens. */
+/** Idle servers tick less often. That must not delay failover or expiry. */
 function endOfRest(stage: Stage): void {
   const { clients, network } = stage;
   const { electionTimeoutMs, heartbeatIntervalMs } = stage.world.replica;
@@ -158,62 +158,65 @@ function endOfRest(stage: Stage): void {
   const { sent } = network.counts;
   stage.run(1_000);
   const heartbeats = (1_000 / heartbeatIntervalMs) * (stage.servers.length - 1);
-  stage.expect(network.counts.sent - sent < 1.6 * heartbeats, 'a cluster at rest is quiet');
+  stage.expect(network.counts.sent - sent < 1.6 * heartbeats, 'an idle cluster sends few messages');
 
   const old = stage.leader();
   const others = stage.others(old);
   stage.partition([old], others);
   const cutMs = stage.scheduler.nowMs;
   stage.leader(others);
-  // Somebody notices within the longest timeout, and wins unless another one asks at the same time.
+  // A follower notices within the longest election timeout, and wins unless the vote is split.
   const tookMs = stage.scheduler.nowMs - cutMs;
-  stage.expect(tookMs < 3 * electionTimeoutMs, `a leader that is cut off was replaced after ${tookMs} ms`);
+  stage.expect(
+    tookMs < 3 * electionTimeoutMs,
+    `an isolated leader is replaced promptly, but it took ${tookMs} ms`,
+  );
   stage.heal();
   stage.run(1_000);
 
   clients.mustCall('c', stage.leader(), { kind: 'set', key: 'k', value: 'v', ttlMs: 305 }, 'versioned');
   stage.run(305 + 3 * stage.world.replica.tickMs);
   const isStored = stage.leader().open?.machine.get('k') !== undefined;
-  stage.expect(!isStored, 'what is due at rest goes in time');
+  stage.expect(!isStored, 'an idle cluster purges an expired key on time');
 }
 
-/** Clocks that cannot be trusted, and keys that go by them. */
+/** Scenarios with unreliable clocks and expiring keys. */
 export const timeScenarios: readonly Scenario[] = [
   {
     name: 'EndOfRest',
-    about: 'servers that rest replace a lost leader, and end keys, as soon as others do',
+    about: 'idle servers replace a lost leader and expire keys as promptly as busy ones',
     options: { servers: 3 },
     play: endOfRest,
   },
   {
     name: 'ClockJumpsExpiringKeys',
-    about: 'wall clocks jump by an hour, and keys expire in time',
+    about: 'keys expire on time while wall clocks jump by an hour',
     options: {},
     play: clockJumps,
   },
   {
     name: 'LeadersAnHourApart',
-    about: 'leaders whose clocks differ by an hour end and keep no key by them',
+    about: "a key's expiry is unaffected by leaders whose clocks differ by an hour",
     options: { servers: 3 },
     play: hourApart,
   },
   {
     name: 'LeaderThatKnowsLess',
-    about: 'a key keeps its time to live when a leader that knew the time follows one that did not',
+    about:
+      'a key keeps its TTL when a leader with the current log time follows one with an outdated log time',
     options: { servers: 3 },
     play: leaderThatKnowsLess,
   },
   {
     name: 'FasterFollower',
-    about:
-      'a key keeps its time to live when a server leads whose clock ran ahead of a leader of long standing',
+    about: 'a key keeps its TTL when a server with a faster clock takes over after a long term',
     options: { servers: 3, clockDrift: 0.05 },
     play: fasterFollower,
   },
   {
     name: 'GoneTogether',
     about:
-      'keys that expire together are gone for every reader while they are removed one by one, under any leader',
+      'keys that expire together are invisible to all readers while they are purged one by one, under any leader',
     options: { servers: 3 },
     play: goneTogether,
   },

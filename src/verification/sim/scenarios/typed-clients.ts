@@ -15,7 +15,7 @@ export class TypedClients {
     this.#stage = stage;
   }
 
-  /** Starts a client of these servers, or of all; `ready` is called when it is connected. */
+  /** Starts a client of the given servers (default: all) and calls `ready` once it is connected. */
   open(
     ready: (client: TypedClient) => void = () => undefined,
     servers: readonly SimServer[] = this.#stage.servers,

@@ -6,8 +6,8 @@ import type { Stage } from './stage.ts';
 import { TypedClients } from './typed-clients.ts';
 
 /**
- * Typed clients of production. One that may ask several servers goes on until it has its answer, however long it takes,
- * and fails the scenario if it does not get it; one that may ask a single server gives up.
+ * Sends requests through production typed clients. A client with several servers retries indefinitely, and
+ * any error fails the scenario. A client with a single server gives up after the request timeout.
  */
 export class TypedWay implements ClientWay<SimServer> {
   readonly #stage: Stage;
@@ -25,14 +25,14 @@ export class TypedWay implements ClientWay<SimServer> {
     const { requestTimeoutMs } = this.#stage.world;
     const { key, kind, value = '' } = invocation;
     const answered = (answer: Answer): void => {
-      if (insists && !answer.ok) throw new SimFailure(`${kind} by ${name} fails: ${answer.code}`);
+      if (insists && !answer.ok) throw new SimFailure(`${kind} by ${name} failed: ${answer.code}`);
       done(answer);
     };
     process.after(0, () => {
       const deadlineMs = insists ? Infinity : process.clock.monotonicMs() + requestTimeoutMs;
       if (kind === 'append') appendBy(core, { key, value, deadlineMs }, answered);
       else if (kind === 'get') getBy(core, { key, deadlineMs }, answered);
-      else throw new SimFailure(`typed clients of scenarios know no ${kind}`);
+      else throw new SimFailure(`the typed clients of scenarios do not support ${kind}`);
     });
   }
 

@@ -25,12 +25,13 @@ function makeDisk(seed: number, faults: Partial<DiskFaults> = {}, capacityBytes 
 
 type Contents = [string, string][];
 
-/** Entries of 40 KiB, so that a few checkpoints fill a file up to where it is written anew. */
+/** Values of 40 KB, so that a few checkpoints trigger a rewrite of the file. */
 const big = (index: number): Uint8Array => bytes(String(index).padEnd(40_000, '.'));
 
 /**
- * What the crash tests interrupt: checkpoints, among them three that begin a new file, and an install in their midst.
- * Records each state that is being made durable before it begins, and each position once it is acknowledged.
+ * The sequence that the crash tests interrupt: checkpoints (three of which start a new file) with a snapshot
+ * install among them. It records each state before making it durable, and each position once it is
+ * acknowledged.
  */
 function script(store: Store, states: Map<number, Contents>, acknowledged: (position: Position) => void) {
   const checkpoint = (index: number, then: () => void): void => {
@@ -63,7 +64,7 @@ function script(store: Store, states: Map<number, Contents>, acknowledged: (posi
       staged.finish((error) => {
         assert.equal(error, null);
         staged.commit();
-        // The log that begins behind the snapshot is no concern of this test.
+        // This test does not cover the log that follows the snapshot.
         store.setLogDurable(Infinity);
         acknowledged(store.durablePosition);
         then();
@@ -75,7 +76,7 @@ function script(store: Store, states: Map<number, Contents>, acknowledged: (posi
     checkpointAll(1, 19, () => install(20, () => checkpointAll(21, 24, then)));
 }
 
-/** Runs the script until the given moment; whether the moment came before its end. */
+/** Runs the script, crashes it at the given point, and checks recovery. Returns false if the script finished first. */
 function crashAt(
   seed: number,
   moment: { event?: number; blockingChange?: number },
@@ -103,7 +104,7 @@ function crashAt(
   } catch {
     crashed = true;
   }
-  // A blocking change that fails is reported as any error is; the script ends there all the same.
+  // The store may report a failed blocking operation as an error instead of throwing. The script stops either way.
   crashed ||= !ended;
   disk.onBlockingChange = () => undefined;
   if (kind === 'power') disk.losePower();
@@ -122,16 +123,16 @@ function crashAt(
 }
 
 for (const kind of ['power', 'process'] as const) {
-  test(`a ${kind} failure at any moment leaves a whole state, and one that is not older than acknowledged`, () => {
+  test(`a ${kind} failure at any point leaves a complete state that is at least as new as acknowledged`, () => {
     let moments = 0;
-    const count = (): void => assert.ok(++moments < 10_000, 'the script comes to its end');
+    const count = (): void => assert.ok(++moments < 10_000, 'the script terminates');
     for (let event = 1; crashAt(event, { event }, kind); event++) count();
     for (let change = 1; crashAt(change, { blockingChange: change }, kind); change++) count();
     assert.ok(moments > 80, `${moments} moments`);
   });
 }
 
-test('a full disk holds checkpoints up until there is room, and loses nothing', () => {
+test('a full disk delays checkpoints until space is freed, and loses nothing', () => {
   const { scheduler, disk, open } = makeDisk(1, {}, 100_000);
   const store = open();
   let acknowledged = 0;
@@ -150,7 +151,7 @@ test('a full disk holds checkpoints up until there is room, and loses nothing', 
   assert.deepEqual(contents(open()), states.get(24));
 });
 
-test('a disk whose writes and syncs fail now and then is tried again until they work', () => {
+test('checkpoints are retried until intermittently failing writes and syncs succeed', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { scheduler, disk, open } = makeDisk(seed, { writeErrorChance: 0.2, syncErrorChance: 0.2 });
     const store = open();
@@ -167,7 +168,7 @@ test('a disk whose writes and syncs fail now and then is tried again until they 
   }
 });
 
-test('the file does not grow with what was overwritten', () => {
+test('overwritten values do not make the file grow without bound', () => {
   const { scheduler, disk, open } = makeDisk(1);
   const store = open();
   for (let index = 1; index <= 200; index++) {
@@ -179,7 +180,7 @@ test('the file does not grow with what was overwritten', () => {
   }
 });
 
-test('what a failed batch left behind never comes back after the next one', () => {
+test('data after a torn batch never reappears after the next batch', () => {
   const { scheduler, disk, open } = makeDisk(1);
   const store = open();
   const checkpoint = (to: Store, index: number): void => {
@@ -193,7 +194,7 @@ test('what a failed batch left behind never comes back after the next one', () =
     checkpoint(store, index);
     return disk.image().get(path)?.length ?? 0;
   });
-  // The second batch is torn, the third, of the same length, lies behind it as if it followed.
+  // Tear the second batch. The third has the same length, so it would line up with a rewritten second one.
   disk.damage(path, (ends[0] ?? 0) + 12, (byte) => byte ^ 1);
   const second = open();
   assert.equal(second.position.index, 1);
@@ -214,7 +215,7 @@ test('the same seed leaves the same bytes', () => {
   assert.deepEqual(images[0], images[1]);
 });
 
-test('a state that is damaged, of another version, or without its file is refused with its name', () => {
+test('a damaged, missing or unsupported state file is rejected with its name', () => {
   const { scheduler, disk, open } = makeDisk(1);
   let ended = false;
   script(open(), new Map(), () => undefined)(() => (ended = true));
@@ -233,7 +234,7 @@ test('a state that is damaged, of another version, or without its file is refuse
   missing.delete(state);
   for (const [damaged, message] of [
     [missing, /state-\d+, which CURRENT names, is missing/],
-    [withBytes(state, new Uint8Array(0)), /state-\d+ is no state/],
+    [withBytes(state, new Uint8Array(0)), /state-\d+ is not a kvraft state file/],
     [withBytes(state, (image.get(state) ?? assert.fail()).slice(0, 12)), /no complete state/],
     [
       withBytes(

@@ -25,14 +25,14 @@ export interface SimStoreOptions extends StoreOptions {
   readonly vfs: Vfs;
 }
 
-/** Opens, or creates, a state on a simulated disk. Throws `STORE_DAMAGED`. */
+/** Opens or creates a store on a simulated disk. Throws `STORE_DAMAGED`. */
 export function openSimStore(folder: string, options: SimStoreOptions): Store {
   return new OverlayStore(new SimBackend(options.vfs, folder, options.clock), options);
 }
 
 /**
- * A state that is held in memory and kept on a simulated disk: batches are appended to a file, and when that has
- * grown to several times the state, the next batch goes into a new file together with everything before it.
+ * An in-memory state that is persisted on a simulated disk. Batches are appended to a file. When that grows
+ * to several times the size of the state, the next batch goes into a new file along with the whole state.
  */
 class SimBackend implements StoreBackend {
   readonly files = null;
@@ -43,7 +43,7 @@ class SimBackend implements StoreBackend {
   #record: PositionRecord = { position: ZERO_POSITION, installedIndex: 0, hasJournal: false };
   #state = new Generation();
   #file: SimFile;
-  /** A new file that a batch is being written to, to take the place of the current one. */
+  /** The new file that is being written to replace the current one. */
   #rewritten: SimFile | null = null;
 
   constructor(vfs: Vfs, folder: string, clock: Clock) {
@@ -55,7 +55,7 @@ class SimBackend implements StoreBackend {
     const file = vfs.open(path, false);
     const { record, end } = recoverFile(file, path, (part) => applyRecords(this.#state, part));
     if (end < file.size()) file.truncateSync(end);
-    // A sync that failed in the process before may have left pages that are only in the cache, and pass for clean.
+    // Rewrite the file: a failed sync in the previous process may have left cached pages that are wrongly marked clean.
     file.writeSync([file.read(0, end)], 0);
     file.syncSync();
     this.#record = record;
@@ -197,7 +197,7 @@ class SimBackend implements StoreBackend {
       try {
         this.#folder.switchPointer(file.name);
       } catch (error) {
-        // Which of the two files a restart finds is not known: nothing may be appended to either.
+        // It is unknown which of the two files a restart will find, so neither may be appended to.
         return written(new KvraftError('STORE_DAMAGED', messageOf(error), { cause: error }));
       }
       this.#replaceFile(file);
@@ -205,7 +205,7 @@ class SimBackend implements StoreBackend {
     });
   }
 
-  /** Prepares the pointer to a synced file; returns what went wrong, or null. */
+  /** Prepares the pointer to a synced file. Returns the error, or null. */
   #point(file: SimFile): unknown {
     try {
       this.#folder.preparePointer(file.name);

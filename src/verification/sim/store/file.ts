@@ -3,7 +3,7 @@ import type { VfsFile } from '../../../wal/vfs.ts';
 import type { Done } from '../../../store/backend.ts';
 import { bytesOf, encodeFileHeader } from './log.ts';
 
-/** A file of a simulated state that batches are appended to, one at a time. */
+/** A file of the simulated store, to which batches are appended one at a time. */
 export class SimFile {
   readonly name: string;
   readonly #file: VfsFile;
@@ -18,7 +18,7 @@ export class SimFile {
     this.#end = end;
   }
 
-  /** A new file, empty but for its header. */
+  /** Initializes a new file that contains only its header. */
   static create(name: string, file: VfsFile): SimFile {
     const header = encodeFileHeader();
     file.writeSync([header], 0);
@@ -29,7 +29,7 @@ export class SimFile {
     return this.#end;
   }
 
-  /** Writes the frames, and syncs the file if asked to. After an error the same place is written again. */
+  /** Writes the frames and optionally syncs the file. After an error, the next append reuses the same offset. */
   append(frames: readonly Uint8Array[], sync: boolean, done: Done): void {
     assert(!this.#busy && this.#onIdle === null, 'one write at a time');
     this.#busy = true;
@@ -45,14 +45,14 @@ export class SimFile {
     });
   }
 
-  /** The same, at once. */
+  /** Writes and syncs the frames synchronously. */
   appendSync(frames: readonly Uint8Array[]): void {
     this.#file.writeSync(frames, this.#end);
     this.#file.syncSync();
     this.#end += bytesOf(frames);
   }
 
-  /** Closes the file as soon as nothing is being written to it, and calls `closed` then. No `done` follows. */
+  /** Closes the file once no write is in flight, then calls `closed`. A pending append's `done` is never called. */
   close(closed: () => void): void {
     const close = (): void => {
       this.#file.close();

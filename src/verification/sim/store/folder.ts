@@ -2,13 +2,13 @@ import { KvraftError } from '../../../base/errors.ts';
 import type { Vfs } from '../../../wal/vfs.ts';
 import { parsePointer, POINTER, pointerText } from '../../../store/pointer.ts';
 
-/** The files of a simulated state: one holds the current state, the pointer names it, the others are leftovers. */
+/** The directory of the simulated store. A pointer file names the current state file; all others are leftovers. */
 export class SimFolder {
   readonly #vfs: Vfs;
   readonly #folder: string;
   #lastNumber: number;
 
-  /** Removes what a crash left. */
+  /** Opens the directory and removes any leftovers of a crash. */
   constructor(vfs: Vfs, folder: string) {
     this.#vfs = vfs;
     this.#folder = folder;
@@ -20,7 +20,7 @@ export class SimFolder {
     this.#lastNumber = current === null ? 0 : Number(/\d+/.exec(current)?.[0] ?? 0);
   }
 
-  /** The name of the file that holds the state; null in a new folder. */
+  /** Returns the name of the current state file, or null in a new directory. */
   current(): string | null {
     if (!this.#vfs.exists(this.path(POINTER))) return null;
     const name = parsePointer(this.#vfs.readFile(this.path(POINTER)), this.path(POINTER));
@@ -39,7 +39,7 @@ export class SimFolder {
     return `${this.#folder}/${name}`;
   }
 
-  /** Writes the pointer to a file that is synced, under a name of its own. */
+  /** Writes a pointer to a synced file, under a temporary name. */
   preparePointer(name: string): void {
     const file = this.#vfs.open(this.path(`${POINTER}.${name}`), true);
     try {
@@ -48,17 +48,17 @@ export class SimFolder {
     } finally {
       file.close();
     }
-    // Before the rename: names of one folder may become durable in any order.
+    // Sync before the rename, because directory entries may become durable in any order.
     this.#vfs.syncDirectory(this.#folder);
   }
 
-  /** Makes the prepared pointer the one that counts, durably. */
+  /** Durably makes the prepared pointer the current one. */
   switchPointer(name: string): void {
     this.#vfs.rename(this.path(`${POINTER}.${name}`), this.path(POINTER));
     this.#vfs.syncDirectory(this.#folder);
   }
 
-  /** Removes a file that no pointer names, and what was prepared for it. */
+  /** Removes an unreferenced file and its prepared pointer. */
   remove(name: string): void {
     for (const path of [this.path(`${POINTER}.${name}`), this.path(name)]) {
       if (this.#vfs.exists(path)) this.#vfs.remove(path);

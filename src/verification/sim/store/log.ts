@@ -9,14 +9,14 @@ import {
 } from '../../../store/position-record.ts';
 
 /*
- * The file of a simulated state: magic and format (u32 each), then frames. A frame is the length of its payload
- * (u32), the CRC-32 of the payload (u32), the payload, whose first byte is its kind:
+ * The file format of the simulated store: magic and format (u32 each), then frames. A frame is the payload's
+ * length (u32), the payload's CRC-32 (u32), and the payload, whose first byte is its kind:
  *
- *   1 part    entries (batch-format.ts) that count once a commit follows
- *   2 commit  a position record: all parts since the commit before it, and this position, are one batch
+ *   1 part    entries (batch-format.ts) that take effect once a commit follows
+ *   2 commit  a position record: this position and all parts since the previous commit form one batch
  *
- * Numbers are little-endian. A batch is synced before the next begins, so whatever follows the last commit is
- * what a crash left of a batch that nobody was told of.
+ * Numbers are little-endian. Each batch is synced before the next begins, so anything after the last commit
+ * is the remains of an unacknowledged batch that a crash interrupted.
  */
 
 const MAGIC = 0x7473_766b;
@@ -33,7 +33,7 @@ export function encodeFileHeader(): Uint8Array {
   return header;
 }
 
-/** The frames of one batch, or of a part of one when there is no record yet. */
+/** Encodes one batch as frames. If `record` is null, the commit frame is omitted. */
 export function encodeFrames(parts: readonly Uint8Array[], record: PositionRecord | null): Uint8Array[] {
   const frames = parts.flatMap((part) => encodeFrame(PART, part));
   if (record !== null) frames.push(...encodeFrame(COMMIT, encodePosition(record)));
@@ -53,7 +53,7 @@ export const bytesOf = (buffers: readonly Uint8Array[]): number =>
 
 export interface RecoveredFile {
   readonly record: PositionRecord;
-  /** Where the last commit ends: the next batch goes there. */
+  /** The offset after the last commit, where the next batch goes. */
   readonly end: number;
 }
 
@@ -61,7 +61,7 @@ export interface RecoveredFile {
 export function recoverFile(file: VfsFile, where: string, apply: (part: Uint8Array) => void): RecoveredFile {
   const bytes = Buffer.from(file.read(0, file.size()));
   if (bytes.length < FILE_HEADER_BYTES || bytes.readUInt32LE(0) !== MAGIC) {
-    throw new KvraftError('STORE_DAMAGED', `${where} is no state of kvraft`);
+    throw new KvraftError('STORE_DAMAGED', `${where} is not a kvraft state file`);
   }
   if (bytes.readUInt32LE(4) !== FORMAT) throw foreignFormat(where, bytes.readUInt32LE(4));
   let recovered: RecoveredFile | null = null;

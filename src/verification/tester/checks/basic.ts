@@ -8,19 +8,19 @@ const isCreateOnly = (system: System): boolean => system.dialect.setWhen === 'ab
 export const basicChecks: readonly Check[] = [
   {
     name: 'basic/set-get',
-    about: 'what is set is got, through every server',
+    about: 'get returns the value that was set, on every server',
     async run(system) {
       for (const server of system.servers) {
         const client = system.client(server);
         const key = system.key();
-        await client.set(key, `by way of ${server.id}`);
-        await client.expect(`get ${key}`, getRequest(key), { value: `by way of ${server.id}` });
+        await client.set(key, `via server ${server.id}`);
+        await client.expect(`get ${key}`, getRequest(key), { value: `via server ${server.id}` });
       }
     },
   },
   {
     name: 'basic/getm',
-    about: 'getm answers the version that set answered, no expiry, and the value',
+    about: 'getm returns the version that set returned, no expiry, and the value',
     async run(system) {
       const client = system.client();
       const key = system.key();
@@ -29,45 +29,51 @@ export const basicChecks: readonly Check[] = [
       expectThat(meta !== null, `getm ${key}: not found right after it was set`);
       expectThat(
         meta.version === version,
-        `getm ${key}: version ${meta.version}, but set answered ${version}`,
+        `getm ${key}: version ${meta.version}, but set returned ${version}`,
       );
-      expectThat(meta.exptimeS === 0n, `getm ${key}: expires in ${meta.exptimeS} s, was set without expiry`);
-      expectThat(meta.value.equals(Buffer.from('value')), `getm ${key}: another value than was set`);
+      expectThat(
+        meta.exptimeS === 0n,
+        `getm ${key}: expires in ${meta.exptimeS} s, but was set without expiry`,
+      );
+      expectThat(
+        meta.value.equals(Buffer.from('value')),
+        `getm ${key}: the value differs from the one that was set`,
+      );
     },
   },
   {
     name: 'basic/overwrite',
-    about: 'set on a key that exists replaces it, or is refused where the dialect says so',
+    about: 'set replaces an existing key, or is rejected if the dialect only creates keys',
     async run(system) {
       const client = system.client();
       const key = system.key();
       const version = await client.set(key, 'first');
       if (isCreateOnly(system)) {
-        await client.expect('set of a key that exists', setRequest(key, 'second'), 'version');
-        await client.expect('get after that', getRequest(key), { value: 'first' });
+        await client.expect('set of an existing key', setRequest(key, 'second'), 'version');
+        await client.expect('get after the rejected set', getRequest(key), { value: 'first' });
         const meta = await client.getm(key);
-        expectThat(meta?.version === version, 'a set that was refused changed the version');
+        expectThat(meta?.version === version, 'a rejected set changed the version');
         return;
       }
       const next = await client.set(key, 'second');
-      expectThat(next > version, `set: version ${next} after ${version}`);
-      await client.expect('get after that', getRequest(key), { value: 'second' });
+      expectThat(next > version, `set: version ${next} is not greater than the previous version ${version}`);
+      await client.expect('get after the second set', getRequest(key), { value: 'second' });
     },
   },
   {
     name: 'basic/cas',
-    about: 'cas replaces a value of the given version, and only that',
+    about: 'cas replaces a value only if the version matches',
     async run(system) {
       const client = system.client();
       const key = system.key();
-      await client.expect('cas of a key that is not there', casRequest(key, 1n, 'x'), 'not-found');
-      await client.expect('get after that', getRequest(key), 'not-found');
+      await client.expect('cas of a missing key', casRequest(key, 1n, 'x'), 'not-found');
+      await client.expect('get after cas of a missing key', getRequest(key), 'not-found');
       const first = await client.set(key, 'one');
       const second = await client.cas(key, first, 'two');
-      expectThat(second > first, `cas: version ${second} after ${first}`);
+      expectThat(second > first, `cas: version ${second} is not greater than the previous version ${first}`);
       await client.expect('get after cas', getRequest(key), { value: 'two' });
       for (const wrong of [first, second + 1n, 0n]) {
-        const asked = `cas with version ${wrong} where it is ${second}`;
+        const asked = `cas with version ${wrong} when the current version is ${second}`;
         await client.expect(asked, casRequest(key, wrong, 'no'), 'version');
         await client.expect(`get after ${asked}`, getRequest(key), { value: 'two' });
       }
@@ -77,11 +83,11 @@ export const basicChecks: readonly Check[] = [
   },
   {
     name: 'basic/delete',
-    about: 'a key that is deleted is gone, and can be set again',
+    about: 'a deleted key is not found, and can be set again',
     async run(system) {
       const client = system.client();
       const key = system.key();
-      await client.expect('delete of a key that is not there', deleteRequest(key), 'not-found');
+      await client.expect('delete of a missing key', deleteRequest(key), 'not-found');
       const version = await client.set(key, 'value');
       await client.delete(key);
       await client.expect('get of a deleted key', getRequest(key), 'not-found');
@@ -89,14 +95,21 @@ export const basicChecks: readonly Check[] = [
       await client.expect('cas of a deleted key', casRequest(key, version, 'x'), 'not-found');
       await client.expect('delete of a deleted key', deleteRequest(key), 'not-found');
       const next = await client.set(key, 'again');
-      expectThat(next > version, `set after delete: version ${next} after ${version}`);
-      await client.expect('cas with the version before', casRequest(key, version, 'x'), 'version');
+      expectThat(
+        next > version,
+        `set after delete: version ${next} is not greater than the previous version ${version}`,
+      );
+      await client.expect(
+        'cas with the version from before the delete',
+        casRequest(key, version, 'x'),
+        'version',
+      );
       await client.expect('get after set', getRequest(key), { value: 'again' });
     },
   },
   {
     name: 'basic/versions',
-    about: 'versions grow with every change of any key, and none is given twice',
+    about: 'versions increase with every write to any key, and are never reused',
     async run(system) {
       const client = system.client();
       const keys = Array.from({ length: 5 }, () => system.key());
@@ -112,7 +125,7 @@ export const basicChecks: readonly Check[] = [
         }
         const next =
           version === undefined ? await client.set(key, `${i}`) : await client.cas(key, version, `${i}`);
-        expectThat(next > last, `version ${next} was given after ${last}`);
+        expectThat(next > last, `version ${next} was assigned after version ${last}`);
         last = next;
         current.set(key, next);
       }
@@ -120,19 +133,19 @@ export const basicChecks: readonly Check[] = [
   },
   {
     name: 'basic/everywhere',
-    about: 'a read through any server sees what was acknowledged through any other before it',
+    about: 'a read on any server sees all writes that any other server has acknowledged',
     serversMin: 2,
     async run(system) {
       const clients = system.servers.map((server) => system.client(server));
       for (let round = 0; round < 3 * system.options.scale; round++) {
         for (const [at, writer] of clients.entries()) {
           const key = system.key();
-          const value = `round ${round} by way of ${at}`;
+          const value = `round ${round} via ${at}`;
           await writer.set(key, value);
           const reads = clients.map(async (reader, other) => {
             const read = await reader.get(key);
             const seen = read === null ? 'nothing' : `"${read.toString('latin1')}"`;
-            const place = `a read through server ${system.servers[other]?.id}`;
+            const place = `a read on server ${system.servers[other]?.id}`;
             expectThat(
               read?.toString('latin1') === value,
               `${place} saw ${seen} after "${value}" was written`,
@@ -145,7 +158,7 @@ export const basicChecks: readonly Check[] = [
   },
   {
     name: 'basic/clients',
-    about: 'many clients at once are served, each with its own answers',
+    about: 'many concurrent clients each receive their own replies',
     async run(system) {
       const count = 50 * system.options.scale;
       const work = Array.from({ length: count }, async (_, i) => {
@@ -162,7 +175,7 @@ export const basicChecks: readonly Check[] = [
   },
   {
     name: 'basic/one-connection',
-    about: 'a connection stays open for any number of requests, errors among them',
+    about: 'a connection stays open for any number of requests, including failed ones',
     async run(system) {
       const server = system.dialect.redirect === null ? system.anyServer() : await system.leader();
       const connection = await system.connect(server);

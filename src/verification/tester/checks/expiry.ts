@@ -3,7 +3,7 @@ import { expectThat } from '../failure.ts';
 import { casRequest, deleteRequest, getmRequest, getRequest } from '../request.ts';
 import type { System } from '../system.ts';
 
-/** How much earlier than by the tester's clock a key may go: clocks run at slightly different rates. */
+/** How much earlier than the tester's clock a key may expire, since clocks run at slightly different rates. */
 const toleranceMs = 100;
 
 async function untilGone(system: System, key: string): Promise<void> {
@@ -14,7 +14,7 @@ async function untilGone(system: System, key: string): Promise<void> {
 export const expiryChecks: readonly Check[] = [
   {
     name: 'expiry/gone',
-    about: 'an expired key is gone for every command through every server, and not earlier than it should',
+    about: 'a key does not expire early, and once expired is missing for every command on every server',
     async run(system) {
       const client = system.client();
       const key = system.key();
@@ -22,10 +22,10 @@ export const expiryChecks: readonly Check[] = [
       const version = await client.set(key, 'short', { exptimeS: 1 });
       await system.until(`${key} expires`, async () => (await client.get(key)) === null);
       const tookMs = system.nowMs() - setMs;
-      expectThat(tookMs >= 1_000 - toleranceMs, `a key with an expiry of 1 s was gone after ${tookMs} ms`);
+      expectThat(tookMs >= 1_000 - toleranceMs, `a key with a TTL of 1 s expired after ${tookMs} ms`);
       for (const server of system.servers) {
         const other = system.client(server);
-        const place = `of an expired key through server ${server.id}`;
+        const place = `of an expired key on server ${server.id}`;
         await other.expect(`get ${place}`, getRequest(key), 'not-found');
         await other.expect(`getm ${place}`, getmRequest(key), 'not-found');
         await other.expect(`cas ${place}`, casRequest(key, version, 'x'), 'not-found');
@@ -39,7 +39,7 @@ export const expiryChecks: readonly Check[] = [
   },
   {
     name: 'expiry/left',
-    about: 'getm answers the seconds that are left, 0 for a key that does not expire',
+    about: 'getm returns the remaining TTL in seconds, or 0 if the key does not expire',
     async run(system) {
       const client = system.client();
       const key = system.key();
@@ -59,20 +59,20 @@ export const expiryChecks: readonly Check[] = [
   },
   {
     name: 'expiry/renewed',
-    about: 'cas gives the key a new expiry, or none',
+    about: 'cas replaces or clears the TTL of a key',
     async run(system) {
       const client = system.client();
       const [kept, lost] = [system.key(), system.key()];
       await client.cas(kept, await client.set(kept, 'a', { exptimeS: 2 }), 'b');
       await client.cas(lost, await client.set(lost, 'a'), 'b', { exptimeS: 2 });
       await untilGone(system, lost);
-      await client.expect('get of a key whose expiry a cas took away', getRequest(kept), { value: 'b' });
-      expectThat((await client.getm(kept))?.exptimeS === 0n, 'getm: the key does not expire any more');
+      await client.expect('get of a key whose TTL was cleared by cas', getRequest(kept), { value: 'b' });
+      expectThat((await client.getm(kept))?.exptimeS === 0n, 'getm: expected no TTL after cas cleared it');
     },
   },
   {
     name: 'expiry/replaced',
-    about: 'set gives the key a new expiry, or none',
+    about: 'set replaces or clears the TTL of a key',
     dialects: ({ setWhen }) => setWhen === 'always',
     async run(system) {
       const client = system.client();
@@ -82,7 +82,7 @@ export const expiryChecks: readonly Check[] = [
       await client.set(lost, 'a');
       await client.set(lost, 'b', { exptimeS: 1 });
       await untilGone(system, lost);
-      await client.expect('get of a key whose expiry a set took away', getRequest(kept), { value: 'b' });
+      await client.expect('get of a key whose TTL was cleared by set', getRequest(kept), { value: 'b' });
     },
   },
 ];

@@ -9,8 +9,8 @@ import { expectLinearizable, Workload } from './history.ts';
 const tellsLeader = (system: System): boolean => system.dialect.redirect !== null;
 
 /**
- * The servers to kill, one after the other, to have killed the leader for sure: the one that leads where redirects
- * tell, else every one.
+ * Yields servers to kill in turn so that the leader is certain to be among them: the current leader if
+ * redirects reveal it, otherwise every server.
  */
 async function* leaders(system: System): AsyncGenerator<Server> {
   if (tellsLeader(system)) {
@@ -20,7 +20,7 @@ async function* leaders(system: System): AsyncGenerator<Server> {
   }
 }
 
-/** Kills servers, runs `body`, and starts them again. */
+/** Kills the given servers, runs `body`, and restarts them. */
 async function withDown(system: System, down: readonly Server[], body: () => Promise<void>): Promise<void> {
   await Promise.all(down.map(({ id }) => system.control.kill(id)));
   await body();
@@ -30,18 +30,18 @@ async function withDown(system: System, down: readonly Server[], body: () => Pro
 
 const names = (servers: readonly Server[]): string => servers.map(({ id }) => id).join(', ');
 
-/** The leader, where redirects tell who it is, or any server, and further ones up to `count`. */
+/** Returns `count` servers: the leader if redirects reveal it (otherwise a random server), then random others. */
 async function leaderAndOthers(system: System, count: number): Promise<Server[]> {
   const first = tellsLeader(system) ? await system.leader() : system.anyServer();
   const others = system.upServers.filter((server) => server !== first);
   return [first, ...system.someServers(count - 1, others)];
 }
 
-/** Of an answer that only a majority could have given. */
+/** True for a reply that requires a quorum. */
 const isSuccess = (answer: Answer | null): boolean =>
   answer !== null && ['ok', 'value', 'meta', 'deleted'].includes(answer.kind);
 
-/** Asks the servers that are up, and sees that for a while none answers with a success. */
+/** Sends requests to the running servers and checks that none succeeds within `silenceMs`. */
 async function expectNoSuccess(system: System, key: string, when: string): Promise<void> {
   const requests: [string, Buffer][] = [
     ['get', getRequest(key)],
@@ -50,11 +50,11 @@ async function expectNoSuccess(system: System, key: string, when: string): Promi
   const asked = system.upServers.flatMap((server) =>
     requests.map(async ([name, request]) => {
       const answer = await system.tryAsk(server, request, system.options.silenceMs);
-      const what = `${name}, asked of server ${server.id} ${when}`;
-      expectThat(!isSuccess(answer), `${what}: expected no answer, got ${answer && showReply(answer)}`);
+      const what = `${name} on server ${server.id} ${when}`;
+      expectThat(!isSuccess(answer), `${what}: expected no reply, got ${answer && showReply(answer)}`);
       expectThat(
         answer?.kind !== 'error' || answer.error === 'internal',
-        `${what}: expected no answer, got ${answer && showReply(answer)}`,
+        `${what}: expected no reply, got ${answer && showReply(answer)}`,
       );
     }),
   );
@@ -66,14 +66,14 @@ const killing: Pick<Check, 'kills' | 'serversMin'> = { kills: true, serversMin: 
 export const failureChecks: readonly Check[] = [
   {
     name: 'failure/leader-election',
-    about: 'when the leader is killed, another server comes to lead',
+    about: 'a new leader is elected when the leader is killed',
     ...killing,
     async run(system) {
       for await (const victim of leaders(system)) {
         await withDown(system, [victim], async () => {
           if (tellsLeader(system)) {
             const next = await system.leader();
-            expectThat(next !== victim, `server ${victim.id} leads, but was killed`);
+            expectThat(next !== victim, `server ${victim.id} is still the leader after it was killed`);
           }
           const client = system.client();
           const key = system.key();
@@ -85,7 +85,7 @@ export const failureChecks: readonly Check[] = [
   },
   {
     name: 'failure/replication',
-    about: 'what one leader acknowledged is read back from the next one',
+    about: 'writes acknowledged by one leader can be read from the next',
     ...killing,
     async run(system) {
       const written = new Map<string, string>();
@@ -123,7 +123,7 @@ export const failureChecks: readonly Check[] = [
   },
   {
     name: 'failure/minority-down',
-    about: 'the others go on with one server down, with two of five, with any minority',
+    about: 'the cluster stays available with any minority of servers down',
     ...killing,
     async run(system) {
       for (let count = 1; count <= system.minority; count++) {
@@ -132,7 +132,7 @@ export const failureChecks: readonly Check[] = [
           for (const server of system.upServers) {
             const client = system.client(server);
             const key = system.key();
-            const what = `by way of server ${server.id} with ${names(down)} down`;
+            const what = `on server ${server.id} with ${names(down)} down`;
             const version = await client.set(key, 'one');
             await client.expect(`get ${what}`, getRequest(key), { value: 'one' });
             await client.cas(key, version, 'two');
@@ -144,7 +144,7 @@ export const failureChecks: readonly Check[] = [
   },
   {
     name: 'failure/majority-down',
-    about: 'with a majority down nothing is answered; when it is back, everything is',
+    about: 'no request succeeds while a majority is down, and service resumes when it is back',
     ...killing,
     async run(system) {
       const key = system.key();
@@ -161,7 +161,7 @@ export const failureChecks: readonly Check[] = [
   },
   {
     name: 'failure/all-down',
-    about: 'what was acknowledged is there after all servers were killed at once',
+    about: 'acknowledged writes survive killing all servers at once',
     ...killing,
     serversMin: 1,
     async run(system) {
@@ -175,20 +175,24 @@ export const failureChecks: readonly Check[] = [
       const after = system.client();
       for (const [at, [key, value]] of items.entries()) {
         const meta = await after.getm(key);
-        expectThat(meta?.value.toString('latin1') === value, `${key} was acknowledged, and is lost`);
-        expectThat(meta.version === versions[at], `${key} has another version than before`);
+        expectThat(meta?.value.toString('latin1') === value, `${key} was acknowledged but has been lost`);
+        expectThat(meta.version === versions[at], `the version of ${key} changed across the restart`);
       }
-      await after.expect('get of a key that was deleted before', getRequest(deleted), 'not-found');
+      await after.expect(
+        'get of a key that was deleted before the restart',
+        getRequest(deleted),
+        'not-found',
+      );
       const next = await after.set(system.key(), 'x');
       expectThat(
         versions.every((version) => next > version),
-        `version ${next} is not above those before`,
+        `version ${next} is not greater than the versions from before the restart`,
       );
     },
   },
   {
     name: 'failure/catch-up',
-    about: 'a server that was down has what it missed before it counts for a majority',
+    about: 'a restarted server catches up before it counts toward a majority',
     ...killing,
     async run(system) {
       const [late, ...rest] = system.someServers(1 + system.minority);
@@ -209,7 +213,7 @@ export const failureChecks: readonly Check[] = [
   },
   {
     name: 'failure/expiry',
-    about: 'a key that was seen expired does not come back under another leader',
+    about: 'an expired key does not reappear under a new leader',
     ...killing,
     async run(system) {
       const key = system.key();
@@ -227,7 +231,7 @@ export const failureChecks: readonly Check[] = [
   },
   {
     name: 'failure/start-one-by-one',
-    about: 'servers that are started with a majority missing wait quietly, and serve once it is there',
+    about: 'servers started without a majority wait for one, then serve requests',
     ...killing,
     async run(system) {
       const key = system.key();
@@ -236,18 +240,20 @@ export const failureChecks: readonly Check[] = [
       for (const [at, server] of system.servers.entries()) {
         system.control.start(server.id);
         if (at >= system.minority) continue;
-        await system.until(`server ${server.id} listens`, () => system.listens(server));
-        await expectNoSuccess(system, key, `with a majority not started yet`);
+        await system.until(`server ${server.id} accepts connections`, () => system.listens(server));
+        await expectNoSuccess(system, key, `before a majority has started`);
         const deaths = system.control.takeDeaths();
         expectThat(deaths.length === 0, `while a majority was missing: ${deaths.join(', ')}`);
       }
       await system.ready();
-      await system.client().expect('get once all were started', getRequest(key), { value: 'before' });
+      await system
+        .client()
+        .expect('get after all servers have started', getRequest(key), { value: 'before' });
     },
   },
   {
     name: 'failure/history',
-    about: 'what concurrent clients see fits one order while servers are killed, paused and started',
+    about: 'concurrent requests are linearizable while servers are killed, paused and restarted',
     ...killing,
     async run(system) {
       const workload = new Workload(system);

@@ -16,21 +16,21 @@ import type { Server, System } from '../system.ts';
 const clientsCount = 8;
 const keysCount = 4;
 const attemptMs = 1_500;
-/** A history says something from so many operations on; a slow system need not do more in the time that it is given. */
+/** The minimum number of operations for a meaningful history. A slow system is not required to complete more. */
 const operationsMin = 50;
 const operationsWanted = 1_500;
 const stepsMax = 20_000_000;
 
-/** Clients that work on a few keys at the same time, and write down what they see. */
+/** Concurrent clients that operate on a few keys and record a history. */
 export class Workload {
   readonly #system: System;
   readonly #recorder: HistoryRecorder;
   readonly #keys: readonly string[];
   readonly #tasks: readonly Promise<void>[];
   #isOver = false;
-  /** What a client found wrong. */
+  /** The first error that a client encountered. */
   #failure: unknown = null;
-  /** Operations that were answered. */
+  /** The number of operations that received a reply. */
   answered = 0;
 
   constructor(system: System) {
@@ -41,18 +41,18 @@ export class Workload {
   }
 
   /**
-   * Resolves once so many more operations were answered, or something was found wrong, or after `withinMs`; throws if
-   * patience ends before.
+   * Resolves once `operations` more operations have completed, a client has failed, or `withinMs` has passed.
+   * Throws if `patienceMs` passes first.
    */
   async progress(operations: number, withinMs = Infinity): Promise<void> {
     const goal = this.answered + operations;
     const endMs = this.#system.nowMs() + withinMs;
-    await this.#system.until(`${operations} more operations are answered`, () =>
+    await this.#system.until(`${operations} more operations complete`, () =>
       Promise.resolve(this.answered >= goal || this.#isOver || this.#system.nowMs() >= endMs),
     );
   }
 
-  /** Reads every key from this server, by clients that ask nothing before. Resolves when all have ended. */
+  /** Reads every key from `server`, each on a new client. Resolves when all reads have finished. */
   async probe(server: Server): Promise<void> {
     const reads = this.#keys.map(async (key, i) => {
       const client = this.#system.client(server);
@@ -100,7 +100,7 @@ export class Workload {
     return { kind: 'set', key, value, when: dialect.setWhen, ...ttl };
   }
 
-  /** Sends one request, one operation of the history; null if its fate is open or it was not done. */
+  /** Sends one request and records it in the history. Returns null if it failed or its outcome is unknown. */
   async #try(client: Client, name: string, invocation: Invocation): Promise<Reply | null> {
     const call = this.#recorder.call(name, invocation);
     const { answer } = await client.attempt(bytesOf(invocation), attemptMs);
@@ -140,7 +140,7 @@ function bytesOf({ kind, key, value = '', version = 0, ttlMs = 0 }: Invocation):
   }
 }
 
-/** Null if the reply is none that the request can have. */
+/** Converts a reply to a history result. Returns null if the reply is not valid for the request. */
 function resultOf({ kind, when }: Invocation, reply: Reply): OperationResult | null {
   switch (reply.kind) {
     case 'ok':
@@ -177,15 +177,15 @@ export function expectLinearizable(history: History): void {
   expectThat(
     blocked === undefined,
     `not linearizable: ${operation?.client}'s ${operation?.kind} of ${blocked === undefined ? '' : showText(blocked.key)} ` +
-      `has no place in any order: ${blocked?.blocked?.reason}`,
+      `cannot be linearized: ${blocked?.blocked?.reason}`,
   );
-  expectThat(verdict === 'ok', 'whether the history is linearizable was not decided within its budget');
+  expectThat(verdict === 'ok', 'the linearizability check ran out of budget before reaching a verdict');
 }
 
 export const historyChecks: readonly Check[] = [
   {
     name: 'history/linearizable',
-    about: 'what concurrent clients see fits one order of all their requests',
+    about: 'concurrent requests are linearizable',
     async run(system) {
       const workload = new Workload(system);
       await workload.progress(operationsMin);

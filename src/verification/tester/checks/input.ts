@@ -10,7 +10,7 @@ const answering = (system: System): Promise<Server> | Server =>
 
 const crlf = (line: string): string => `${line}\r\n`;
 
-/** Everything that a server says until it says nothing any more. */
+/** Collects replies until the server falls silent or closes the connection. */
 async function drain(system: System, connection: Connection): Promise<string[]> {
   const said: string[] = [];
   for (;;) {
@@ -20,12 +20,12 @@ async function drain(system: System, connection: Connection): Promise<string[]> 
   }
 }
 
-/** A key that input tries to smuggle in, and that nobody may ever see. */
+/** Checks that a key which only occurs inside invalid input was not created. */
 async function expectAbsent(system: System, key: string, after: string): Promise<void> {
-  await system.client().expect(`get of a key that only ${after} mentions`, getRequest(key), 'not-found');
+  await system.client().expect(`get of a key that only occurs in ${after}`, getRequest(key), 'not-found');
 }
 
-/** Sends the input, and checks that a new connection is served as if nothing had been. */
+/** Sends the input, then checks that a new connection is served normally. */
 async function survives(
   system: System,
   server: Server,
@@ -79,7 +79,7 @@ const malformedLines = [
 export const inputChecks: readonly Check[] = [
   {
     name: 'input/malformed',
-    about: 'a malformed line is an error, and the next line is the next request',
+    about: 'a malformed line returns an error and does not affect the next request',
     async run(system) {
       const server = await answering(system);
       const key = system.key();
@@ -98,7 +98,7 @@ export const inputChecks: readonly Check[] = [
   },
   {
     name: 'input/blanks',
-    about: 'empty lines are ignored; runs of blanks and lines that end by a bare newline are understood',
+    about: 'empty lines are ignored; repeated spaces and bare LF line endings are accepted',
     async run(system) {
       const connection = await system.connect(await answering(system));
       const key = system.key();
@@ -120,7 +120,7 @@ export const inputChecks: readonly Check[] = [
   },
   {
     name: 'input/oversized',
-    about: 'what is too long is refused or kept whole, and never read as something else',
+    about: 'oversized input is rejected or stored whole, and never parsed as other requests',
     async run(system) {
       const server = await answering(system);
       const evil = system.key('evil');
@@ -144,17 +144,14 @@ export const inputChecks: readonly Check[] = [
       ];
       for (const [name, input] of inputs) {
         const said = await survives(system, server, input, name);
-        expectThat(
-          said.length <= 2,
-          `${name}: answered ${said.length} times: ${said.slice(0, 4).join(', ')}`,
-        );
+        expectThat(said.length <= 2, `${name}: got ${said.length} replies: ${said.slice(0, 4).join(', ')}`);
         await expectAbsent(system, evil, name);
       }
     },
   },
   {
     name: 'input/wrong-length',
-    about: 'a value of another length than announced is refused, and its rest never executed',
+    about: 'a value that does not match its declared length is rejected, and the excess is never executed',
     async run(system) {
       const server = await answering(system);
       const evil = system.key('evil');
@@ -162,12 +159,12 @@ export const inputChecks: readonly Check[] = [
       for (const difference of [-inside.length, -7, -3, -1, 1, 2]) {
         const key = system.key();
         const length = inside.length + difference;
-        const name = `a value announced as ${length} bytes and sent as ${inside.length}`;
+        const name = `a value declared as ${length} bytes but sent as ${inside.length}`;
         const said = await survives(system, server, `set ${key} 0 ${length}\r\n${inside}\r\n`, name);
         if (difference < 0) {
           expectThat(
             said.length > 0 && said[0] === showReply({ kind: 'error', error: 'malformed' }),
-            `${name}: answered by ${said[0] ?? 'nothing'}`,
+            `${name}: got ${said[0] ?? 'nothing'}`,
           );
         }
         await expectAbsent(system, evil, name);
@@ -177,7 +174,7 @@ export const inputChecks: readonly Check[] = [
   },
   {
     name: 'input/cut-off',
-    about: 'what a client does not send whole is not done',
+    about: 'a truncated request is not executed',
     async run(system) {
       const server = await answering(system);
       const key = system.key();
@@ -187,21 +184,21 @@ export const inputChecks: readonly Check[] = [
         await connection.send(whole.slice(0, length));
         if (system.prng.chance(0.5)) connection.end();
         else connection.reset();
-        await survives(system, server, '', `a request cut after ${length} bytes`);
+        await survives(system, server, '', `a request truncated after ${length} bytes`);
       }
-      await expectAbsent(system, key, 'a request that was cut off');
+      await expectAbsent(system, key, 'a truncated request');
     },
   },
   {
     name: 'input/noise',
-    about: 'noise, and clients of other protocols, do no harm',
+    about: 'random bytes and clients of other protocols do no harm',
     async run(system) {
       const server = await answering(system);
       const inputs: [string, Buffer | string][] = [
         ['an HTTP request', 'GET / HTTP/1.1\r\nHost: localhost\r\nAccept: */*\r\n\r\n'],
         ['a TLS hello', Buffer.from(`16030100a5010000a10303${'5a'.repeat(160)}`, 'hex')],
         ['a thousand zeroes', Buffer.alloc(1_000)],
-        ['a thousand line ends', '\n'.repeat(1_000)],
+        ['a thousand newlines', '\n'.repeat(1_000)],
       ];
       for (let i = 0; i < 5 * system.options.scale; i++) {
         const noise = Buffer.from(Array.from({ length: 2_000 }, () => system.prng.below(256)));

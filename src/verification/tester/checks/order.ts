@@ -4,7 +4,7 @@ import { casRequest, deleteRequest, getRequest, setRequest } from '../request.ts
 import type { Server, System } from '../system.ts';
 import type { Connection } from '../tcp-connection.ts';
 
-/** A server that answers requests itself. */
+/** Returns a server that handles requests instead of redirecting them. */
 const answering = (system: System): Promise<Server> | Server =>
   system.dialect.redirect === null ? system.anyServer() : system.leader();
 
@@ -13,7 +13,7 @@ interface Step {
   readonly expected: Expected;
 }
 
-/** A stream of requests in which each reply tells whether those before it took effect. */
+/** Builds a sequence of requests in which each reply shows whether the earlier ones took effect. */
 function script(system: System, rounds: number): Step[] {
   const steps: Step[] = [];
   for (let i = 0; i < rounds; i++) {
@@ -40,7 +40,7 @@ async function expectAll(system: System, connection: Connection, steps: readonly
   }
 }
 
-/** Sends the stream in pieces whose lengths `next` gives, so slowly that most arrive by themselves. */
+/** Sends the bytes in chunks whose lengths come from `next`, slowly enough that most arrive separately. */
 async function sendPieces(
   system: System,
   connection: Connection,
@@ -60,7 +60,7 @@ const join = (steps: readonly Step[]): Buffer => Buffer.concat(steps.map(({ requ
 export const orderChecks: readonly Check[] = [
   {
     name: 'order/pipelined',
-    about: 'requests sent without waiting take effect and are answered in their order',
+    about: 'pipelined requests are executed and answered in order',
     async run(system) {
       const connection = await system.connect(await answering(system));
       const steps = script(system, 25 * system.options.scale);
@@ -70,7 +70,7 @@ export const orderChecks: readonly Check[] = [
   },
   {
     name: 'order/byte-by-byte',
-    about: 'a stream means the same when it comes byte by byte',
+    about: 'requests are parsed correctly when sent one byte at a time',
     async run(system) {
       const connection = await system.connect(await answering(system));
       const steps = script(system, 3);
@@ -81,7 +81,7 @@ export const orderChecks: readonly Check[] = [
   },
   {
     name: 'order/random-pieces',
-    about: 'a stream means the same however it is cut into packets',
+    about: 'requests are parsed correctly however they are split into packets',
     async run(system) {
       const server = await answering(system);
       for (let round = 0; round < 3 * system.options.scale; round++) {
@@ -96,7 +96,7 @@ export const orderChecks: readonly Check[] = [
   },
   {
     name: 'order/noreply',
-    about: 'noreply does the work and sends nothing, errors included',
+    about: 'a noreply request is executed and gets no reply, even on error',
     async run(system) {
       const connection = await system.connect(await answering(system));
       const key = system.key();
@@ -127,14 +127,14 @@ export const orderChecks: readonly Check[] = [
   },
   {
     name: 'order/noreply-everywhere',
-    about: 'noreply asked of any server is done, and says nothing there',
+    about: 'every server executes a noreply request without replying',
     async run(system) {
       for (const server of system.servers) {
         const connection = await system.connect(server);
         const key = system.key();
         void connection.send(setRequest(key, 'quiet', { noreply: true }));
         const client = system.client();
-        await system.until(`what server ${server.id} was asked with noreply is done`, async () => {
+        await system.until(`the noreply request sent to server ${server.id} takes effect`, async () => {
           return (await client.get(key))?.toString('latin1') === 'quiet';
         });
         void connection.send('nonsense\r\n');
@@ -144,7 +144,7 @@ export const orderChecks: readonly Check[] = [
   },
   {
     name: 'order/half-closed',
-    about: 'a client that has sent all and waits for the rest of the replies gets them',
+    about: 'a client that half-closes its connection still receives all replies',
     async run(system) {
       const connection = await system.connect(await answering(system));
       const steps = script(system, 5);
@@ -152,7 +152,7 @@ export const orderChecks: readonly Check[] = [
       connection.end();
       await expectAll(system, connection, steps);
       expectAnswer('after the last reply', await connection.answer(system.options.patienceMs), 'closed');
-      expectThat(connection.rest.length === 0, 'bytes came behind the last reply');
+      expectThat(connection.rest.length === 0, 'extra bytes followed the last reply');
     },
   },
 ];

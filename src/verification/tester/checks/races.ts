@@ -6,7 +6,7 @@ import type { Answer, Connection } from '../tcp-connection.ts';
 
 const clientsCount = 10;
 
-/** Connections to servers that answer themselves: to all of them, or to the one that leads. */
+/** Opens connections to servers that handle requests: the leader if the dialect redirects, otherwise all servers. */
 async function contestants(system: System): Promise<Connection[]> {
   const leader = system.dialect.redirect === null ? null : await system.leader();
   return Promise.all(
@@ -16,7 +16,7 @@ async function contestants(system: System): Promise<Connection[]> {
   );
 }
 
-/** All send at once; the answers in the order of the connections. */
+/** Sends a request on every connection at once and returns the replies in connection order. */
 async function race(
   system: System,
   connections: readonly Connection[],
@@ -29,15 +29,18 @@ async function race(
 function expectOneWinner(what: string, answers: readonly Answer[]): number {
   const winners = answers.flatMap(({ kind }, at) => (kind === 'ok' ? [at] : []));
   const losers = answers.filter((answer) => answer.kind === 'error' && answer.error === 'version');
-  expectThat(winners.length === 1, `${what}: ${winners.length} of ${answers.length} clients were told OK`);
-  expectThat(losers.length === answers.length - 1, `${what}: not every other client was told of the version`);
+  expectThat(winners.length === 1, `${what}: ${winners.length} of ${answers.length} clients received OK`);
+  expectThat(
+    losers.length === answers.length - 1,
+    `${what}: not all losing clients received a version error`,
+  );
   return winners[0] ?? 0;
 }
 
 export const raceChecks: readonly Check[] = [
   {
     name: 'race/cas',
-    about: 'of parallel cas with the same version one wins, and its value stays',
+    about: 'exactly one of several concurrent cas requests with the same version wins',
     async run(system) {
       const connections = await contestants(system);
       const client = system.client();
@@ -56,7 +59,7 @@ export const raceChecks: readonly Check[] = [
   },
   {
     name: 'race/create',
-    about: 'of parallel sets of a new key one wins, where set only creates',
+    about: 'exactly one of several concurrent create-only sets of a key wins',
     dialects: ({ setWhen }) => setWhen === 'absent',
     async run(system) {
       const connections = await contestants(system);
@@ -71,7 +74,7 @@ export const raceChecks: readonly Check[] = [
   },
   {
     name: 'race/counter',
-    about: 'a counter that parallel clients raise by cas counts every success once',
+    about: 'a counter incremented by concurrent cas requests counts every success once',
     async run(system) {
       const key = system.key();
       await system.client().set(key, '0');
@@ -80,7 +83,7 @@ export const raceChecks: readonly Check[] = [
         const client = system.client(system.pick(system.servers));
         for (let done = 0; done < perClient;) {
           const meta = await client.getm(key);
-          expectThat(meta !== null, 'the counter is gone');
+          expectThat(meta !== null, 'the counter key is missing');
           const next = String(Number(meta.value.toString('latin1')) + 1);
           const { reply } = await client.request('cas', casRequest(key, meta.version, next));
           if (reply.kind === 'ok') done++;
@@ -91,7 +94,7 @@ export const raceChecks: readonly Check[] = [
       const count = (await system.client().get(key))?.toString('latin1');
       expectThat(
         count === String(4 * perClient),
-        `the counter says ${count} after ${4 * perClient} successes`,
+        `the counter is ${count} after ${4 * perClient} successful increments`,
       );
     },
   },

@@ -4,7 +4,7 @@ import { showReply } from '../reply.ts';
 import { casRequest, deleteRequest, getmRequest, getRequest, setRequest } from '../request.ts';
 import type { Server, System } from '../system.ts';
 
-/** What a server that does not lead has to redirect. */
+/** The requests that a follower must redirect. */
 const requests = (key: string): [string, Buffer][] => [
   ['get', getRequest(key)],
   ['getm', getmRequest(key)],
@@ -13,7 +13,7 @@ const requests = (key: string): [string, Buffer][] => [
   ['delete', deleteRequest(key)],
 ];
 
-/** Runs `body` with the server that leads, anew if another one came to lead meanwhile. */
+/** Runs `body` with the current leader, and retries if it fails after a leader change. */
 async function underOneLeader(
   system: System,
   body: (leader: Server, others: readonly Server[]) => Promise<void>,
@@ -40,14 +40,14 @@ const redirecting: Pick<Check, 'dialects' | 'serversMin'> = {
 export const redirectChecks: readonly Check[] = [
   {
     name: 'redirect/names-leader',
-    about: 'every server but the leader redirects every request, reads too, to the leader',
+    about: 'followers redirect every request, including reads, to the leader',
     ...redirecting,
     run: (system) =>
       underOneLeader(system, async (leader, others) => {
         for (const server of others) {
           for (const [name, request] of requests(system.key())) {
             const answer = await system.ask(server, request);
-            const asked = `${name}, asked of server ${server.id} while server ${leader.id} leads`;
+            const asked = `${name} on server ${server.id} while server ${leader.id} is the leader`;
             expectThat(answer.kind === 'redirect', `${asked}: expected a redirect, got ${showReply(answer)}`);
             expectThat(system.redirectTarget(answer) === leader, `${asked}: got ${showReply(answer)}`);
           }
@@ -56,16 +56,16 @@ export const redirectChecks: readonly Check[] = [
   },
   {
     name: 'redirect/no-loop',
-    about: 'redirects, followed from any server, end at one that answers',
+    about: 'following redirects from any server leads to one that handles the request',
     ...redirecting,
     async run(system) {
       for (const first of system.upServers) {
-        await system.until(`redirects from server ${first.id} end`, async () => {
+        await system.until(`redirects from server ${first.id} reach the leader`, async () => {
           let server = first;
           for (let hops = 0; hops < system.servers.length; hops++) {
             const answer = await system.ask(server, getRequest(system.key()));
             if (answer.kind !== 'redirect') {
-              expectAnswer('get behind a redirect', answer, 'not-found');
+              expectAnswer('get after a redirect', answer, 'not-found');
               return true;
             }
             server = system.redirectTarget(answer);
@@ -77,7 +77,7 @@ export const redirectChecks: readonly Check[] = [
   },
   {
     name: 'redirect/not-done',
-    about: 'a write that was redirected was not done',
+    about: 'a redirected write is not executed',
     ...redirecting,
     run: (system) =>
       underOneLeader(system, async (leader, others) => {
@@ -98,7 +98,7 @@ export const redirectChecks: readonly Check[] = [
   },
   {
     name: 'redirect/in-order',
-    about: 'redirects take their places among pipelined requests, errors and noreply included',
+    about: 'redirects keep their order among pipelined requests, errors and noreply requests',
     ...redirecting,
     run: (system) =>
       underOneLeader(system, async (leader, others) => {
@@ -118,13 +118,13 @@ export const redirectChecks: readonly Check[] = [
         const replies = ['redirect', 'malformed', 'redirect', 'malformed', 'redirect'] as const;
         for (const [at, expected] of replies.entries()) {
           const answer = await connection.answer(system.options.patienceMs);
-          const asked = `reply ${at + 1} of a server that does not lead`;
+          const asked = `reply ${at + 1} from a follower`;
           if (expected === 'malformed') expectAnswer(asked, answer, expected);
           else
             expectThat(answer.kind === expected, `${asked}: expected a redirect, got ${showReply(answer)}`);
         }
         const client = system.client(leader);
-        await system.until('the set with noreply among them is done', async () => {
+        await system.until('the pipelined noreply set takes effect', async () => {
           return (await client.get(key))?.toString('latin1') === 'quiet';
         });
       }),

@@ -3,7 +3,7 @@ import type { Check } from '../check.ts';
 import { getRequest } from '../request.ts';
 import type { System } from '../system.ts';
 
-/** Sets each value, and reads it back by get and getm through another server. */
+/** Sets each value and reads it back with get and getm on a second client. */
 async function roundTrip(system: System, values: readonly (Buffer | string)[]): Promise<void> {
   const writer = system.client();
   for (const value of values) {
@@ -25,7 +25,7 @@ function randomBytes(prng: Prng, length: number): Buffer {
 export const valueChecks: readonly Check[] = [
   {
     name: 'values/binary',
-    about: 'values hold bytes of every kind at every place',
+    about: 'values can contain any byte at any position',
     async run(system) {
       const all = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
       const reversed = Buffer.from([...all].toReversed());
@@ -40,7 +40,7 @@ export const valueChecks: readonly Check[] = [
   },
   {
     name: 'values/line-ends',
-    about: 'values may hold line ends and what looks like requests and replies',
+    about: 'values can contain line endings and text that looks like requests or replies',
     async run(system) {
       const texts = [
         '\r\n',
@@ -63,7 +63,7 @@ export const valueChecks: readonly Check[] = [
   },
   {
     name: 'values/sizes',
-    about: 'values of any length come back as they were, the empty one, too',
+    about: 'values of any length, including zero, are returned unchanged',
     async run(system) {
       const lengths = [0, 1, 2, 9, 10, 99, 100, 1_460, 4_095, 4_096, 4_097, 65_535, 65_536, 200_000];
       await roundTrip(
@@ -74,7 +74,7 @@ export const valueChecks: readonly Check[] = [
   },
   {
     name: 'values/random',
-    about: 'random bytes of random lengths come back as they were',
+    about: 'random values of random lengths are returned unchanged',
     async run(system) {
       const count = 30 * system.options.scale;
       const values = Array.from({ length: count }, () =>
@@ -85,7 +85,7 @@ export const valueChecks: readonly Check[] = [
   },
   {
     name: 'values/keys',
-    about: 'keys may be any printable characters, and words of the protocol',
+    about: 'keys can contain any printable character and protocol keywords',
     async run(system) {
       const prefix = system.key();
       const names = [
@@ -108,8 +108,8 @@ export const valueChecks: readonly Check[] = [
       const long = prefix + 'k'.repeat(200 - prefix.length);
       await client.set(long, 'long');
       await client.expect('get of a key of 200 bytes', getRequest(long), { value: 'long' });
-      await client.expect('get of one that ends earlier', getRequest(long.slice(0, -1)), 'not-found');
-      await client.expect('get in other case', getRequest(long.toUpperCase()), 'not-found');
+      await client.expect('get of a prefix of that key', getRequest(long.slice(0, -1)), 'not-found');
+      await client.expect('get of that key in upper case', getRequest(long.toUpperCase()), 'not-found');
     },
   },
 ];

@@ -19,7 +19,7 @@ import { Recorder } from './recorder.ts';
 import { WatchedWay, watchClients } from './watched-way.ts';
 
 /** Matches the trace lines of a random simulation that are shown as notes. */
-const NOTED = /^ *[\d.]+ (?:fault: )?((?<=fault: ).*|faults end.*|progress was made.*)$/;
+const NOTED = /^ *[\d.]+ (?:fault: )?((?<=fault: ).*|faults stop.*|progress was made.*)$/;
 
 /** Thrown to stop the script when the user takes over. */
 class TakenOver extends Error {}
