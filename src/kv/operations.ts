@@ -5,7 +5,7 @@
 import { KvraftError } from '../base/errors.ts';
 import { versionFor } from '../base/releases.ts';
 import { decodeAccessChange, encodeAccessChange } from './access/access-change.ts';
-import type { Right } from './access/permissions.ts';
+import type { PermissionLevel } from './access/permissions.ts';
 import {
   boolean,
   duration,
@@ -44,7 +44,7 @@ export interface Traits {
   readonly release: number;
   /** True if the operation acts on one key, and can therefore be part of an atomic batch. */
   readonly hasKey: boolean;
-  readonly right: Right;
+  readonly right: PermissionLevel;
   /** True if clients may send the operation by RPC. The others implement memcached commands. */
   readonly isPublic: boolean;
   /**

@@ -48,8 +48,8 @@ export const refusedPart = 1 / 16;
  * clients need. The timeout halves each time pressure returns, so that a series of stalled clients cannot
  * block the others for the full time each.
  */
-const patienceMsMax = 3_000;
-const patienceMsMin = 500;
+const stallTimeoutMsMax = 3_000;
+const stallTimeoutMsMin = 500;
 /** The stall timeout resets to its maximum after this long without pressure. */
 const calmMs = 60_000;
 /**
@@ -106,7 +106,7 @@ export class Admission {
   #hasCapacity = true;
   /** When the last period of pressure ended. */
   #relievedMs = -Infinity;
-  #patienceMs = patienceMsMax;
+  #timeoutMs = stallTimeoutMsMax;
   #shedTimer: Timer | null = null;
 
   constructor({ clock, connectionsMax, inFlightBytesMax, onFull, onException }: AdmissionOptions) {
@@ -199,17 +199,17 @@ export class Admission {
     this.#bytes += bytes;
     this.#unsentBytes += unsentBytes;
     this.#updatePressure();
-    this.#updateRoom();
-    this.#updatePatience();
+    this.#updateCapacity();
+    this.#updateShedTimer();
   }
 
   /** Runs the timer that disconnects stalled clients for as long as other clients wait for memory. */
-  #updatePatience(): void {
+  #updateShedTimer(): void {
     const isNeeded = this.#underPressure || !this.#hasCapacity;
     if (isNeeded === (this.#shedTimer !== null)) return;
     if (isNeeded) {
       const isCalm = this.#clock.monotonicMs() - this.#relievedMs > calmMs;
-      this.#patienceMs = isCalm ? patienceMsMax : Math.max(patienceMsMin, this.#patienceMs / 2);
+      this.#timeoutMs = isCalm ? stallTimeoutMsMax : Math.max(stallTimeoutMsMin, this.#timeoutMs / 2);
       this.#waitForClients();
     } else {
       this.#relievedMs = this.#clock.monotonicMs();
@@ -226,7 +226,7 @@ export class Admission {
     }
   }
 
-  #updateRoom(): void {
+  #updateCapacity(): void {
     const unsentBytesMax = this.#inFlightBytesMax * unsentPart;
     if (this.#hasCapacity) {
       this.#hasCapacity = this.#unsentBytes <= unsentBytesMax;
@@ -246,7 +246,7 @@ export class Admission {
 
   #waitForClients(): void {
     this.#shedTimer = this.#clock.setTimer(shedEveryMs, () => {
-      const sinceMs = this.#clock.monotonicMs() - this.#patienceMs;
+      const sinceMs = this.#clock.monotonicMs() - this.#timeoutMs;
       for (const connection of this.#connections.keys()) connection.shed(sinceMs);
       if (this.#shedTimer !== null) this.#waitForClients();
     });

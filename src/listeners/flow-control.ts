@@ -50,7 +50,7 @@ export class HeldBytes {
    * Records received bytes, and returns true if they amount to progress. A trickle of bytes must not let a
    * client keep the memory reserved for a large value.
    */
-  goesOn(bytes: number): boolean {
+  madeProgress(bytes: number): boolean {
     if (this.#unsentBytes > 0) return false;
     this.#receivedBytes += bytes;
     if (this.#receivedBytes < this.#bytes * PROGRESS) return false;
@@ -59,7 +59,7 @@ export class HeldBytes {
   }
 
   /** True if `AdmittedConnection.shed` should close this connection. */
-  isToGo(sinceMs: number): boolean {
+  isStalledSince(sinceMs: number): boolean {
     return this.waitsForClientSinceMs !== null && this.waitsForClientSinceMs <= sinceMs;
   }
 }
@@ -114,7 +114,7 @@ export class FlowControl extends HeldBytes {
 
   /** Records the receipt of part of a request. */
   received(bytes: number): void {
-    if (this.waitsForClientSinceMs !== null && this.goesOn(bytes)) this.clientActed();
+    if (this.waitsForClientSinceMs !== null && this.madeProgress(bytes)) this.clientActed();
   }
 
   /**
@@ -158,7 +158,7 @@ export class FlowControl extends HeldBytes {
 
   /** See `AdmittedConnection`. */
   shed(sinceMs: number): void {
-    if (this.isToGo(sinceMs)) this.#stream.destroy();
+    if (this.isStalledSince(sinceMs)) this.#stream.destroy();
   }
 
   /** Closes the connection after flushing all output. */

@@ -7,7 +7,7 @@ test('long tasks run in chunks, round-robin, over many iterations, and a short t
   const clock = new ManualClock();
   const work = new PacedWork(clock);
   const done: string[] = [];
-  const pieces = (name: string, count: number) => (): boolean => {
+  const chunks = (name: string, count: number) => (): boolean => {
     done.push(name);
     // Each chunk uses the whole budget of an iteration.
     clock.advance(2);
@@ -18,8 +18,8 @@ test('long tasks run in chunks, round-robin, over many iterations, and a short t
     return false;
   });
   assert.deepEqual(done, ['short']);
-  work.add(pieces('a', 3));
-  work.add(pieces('b', 2));
+  work.add(chunks('a', 3));
+  work.add(chunks('b', 2));
   assert.deepEqual(done, ['short'], 'the budget of this iteration is used up');
   for (let turns = 0; turns < 10; turns++) clock.advance(1);
   assert.deepEqual(done, ['short', 'a', 'b', 'a', 'b', 'a']);

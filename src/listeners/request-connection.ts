@@ -37,7 +37,7 @@ export interface RequestParser<Request> {
 }
 
 /** The protocol-specific parts of one connection. */
-export interface Speech<Request> {
+export interface ConnectionProtocol<Request> {
   readonly parser: RequestParser<Request>;
   /** The buffer to which the handler writes replies. */
   readonly replies: ReplyBuffer;
@@ -67,7 +67,7 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
   constructor(
     setup: RequestConnectionSetup,
     stream: ConnectionStream,
-    { parser, replies, handler, principal }: Speech<Request>,
+    { parser, replies, handler, principal }: ConnectionProtocol<Request>,
   ) {
     this.client = principal;
     this.#setup = setup;

@@ -8,7 +8,7 @@ import { GuardedStream } from './guarded-stream.ts';
 import type { Listener } from './listener.ts';
 import { SocketPort } from './socket-port.ts';
 import type { ClientThreads } from './threads/client-threads.ts';
-import type { TlsEntrance } from './tls-acceptor.ts';
+import type { TlsAcceptor } from './tls-acceptor.ts';
 
 /** The options common to the listeners of all protocols. */
 export interface ListenerOptions extends ClientPortOptions {
@@ -17,7 +17,7 @@ export interface ListenerOptions extends ClientPortOptions {
   /** Shared by all listeners of the server. */
   readonly admission: Admission;
   /** Null if clients do not use TLS. */
-  readonly tls?: TlsEntrance | null;
+  readonly tls?: TlsAcceptor | null;
   /** The client threads that hold the sockets, or null if this thread holds them. */
   readonly threads?: ClientThreads | null;
 }
@@ -47,7 +47,7 @@ export const stoppingMsMax = 1_000;
 
 const nothing = (): void => undefined;
 /** A handler that ignores all input. */
-export const deaf: StreamHandler = { received: nothing, ended: nothing, drained: nothing };
+export const ignoreInput: StreamHandler = { received: nothing, ended: nothing, drained: nothing };
 
 /** Accepts clients on one port and enforces the connection limit. The connections implement the protocol. */
 export class SocketListener implements Listener {
@@ -79,11 +79,11 @@ export class SocketListener implements Listener {
 
   /** See `Listener.stop`. Connections that are still open after `stoppingMsMax` are destroyed. */
   stop(done: () => void): void {
-    const patience = this.#options.clock.setTimer(stoppingMsMax, () => {
+    const timer = this.#options.clock.setTimer(stoppingMsMax, () => {
       for (const stream of [...this.#connections.keys(), ...this.#refused]) stream.destroy();
     });
     this.#onClosed = () => {
-      patience.cancel();
+      timer.cancel();
       done();
     };
     this.#port.close(() => {
@@ -122,7 +122,7 @@ export class SocketListener implements Listener {
       return;
     }
     this.#refused.add(stream);
-    stream.serve(deaf, () => {
+    stream.serve(ignoreInput, () => {
       this.#refused.delete(stream);
       this.#options.admission.dismiss();
     });

@@ -8,13 +8,13 @@ import { acceptedConnection } from '../base/node-clock.ts';
 import type { Accept, ClientPort, ClientPortOptions } from './client-port.ts';
 import { Http1Server } from './http1/http1-server.ts';
 import { SocketStream } from './socket-stream.ts';
-import type { TlsEntrance } from './tls-acceptor.ts';
+import type { TlsAcceptor } from './tls-acceptor.ts';
 
 export interface SocketPortOptions extends ClientPortOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Null if clients do not use TLS. */
-  readonly tls: Pick<TlsEntrance, 'createServer'> | null;
+  readonly tls: Pick<TlsAcceptor, 'createServer'> | null;
   /** True if other threads of this process listen on the same port. */
   readonly reusesPort?: boolean;
   /** Functions that return the sockets of an already open port, to use instead of binding new ones. */

@@ -7,19 +7,19 @@ import { SocketStream } from './socket-stream.ts';
 
 const MIB = 1024 * 1024;
 
-for (const pieceBytes of [32 * MIB, MIB / 16]) {
-  const name = `partial reads of 32 MiB written in chunks of ${pieceBytes} are reported as progress, and all data arrives in order`;
-  test(name, (t) => readPart(t, pieceBytes));
+for (const chunkBytes of [32 * MIB, MIB / 16]) {
+  const name = `partial reads of 32 MiB written in chunks of ${chunkBytes} are reported as progress, and all data arrives in order`;
+  test(name, (t) => readPart(t, chunkBytes));
 }
 
 test('a small reply that the kernel cannot accept at once is reported when it is flushed', async (t) => {
   const { client, stream } = await connected(t);
   const reply = Buffer.alloc(1_000, 'a');
-  let told = 0;
-  stream.onSent = () => told++;
+  let reported = 0;
+  stream.onSent = () => reported++;
   stream.write(reply);
   await once(client, 'readable');
-  assert.equal(told, 0, 'a write that completes at once is not reported');
+  assert.equal(reported, 0, 'a write that completes at once is not reported');
   let bytes = reply.length;
   for (; stream.unsentBytes === 0; bytes += reply.length) stream.write(reply);
   const sent = new Promise<number>((resolve) => (stream.onSent = () => resolve(stream.unsentBytes)));
@@ -43,11 +43,11 @@ async function connected(t: TestContext): Promise<{ client: Socket; stream: Sock
   return { client, stream: new SocketStream(socket, nodeClock) };
 }
 
-async function readPart(t: TestContext, pieceBytes: number): Promise<void> {
+async function readPart(t: TestContext, chunkBytes: number): Promise<void> {
   const { client, stream } = await connected(t);
   const long = Buffer.alloc(32 * MIB, 'a');
   long[long.length - 1] = 'z'.charCodeAt(0);
-  for (let at = 0; at < long.length; at += pieceBytes) stream.write(long.subarray(at, at + pieceBytes));
+  for (let at = 0; at < long.length; at += chunkBytes) stream.write(long.subarray(at, at + chunkBytes));
   stream.write(Buffer.from('next'));
   stream.end();
   const unread = stream.unsentBytes;

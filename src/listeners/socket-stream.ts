@@ -13,7 +13,7 @@ const closingMsMax = 5_000;
  * Roughly the most data passed to the socket at a time. It reports a flush only for everything that it has
  * buffered, so larger writes would hide a client's progress.
  */
-const PIECE_BYTES = 256 * 1_024;
+const CHUNK_BYTES = 256 * 1_024;
 
 /** The kernel almost always accepts a write of this size immediately. */
 const SHORT_BYTES_MAX = 1_024;
@@ -63,11 +63,11 @@ export class SocketStream implements ClientStream {
   }
 
   write(bytes: Uint8Array): void {
-    const isTaken = this.#waiting.length === 0 && this.#socket.writableLength < PIECE_BYTES;
-    if (!isTaken || bytes.length > PIECE_BYTES) {
+    const isTaken = this.#waiting.length === 0 && this.#socket.writableLength < CHUNK_BYTES;
+    if (!isTaken || bytes.length > CHUNK_BYTES) {
       this.#waiting.push(bytes);
       this.#waitingBytes += bytes.length;
-      this.#goOn();
+      this.#proceed();
     } else if (this.#isPlain && bytes.length <= SHORT_BYTES_MAX && this.#socket.writableLength === 0) {
       // Skip the callback if the write completes at once: it would add about 5% to the cost of a read request.
       this.#socket.write(bytes);
@@ -119,19 +119,19 @@ export class SocketStream implements ClientStream {
   }
 
   readonly #sent = (): void => {
-    if (this.#waiting.length > 0) this.#goOn();
+    if (this.#waiting.length > 0) this.#proceed();
     this.onSent();
   };
 
   /** Passes waiting output to the socket as fast as the network accepts it. */
-  #goOn(): void {
-    while (!this.#socket.destroyed && this.#socket.writableLength < PIECE_BYTES) {
+  #proceed(): void {
+    while (!this.#socket.destroyed && this.#socket.writableLength < CHUNK_BYTES) {
       const next = this.#waiting.shift();
       if (next === undefined) break;
-      const piece = next.subarray(0, PIECE_BYTES);
-      if (piece.length < next.length) this.#waiting.unshift(next.subarray(PIECE_BYTES));
-      this.#waitingBytes -= piece.length;
-      this.#socket.write(piece, this.#sent);
+      const part = next.subarray(0, CHUNK_BYTES);
+      if (part.length < next.length) this.#waiting.unshift(next.subarray(CHUNK_BYTES));
+      this.#waitingBytes -= part.length;
+      this.#socket.write(part, this.#sent);
     }
     if (this.#hasEnded && this.#waiting.length === 0) this.#end();
   }
@@ -139,8 +139,8 @@ export class SocketStream implements ClientStream {
   #end(): void {
     this.#socket.end(() => {
       if (this.#socket.destroyed) return;
-      const patience = this.#clock.setTimer(closingMsMax, () => this.destroy());
-      this.#socket.once('close', () => patience.cancel());
+      const timer = this.#clock.setTimer(closingMsMax, () => this.destroy());
+      this.#socket.once('close', () => timer.cancel());
     });
   }
 }

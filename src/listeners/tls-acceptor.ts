@@ -5,7 +5,7 @@ import type { Handshakes } from '../tls/handshakes.ts';
 import type { Tls, TlsServerOpts } from '../tls/tls.ts';
 import type { AdmittedConnection, Admission } from './admission.ts';
 
-export interface TlsEntranceOptions {
+export interface TlsAcceptorOptions {
   readonly tls: Tls;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -16,7 +16,7 @@ export interface TlsEntranceOptions {
 }
 
 /** A connection whose handshake is in progress. */
-export interface Shaking {
+export interface PendingHandshake {
   destroy(): void;
 }
 
@@ -25,13 +25,13 @@ const nothing = (): void => undefined;
 const idle: AdmittedConnection = { pressureChanged: nothing, onCapacity: nothing, shed: nothing };
 
 /** Accepts TLS clients. They count toward the connection limit from the start of the handshake. */
-export class TlsEntrance {
+export class TlsAcceptor {
   readonly #tls: Tls;
   readonly #handshakes: Handshakes;
   readonly #admission: Admission;
-  readonly #underWay = new Set<Shaking>();
+  readonly #inProgress = new Set<PendingHandshake>();
 
-  constructor({ tls, clock, logger, admission, wantsCertificate }: TlsEntranceOptions) {
+  constructor({ tls, clock, logger, admission, wantsCertificate }: TlsAcceptorOptions) {
     this.#tls = tls;
     this.#admission = admission;
     this.#handshakes = { clock, logger, wantsCertificate, begin: (socket) => this.begin(socket) };
@@ -44,17 +44,17 @@ export class TlsEntrance {
 
   /** Aborts all handshakes, so that closing servers do not wait for them. */
   close(): void {
-    for (const socket of this.#underWay) socket.destroy();
+    for (const socket of this.#inProgress) socket.destroy();
   }
 
   /** Reserves a connection slot for a handshake. Returns a function that releases it, or null if none is free. */
-  begin(socket: Shaking): (() => void) | null {
+  begin(socket: PendingHandshake): (() => void) | null {
     this.#tls.look();
     const leave = this.#join();
     if (leave === null) return null;
-    this.#underWay.add(socket);
+    this.#inProgress.add(socket);
     return () => {
-      this.#underWay.delete(socket);
+      this.#inProgress.delete(socket);
       leave();
     };
   }

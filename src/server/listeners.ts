@@ -1,7 +1,7 @@
 import type { Logger } from '../base/logger.ts';
 import { refusedPart } from '../listeners/admission.ts';
 import { HttpHosts } from '../protocols/http/http-hosts.ts';
-import { beyondMax, HttpListener } from '../protocols/http/http-listener.ts';
+import { excessConnectionsMax, HttpListener } from '../protocols/http/http-listener.ts';
 import { LoginCookie } from '../protocols/http/http-login-cookie.ts';
 import { LeaderWatch } from '../listeners/leader-watch.ts';
 import { LazyListener } from '../listeners/lazy-listener.ts';
@@ -13,7 +13,7 @@ import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
 import { textListener } from '../protocols/text/text-listener.ts';
 import { ClientThreads } from '../listeners/threads/client-threads.ts';
 import { portSharing } from '../listeners/threads/shared-ports.ts';
-import { TlsEntrance } from '../listeners/tls-acceptor.ts';
+import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import { textDialects, type TextDialect } from '../protocols/text/wire/text-dialects.ts';
 import { checkClientThreads } from './client-threads.ts';
 import { listenerName, type ListenerConfig, type Protocol } from './config-listeners.ts';
@@ -101,7 +101,7 @@ function redirectsOf(dialect: TextDialect, { directory, own, watch }: FactoryCon
 /** All listeners of one server, with shared admission control. */
 export class Listeners {
   readonly #logger: Logger;
-  readonly #entrance: TlsEntrance | null;
+  readonly #acceptor: TlsAcceptor | null;
   readonly #threads: ClientThreads | null;
   #stopped: Promise<unknown> | null = null;
   readonly #listeners: readonly { readonly config: ListenerConfig; readonly listener: Listener }[];
@@ -110,15 +110,15 @@ export class Listeners {
     this.#logger = context.logger;
     const { config, clock, logger, admission, replicator, tls } = context;
     const wantsCertificate = config.tls?.clientCertAuth === true;
-    const entrance = tls && new TlsEntrance({ tls, clock, logger, admission, wantsCertificate });
-    this.#entrance = entrance;
+    const acceptor = tls && new TlsAcceptor({ tls, clock, logger, admission, wantsCertificate });
+    this.#acceptor = acceptor;
     const count = config.clientThreads;
     const sharing = portSharing();
     checkClientThreads(count, sharing);
     const setup = { tls: config.tls, wantsCertificate };
-    const socketsMax = Math.floor(admission.connectionsMax * (1 + refusedPart)) + beyondMax;
+    const socketsMax = Math.floor(admission.connectionsMax * (1 + refusedPart)) + excessConnectionsMax;
     const threads =
-      count === 0 ? null : new ClientThreads({ count, sharing, socketsMax, clock, logger, entrance, setup });
+      count === 0 ? null : new ClientThreads({ count, sharing, socketsMax, clock, logger, acceptor, setup });
     this.#threads = threads;
     const watch = new LeaderWatch({
       clock,
@@ -133,7 +133,7 @@ export class Listeners {
         logger,
         admission,
         host: context.own.bind,
-        tls: entrance,
+        tls: acceptor,
         threads,
       },
       ...{ keyBytesMax, valueBytesMax, requestTimeoutMs },
@@ -155,7 +155,7 @@ export class Listeners {
 
   /** Stops all listeners. Safe to call more than once. */
   stop(): Promise<unknown> {
-    this.#entrance?.close();
+    this.#acceptor?.close();
     this.#stopped ??= Promise.all(
       this.#listeners.map(({ listener }) => new Promise<void>((resolve) => listener.stop(resolve))),
     ).then(() => this.#threads?.stop());

@@ -137,7 +137,9 @@ function addBackup(to: PrometheusText, { machine }: MeasuredParts): void {
 /** Only the quotas that `kvraft quota list` shows to the same user. */
 function addQuotas(to: PrometheusText, { machine }: MeasuredParts, principal: Principal | null): void {
   const quotas = [...machine.quotas]
-    .filter(({ prefix }) => principal !== null && (principal.rights?.mayReadSome(prefix) ?? true))
+    .filter(
+      ({ prefix }) => principal !== null && (principal.enforcedPermissions?.mayReadSome(prefix) ?? true),
+    )
     .map((quota) => ({ ...quota, of: nameOf(quota.prefix) }));
   const limits = (what: 'keys' | 'bytes'): [string, number][] =>
     quotas.flatMap(({ of, limits }) => (limits[what] === undefined ? [] : [[of, limits[what]]]));

@@ -1,6 +1,6 @@
 import { KvraftError } from '../base/errors.ts';
 import { refusedPart } from '../listeners/admission.ts';
-import { beyondMax } from '../protocols/http/http-listener.ts';
+import { excessConnectionsMax } from '../protocols/http/http-listener.ts';
 import { netLimits } from '../net/net-limits.ts';
 import type { ClusterConfig } from './config.ts';
 import { openFilesMax } from './process-limits.ts';
@@ -14,7 +14,7 @@ import { openFilesMax } from './process-limits.ts';
  * The descriptors reserved for the server: LogPort connections, HTTP health checks beyond the connection
  * limit, and 96 for the log, the store, the other servers and Node.js.
  */
-const OWN_MAX = 96 + beyondMax + netLimits.pendingHandshakesMax + netLimits.adminConnectionsMax;
+const OWN_MAX = 96 + excessConnectionsMax + netLimits.pendingHandshakesMax + netLimits.adminConnectionsMax;
 /** The descriptors of one client thread: for its event loop, and for each address of each port. */
 const FILES_PER_THREAD = 20;
 const FILES_MIN = OWN_MAX + 64;

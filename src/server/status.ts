@@ -75,8 +75,10 @@ export type StatusRow<Status = ServerStatus> =
   { readonly id: number; readonly up: false; readonly reason?: string } | ({ readonly up: true } & Status);
 
 /** Only administrators see the state hash: comparing it before and after a write lets a user test guesses of any key and value. */
-export const visibleStatus = <S extends ServerStatus>(status: S, { rights }: Pick<Principal, 'rights'>): S =>
-  rights === null || rights.mayAll('manage') ? status : { ...status, stateHash: '' };
+export const visibleStatus = <S extends ServerStatus>(
+  status: S,
+  { enforcedPermissions: permissions }: Pick<Principal, 'enforcedPermissions'>,
+): S => (permissions === null || permissions.mayAll('manage') ? status : { ...status, stateHash: '' });
 
 /** The status that a monitor reports. Ids are those in the configuration. */
 export interface MonitorStatus {

@@ -90,8 +90,8 @@ export class ReadView {
   /** The principal's own leases; all leases if it can read all keys. */
   leaseIds(): number[] {
     this.#admit(MAY_READ);
-    const { rights, userId } = this.#principal;
-    const seesAll = rights?.mayAll('read') !== false;
+    const { enforcedPermissions: permissions, userId } = this.#principal;
+    const seesAll = permissions?.mayAll('read') !== false;
     return this.#source.machine
       .leases()
       .flatMap(([id, { owner }]) => (seesAll || owner === userId ? [id] : []));
@@ -160,7 +160,7 @@ export class Scan {
 
   /** Whether no key of the range is left out. */
   get isComplete(): boolean {
-    return this.#reader?.rights?.mayRange('read', this.#range.start, this.#range.end) !== false;
+    return this.#reader?.enforcedPermissions?.mayRange('read', this.#range.start, this.#range.end) !== false;
   }
 
   /**
@@ -191,7 +191,7 @@ export class Scan {
     assert(this.#contains(query), 'a scan stays within the admitted range');
     const read = (part: RangeQuery): RangePage =>
       this.#pinned?.pin.range(part) ?? this.#source.machine.range(part, options);
-    return readableRange(this.#reader?.rights ?? null, query, read);
+    return readableRange(this.#reader?.enforcedPermissions ?? null, query, read);
   }
 
   get(key: string, options?: ReadOptions): RecordView | undefined {

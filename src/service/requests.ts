@@ -1,7 +1,7 @@
 /** The requests that protocols pass to the service, and their results. */
 import type { KvraftError } from '../base/errors.ts';
 import type { KeyRange } from '../kv/access/access-change.ts';
-import type { Right } from '../kv/access/permissions.ts';
+import type { PermissionLevel } from '../kv/access/permissions.ts';
 import type { Fence, Op } from '../kv/ops.ts';
 import type { OpResult } from '../kv/replies.ts';
 
@@ -75,6 +75,6 @@ export type AccessRequest =
   /** Requires an administrator, and is always audited. */
   | { readonly type: 'admin'; readonly action: string; readonly target?: string; readonly isStep?: boolean }
   /** Requires authentication, and `right` on at least one key. */
-  | { readonly type: 'any'; readonly right?: Right | undefined };
+  | { readonly type: 'any'; readonly right?: PermissionLevel | undefined };
 
 export const AUTHENTICATED: AccessRequest = { type: 'any' };

@@ -148,7 +148,7 @@ export class ServerSession {
     this.#waiting.ended(batch);
     if (outcome.ok && outcome.result.status === 'ok') {
       const { stampMs } = this.#machine;
-      return this.#waiting.goOn(answer(batch.calls, outcome.result.results, stampMs));
+      return this.#waiting.proceed(answer(batch.calls, outcome.result.results, stampMs));
     }
     const isExpired = outcome.ok && outcome.result.status === 'session-expired';
     if (isExpired && this.#session.state === 'open' && this.#session.id === session)

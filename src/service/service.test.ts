@@ -120,7 +120,7 @@ for (const [name, read] of Object.entries(keyReads)) {
     bench.store.change({ action: 'set-quota', prefix: 'secret/', requests: 1 });
     const codes = ['app', 'ada', 'ada'].map((user) => codeOf(() => read(bench.view(bench.as(user)))));
     assert.deepEqual(codes, ['PERMISSION_DENIED', 'ok', 'QUOTA_EXCEEDED']);
-    const entries = bench.store.witnessed.filter((entry) => entry.includes(' sec'));
+    const entries = bench.store.audited.filter((entry) => entry.includes(' sec'));
     assert.deepEqual(
       entries.map((entry) => entry.replace(/ \S+ \S+$/, '')),
       ['app may not', 'ada did'],
@@ -136,7 +136,7 @@ for (const path of ['write', 'batch'] as const) {
       bench[path](bench.as(user), set('secret/1', 'new')),
     );
     assert.deepEqual(codes, ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'ok', 'QUOTA_EXCEEDED']);
-    assert.deepEqual(bench.store.witnessed.slice(-2), ['app may not set secret/1', 'ada did set secret/1']);
+    assert.deepEqual(bench.store.audited.slice(-2), ['app may not set secret/1', 'ada did set secret/1']);
   });
 
   test(`${path} is admitted by a lagging server that learns of the permission behind the barrier`, () => {
@@ -147,7 +147,7 @@ for (const path of ['write', 'batch'] as const) {
       readBarrier(deadlineMs, done);
     };
     assert.equal(bench[path](bench.as('app'), set('secret/1', 'new')), 'ok');
-    assert.deepEqual(bench.store.witnessed, ['app did set secret/1']);
+    assert.deepEqual(bench.store.audited, ['app did set secret/1']);
   });
 
   test(`${path} refuses a key that the store cannot hold`, () => {
@@ -225,7 +225,7 @@ test('the audit log records what a change grants, and no hash', () => {
     },
     { op: 'access', change: { action: 'add-token', user: 'bob', token: 't1', hash: 'c2VjcmV0', ttlMs: 5 } },
   );
-  assert.deepEqual(bench.store.witnessed, [
+  assert.deepEqual(bench.store.audited, [
     'ada did set-role r {"read":["é/"],"write":["w/"],"manage":[]}',
     'ada did set-user bob {"roles":["r"],"password":"set"}',
     'ada did add-token bob {"token":"t1","ttlMs":5}',

@@ -28,7 +28,7 @@ export class WaitingCalls {
   readonly #long = new RingQueue<Call>();
   readonly #longKeys = new Set<string>();
   /** True if a batch of large values is in flight. */
-  #isLongUnderWay = false;
+  #isLargeInFlight = false;
 
   /** The number of calls that can join an ordinary batch. */
   get shortCount(): number {
@@ -37,7 +37,7 @@ export class WaitingCalls {
 
   /** The queue to take from next. Large values go first, because the other calls could otherwise starve them. */
   get #next(): RingQueue<Call> {
-    return this.#long.length > 0 && !this.#isLongUnderWay ? this.#long : this.#short;
+    return this.#long.length > 0 && !this.#isLargeInFlight ? this.#long : this.#short;
   }
 
   /** The next call that can be sent, if any. */
@@ -69,13 +69,13 @@ export class WaitingCalls {
       calls.push(call);
       if (call.endsBatch || call.terms !== undefined) break;
     }
-    this.#isLongUnderWay ||= isLong;
+    this.#isLargeInFlight ||= isLong;
     return { calls, isLong };
   }
 
   /** Called when a batch has completed or failed. */
   ended({ isLong }: Batch): void {
-    if (isLong) this.#isLongUnderWay = false;
+    if (isLong) this.#isLargeInFlight = false;
   }
 
   /** Requeues a batch that was not executed. */
@@ -84,11 +84,11 @@ export class WaitingCalls {
   }
 
   /** Requeues the operations that did not fit in their log entry, ahead of later calls. */
-  goOn(deferred: readonly Call[]): void {
+  proceed(deferred: readonly Call[]): void {
     const [cause] = deferred[0]?.ops ?? [];
     if (cause !== undefined && isKeyOp(cause)) this.#longKeys.add(cause.key);
     for (const call of deferred.toReversed()) this.#queueOf(call.ops).unshift(call);
-    if (this.#long.length === 0 && !this.#isLongUnderWay) this.#longKeys.clear();
+    if (this.#long.length === 0 && !this.#isLargeInFlight) this.#longKeys.clear();
   }
 
   /** Fails the calls that timed out in the queue. They were never sent. */

@@ -3,7 +3,7 @@ const nothing = new Uint8Array(0);
 /**
  * The initial buffer size. The buffer grows as data arrives, so merely announcing a large length costs little memory.
  */
-const firstRoomBytes = 64 * 1_024;
+const firstBufferBytes = 64 * 1_024;
 
 /**
  * Collects a known number of bytes from chunks. The buffer is at most twice the size of the data received, or
@@ -32,7 +32,7 @@ export class AnnouncedBytes {
   /** Consumes the expected bytes from the chunk, starting at `at`. Returns the offset after them. */
   add(chunk: Uint8Array, at: number): number {
     const end = Math.min(chunk.length, at + this.#announced - this.#length);
-    this.#makeRoom(this.#length + end - at);
+    this.#evictIfFull(this.#length + end - at);
     this.#bytes.set(chunk.subarray(at, end), this.#length);
     this.#length += end - at;
     return end;
@@ -46,10 +46,10 @@ export class AnnouncedBytes {
   }
 
   /** Grows by doubling, so that each byte is copied about twice regardless of the chunk size. */
-  #makeRoom(neededBytes: number): void {
+  #evictIfFull(neededBytes: number): void {
     const room = this.#bytes.length;
     if (room >= neededBytes) return;
-    const wanted = Math.max(neededBytes, room * 2, firstRoomBytes);
+    const wanted = Math.max(neededBytes, room * 2, firstBufferBytes);
     const grown = new Uint8Array(Math.min(this.#announced, wanted));
     grown.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = grown;

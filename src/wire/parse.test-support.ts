@@ -21,10 +21,10 @@ const toParsed = (request: TextRequest): Parsed =>
   'value' in request ? { ...request, value: Buffer.from(request.value).toString('latin1') } : { ...request };
 
 /** Parses the chunks in order, each from its own buffer, and returns the requests. */
-export function parsePieces(pieces: readonly string[], limits: TextRequestLimits = smallLimits): Parsed[] {
+export function parseChunks(chunks: readonly string[], limits: TextRequestLimits = smallLimits): Parsed[] {
   const parser = new TextParser(limits);
   const requests: TextRequest[] = [];
-  for (const piece of pieces) parser.parse(Buffer.from(piece, 'latin1'), requests);
+  for (const part of chunks) parser.parse(Buffer.from(part, 'latin1'), requests);
   return requests.map(toParsed);
 }
 

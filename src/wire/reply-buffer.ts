@@ -4,8 +4,8 @@ const LF = 0x0a;
 const ZERO = 0x30;
 
 /** Most clients wait for each reply, which is small. A client that pipelines a second reply probably gets more. */
-const firstRoomBytes = 64;
-const nextRoomBytes = 512;
+const firstBufferBytes = 64;
+const nextBufferBytes = 512;
 
 /** Nine digits fit in 32 bits, for which division is fast. */
 const BILLION = 1e9;
@@ -48,7 +48,7 @@ export class ReplyBuffer {
     const needed = this.#length + count;
     if (this.#bytes.length >= needed) return;
     const isFirst = this.#length === 0;
-    const room = Math.max(needed, this.#length * 2, isFirst ? firstRoomBytes : nextRoomBytes);
+    const room = Math.max(needed, this.#length * 2, isFirst ? firstBufferBytes : nextBufferBytes);
     const grown = Buffer.allocUnsafe(room);
     if (!isFirst) grown.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = grown;

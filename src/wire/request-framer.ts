@@ -44,7 +44,7 @@ export abstract class RequestFramer<Request> {
   /** True if the current line ended with a bare LF, so its value can too. */
   #bareLineEnd = false;
   /** Collects a value that spans chunks. */
-  readonly #pieces = new AnnouncedBytes();
+  readonly #chunks = new AnnouncedBytes();
   /** The complete value, in the `value-end` state. */
   #value: Uint8Array = nothing;
   #valueBytes = 0;
@@ -123,7 +123,7 @@ export abstract class RequestFramer<Request> {
 
   #takeLine(chunk: Buffer, at: number, out: Request[]): number {
     const end = chunk.indexOf(LF, at);
-    if (this.#lineLength > 0 || end === -1) return this.#takeLinePiece(chunk, at, end, out);
+    if (this.#lineLength > 0 || end === -1) return this.#takePartialLine(chunk, at, end, out);
     const { lineBytesMax } = this.#limits;
     const startEnd = at + lineBytesMax;
     if (end > startEnd && end - at > this.longLineBytesMax(chunk, at, startEnd)) {
@@ -134,18 +134,18 @@ export abstract class RequestFramer<Request> {
   }
 
   /** Appends to the partial line. `end` is the offset of the line's end in the chunk, or −1. */
-  #takeLinePiece(chunk: Buffer, at: number, end: number, out: Request[]): number {
+  #takePartialLine(chunk: Buffer, at: number, end: number, out: Request[]): number {
     const { lineBytesMax } = this.#limits;
-    const pieceEnd = end === -1 ? chunk.length : end;
-    const length = this.#lineLength + pieceEnd - at;
-    const first = Math.min(pieceEnd, at + Math.max(0, lineBytesMax - this.#lineLength));
+    const partEnd = end === -1 ? chunk.length : end;
+    const length = this.#lineLength + partEnd - at;
+    const first = Math.min(partEnd, at + Math.max(0, lineBytesMax - this.#lineLength));
     let line = this.#addToLine(chunk, at, first, lineBytesMax);
     if (length > lineBytesMax) {
       const max = this.longLineBytesMax(line, 0, lineBytesMax);
       if (length > max) return this.#refuseLine(line, 0, first, out);
-      line = this.#addToLine(chunk, first, pieceEnd, max);
+      line = this.#addToLine(chunk, first, partEnd, max);
     }
-    if (end === -1) return pieceEnd;
+    if (end === -1) return partEnd;
     this.#dropLine();
     this.#takeWholeLine(line, 0, length, out);
     return end + 1;
@@ -196,7 +196,7 @@ export abstract class RequestFramer<Request> {
   /** A value that lies entirely in the chunk is not copied. One that spans chunks is collected. */
   #takeValue(chunk: Buffer, at: number, out: Request[]): number {
     const end = at + this.#valueBytes;
-    if (this.#pieces.isEmpty) {
+    if (this.#chunks.isEmpty) {
       if (chunk.length > end + 1) {
         const value = chunk.subarray(at, end);
         if (chunk[end] === CR && chunk[end + 1] === LF) {
@@ -208,11 +208,11 @@ export abstract class RequestFramer<Request> {
         this.#state = 'value-end';
         return end;
       }
-      this.#pieces.expect(this.#valueBytes);
+      this.#chunks.expect(this.#valueBytes);
     }
-    const next = this.#pieces.add(chunk, at);
-    if (this.#pieces.isWhole) {
-      this.#value = this.#pieces.take();
+    const next = this.#chunks.add(chunk, at);
+    if (this.#chunks.isWhole) {
+      this.#value = this.#chunks.take();
       this.#state = 'value-end';
     }
     return next;

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../base/errors.ts';
 import type { AccessInfo, Bytes, UserInfo } from '../../client/index.ts';
 import { bytesText } from '../../client/input.ts';
-import { Permissions, type Right } from '../../kv/access/permissions.ts';
+import { Permissions, type PermissionLevel } from '../../kv/access/permissions.ts';
 import { jsonOption } from '../client/arguments.ts';
 import type { ClientSession } from '../client/session.ts';
 import { counted } from '../counted.ts';
@@ -16,7 +16,7 @@ interface AddOptions {
   readonly password: boolean;
 }
 
-const permissions: readonly Right[] = ['read', 'write', 'manage'];
+const permissions: readonly PermissionLevel[] = ['read', 'write', 'manage'];
 
 const PASSWORD_HELP = `
 The password is read from standard input, or prompted for on a terminal:
@@ -105,7 +105,7 @@ function rowOf({ name, roles, hasPassword, tokens }: UserInfo): string[] {
   return [name, roles.join(', ') || '-', methods.join(', ') || 'certificate'];
 }
 
-function rightOf(text: string): Right {
+function rightOf(text: string): PermissionLevel {
   const right = permissions.find((each) => each === text);
   if (right !== undefined) return right;
   throw new KvraftError(
@@ -114,7 +114,7 @@ function rightOf(text: string): Right {
   );
 }
 
-function mayDo({ users, roles }: AccessInfo, name: string, right: Right, key: string): boolean {
+function mayDo({ users, roles }: AccessInfo, name: string, right: PermissionLevel, key: string): boolean {
   const user = users.find((each) => each.name === name);
   if (user === undefined) throw new KvraftError('NOT_FOUND', `user ${JSON.stringify(name)} does not exist`);
   const prefixText = (prefix: Bytes): string => bytesText(prefix, 'a prefix');

@@ -2,11 +2,11 @@ import { prefixEnd } from '../range.ts';
 import type { Grants, KeyRange } from './access-change.ts';
 
 /** A kind of permission. `manage` includes `write`, and `write` on a prefix includes `read`. */
-export type Right = 'read' | 'write' | 'manage';
+export type PermissionLevel = 'read' | 'write' | 'manage';
 
 /** A user's permissions, as key ranges. A permission on all keys also covers resources that are not keys. */
 export class Permissions {
-  readonly #ranges: Readonly<Record<Right, readonly KeyRange[]>>;
+  readonly #ranges: Readonly<Record<PermissionLevel, readonly KeyRange[]>>;
 
   constructor(all: readonly Grants[]) {
     const ranges = all.flatMap((grants) => grants.ranges ?? []);
@@ -20,24 +20,24 @@ export class Permissions {
     };
   }
 
-  may(right: Right, key: string): boolean {
+  may(right: PermissionLevel, key: string): boolean {
     return this.#ranges[right].some(({ start, end }) => key >= start && (end === null || key < end));
   }
 
   /** True if the permission covers every key from `start` to `end` (exclusive, or null for no upper bound). */
-  mayRange(right: Right, start: string, end: string | null): boolean {
+  mayRange(right: PermissionLevel, start: string, end: string | null): boolean {
     return this.#ranges[right].some(
       (own) => start >= own.start && (own.end === null || (end !== null && end <= own.end)),
     );
   }
 
   /** True if the permission covers all keys, and therefore also resources that are not keys. */
-  mayAll(right: Right): boolean {
+  mayAll(right: PermissionLevel): boolean {
     return this.mayRange(right, '', null);
   }
 
   /** True if the permission covers at least one key. */
-  mayAny(right: Right): boolean {
+  mayAny(right: PermissionLevel): boolean {
     return this.#ranges[right].length > 0;
   }
 
@@ -47,7 +47,7 @@ export class Permissions {
   }
 
   /** Returns the parts of `range` that the permission covers, as sorted, disjoint ranges. */
-  partsOf(right: Right, range: KeyRange): readonly KeyRange[] {
+  partsOf(right: PermissionLevel, range: KeyRange): readonly KeyRange[] {
     return this.#ranges[right].flatMap(({ start, end }) => {
       const part = {
         start: start > range.start ? start : range.start,

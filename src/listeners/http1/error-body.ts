@@ -5,6 +5,6 @@ import type { KvraftError } from '../../base/errors.ts';
  * identifies the failed operation of a batch.
  */
 export const errorBody = ({ code, message, outcome, index, version }: KvraftError): Buffer => {
-  const place = index === undefined ? {} : { index, version };
-  return Buffer.from(`${JSON.stringify({ code, message, outcome, ...place })}\n`);
+  const details = index === undefined ? {} : { index, version };
+  return Buffer.from(`${JSON.stringify({ code, message, outcome, ...details })}\n`);
 };

@@ -7,7 +7,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { Admission } from '../admission.ts';
-import { clientPort, deaf } from '../socket-listener.ts';
+import { clientPort, ignoreInput } from '../socket-listener.ts';
 import { bothWays as test, threadsOfTest } from '../threads/both-ways.test-support.ts';
 import type { Http1Request } from './http1-request.ts';
 
@@ -19,7 +19,7 @@ async function open(t: TestContext, requested: (request: Http1Request) => void):
     ...{ clock: nodeClock, logger: silentLogger, threads: threadsOfTest(nodeClock) },
   });
   await port.open((stream) => {
-    stream.serve({ ...deaf, requested }, () => undefined);
+    stream.serve({ ...ignoreInput, requested }, () => undefined);
     return true;
   });
   const clients: Socket[] = [];

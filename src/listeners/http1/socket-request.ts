@@ -6,7 +6,7 @@ import { bodyBytesOf, Http1Request, type BodyReceiver } from './http1-request.ts
  * Roughly the most data passed to Node.js at a time. Node.js reports a flush only for everything that it has
  * buffered, so larger writes would hide a client's progress.
  */
-const PIECE_BYTES = 64 * 1_024;
+const CHUNK_BYTES = 64 * 1_024;
 
 /** How long a client that has its response can stay idle before it finishes sending the request body. */
 const SILENT_MS_MAX = 2_000;
@@ -66,7 +66,7 @@ export class SocketRequest extends Http1Request {
   answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void {
     if (this.isOver) return;
     this.#response.writeHead(status, fields);
-    if (body.length > PIECE_BYTES || this.#isBodyComing) {
+    if (body.length > CHUNK_BYTES || this.#isBodyComing) {
       this.write(body);
       return this.end();
     }
@@ -83,16 +83,16 @@ export class SocketRequest extends Http1Request {
   write(bytes: Uint8Array): void {
     if (this.isOver || bytes.length === 0) return;
     this.#waiting ??= new RingQueue();
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES)
-      this.#waiting.push(bytes.subarray(at, at + PIECE_BYTES));
+    for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
+      this.#waiting.push(bytes.subarray(at, at + CHUNK_BYTES));
     this.#waitingBytes += bytes.length;
-    this.#goOn();
+    this.#proceed();
   }
 
   end(): void {
     if (this.isOver) return;
     this.answered();
-    this.#goOn();
+    this.#proceed();
   }
 
   takesLong(): void {
@@ -122,18 +122,18 @@ export class SocketRequest extends Http1Request {
   }
 
   /** Passes waiting chunks to Node.js as fast as the network accepts them. */
-  #goOn(): void {
+  #proceed(): void {
     const response = this.#response;
-    while (this.#givenBytes < PIECE_BYTES) {
-      const piece = this.#waiting?.shift();
-      if (piece === undefined) break;
-      this.#waitingBytes -= piece.length;
-      this.#givenBytes += piece.length;
-      response.write(piece, (error) => {
+    while (this.#givenBytes < CHUNK_BYTES) {
+      const part = this.#waiting?.shift();
+      if (part === undefined) break;
+      this.#waitingBytes -= part.length;
+      this.#givenBytes += part.length;
+      response.write(part, (error) => {
         // After a write error, the connection is about to close.
         if (error) return;
-        this.#givenBytes -= piece.length;
-        this.#goOn();
+        this.#givenBytes -= part.length;
+        this.#proceed();
         this.guard.run(this.onSent);
       });
     }

@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Tls } from '../../tls/tls.ts';
-import type { TlsEntrance } from '../tls-acceptor.ts';
+import type { TlsAcceptor } from '../tls-acceptor.ts';
 import { ClientSockets } from './client-sockets.ts';
 import { ClientThreads } from './client-threads.ts';
 import { SocketSlots } from './socket-slots.ts';
@@ -28,7 +28,7 @@ export const startLocally =
   (setup, host) => {
     const sockets = new ClientSockets({
       ...setup,
-      places: new SocketSlots(setup.places, setup.thread),
+      slots: new SocketSlots(setup.slots, setup.thread),
       clock: { ...nodeClock, monotonicMs: () => clock.monotonicMs(), setTimer: clock.setTimer.bind(clock) },
       tls,
       wake: () => setImmediate(() => host.woken()),
@@ -43,11 +43,11 @@ export const startLocally =
 export const threadsOfTest = (
   clock: Clock,
   tls: Tls | null = null,
-  entrance: TlsEntrance | null = null,
+  acceptor: TlsAcceptor | null = null,
 ): ClientThreads | null =>
   isThreaded
     ? new ClientThreads({
-        ...{ count: 1, sharing: 'none', socketsMax: 100, clock: nodeClock, logger: silentLogger, entrance },
+        ...{ count: 1, sharing: 'none', socketsMax: 100, clock: nodeClock, logger: silentLogger, acceptor },
         setup: { tls: null, wantsCertificate: false },
         startThread: startLocally(clock, tls),
       })

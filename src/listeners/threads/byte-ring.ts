@@ -70,17 +70,17 @@ export class RingWriter extends RingEnd {
    */
   write(kind: number, connection: number, payload: Uint8Array, spareBytes = 0): boolean {
     const size = sizeOf(payload.length);
-    let place = this.#at & MASK;
-    const left = RING_BYTES - place;
+    let offset = this.#at & MASK;
+    const left = RING_BYTES - offset;
     if (!this.#hasCapacity((size > left ? left + size : size) + spareBytes)) return false;
     if (size > left) {
-      this.words[place >> 2] = SKIP;
+      this.words[offset >> 2] = SKIP;
       this.#at = (this.#at + left) | 0;
-      place = 0;
+      offset = 0;
     }
-    this.words[place >> 2] = payload.length * 16 + kind;
-    this.words[(place >> 2) + 1] = connection;
-    if (payload.length > 0) copyShared(payload, this.bytes, place + HEAD_BYTES);
+    this.words[offset >> 2] = payload.length * 16 + kind;
+    this.words[(offset >> 2) + 1] = connection;
+    if (payload.length > 0) copyShared(payload, this.bytes, offset + HEAD_BYTES);
     this.#at = (this.#at + size) | 0;
     return true;
   }
@@ -113,28 +113,28 @@ const NO_BYTES = Buffer.alloc(0);
 
 /** Payloads up to this size share pooled memory, as with `Buffer.allocUnsafe`. */
 const SHORT_BYTES_MAX = 1_024;
-const PIECE_BYTES = 8 * 1_024;
+const CHUNK_BYTES = 8 * 1_024;
 
 export class RingReader extends RingEnd {
   #at = Atomics.load(this.control, word.read);
   /** The current pool for small payloads, and the index of its first free word. */
-  #piece = NO_BYTES;
-  #pieceWords = new Int32Array(0);
+  #part = NO_BYTES;
+  #poolWords = new Int32Array(0);
   #free = 0;
 
   /** Reads all published records. Returns true if the writer is waiting for space and must be woken. */
   read(take: TakeRecord): boolean {
     const end = Atomics.load(this.control, word.written);
     while (this.#at !== end) {
-      const place = this.#at & MASK;
-      const head = this.words[place >> 2] ?? SKIP;
+      const offset = this.#at & MASK;
+      const head = this.words[offset >> 2] ?? SKIP;
       if (head === SKIP) {
-        this.#at = (this.#at + RING_BYTES - place) | 0;
+        this.#at = (this.#at + RING_BYTES - offset) | 0;
         continue;
       }
       const length = head >>> 4;
       this.#at = (this.#at + sizeOf(length)) | 0;
-      take(head & 15, this.words[(place >> 2) + 1] ?? 0, this.#copy(place + HEAD_BYTES, length));
+      take(head & 15, this.words[(offset >> 2) + 1] ?? 0, this.#copy(offset + HEAD_BYTES, length));
     }
     Atomics.store(this.control, word.read, end);
     return Atomics.exchange(this.control, word.writerWaits, 0) === 1;
@@ -159,15 +159,15 @@ export class RingReader extends RingEnd {
   /** Copies word by word, which for a typical request is several times faster than `Buffer.copy`. */
   #copyWords(start: number, length: number): Buffer {
     const count = (length + 3) >> 2;
-    if (this.#free + count > this.#pieceWords.length) {
-      const memory = new ArrayBuffer(PIECE_BYTES);
-      this.#piece = Buffer.from(memory);
-      this.#pieceWords = new Int32Array(memory);
+    if (this.#free + count > this.#poolWords.length) {
+      const memory = new ArrayBuffer(CHUNK_BYTES);
+      this.#part = Buffer.from(memory);
+      this.#poolWords = new Int32Array(memory);
       this.#free = 0;
     }
     const at = this.#free;
-    for (let i = 0; i < count; i++) this.#pieceWords[at + i] = this.words[start + i] ?? 0;
+    for (let i = 0; i < count; i++) this.#poolWords[at + i] = this.words[start + i] ?? 0;
     this.#free += count;
-    return this.#piece.subarray(at * 4, at * 4 + length);
+    return this.#part.subarray(at * 4, at * 4 + length);
   }
 }

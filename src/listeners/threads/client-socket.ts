@@ -9,7 +9,7 @@ import {
   fromClients,
   SHORT_BODY_BYTES_MAX,
   toClients,
-  TOLD_BYTES_MIN,
+  REPORTED_BYTES_MIN,
 } from './records.ts';
 import type { ThreadPipe } from './thread-pipe.ts';
 
@@ -25,7 +25,7 @@ export class ClientSocket implements StreamHandler {
   /** Response body chunks that arrive before the response head. Null once the head has arrived. */
   #body: Buffer[] | null = null;
   /** Written bytes that have not been reported to the serving thread as flushed. */
-  #untoldBytes = 0;
+  #unreportedBytes = 0;
   /** True if the serving thread has paused input. */
   #isPaused = false;
   #isHeld = false;
@@ -58,9 +58,9 @@ export class ClientSocket implements StreamHandler {
   }
 
   drained(): void {
-    const taken = this.#untoldBytes - (this.#request ?? this.#stream).unsentBytes;
-    if (taken < (this.#request === null ? TOLD_BYTES_MIN : 1)) return;
-    this.#untoldBytes -= taken;
+    const taken = this.#unreportedBytes - (this.#request ?? this.#stream).unsentBytes;
+    if (taken < (this.#request === null ? REPORTED_BYTES_MIN : 1)) return;
+    this.#unreportedBytes -= taken;
     const payload = Buffer.allocUnsafe(4);
     payload.writeUInt32LE(taken);
     this.#pipe.send(fromClients.taken, this.#number, payload);
@@ -71,7 +71,7 @@ export class ClientSocket implements StreamHandler {
     if (head.length > PAYLOAD_BYTES_MAX) return refuseHead(request);
     this.#request = request;
     this.#body = [];
-    this.#untoldBytes = 0;
+    this.#unreportedBytes = 0;
     this.#isPaused = false;
     this.#pipe.send(fromClients.request, this.#number, head);
     request.onSent = () => this.drained();
@@ -83,20 +83,20 @@ export class ClientSocket implements StreamHandler {
 
   // Records from the serving thread.
 
-  told(kind: number, payload: Buffer): void {
+  handleRecord(kind: number, payload: Buffer): void {
     switch (kind) {
       case toClients.data:
-        this.#untoldBytes += payload.length;
+        this.#unreportedBytes += payload.length;
         if (this.#body !== null) return void this.#body.push(payload);
         (this.#request ?? this.#stream).write(payload);
         return this.drained();
       case toClients.answer:
       case toClients.begin: {
         const { status, fields, body } = decodeAnswer(payload);
-        const pieces = this.#body ?? [];
+        const chunks = this.#body ?? [];
         this.#body = null;
         if (kind === toClients.begin) return this.#request?.begin(status, fields);
-        return this.#request?.answer(status, fields, pieces.length === 0 ? body : Buffer.concat(pieces));
+        return this.#request?.answer(status, fields, chunks.length === 0 ? body : Buffer.concat(chunks));
       }
       case toClients.finish:
         return this.#request?.end();

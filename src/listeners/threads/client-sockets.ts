@@ -23,7 +23,7 @@ import { ThreadPipe, type PipeMemory } from './thread-pipe.ts';
 export interface ClientSocketsOptions {
   readonly clock: Clock;
   readonly memory: PipeMemory;
-  readonly places: SocketSlots;
+  readonly slots: SocketSlots;
   /** Wakes the serving thread. */
   readonly wake: () => void;
   /** Null if clients do not use TLS. */
@@ -56,7 +56,7 @@ export class ClientSockets {
   constructor(options: ClientSocketsOptions) {
     this.#options = options;
     this.#pipe = new ThreadPipe({ ...options, receive: (...record) => this.#received(...record) });
-    this.#pipe.onRoom = () => this.#hold(false);
+    this.#pipe.onDrained = () => this.#hold(false);
   }
 
   /** Called when the serving thread has sent records or freed space. */
@@ -68,7 +68,7 @@ export class ClientSockets {
     if (kind === toClients.listen) return this.#listenSoon(number, decode(payload) as Listen);
     if (kind === toClients.closePort) return this.#inOrder(() => this.#close(number));
     const socket = this.#connections.get(number);
-    if (socket !== undefined) socket.told(kind, payload);
+    if (socket !== undefined) socket.handleRecord(kind, payload);
     else if (kind === toClients.destroy) this.#handshakes.get(number)?.();
   }
 
@@ -99,15 +99,15 @@ export class ClientSockets {
       tls: tls && { createServer: (options) => tls.createServer(options, handshakes) },
     });
     this.#ports.set(number, port);
-    const tell = (listening: Listening): void =>
+    const report = (listening: Listening): void =>
       this.#pipe.send(fromClients.listening, number, encode(listening));
     try {
       await port.open((stream) => this.#accept(number, stream));
-      tell({ port: port.port, descriptors: port.descriptors });
+      report({ port: port.port, descriptors: port.descriptors });
     } catch (error) {
       this.#ports.delete(number);
       const retryable = error instanceof KvraftError && error.retryable;
-      tell({ port: 0, descriptors: [], error: { message: messageOf(error), retryable } });
+      report({ port: 0, descriptors: [], error: { message: messageOf(error), retryable } });
     }
   }
 
@@ -120,8 +120,8 @@ export class ClientSockets {
   }
 
   #accept(port: number, stream: ClientStream): boolean {
-    const { places } = this.#options;
-    if (!places.take()) {
+    const { slots } = this.#options;
+    if (!slots.take()) {
       stream.destroy();
       return false;
     }
@@ -131,7 +131,7 @@ export class ClientSockets {
     this.#pipe.send(fromClients.opened, number, encode({ port, peer: stream.peer }));
     stream.serve(socket, () => {
       this.#connections.delete(number);
-      places.leave();
+      slots.leave();
       this.#pipe.send(fromClients.closed, number);
     });
     if (this.#isHeld) socket.hold(true);
@@ -150,18 +150,18 @@ export class ClientSockets {
 
   /** Handshakes in progress count as connections, so the serving thread decides whether to admit them. */
   #handshakesWith(): Handshakes {
-    const { clock, places, wantsCertificate } = this.#options;
+    const { clock, slots, wantsCertificate } = this.#options;
     return {
       ...{ clock, wantsCertificate, logger: this.#logger },
       begin: (socket) => {
-        if (!places.take()) return null;
+        if (!slots.take()) return null;
         const number = this.#nextNumber();
         this.#handshakes.set(number, () => socket.destroy());
         this.#pipe.send(fromClients.handshake, number);
         return () => {
           this.#handshakes.delete(number);
-          places.leave();
-          this.#pipe.send(fromClients.shaken, number);
+          slots.leave();
+          this.#pipe.send(fromClients.handshakeDone, number);
         };
       },
     };

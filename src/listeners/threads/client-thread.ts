@@ -10,12 +10,12 @@ import { WAKE, type ThreadSetup } from './thread-worker.ts';
 
 const port = parentPort;
 assert(port !== null, 'runs as a worker thread');
-const { memory, places, thread, tls, wantsCertificate } = workerData as ThreadSetup;
+const { memory, slots, thread, tls, wantsCertificate } = workerData as ThreadSetup;
 
 const sockets = new ClientSockets({
   clock: nodeClock,
   memory,
-  places: new SocketSlots(places, thread),
+  slots: new SocketSlots(slots, thread),
   wake: () => port.postMessage(WAKE),
   // The serving thread reads the same files and does the logging for them.
   tls: await openTls(tls),

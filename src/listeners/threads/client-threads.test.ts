@@ -47,7 +47,7 @@ interface Running {
 }
 
 const common = {
-  ...{ socketsMax: 1_000, clock: nodeClock, logger: silentLogger, entrance: null },
+  ...{ socketsMax: 1_000, clock: nodeClock, logger: silentLogger, acceptor: null },
   setup: { tls: null, wantsCertificate: false },
 };
 

@@ -3,11 +3,11 @@ import { KvraftError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Accept, ClientPort, ClientPortOptions } from '../client-port.ts';
 import { SocketPort } from '../socket-port.ts';
-import type { TlsEntrance } from '../tls-acceptor.ts';
+import type { TlsAcceptor } from '../tls-acceptor.ts';
 import { ringMemory } from './byte-ring.ts';
 import type { Listen } from './records.ts';
 import type { PortSharing } from './shared-ports.ts';
-import { openPlaces, SocketSlots, type AddressBookSetup } from './socket-slots.ts';
+import { createSocketSlots, SocketSlots, type SocketSlotsSetup } from './socket-slots.ts';
 import { ThreadLink } from './thread-link.ts';
 import { startWorker, type StartedThread, type StartThread, type ThreadSetup } from './thread-worker.ts';
 
@@ -21,7 +21,7 @@ export interface ClientThreadsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Null if clients do not use TLS. */
-  readonly entrance: TlsEntrance | null;
+  readonly acceptor: TlsAcceptor | null;
   readonly setup: Pick<ThreadSetup, 'tls' | 'wantsCertificate'>;
   /** Defaults to starting a Node.js worker thread. */
   readonly startThread?: StartThread;
@@ -50,7 +50,7 @@ export class ClientThreads {
   readonly #threads = new Set<RunningThread>();
   /** The open ports, by the id that identifies them in records. */
   readonly #ports = new Map<number, { readonly listen: Listen; readonly accept: Accept }>();
-  readonly #places: AddressBookSetup;
+  readonly #slots: SocketSlotsSetup;
   /** Timers that replace the threads that ended, by thread number. */
   readonly #restarts = new Map<number, Timer>();
   #lastPort = 0;
@@ -58,7 +58,7 @@ export class ClientThreads {
 
   constructor(options: ClientThreadsOptions) {
     this.#options = options;
-    this.#places = openPlaces(options.count, options.socketsMax);
+    this.#slots = createSocketSlots(options.count, options.socketsMax);
     for (let number = 0; number < options.count; number++) this.#start(number);
   }
 
@@ -189,14 +189,14 @@ export class ClientThreads {
   }
 
   #start(number: number): RunningThread {
-    const { clock, logger, entrance, setup, startThread = startWorker } = this.#options;
+    const { clock, logger, acceptor, setup, startThread = startWorker } = this.#options;
     const [up, down] = [ringMemory(), ringMemory()];
     const worker = startThread(
-      { ...setup, places: this.#places, thread: number, memory: { incoming: down, outgoing: up } },
+      { ...setup, slots: this.#slots, thread: number, memory: { incoming: down, outgoing: up } },
       { woken: () => link.woken(), ended: (reason) => this.#ended(thread, reason) },
     );
     const link = new ThreadLink({
-      ...{ clock, logger, entrance, memory: { incoming: up, outgoing: down } },
+      ...{ clock, logger, acceptor, memory: { incoming: up, outgoing: down } },
       wake: () => worker.wake(),
       accept: (port, stream) => {
         const open = this.#ports.get(port);
@@ -213,7 +213,7 @@ export class ClientThreads {
     this.#threads.delete(thread);
     thread.retry?.cancel();
     thread.link.lost();
-    new SocketSlots(this.#places, thread.number).leaveAll();
+    new SocketSlots(this.#slots, thread.number).leaveAll();
     if (this.#isStopping) return;
     this.#options.logger.error({}, `a client thread exited and its connections were closed: ${reason}`);
     this.#replace(thread.number, thread.hasServed ? 0 : RETRY_MS);

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
  */
 
 /** The helper process is killed after this long. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 
 /** The helper's descriptor for the first socket, after stdin, stdout, stderr and the IPC channel. */
 const FIRST_INHERITED = 4;
@@ -52,13 +52,13 @@ function startHelper(descriptors: readonly number[]): { child: ChildProcess; fai
     execArgv: [],
     env: { ...process.env, NODE_OPTIONS: '' },
     stdio: ['ignore', 'ignore', 'ignore', 'ipc', ...descriptors],
-    timeout: PATIENCE_MS,
+    timeout: TIMEOUT_MS,
   });
   const failed = new Promise<never>((_, reject) => {
     child.on('error', reject);
     child.once('exit', (code, signal) => {
       const fate = child.killed
-        ? `did not answer within ${PATIENCE_MS} ms`
+        ? `did not answer within ${TIMEOUT_MS} ms`
         : `ended with ${signal ?? `code ${code}`}`;
       reject(new Error(`the helper process that copies the socket ${fate}`));
     });

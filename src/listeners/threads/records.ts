@@ -24,7 +24,7 @@ export const fromClients = {
   /** A TLS handshake has started. It has its own number. */
   handshake: 6,
   /** The handshake has finished, successfully or not. */
-  shaken: 7,
+  handshakeDone: 7,
   /** The result of `listen`. The payload is `Listening` as JSON. */
   listening: 8,
   /** The port and all its connections are closed. */
@@ -66,7 +66,7 @@ export const toClients = {
  * Flushed bytes are reported only once they reach this size, so that a typical reply needs no acknowledgment.
  * Fewer bytes count as flushed.
  */
-export const TOLD_BYTES_MIN = 1_024;
+export const REPORTED_BYTES_MIN = 1_024;
 
 /**
  * A request body up to this size is forwarded unasked, and a response body up to this size shares a record

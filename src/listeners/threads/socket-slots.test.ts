@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { openPlaces, SocketSlots } from './socket-slots.ts';
+import { createSocketSlots, SocketSlots } from './socket-slots.ts';
 
 test('threads share their slots, and the slots of an exited thread are freed', () => {
-  const setup = openPlaces(2, 3);
+  const setup = createSocketSlots(2, 3);
   const [first, second] = [new SocketSlots(setup, 0), new SocketSlots(setup, 1)];
   assert.deepEqual([first.take(), second.take(), second.take()], [true, true, true]);
   assert.deepEqual([first.take(), second.take()], [false, false]);

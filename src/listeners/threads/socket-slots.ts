@@ -1,12 +1,12 @@
 /** The shared state from which each thread constructs its `SocketSlots`. */
-export interface AddressBookSetup {
+export interface SocketSlotsSetup {
   /** The number of sockets that each thread holds, as 32-bit integers. */
   readonly memory: SharedArrayBuffer;
   /** The limit for all threads together. */
   readonly socketsMax: number;
 }
 
-export const openPlaces = (threads: number, socketsMax: number): AddressBookSetup => ({
+export const createSocketSlots = (threads: number, socketsMax: number): SocketSlotsSetup => ({
   memory: new SharedArrayBuffer(4 * threads),
   socketsMax,
 });
@@ -22,7 +22,7 @@ export class SocketSlots {
   readonly #thread: number;
 
   /** `thread` is the number of the calling thread. */
-  constructor({ memory, socketsMax }: AddressBookSetup, thread: number) {
+  constructor({ memory, socketsMax }: SocketSlotsSetup, thread: number) {
     this.#held = new Int32Array(memory);
     this.#socketsMax = socketsMax;
     this.#thread = thread;

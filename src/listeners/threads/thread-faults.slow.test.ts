@@ -52,7 +52,7 @@ test('client threads survive a fault at every message and every start', () =>
       const { clock } = trial;
       const logger = { ...silentLogger, error: (_: object, message: string) => errors.push(message) };
       const threads = new ClientThreads({
-        ...{ count: 1, sharing: 'none', socketsMax: 10, clock, logger, entrance: null, startThread },
+        ...{ count: 1, sharing: 'none', socketsMax: 10, clock, logger, acceptor: null, startThread },
         setup: { tls: null, wantsCertificate: false },
       });
       const port = threads.port({ port: 0, host: HOST });

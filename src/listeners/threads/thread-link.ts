@@ -3,7 +3,7 @@ import { KvraftError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ClientStream } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
-import type { TlsEntrance } from '../tls-acceptor.ts';
+import type { TlsAcceptor } from '../tls-acceptor.ts';
 import {
   decode,
   encode,
@@ -24,7 +24,7 @@ export interface ThreadLinkOptions {
   /** Wakes the other thread. */
   readonly wake: () => void;
   /** Null if clients do not use TLS. */
-  readonly entrance: TlsEntrance | null;
+  readonly acceptor: TlsAcceptor | null;
   /** Called when a client connects to the port with this id. */
   readonly accept: (port: number, stream: ClientStream) => void;
 }
@@ -109,8 +109,8 @@ export class ThreadLink {
       case fromClients.closed:
         return this.#closed(number);
       case fromClients.handshake:
-        return this.#shakes(number);
-      case fromClients.shaken:
+        return this.#beginHandshake(number);
+      case fromClients.handshakeDone:
         this.#handshakes.get(number)?.();
         return void this.#handshakes.delete(number);
       case fromClients.listening:
@@ -139,9 +139,9 @@ export class ThreadLink {
     stream?.closed();
   }
 
-  #shakes(number: number): void {
+  #beginHandshake(number: number): void {
     const destroy = (): void => this.#pipe.send(toClients.destroy, number);
-    const leave = this.#options.entrance?.begin({ destroy }) ?? null;
+    const leave = this.#options.acceptor?.begin({ destroy }) ?? null;
     if (leave === null) destroy();
     else this.#handshakes.set(number, leave);
   }

@@ -52,7 +52,7 @@ test('records that do not fit in the ring are queued and arrive in order', async
   const prng = createPrng(5);
   const { near, got } = pair();
   let hadCapacity = 0;
-  near.onRoom = () => hadCapacity++;
+  near.onDrained = () => hadCapacity++;
   const sent: Buffer[] = [];
   for (let i = 0; i < 300; i++) {
     const payload = Buffer.alloc(prng.below(3 * PAYLOAD_BYTES_MAX), i);
@@ -81,7 +81,7 @@ test('a closed pipe delivers no more records', async () => {
 
 test('small records overtake large ones of other connections, and each connection keeps its order', async () => {
   const [up, down] = [ringMemory(), ringMemory()];
-  const told: [number, number][] = [];
+  const reported: [number, number][] = [];
   const near = new ThreadPipe({
     ...{ clock: nodeClock, memory: { incoming: down, outgoing: up } },
     wake: () => setImmediate(() => far.woken()),
@@ -90,7 +90,7 @@ test('small records overtake large ones of other connections, and each connectio
   const far: ThreadPipe = new ThreadPipe({
     ...{ clock: nodeClock, memory: { incoming: up, outgoing: down } },
     wake: () => setImmediate(() => near.woken()),
-    receive: (_kind, number, { length }) => told.push([number, length]),
+    receive: (_kind, number, { length }) => reported.push([number, length]),
   });
   const long = 20 * 1_024 * 1_024;
   near.send(1, 1, Buffer.alloc(long));
@@ -99,9 +99,9 @@ test('small records overtake large ones of other connections, and each connectio
   await turn();
   near.send(1, 2, Buffer.from('hello'));
   const bytesOf = (connection: number): number =>
-    told.reduce((sum, [number, length]) => (number === connection ? sum + length : sum), 0);
+    reported.reduce((sum, [number, length]) => (number === connection ? sum + length : sum), 0);
   while (bytesOf(2) === 0) await turn();
   assert.ok(bytesOf(1) < 3 * 1_024 * 1_024, `${bytesOf(1)} bytes were delivered first`);
   while (bytesOf(1) < long + 3) await turn();
-  assert.deepEqual(told.at(-1), [1, 3]);
+  assert.deepEqual(reported.at(-1), [1, 3]);
 });

@@ -58,7 +58,7 @@ export class ThreadPipe {
   #isReading = false;
   #isClosed = false;
   /** Called when all queued records have been written to the ring. */
-  onRoom = (): void => undefined;
+  onDrained = (): void => undefined;
 
   constructor({ clock, memory, wake, receive }: PipeOptions) {
     this.#clock = clock;
@@ -100,24 +100,24 @@ export class ThreadPipe {
   #sendBehind(kind: number, connection: number, payload: Uint8Array): void {
     let at = 0;
     do {
-      const piece = payload.subarray(at, at + PAYLOAD_BYTES_MAX);
-      this.#long.push({ kind, connection, payload: piece });
+      const part = payload.subarray(at, at + PAYLOAD_BYTES_MAX);
+      this.#long.push({ kind, connection, payload: part });
       this.#behind.set(connection, (this.#behind.get(connection) ?? 0) + 1);
-      this.#waitingBytes += piece.length;
-      at += piece.length;
+      this.#waitingBytes += part.length;
+      at += part.length;
     } while (at < payload.length);
   }
 
   readonly #publish = (): void => {
     this.#isPublishing = false;
     const isWaiting = this.#short.length + this.#long.length > 0;
-    if (isWaiting) this.#goOn();
+    if (isWaiting) this.#proceed();
     if (this.#writer.publish()) this.#wake();
-    if (isWaiting && this.#short.length + this.#long.length === 0) this.onRoom();
+    if (isWaiting && this.#short.length + this.#long.length === 0) this.onDrained();
   };
 
   /** Moves queued records to the ring. Large payloads leave space for later small records. */
-  #goOn(): void {
+  #proceed(): void {
     while (this.#take(this.#short, 0));
     if (this.#short.length > 0) return;
     for (let next = this.#long.peek(); next !== undefined; next = this.#long.peek()) {

@@ -24,7 +24,7 @@ export class ThreadRequest extends Http1Request {
 
   receive(receiver: BodyReceiver): void {
     this.#receiver = receiver;
-    if (bodyBytesOf(this.head) > SHORT_BODY_BYTES_MAX) this.#tell(toClients.receive);
+    if (bodyBytesOf(this.head) > SHORT_BODY_BYTES_MAX) this.#sendRecord(toClients.receive);
     if (this.#unread.length === 0) return;
     this.#connection.clock.defer(() => {
       for (const chunk of this.#unread.splice(0)) this.#read(chunk);
@@ -32,38 +32,38 @@ export class ThreadRequest extends Http1Request {
   }
 
   pause(): void {
-    if (!this.#isPaused) this.#tell(toClients.pause);
+    if (!this.#isPaused) this.#sendRecord(toClients.pause);
     this.#isPaused = true;
   }
 
   resume(): void {
-    if (this.#isPaused) this.#tell(toClients.resume);
+    if (this.#isPaused) this.#sendRecord(toClients.resume);
     this.#isPaused = false;
   }
 
   takesLong(): void {
-    this.#tell(toClients.takesLong);
+    this.#sendRecord(toClients.takesLong);
   }
 
   answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void {
     const isShort = body.length <= SHORT_BODY_BYTES_MAX;
     if (!isShort) this.write(body);
-    this.#tell(toClients.answer, encodeAnswer({ status, fields, ...(isShort && { body }) }));
+    this.#sendRecord(toClients.answer, encodeAnswer({ status, fields, ...(isShort && { body }) }));
     this.answered();
   }
 
   begin(status: number, fields: OutgoingHttpHeaders): void {
-    this.#tell(toClients.begin, encodeAnswer({ status, fields }));
+    this.#sendRecord(toClients.begin, encodeAnswer({ status, fields }));
   }
 
   write(bytes: Uint8Array): void {
     if (this.isOver || bytes.length === 0) return;
     this.#unsentBytes += bytes.length;
-    this.#tell(toClients.data, bytes);
+    this.#sendRecord(toClients.data, bytes);
   }
 
   end(): void {
-    this.#tell(toClients.finish);
+    this.#sendRecord(toClients.finish);
     this.answered();
   }
 
@@ -86,7 +86,7 @@ export class ThreadRequest extends Http1Request {
   }
 
   /** Sends a record unless the request is over, in which case the client thread would apply it to the next request. */
-  #tell(kind: number, payload?: Uint8Array): void {
+  #sendRecord(kind: number, payload?: Uint8Array): void {
     const { pipe, number } = this.#connection;
     if (!this.isOver) pipe.send(kind, number, payload);
   }

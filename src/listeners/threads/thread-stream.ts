@@ -2,7 +2,7 @@ import { RingQueue } from '../../base/ring-queue.ts';
 import type { Peer } from '../../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
-import { toClients, TOLD_BYTES_MIN } from './records.ts';
+import { toClients, REPORTED_BYTES_MIN } from './records.ts';
 import type { ThreadConnection, ThreadPipe } from './thread-pipe.ts';
 import { ThreadRequest } from './thread-request.ts';
 
@@ -34,7 +34,7 @@ export class ThreadStream implements ClientStream {
   }
 
   get unsentBytes(): number {
-    return this.#untakenBytes < TOLD_BYTES_MIN ? 0 : this.#untakenBytes;
+    return this.#untakenBytes < REPORTED_BYTES_MIN ? 0 : this.#untakenBytes;
   }
 
   serve(handler: StreamHandler, closed: () => void): void {
@@ -50,23 +50,23 @@ export class ThreadStream implements ClientStream {
 
   pause(): void {
     this.#isPaused = true;
-    this.#tell(toClients.pause);
+    this.#sendRecord(toClients.pause);
   }
 
   resume(): void {
     this.#isPaused = false;
-    this.#tell(toClients.resume);
+    this.#sendRecord(toClients.resume);
     // Streams must not call back synchronously.
     if (this.#unread !== null) this.#connection.clock.defer(() => this.#readOn());
   }
 
   end(): void {
-    this.#tell(toClients.end);
+    this.#sendRecord(toClients.end);
     this.#hasEnded = true;
   }
 
   destroy(): void {
-    this.#tell(toClients.destroy);
+    this.#sendRecord(toClients.destroy);
     this.#isOver = true;
   }
 
@@ -107,7 +107,7 @@ export class ThreadStream implements ClientStream {
     this.#onClosed();
   }
 
-  #tell(kind: number): void {
+  #sendRecord(kind: number): void {
     if (!this.#isOver) this.#pipe.send(kind, this.#number);
   }
 

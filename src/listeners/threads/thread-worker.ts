@@ -1,13 +1,13 @@
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import type { TlsFiles } from '../../tls/tls-files.ts';
-import type { AddressBookSetup } from './socket-slots.ts';
+import type { SocketSlotsSetup } from './socket-slots.ts';
 import type { PipeMemory } from './thread-pipe.ts';
 
 /** The startup parameters of a client thread. */
 export interface ThreadSetup {
   readonly memory: PipeMemory;
-  readonly places: AddressBookSetup;
+  readonly slots: SocketSlotsSetup;
   /** The zero-based thread number. */
   readonly thread: number;
   /** Null if clients do not use TLS. */

@@ -93,7 +93,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     if (answer === null)
       return this.fail(new EtcdError('unimplemented', 'kvraft does not implement this method'));
     if (streams) this.#receiver = answer(this);
-    this.#goOn();
+    this.#proceed();
   }
 
   // Events from the client.
@@ -102,7 +102,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
 
   ended(): void {
     this.#hasEnded = true;
-    this.#goOn();
+    this.#proceed();
   }
 
   abandoned(): void {
@@ -136,7 +136,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     if (this.#heldBytes > STREAM_BYTES_MAX) return this.breakOff(refusal('tooManyRequests'));
     this.#hold(this.isStream ? bytes + OVERHEAD_BYTES : bytes);
     this.#waiting.push(request);
-    this.#goOn();
+    this.#proceed();
   }
 
   /** Records that a response of a stream was sent. */
@@ -153,7 +153,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     this.#awaitedBytes = bytes;
   }
 
-  #goOn(): void {
+  #proceed(): void {
     if (this.#principal === null || this.isOver) return;
     const { streams, answer } = this.method;
     if (!streams) {

@@ -27,7 +27,7 @@ class Keys {
 }
 
 /** Concatenates all pages of a scan. */
-function walk(keys: Keys, query: Omit<FolderQuery, 'start' | 'bytesMax'>): string[] {
+function folderScan(keys: Keys, query: Omit<FolderQuery, 'start' | 'bytesMax'>): string[] {
   const found: string[] = [];
   for (let start: string | null = ''; start !== null;) {
     const page = new FolderScan({ ...query, start, bytesMax: Infinity }, keys.range);
@@ -43,7 +43,7 @@ test('a scan skips the contents of a folder, regardless of its size', () => {
   const inFolder = (folder: string): string[] =>
     Array.from({ length: 20_000 }, (_, i) => `${folder}/${String(i).padStart(6, '0')}`);
   const keys = new Keys([...inFolder('a'), ...inFolder('b'), 'c']);
-  assert.deepEqual(walk(keys, { prefix: '', delimiter: '/', limit: 10 }).sort(), ['a/', 'b/', 'c']);
+  assert.deepEqual(folderScan(keys, { prefix: '', delimiter: '/', limit: 10 }).sort(), ['a/', 'b/', 'c']);
   assert.ok(keys.read < 50, `${keys.read} keys were read`);
 });
 
@@ -67,7 +67,10 @@ test('every key is listed once, either directly or through its folder', () => {
               return at === -1 ? key : key.slice(0, at + delimiter.length);
             }),
         );
-        assert.deepEqual(walk(new Keys(keys), { prefix, delimiter, limit }).sort(), [...expected].sort());
+        assert.deepEqual(
+          folderScan(new Keys(keys), { prefix, delimiter, limit }).sort(),
+          [...expected].sort(),
+        );
       },
     ),
     { seed: 7, numRuns: 2_000 },

@@ -46,24 +46,24 @@ const batch = record({
 type Step = ShapeOf<typeof step>;
 
 /** Converts a batch step to a key operation. Throws `INVALID_ARGUMENT`. */
-function opOf(step: Step, place: string): KeyOp {
+function opOf(step: Step, path: string): KeyOp {
   const { key } = step;
   switch (step.op) {
     case 'put': {
       const { ttl: ttlMs = 0, lease, ifVersion, ifAbsent = false } = step;
       const put = {
         key,
-        value: givenValue(step, place),
+        value: givenValue(step, path),
         flags: 0,
         ttlMs,
         ...(lease !== undefined && { lease }),
       };
       if (ifVersion === undefined) return { op: 'set', ...put, when: ifAbsent ? 'absent' : 'always' };
-      if (ifAbsent) throw invalid(`${place} cannot have both ifVersion and ifAbsent`);
+      if (ifAbsent) throw invalid(`${path} cannot have both ifVersion and ifAbsent`);
       return { op: 'cas', ...put, version: ifVersion };
     }
     case 'append':
-      return { op: 'append', key, value: givenValue(step, place), when: 'always' };
+      return { op: 'append', key, value: givenValue(step, path), when: 'always' };
     case 'delete':
       return { op: 'delete', key, version: step.ifVersion ?? 0 };
     case 'check':
@@ -106,7 +106,7 @@ export function batchRoute(options: HttpStore): HttpRoute {
     path: '/v1/batch',
     about: 'Applies all operations atomically. If one fails, none is applied and the error gives its index',
     needs: 'read',
-    needsRoom: true,
+    needsCapacity: true,
     body: {
       shape: batch,
       example: {

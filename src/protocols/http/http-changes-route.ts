@@ -25,7 +25,7 @@ export function changesRoute(options: HttpChangesOptions): HttpRoute {
     about:
       'Streams changes to keys as server-sent events: put, delete, expire, flush, summary, lost and slow',
     needs: 'read',
-    needsRoom: true,
+    needsCapacity: true,
     query: {
       prefix: {
         about: 'the key prefix to watch; repeat it for several prefixes, or omit it for all keys',

@@ -97,9 +97,9 @@ test('a stream includes previous values on request', async (t) => {
   for (const body of ['x', 'y']) await ask('PUT', '/v1/keys/a', { body });
   await ask('DELETE', '/v1/keys/a');
   const events = await follow('?from=1&values=text&previous=true');
-  const told = [await events.next(), await events.next(), await events.next()];
+  const reported = [await events.next(), await events.next(), await events.next()];
   assert.deepEqual(
-    told.map((event) => event?.data),
+    reported.map((event) => event?.data),
     [
       { key: 'a', version: 1, value: 'x', previous: null },
       { key: 'a', version: 2, value: 'y', previous: { version: 1, value: 'x' } },

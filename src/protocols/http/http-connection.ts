@@ -73,7 +73,7 @@ export class HttpConnection implements AdmittedConnection {
 
   /** Records progress in receiving the request body. */
   arrived(bytes: number): void {
-    if (this.#held.goesOn(bytes)) this.#held.waitsForClientSinceMs = this.#clock.monotonicMs();
+    if (this.#held.madeProgress(bytes)) this.#held.waitsForClientSinceMs = this.#clock.monotonicMs();
   }
 
   /** Replaces the reservation with the actual size, once the request is complete. */
@@ -114,7 +114,7 @@ export class HttpConnection implements AdmittedConnection {
   }
 
   shed(sinceMs: number): void {
-    if (this.#held.isToGo(sinceMs)) this.cut();
+    if (this.#held.isStalledSince(sinceMs)) this.cut();
   }
 
   readonly #answered = (): void => {

@@ -19,7 +19,7 @@ export const challengesFor = (headers: IncomingHttpHeaders): readonly string[] =
   isFromScript(headers) ? challenges.slice(1) : challenges;
 
 /** The credentials that a request presents. */
-export interface Shown {
+export interface PresentedCredentials {
   /** Null if the scheme is unsupported or the header is malformed. */
   readonly credentials: Credentials | null;
   /** The raw header or cookie value. Equal text means equal credentials. */
@@ -30,7 +30,7 @@ export interface Shown {
 /**
  * Returns the request's credentials, or null if it has none. The Authorization header takes precedence over the cookie.
  */
-export function shownBy(headers: IncomingHttpHeaders, cookie: LoginCookie): Shown | null {
+export function presentedBy(headers: IncomingHttpHeaders, cookie: LoginCookie): PresentedCredentials | null {
   const { authorization: text } = headers;
   if (text !== undefined) return { credentials: credentialsOf(text), text, isCookie: false };
   const token = cookie.tokenIn(headers);

@@ -63,12 +63,12 @@ function bodyOf({ body }: HttpRoute): object {
 }
 
 /** All authentication schemes, plus anonymous access for clusters with authentication disabled. */
-const anybody = [{ password: [] }, { token: [] }, { cookie: [] }, {}];
+const anyCredentials = [{ password: [] }, { token: [] }, { cookie: [] }, {}];
 
 const operationOf = (row: HttpRoute): object => ({
   operationId: row.name,
   summary: row.about,
-  security: row.needs === 'nothing' ? [] : anybody,
+  security: row.needs === 'nothing' ? [] : anyCredentials,
   ...(parametersOf(row).length > 0 && { parameters: parametersOf(row) }),
   ...bodyOf(row),
   responses: {

@@ -90,7 +90,7 @@ export class HttpExchange implements HttpSender {
     this.#connection.principals.identify(this, need, deadlineMs, (principal) => {
       if (principal instanceof KvraftError) return this.fail(principal);
       this.#principal = principal;
-      this.#isUnchecked = principal.isSilent && this.#connection.principals.shownBy(this) !== null;
+      this.#isUnchecked = principal.isSilent && this.#connection.principals.presentedBy(this) !== null;
       done();
     });
   }

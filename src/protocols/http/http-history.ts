@@ -52,7 +52,7 @@ export const historyRoute = (store: HttpStore): HttpRoute =>
     path: '/v1/history/{key}',
     about: 'Returns the retained changes to a key, newest first',
     needs: 'read',
-    needsRoom: true,
+    needsCapacity: true,
     parameter: { about: 'the key, as in /v1/keys/{key}', example: 'greeting' },
     query: { limit, before, values: valuesField },
     answers: {
@@ -72,7 +72,7 @@ export const historyRoute = (store: HttpStore): HttpRoute =>
         const isWhole = changes.length === found.length && found.length < limit;
         exchange.answerJson({
           key: escapeBytes(key),
-          changes: changes.map((change) => told(change, values, view.stampMs)),
+          changes: changes.map((change) => formatChange(change, values, view.stampMs)),
           ...(!isWhole && { next: changes.at(-1)?.version }),
         });
       });
@@ -88,7 +88,7 @@ function fitting(changes: readonly KeyChange[]): readonly KeyChange[] {
   return end === -1 ? changes : changes.slice(0, end);
 }
 
-function told(
+function formatChange(
   { type, version, stampMs: madeAtMs, record, previous }: KeyChange,
   values: ValueStyle | undefined,
   stampMs: number,

@@ -13,7 +13,7 @@ export const keyBytes: Shape<string> = made(text, (written) => {
 /** A duration, parsed to milliseconds. 0 means never. */
 export const duration: Shape<number> = {
   schema: { type: ['number', 'string'], description: 'seconds, or a duration such as 10m' },
-  read: (value, place) => ttlMsOf(typeof value === 'number' ? String(value) : text.read(value, place)),
+  read: (value, path) => ttlMsOf(typeof value === 'number' ? String(value) : text.read(value, path)),
 };
 
 export const version = whole(1);

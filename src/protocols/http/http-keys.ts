@@ -32,9 +32,13 @@ export class HttpKeys {
     receiveOperation(key, exchange, valueBytesMax, (op) => this.#write([op], exchange));
   }
 
-  put(key: string, life: { readonly ttlMs: number; readonly lease?: number }, exchange: HttpExchange): void {
+  put(
+    key: string,
+    expiry: { readonly ttlMs: number; readonly lease?: number },
+    exchange: HttpExchange,
+  ): void {
     checkKey(key, this.#options.keyBytesMax);
-    const put = { key, flags: 0, ...life };
+    const put = { key, flags: 0, ...expiry };
     const conditions = HttpConditions.ofWrite(exchange.headers);
     if (!exchange.bringsWholeValue()) return;
     exchange.receive(this.#options.valueBytesMax, (value) => {

@@ -44,7 +44,7 @@ export function listRoutes(options: HttpStore): readonly HttpRoute[] {
       path,
       about: 'Returns a consistent page of keys in sorted order, or the number of keys',
       needs: 'read',
-      needsRoom: true,
+      needsCapacity: true,
       query: {
         prefix,
         start: bytes('the first key, or `next` from the previous page'),
@@ -70,7 +70,7 @@ export function listRoutes(options: HttpStore): readonly HttpRoute[] {
       path,
       about: 'Deletes all keys with a prefix; the deletion is not atomic',
       needs: 'write',
-      needsRoom: true,
+      needsCapacity: true,
       query: {
         prefix: {
           ...prefix,

@@ -13,7 +13,12 @@ import { loginRoutes } from './http-login-routes.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import type { ClientPort, ClientStream } from '../../listeners/client-port.ts';
 import type { Http1Request } from '../../listeners/http1/http1-request.ts';
-import { clientPort, deaf, stoppingMsMax, type ListenerOptions } from '../../listeners/socket-listener.ts';
+import {
+  clientPort,
+  ignoreInput,
+  stoppingMsMax,
+  type ListenerOptions,
+} from '../../listeners/socket-listener.ts';
 
 export interface HttpListenerOptions extends ListenerOptions, HttpStore, HttpConnectionSetup {
   /** The server's host names, or null to skip the Host check. */
@@ -25,7 +30,7 @@ export interface HttpListenerOptions extends ListenerOptions, HttpStore, HttpCon
 }
 
 /** Connections accepted beyond the server's limit, so that monitoring still works when the server is full. */
-export const beyondMax = 32;
+export const excessConnectionsMax = 32;
 
 /** All routes of an HTTP port. */
 export const httpRoutes = (options: HttpListenerOptions): readonly HttpRoute[] =>
@@ -44,7 +49,7 @@ export class HttpListener implements Listener {
   readonly #router: HttpRouter;
   readonly #connections = new Set<HttpConnection>();
   readonly #port: ClientPort;
-  #beyond = 0;
+  #excess = 0;
   /** Called for each connection that closes after the port has closed. */
   #onClosed: (() => void) | null = null;
 
@@ -68,13 +73,13 @@ export class HttpListener implements Listener {
   }
 
   stop(done: () => void): void {
-    const patience = this.#options.clock.setTimer(stoppingMsMax, () => {
+    const timer = this.#options.clock.setTimer(stoppingMsMax, () => {
       for (const connection of this.#connections) connection.cut();
     });
     this.#port.close(() => {
       this.#onClosed = () => {
         if (this.#connections.size > 0) return;
-        patience.cancel();
+        timer.cancel();
         done();
       };
       this.#onClosed();
@@ -85,19 +90,19 @@ export class HttpListener implements Listener {
   #accept(stream: ClientStream): boolean {
     const { hosts, tls = null } = this.#options;
     const connection = new HttpConnection(stream, this.#options, tls !== null);
-    if (!connection.isAdmitted && this.#beyond === beyondMax) {
+    if (!connection.isAdmitted && this.#excess === excessConnectionsMax) {
       stream.destroy();
       return false;
     }
     this.#connections.add(connection);
-    if (!connection.isAdmitted) this.#beyond++;
+    if (!connection.isAdmitted) this.#excess++;
     const requested = (request: Http1Request): void => {
       connection.take(request);
       this.#router.answer(new HttpExchange(request, connection, hosts));
     };
-    stream.serve({ ...deaf, requested }, () => {
+    stream.serve({ ...ignoreInput, requested }, () => {
       this.#connections.delete(connection);
-      if (!connection.isAdmitted) this.#beyond--;
+      if (!connection.isAdmitted) this.#excess--;
       connection.closed();
       this.#onClosed?.();
     });

@@ -45,7 +45,7 @@ export class HttpLists {
       if (query.delimiter !== '') return this.#listFolders(query, scan, stampMs, exchange);
       const { limit, details: withFacts, values } = query;
       const page = { limit, bytesMax: pageBytesMax, keysOnly: values === undefined, withFacts };
-      this.#inPieces(exchange, () => {
+      this.#inChunks(exchange, () => {
         const { entries, next } = scan.page({ ...boundsOf(query), ...page });
         exchange.answerJson({
           keys: entries.map((entry) => rowOf(entry, entry.record.value, query, scan, stampMs)),
@@ -60,7 +60,7 @@ export class HttpLists {
   count(query: Pick<ListQuery, 'prefix' | 'start' | 'consistency'>, exchange: HttpExchange): void {
     this.#read(query, exchange, (scan) => {
       const counting = new KeyCount(scan, boundsOf(query));
-      this.#inPieces(
+      this.#inChunks(
         exchange,
         () => {
           if (counting.step()) return true;
@@ -79,7 +79,7 @@ export class HttpLists {
     const bounds = boundsOf({ prefix, start: '' });
     let deleted = 0;
     const deleteNext = (scan: Scan): void =>
-      this.#inPieces(exchange, () => {
+      this.#inChunks(exchange, () => {
         const limits = { limit: DELETED_MAX, bytesMax: Infinity, keysOnly: true };
         const { entries, next } = scan.page({ ...bounds, ...limits });
         if (next !== null) bounds.start = next;
@@ -108,17 +108,17 @@ export class HttpLists {
     scan.pin();
     const { values } = query;
     const bytesMax = values === undefined ? Infinity : pageBytesMax;
-    const walk = new FolderScan({ ...query, bytesMax }, (part) => scan.page(part));
+    const folderScan = new FolderScan({ ...query, bytesMax }, (part) => scan.page(part));
     const valueOf = (key: string): Uint8Array =>
       (values === undefined ? undefined : scan.get(key)?.value) ?? NOTHING;
-    this.#inPieces(
+    this.#inChunks(
       exchange,
       () => {
-        if (walk.step()) return true;
+        if (folderScan.step()) return true;
         exchange.answerJson({
-          keys: walk.entries.map((entry) => rowOf(entry, valueOf(entry.key), query, scan, stampMs)),
-          folders: walk.folders.map((folder) => ({ prefix: escapeBytes(folder) })),
-          next: walk.next === null ? null : escapeBytes(walk.next),
+          keys: folderScan.entries.map((entry) => rowOf(entry, valueOf(entry.key), query, scan, stampMs)),
+          folders: folderScan.folders.map((folder) => ({ prefix: escapeBytes(folder) })),
+          next: folderScan.next === null ? null : escapeBytes(folderScan.next),
         });
         return false;
       },
@@ -139,11 +139,11 @@ export class HttpLists {
   }
 
   /** Runs `chunk` until it returns false or the client disconnects, then calls `end`. */
-  #inPieces(exchange: HttpExchange, piece: () => boolean, end: () => void = () => undefined): void {
+  #inChunks(exchange: HttpExchange, chunk: () => boolean, end: () => void = () => undefined): void {
     this.#work.add(() => {
       let isMore = false;
       const { guard } = exchange.principal;
-      if (!exchange.isOver) guard.run(() => exchange.orFail(() => (isMore = piece())));
+      if (!exchange.isOver) guard.run(() => exchange.orFail(() => (isMore = chunk())));
       if (!isMore) guard.run(end);
       return isMore;
     });

@@ -18,7 +18,7 @@ const lifetime: Shape<number> = {
 /** The routes for locks and leases. */
 export function lockRoutes(options: HttpStore): readonly HttpRoute[] {
   const locks = new HttpLocks(options);
-  const common = { needs: 'write', needsRoom: true } as const;
+  const common = { needs: 'write', needsCapacity: true } as const;
   return [
     route({
       ...common,

@@ -116,7 +116,7 @@ class Acquiring {
   readonly #endMs: number;
   readonly #sinceMs: number;
   #cancelWait: (() => void) | null = null;
-  #patience: Timer | null = null;
+  #timer: Timer | null = null;
 
   constructor(locks: HttpLocks, options: HttpStore, query: LockQuery, exchange: HttpExchange) {
     this.#locks = locks;
@@ -179,7 +179,7 @@ class Acquiring {
     if (this.#exchange.isOver) return;
     if (leftMs <= 0) return this.#fail(held());
     this.#exchange.takesLong();
-    this.#patience = clock.setTimer(leftMs, () => principal.guard.run(() => this.#fail(held())));
+    this.#timer = clock.setTimer(leftMs, () => principal.guard.run(() => this.#fail(held())));
     const request = {
       principal,
       key: this.#query.key,
@@ -188,14 +188,14 @@ class Acquiring {
       deadlineMs: this.#endMs,
     };
     this.#cancelWait = service.watch.waitForLock(request, (refusal) => {
-      this.#patience?.cancel();
+      this.#timer?.cancel();
       if (refusal !== null) this.#fail(refusal);
       else if (!this.#exchange.isOver) this.#grant();
     });
   }
 
   #stopWaiting(): void {
-    this.#patience?.cancel();
+    this.#timer?.cancel();
     this.#cancelWait?.();
   }
 

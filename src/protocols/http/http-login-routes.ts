@@ -58,7 +58,7 @@ export function loginRoutes(options: HttpLoginsOptions): readonly HttpRoute[] {
       answers: {
         200: { about: 'the user and their permissions; user is null for an anonymous caller', json: me },
       },
-      answer: (exchange) => logins.tell(exchange),
+      answer: (exchange) => logins.describeCaller(exchange),
     }),
   ];
 }

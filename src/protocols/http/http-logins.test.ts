@@ -59,8 +59,8 @@ test('a login cookie authenticates the user until logout', async (t) => {
   );
   assert.deepEqual(await me({ cookie }), nobody);
   assert.equal((await ask('POST', '/v1/logout', { headers: { cookie } })).status, 204);
-  assert.ok(store.witnessed.some((line) => line.startsWith('app did add-token app {"token":"web')));
-  assert.ok(store.witnessed.some((line) => line.startsWith('app did remove-token web')));
+  assert.ok(store.audited.some((line) => line.startsWith('app did add-token app {"token":"web')));
+  assert.ok(store.audited.some((line) => line.startsWith('app did remove-token web')));
 });
 
 test('clusters on the same host use separate cookies, and cookies with the legacy name still work', async (t) => {

@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { KvraftError } from '../../base/errors.ts';
 import { parseToken } from '../../base/token.ts';
 import { capacityError, type AccessChange } from '../../kv/access/access-change.ts';
-import type { Right, Permissions } from '../../kv/access/permissions.ts';
+import type { PermissionLevel, Permissions } from '../../kv/access/permissions.ts';
 import { prefixEnd } from '../../kv/range.ts';
 import { makeLoginToken } from '../../service/access/login-tokens.ts';
 import { unauthenticated, type Principal } from '../../service/access/principal.ts';
@@ -93,18 +93,18 @@ export class HttpLogins {
   }
 
   /** Responds with the current user and their permissions. */
-  tell(exchange: HttpExchange): void {
+  describeCaller(exchange: HttpExchange): void {
     exchange.answerJson(this.#describe(exchange.principal));
   }
 
   #describe(principal: Principal): object {
     const { access } = this.#options.service.gate;
-    const { user, rights } = principal;
+    const { user, enforcedPermissions: permissions } = principal;
     return {
       user: user === '' ? null : user,
       asksForUsers: access.isOn,
-      manages: rights === null || rights.mayAll('manage'),
-      rights: rights === null ? [{ prefix: '', right: 'manage' }] : grantsOf(rights),
+      manages: permissions === null || permissions.mayAll('manage'),
+      rights: permissions === null ? [{ prefix: '', right: 'manage' }] : grantsOf(permissions),
     };
   }
 
@@ -158,12 +158,12 @@ const ALL = { start: '', end: null };
 /**
  * Lists key ranges by the highest permission granted on them, as a prefix if possible and as start and end otherwise.
  */
-function grantsOf(rights: Permissions): object[] {
-  const higher: Right[] = [];
+function grantsOf(permissions: Permissions): object[] {
+  const higher: PermissionLevel[] = [];
   return (['manage', 'write', 'read'] as const).flatMap((right) => {
-    const ranges = rights
+    const ranges = permissions
       .partsOf(right, ALL)
-      .filter(({ start, end }) => !higher.some((each) => rights.mayRange(each, start, end)));
+      .filter(({ start, end }) => !higher.some((each) => permissions.mayRange(each, start, end)));
     higher.push(right);
     return ranges.map(({ start, end }) =>
       end === prefixEnd(start)

@@ -1,9 +1,14 @@
 import { KvraftError } from '../../base/errors.ts';
-import type { Right } from '../../kv/access/permissions.ts';
+import type { PermissionLevel } from '../../kv/access/permissions.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import { unauthenticated, type Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
-import { isFromOtherSite, shownBy, type HttpSender, type Shown } from './http-credentials.ts';
+import {
+  isFromOtherSite,
+  presentedBy,
+  type HttpSender,
+  type PresentedCredentials,
+} from './http-credentials.ts';
 import type { LoginCookie } from './http-login-cookie.ts';
 import type { KvService } from '../../service/kv-service.ts';
 
@@ -11,7 +16,7 @@ import type { KvService } from '../../service/kv-service.ts';
  * What a route requires of the client: `nothing`, authentication (`name`), or a permission on at least one
  * key. With `anybody`, credentials are verified if present, but anonymous clients are served too.
  */
-export type HttpNeed = 'nothing' | 'anybody' | 'name' | Right;
+export type HttpNeed = 'nothing' | 'anybody' | 'name' | PermissionLevel;
 
 /**
  * Authenticates the requests of one connection. Behind a proxy, each request can come from a different user,
@@ -49,8 +54,8 @@ export class HttpPrincipals {
   }
 
   /** Returns the request's credentials, or null if it has none. */
-  shownBy({ headers }: Pick<HttpSender, 'headers'>): Shown | null {
-    return shownBy(headers, this.#cookie);
+  presentedBy({ headers }: Pick<HttpSender, 'headers'>): PresentedCredentials | null {
+    return presentedBy(headers, this.#cookie);
   }
 
   /** Calls back with the request's principal, or with an error if it does not satisfy `need`. */
@@ -61,9 +66,10 @@ export class HttpPrincipals {
     done: (principal: Principal | KvraftError) => void,
   ): void {
     if (need === 'nothing') return done(this.silent);
-    const shown = this.shownBy(sender);
-    const credentials = shown?.credentials ?? null;
-    const isAddedByBrowsers = credentials === null || !('token' in credentials) || shown?.isCookie === true;
+    const presented = this.presentedBy(sender);
+    const credentials = presented?.credentials ?? null;
+    const isAddedByBrowsers =
+      credentials === null || !('token' in credentials) || presented?.isCookie === true;
     if (isAddedByBrowsers && isFromOtherSite(sender)) return done(fromOtherSite());
     if (!this.#gate.access.isOn) {
       if (credentials !== null) this.#gate.greet(this.silent, credentials);
@@ -76,14 +82,14 @@ export class HttpPrincipals {
       if (principal.isSilent) done(this.#service.check(principal, request) ?? principal);
       else this.#service.authorize(principal, request, deadlineMs, (refusal) => done(refusal ?? principal));
     };
-    if (shown === null) return admit(this.silent);
+    if (presented === null) return admit(this.silent);
     if (credentials === null)
       return done(
         unauthenticated(
           'the Authorization header must contain a user name and password (Basic) or a token (Bearer)',
         ),
       );
-    const { text, isCookie } = shown;
+    const { text, isCookie } = presented;
     if (this.#last?.text === text && this.#last.principal.userId !== 0) return admit(this.#last.principal);
     const principal = this.#principal();
     this.#gate.enter(principal, credentials, deadlineMs, (refusal) => {

@@ -64,7 +64,7 @@ export interface HttpRoute<Q extends QueryFields = QueryFields, B = unknown> {
   /** Skips the Host check, for load balancers and Prometheus, which can use names that the server does not know. */
   readonly isForAnyHost?: boolean;
   /** Rejects requests while the server is at its connection or memory limit. */
-  readonly needsRoom?: boolean;
+  readonly needsCapacity?: boolean;
   /** The route serves requests with an `op` query parameter, which the path's other routes never receive. */
   readonly isOperation?: boolean;
   readonly parameter?: { readonly about: string; readonly example: string };

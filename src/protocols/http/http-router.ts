@@ -16,7 +16,7 @@ interface Prepared {
 }
 
 /** A path and its routes, by method. */
-interface Place {
+interface Resource {
   /** The part of the path before its parameter, or the whole path if it has none. */
   readonly start: string;
   readonly routes: Map<string, Prepared>;
@@ -29,9 +29,9 @@ export class HttpRouter {
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
   readonly #routes: readonly HttpRoute[];
-  readonly #plain = new Map<string, Place>();
+  readonly #plain = new Map<string, Resource>();
   /** Paths that end with a parameter. */
-  readonly #open: Place[] = [];
+  readonly #open: Resource[] = [];
 
   constructor(
     routes: readonly HttpRoute[],
@@ -41,7 +41,7 @@ export class HttpRouter {
     this.#requestTimeoutMs = requestTimeoutMs;
     this.#routes = routes;
     for (const route of routes) {
-      const { routes, operations } = this.#placeOf(route);
+      const { routes, operations } = this.#resourceOf(route);
       const prepared = prepare(route);
       (route.isOperation === true ? operations : routes).set(route.method, prepared);
       if (route.method === 'GET') routes.set('HEAD', prepared);
@@ -50,17 +50,18 @@ export class HttpRouter {
 
   answer(exchange: HttpExchange): void {
     const { path, method } = exchange;
-    const place = this.#plain.get(path) ?? this.#open.find(({ start }) => path.startsWith(start));
-    if (place === undefined) return exchange.fail(this.#noSuchPath());
-    const routes = place.operations.size > 0 && isOperation(exchange) ? place.operations : place.routes;
+    const resource = this.#plain.get(path) ?? this.#open.find(({ start }) => path.startsWith(start));
+    if (resource === undefined) return exchange.fail(this.#noSuchPath());
+    const routes =
+      resource.operations.size > 0 && isOperation(exchange) ? resource.operations : resource.routes;
     const prepared = routes.get(method);
     if (prepared === undefined) return exchange.refuseMethod([...routes.keys()]);
     const { route } = prepared;
     if (route.isForAnyHost !== true && !exchange.isForThisServer()) return;
-    if (route.needsRoom === true && !exchange.hasCapacity()) return;
+    if (route.needsCapacity === true && !exchange.hasCapacity()) return;
     const deadlineMs = this.#clock.monotonicMs() + this.#requestTimeoutMs;
     exchange.admit(route.needs, deadlineMs, () =>
-      exchange.orFail(() => this.#ask(prepared, path.slice(place.start.length), exchange)),
+      exchange.orFail(() => this.#ask(prepared, path.slice(resource.start.length), exchange)),
     );
   }
 
@@ -75,14 +76,15 @@ export class HttpRouter {
     );
   }
 
-  #placeOf({ path }: HttpRoute): Place {
+  #resourceOf({ path }: HttpRoute): Resource {
     const [start = path] = path.split('{', 1);
-    const known = start === path ? this.#plain.get(path) : this.#open.find((place) => place.start === start);
+    const known =
+      start === path ? this.#plain.get(path) : this.#open.find((resource) => resource.start === start);
     if (known !== undefined) return known;
-    const place = { start, routes: new Map<string, Prepared>(), operations: new Map<string, Prepared>() };
-    if (start === path) this.#plain.set(path, place);
-    else this.#open.push(place);
-    return place;
+    const resource = { start, routes: new Map<string, Prepared>(), operations: new Map<string, Prepared>() };
+    if (start === path) this.#plain.set(path, resource);
+    else this.#open.push(resource);
+    return resource;
   }
 
   #noSuchPath(): KvraftError {

@@ -8,7 +8,7 @@ export type Schema = Readonly<Record<string, unknown>>;
 export interface Shape<T> {
   readonly schema: Schema;
   /** Validates and converts a value. Throws `INVALID_ARGUMENT`, naming the value's path, if it does not match. */
-  readonly read: (value: unknown, place: string) => T;
+  readonly read: (value: unknown, path: string) => T;
   /** The field can be omitted, in which case it reads as undefined. */
   readonly isOptional?: true;
 }
@@ -17,9 +17,9 @@ export type ShapeOf<S> = S extends Shape<infer T> ? T : never;
 
 const shape = <T>(schema: Schema, is: string, parse: (value: unknown) => T | undefined): Shape<T> => ({
   schema,
-  read(value, place) {
+  read(value, path) {
     const parsed = parse(value);
-    if (parsed === undefined) throw invalid(`${place} must be ${is}, but is ${shown(value)}`);
+    if (parsed === undefined) throw invalid(`${path} must be ${is}, but is ${shown(value)}`);
     return parsed;
   },
 });
@@ -51,27 +51,27 @@ export const oneOf = <const W extends string>(...words: readonly W[]): Shape<W> 
 export const made = <T, U>(of: Shape<T>, parse: (value: T) => U, more: Schema = {}): Shape<U> => ({
   ...of,
   schema: { ...of.schema, ...more },
-  read: (value, place) => parse(of.read(value, place)),
+  read: (value, path) => parse(of.read(value, path)),
 });
 
 export const orNull = <T>({ schema, read }: Shape<T>): Shape<T | null> => ({
   schema: { anyOf: [schema, { type: 'null' }] },
-  read: (value, place) => (value === null ? null : read(value, place)),
+  read: (value, path) => (value === null ? null : read(value, path)),
 });
 
 export const optional = <T>({ schema, read }: Shape<T>): Shape<T | undefined> => ({
   schema,
-  read: (value, place) => (value === undefined ? undefined : read(value, place)),
+  read: (value, path) => (value === undefined ? undefined : read(value, path)),
   isOptional: true,
 });
 
 export const list = <T>(of: Shape<T>, maxItems: number): Shape<readonly T[]> => ({
   schema: { type: 'array', items: of.schema, ...(maxItems < Infinity && { maxItems }) },
-  read(value, place) {
-    if (!Array.isArray(value)) throw invalid(`${place} must be an array, but is ${shown(value)}`);
+  read(value, path) {
+    if (!Array.isArray(value)) throw invalid(`${path} must be an array, but is ${shown(value)}`);
     if (value.length > maxItems)
-      throw invalid(`${place} can have at most ${maxItems} entries, but has ${value.length}`);
-    return value.map((each, at) => of.read(each, `${place}[${at}]`));
+      throw invalid(`${path} can have at most ${maxItems} entries, but has ${value.length}`);
+    return value.map((each, at) => of.read(each, `${path}[${at}]`));
   },
 });
 
@@ -89,18 +89,18 @@ export const record = <F extends Fields>(
       required: entries.filter(([, { isOptional }]) => isOptional !== true).map(([name]) => name),
       additionalProperties: false,
     },
-    read(value, place) {
+    read(value, path) {
       if (typeof value !== 'object' || value === null || Array.isArray(value))
-        throw invalid(`${place} must be an object, but is ${shown(value)}`);
+        throw invalid(`${path} must be an object, but is ${shown(value)}`);
       const unknown = Object.keys(value).find((name) => !Object.hasOwn(fields, name));
       if (unknown !== undefined)
         throw invalid(
-          `${place} has the unknown field ${shown(unknown)}; the known fields are ${entries.map(([name]) => name).join(', ')}`,
+          `${path} has the unknown field ${shown(unknown)}; the known fields are ${entries.map(([name]) => name).join(', ')}`,
         );
       const given = value as Readonly<Record<string, unknown>>;
       const read = entries.map(([name, field]) => [
         name,
-        field.read(Object.hasOwn(given, name) ? given[name] : undefined, `${place}.${name}`),
+        field.read(Object.hasOwn(given, name) ? given[name] : undefined, `${path}.${name}`),
       ]);
       return Object.fromEntries(read) as { readonly [Name in keyof F]: ShapeOf<F[Name]> };
     },
@@ -112,11 +112,11 @@ export const operation = <S extends Readonly<Record<string, Shape<object>>>>(
   shapes: S,
 ): Shape<ShapeOf<S[keyof S]>> => ({
   schema: { oneOf: Object.values(shapes).map(({ schema }) => schema) },
-  read(value, place) {
+  read(value, path) {
     const op = typeof value === 'object' && value !== null && 'op' in value ? value.op : undefined;
     const found = typeof op === 'string' && Object.hasOwn(shapes, op) ? shapes[op] : undefined;
     if (found === undefined)
-      throw invalid(`${place}.op must be one of ${Object.keys(shapes).join(', ')}, but is ${shown(op)}`);
-    return found.read(value, place) as ShapeOf<S[keyof S]>;
+      throw invalid(`${path}.op must be one of ${Object.keys(shapes).join(', ')}, but is ${shown(op)}`);
+    return found.read(value, path) as ShapeOf<S[keyof S]>;
   },
 });

@@ -50,10 +50,10 @@ export const valueFields = {
 /** Returns the bytes in `value` or `base64`, exactly one of which must be present. */
 export function givenValue(
   { value, base64 }: { readonly value: string | undefined; readonly base64: Uint8Array | undefined },
-  place: string,
+  path: string,
 ): Uint8Array {
   if ((value === undefined) === (base64 === undefined))
-    throw invalid(`${place} must have exactly one of value and base64`);
+    throw invalid(`${path} must have exactly one of value and base64`);
   return base64 ?? Buffer.from(value ?? '', 'utf8');
 }
 

@@ -136,7 +136,7 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
     assert(request.kind === 'get', 'all other requests are operations');
     if (!outcome.ok) {
       this.#refuse(request, faultOfError(outcome.error));
-      return isStranger(outcome.error) ? 'end' : 'go-on';
+      return isUnauthenticated(outcome.error) ? 'end' : 'go-on';
     }
     const record = outcome.get(request.key);
     this.#stats.count('cmd_get');
@@ -203,7 +203,7 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
    */
   #fail(request: BinaryRequest, error: KvraftError): AfterAnswer {
     this.#refuse(request, faultOfError(error));
-    return error.outcome === 'unknown' || isStranger(error) ? 'end' : 'go-on';
+    return error.outcome === 'unknown' || isUnauthenticated(error) ? 'end' : 'go-on';
   }
 
   #refuse(request: BinaryRequest, [status, reason]: BinaryFault): void {
@@ -212,7 +212,7 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
 }
 
 /** Clients authenticate when they connect, so an unauthenticated one must reconnect, as with memcached. */
-const isStranger = ({ code }: KvraftError): boolean => code === 'UNAUTHENTICATED';
+const isUnauthenticated = ({ code }: KvraftError): boolean => code === 'UNAUTHENTICATED';
 
 const credentialsOf = ({ mechanism, value }: BinaryLogin): Credentials | null =>
   mechanism === PLAIN ? credentialsOfPlain(value) : null;

@@ -109,7 +109,7 @@ test('an authenticated client can do what its permissions allow, and denied requ
     ['app%2F1', 'app%2F2', 'config%2Fa'],
   );
   assert.match(dump, /END\r\n$/);
-  assert.equal(guarded.store.witnessed.at(-1), 'app did metadump');
+  assert.equal(guarded.store.audited.at(-1), 'app did metadump');
   assert.match(guarded.ask(client, 'stats\r\n'), /STAT pid/);
 });
 

@@ -34,8 +34,8 @@ export class MemcachedBench {
     this.admission.join(this.connection);
   }
 
-  send(...pieces: readonly string[]): void {
-    for (const piece of pieces) this.connection.received(Buffer.from(piece, 'latin1'));
+  send(...chunks: readonly string[]): void {
+    for (const part of chunks) this.connection.received(Buffer.from(part, 'latin1'));
   }
 
   /** Completes all pending requests, and returns what the client received since the last call. */

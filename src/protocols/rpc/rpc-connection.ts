@@ -60,7 +60,7 @@ export class RpcConnection implements ClientConnection {
   /** The memory held by unanswered requests. */
   #requestBytes = 0;
   /** True if `hasCapacity` returned false, so the execution must be notified when capacity returns. */
-  #lacksRoom = false;
+  #lacksCapacity = false;
 
   constructor(setup: RpcConnectionSetup, stream: ConnectionStream) {
     this.#setup = setup;
@@ -95,7 +95,7 @@ export class RpcConnection implements ClientConnection {
       }
       return null;
     });
-    if (fault !== null) this.#lastWords(encodeReply.error(0, protocolFault(messageOf(fault))));
+    if (fault !== null) this.#closeWith(encodeReply.error(0, protocolFault(messageOf(fault))));
     this.#execution.turn();
     this.#settle();
   }
@@ -153,7 +153,7 @@ export class RpcConnection implements ClientConnection {
 
   #onHello(hello: RpcHello): void {
     const refusal = this.#refusalOf(hello);
-    if (refusal !== null) return this.#lastWords(encodeRefusal(refusal));
+    if (refusal !== null) return this.#closeWith(encodeRefusal(refusal));
     this.#isWelcome = true;
     this.#clientFeatures = hello.features;
     this.#decoder.frameBytesMax = rpcLimits.frameBytesMax;
@@ -167,7 +167,7 @@ export class RpcConnection implements ClientConnection {
   }
 
   /** Sends the client the current server list, after it has changed. */
-  tellServers(): void {
+  sendServers(): void {
     if (this.#isOpen) this.#write(encodeReply.servers(this.#setup.servers()));
   }
 
@@ -212,7 +212,7 @@ export class RpcConnection implements ClientConnection {
   }
 
   /** Sends the error that closes the connection. Earlier requests are still answered. */
-  #lastWords(frame: Buffer): void {
+  #closeWith(frame: Buffer): void {
     this.#isOpen = false;
     this.#write(frame);
     this.#execution.stop();
@@ -236,8 +236,8 @@ export class RpcConnection implements ClientConnection {
 
   #settle(): void {
     this.#send();
-    if (this.#lacksRoom && this.#flow.hasCapacity(this.#outBytes, 0)) {
-      this.#lacksRoom = false;
+    if (this.#lacksCapacity && this.#flow.hasCapacity(this.#outBytes, 0)) {
+      this.#lacksCapacity = false;
       this.#execution.onCapacity();
     }
     this.#count();
@@ -260,7 +260,7 @@ export class RpcConnection implements ClientConnection {
   /** True if a reply of `replyBytes` (by default, of any size) can be built for this client. */
   #hasCapacity(replyBytes?: number): boolean {
     const hasCapacity = this.#flow.hasCapacity(this.#outBytes, replyBytes);
-    if (!hasCapacity) this.#lacksRoom = true;
+    if (!hasCapacity) this.#lacksCapacity = true;
     return hasCapacity;
   }
 

@@ -69,7 +69,7 @@ export class RpcExecution {
   readonly #watches: RpcWatches;
   readonly #backups: RpcBackups;
   readonly #results: RpcResults;
-  #underWay = 0;
+  #inProgress = 0;
 
   constructor(setup: RpcServiceOptions, host: RpcExecutionHost, peer?: Peer) {
     this.#setup = setup;
@@ -83,7 +83,7 @@ export class RpcExecution {
 
   /** True if all received requests have been answered. */
   get isIdle(): boolean {
-    return this.#underWay === 0;
+    return this.#inProgress === 0;
   }
 
   /** Starts a request that holds `bytes` of memory until it is answered. */
@@ -167,7 +167,7 @@ export class RpcExecution {
     const { engine, service, serverId, servers } = this.#setup;
     const { clusterId, leaderId, term, commitIndex, lastApplied, stateHash } = engine.status();
     // The hash would let a user test guesses of values without having read permission.
-    const isAdministrator = this.principal.rights?.mayAll('manage') !== false;
+    const isAdministrator = this.principal.enforcedPermissions?.mayAll('manage') !== false;
     const { version, keyCount: keys } = service.store;
     return {
       ...{ clusterId, serverId, leaderId: leaderId === -1 ? null : leaderId, term, commitIndex, lastApplied },
@@ -204,9 +204,9 @@ export class RpcExecution {
 
   #call(id: number, bytes: number): RpcCall {
     const { clock, requestTimeoutMs, engine } = this.#setup;
-    this.#underWay++;
+    this.#inProgress++;
     const answer = (frame: Buffer | null): void => {
-      this.#underWay--;
+      this.#inProgress--;
       this.#host.reply(bytes, frame);
     };
     return {
@@ -215,9 +215,9 @@ export class RpcExecution {
       answer,
       fail: ({ code, message, outcome, retryable, index }) => {
         const leaderId = code === 'NOT_LEADER' ? engine.leaderServer() : null;
-        const place =
+        const details =
           index !== undefined && this.#host.canRead(clientFeature.refusalDetails) ? { index } : {};
-        answer(encodeReply.error(id, { code, message, outcome, retryable, leaderId, ...place }));
+        answer(encodeReply.error(id, { code, message, outcome, retryable, leaderId, ...details }));
       },
     };
   }

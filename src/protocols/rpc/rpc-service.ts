@@ -21,7 +21,7 @@ export class RpcService {
 
   /** Notifies connected clients that servers were added, removed or moved. */
   serversChanged(): void {
-    for (const connection of this.#followers) connection.tellServers();
+    for (const connection of this.#followers) connection.sendServers();
   }
 
   /** Serves a connection that does not come from a listener. Returns null if the connection limit is reached. */

@@ -34,7 +34,7 @@ class Lock {
 }
 
 /** The ids of the requests that were answered since the last call. */
-const told = (client: RpcTestClient): number[] =>
+const reported = (client: RpcTestClient): number[] =>
   client.stream.payloads.splice(0).map((payload) => {
     const { id, error } = decodeReply(payload);
     assert.equal(error, null);
@@ -44,16 +44,16 @@ const told = (client: RpcTestClient): number[] =>
 test('deleting a key wakes one waiter at a time, in order of arrival', () => {
   const lock = new Lock();
   const client = lock.queue(1_000);
-  assert.deepEqual(told(client), []);
+  assert.deepEqual(reported(client), []);
   const order: number[] = [];
   for (let i = 0; i < 5; i++) {
     lock.do(remove);
-    const ids = told(client);
+    const ids = reported(client);
     assert.equal(ids.length, 1);
     order.push(...ids);
     lock.do(set('lock'));
     lock.pass(10_000);
-    assert.deepEqual(told(client), [], 'the woken waiter holds the key');
+    assert.deepEqual(reported(client), [], 'the woken waiter holds the key');
   }
   assert.deepEqual(
     order,
@@ -65,11 +65,11 @@ test('if a woken waiter does not take the key, increasingly many others are woke
   const lock = new Lock();
   const client = lock.queue(10);
   lock.do(remove);
-  const counts = [told(client).length];
+  const counts = [reported(client).length];
   for (let i = 0; i < 4; i++) {
     lock.do(set('lock-of-another'));
     lock.pass(250);
-    counts.push(told(client).length);
+    counts.push(reported(client).length);
   }
   assert.deepEqual(counts, [1, 2, 4, 3, 0]);
 });
@@ -78,11 +78,11 @@ test('a key that is created and deleted within one iteration wakes the next wait
   const lock = new Lock();
   const client = lock.queue(3);
   lock.do(remove);
-  assert.equal(told(client).length, 1);
+  assert.equal(reported(client).length, 1);
   lock.do(set('lock'), remove);
-  assert.equal(told(client).length, 1);
+  assert.equal(reported(client).length, 1);
   lock.do(set('lock'), { op: 'flush' });
-  assert.equal(told(client).length, 1, 'a flush deletes all keys');
+  assert.equal(reported(client).length, 1, 'a flush deletes all keys');
 });
 
 test('a turn for a missing key is answered at once, and cancelled or disconnected waiters are skipped', () => {
@@ -94,9 +94,9 @@ test('a turn for a missing key is answered at once, and cancelled or disconnecte
   lock.bench.answer();
   assert.equal(client.takeCode(), 'ABORTED');
   lock.do(remove);
-  assert.equal(told(client).length, 1);
+  assert.equal(reported(client).length, 1);
   lock.pass(250);
-  assert.equal(told(client).length, 1);
-  assert.equal(told(lock.queue(1)).length, 1);
+  assert.equal(reported(client).length, 1);
+  assert.equal(reported(lock.queue(1)).length, 1);
   assert.equal(lock.bench.admission.inFlightBytes, 0);
 });

@@ -187,7 +187,7 @@ test('an idle watch gets progress before its position is compacted', () => {
   const [writer, client] = [bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k')]);
   let from = 2;
-  let told = 0;
+  let reported = 0;
   client.ask({ type: 'watch', prefix: 'idle', from });
   for (let i = 0; i < 200; i++) {
     write(bench, writer, [set('k', MIB / 4)]);
@@ -198,11 +198,11 @@ test('an idle watch gets progress before its position is compacted', () => {
       assert.deepEqual(events, []);
       assert(next > from);
       from = next;
-      told++;
+      reported++;
       client.ask({ type: 'watch', prefix: 'idle', from });
     }
   }
-  assert(told > 0 && told < 20, `${told} progress notifications`);
+  assert(reported > 0 && reported < 20, `${reported} progress notifications`);
 });
 
 test('progress for many idle watches is rate limited, so that writes are not delayed, and reaches each in turn', () => {
@@ -213,15 +213,15 @@ test('progress for many idle watches is rate limited, so that writes are not del
     client.ask({ type: 'watch', prefix: `idle-${i}`, from: 2 }),
   );
   for (let i = 0; i < 50; i++) write(bench, writer, [set('k', MIB / 4)]);
-  const told: number[] = [];
+  const reported: number[] = [];
   for (let step = 0; step < 4; step++) {
     bench.clock.advance(100);
     write(bench, writer, [set('k')]);
     const answered = client.stream.payloads.splice(0).map((payload) => decodeReply(payload).id);
     assert.equal(answered.length, 50);
-    told.push(...answered);
+    reported.push(...answered);
   }
-  assert.deepEqual(told, ids);
+  assert.deepEqual(reported, ids);
 });
 
 test('a watch that is cancelled or disconnected before it runs reads nothing', () => {

@@ -261,8 +261,8 @@ export class TestClient {
   }
 
   /** Delivers each argument as a separate chunk. */
-  send(...pieces: readonly string[]): void {
-    for (const piece of pieces) this.connection.received(Buffer.from(piece, 'latin1'));
+  send(...chunks: readonly string[]): void {
+    for (const part of chunks) this.connection.received(Buffer.from(part, 'latin1'));
   }
 
   /** Simulates a disconnect. */

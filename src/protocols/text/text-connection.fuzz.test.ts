@@ -25,7 +25,7 @@ type Event = 'write' | 'read' | 'stall' | 'drain' | 'nothing';
 
 const script = fc.record({
   requests: fc.array(request, { maxLength: 40, size: 'max' }),
-  pieces: fc.array(fc.record({ bytes: fc.integer({ min: 1, max: 200 }), event }), {
+  chunks: fc.array(fc.record({ bytes: fc.integer({ min: 1, max: 200 }), event }), {
     maxLength: 60,
     size: 'max',
   }),
@@ -44,7 +44,7 @@ function oneByOne(requests: readonly string[]): string {
 
 test('replies match sequential execution however requests are pipelined, split and delayed', () => {
   fc.assert(
-    fc.property(script, ({ requests, pieces }) => {
+    fc.property(script, ({ requests, chunks }) => {
       const server = makeServer({ inFlightBytesMax: 1_500, unsentBytesMax: 500 }, 3_000);
       const { service, admission } = server;
       const client = new TestClient(server);
@@ -58,7 +58,7 @@ test('replies match sequential execution however requests are pipelined, split a
       };
       const input = requests.join('');
       let at = 0;
-      for (const { bytes, event } of pieces) {
+      for (const { bytes, event } of chunks) {
         if (!stream.paused) {
           client.send(input.slice(at, at + bytes));
           at += bytes;

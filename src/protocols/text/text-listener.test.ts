@@ -16,7 +16,7 @@ import { FakeService, ManualClock } from './connection.test-support.ts';
 import type { Listener } from '../../listeners/listener.ts';
 import { textListener } from './text-listener.ts';
 import { bothWays, threadsOfTest } from '../../listeners/threads/both-ways.test-support.ts';
-import { TlsEntrance } from '../../listeners/tls-acceptor.ts';
+import { TlsAcceptor } from '../../listeners/tls-acceptor.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -57,14 +57,14 @@ async function start(
     service.onRead = () => process.nextTick(() => service.finishRead());
   }
   const admission = new Admission({ clock, connectionsMax });
-  const entrance =
-    tls && new TlsEntrance({ tls, clock, logger: silentLogger, admission, wantsCertificate: false });
+  const acceptor =
+    tls && new TlsAcceptor({ tls, clock, logger: silentLogger, admission, wantsCertificate: false });
   const listener = textListener({
     service,
     clock,
     logger: silentLogger,
     admission,
-    threads: threadsOfTest(clock, tls, entrance),
+    threads: threadsOfTest(clock, tls, acceptor),
     dialect: textDialects.kvraft,
     redirects: null,
     port: 0,
@@ -73,7 +73,7 @@ async function start(
     valueBytesMax: limits.valueBytesMax,
     requestTimeoutMs: 30_000,
     rpc: null,
-    tls: entrance,
+    tls: acceptor,
   });
   await listener.start();
   t.after(() => {

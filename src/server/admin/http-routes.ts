@@ -94,7 +94,8 @@ export function adminRoutes({ admin, clock, service, config }: AdminRoutesContex
   const respond = (exchange: HttpExchange, run: Run): void => send(exchange, encode(exchange, run));
   const respondCached = (exchange: HttpExchange, run: Run): void => {
     const { path, query, principal } = exchange;
-    const reader = principal.rights === null ? null : [principal.user, service.gate.access.version];
+    const reader =
+      principal.enforcedPermissions === null ? null : [principal.user, service.gate.access.version];
     send(
       exchange,
       cache.get(JSON.stringify([path, query, reader]), () => encode(exchange, run)),

@@ -12,8 +12,8 @@ import { NO_PRESENCE } from './presence.ts';
 import { visibleRequests, type ExplainedRequest } from './slow-requests.ts';
 
 const USER = 7;
-const rights = new Permissions([{ read: ['m/', 'queue/a'], write: [], manage: [] }]);
-const reader = { user: 'reader', userId: USER, rights } as Principal;
+const permissions = new Permissions([{ read: ['m/', 'queue/a'], write: [], manage: [] }]);
+const reader = { user: 'reader', userId: USER, enforcedPermissions: permissions } as Principal;
 
 /**
  * Returns all pages that the reader sees. The readable keys are always the same; the unreadable ones depend
@@ -97,5 +97,5 @@ test('the list of slow requests does not depend on requests for unreadable keys'
   const others = Array.from({ length: 300 }, (_, at) => request(at % 2 === 0 ? { key: `z/${at}` } : {}));
   const busy = [...others, request({ key: 'm/1', operations: 9 })];
   assert.deepEqual(visibleRequests(busy, reader), [request({ key: 'm%2F1' })]);
-  assert.equal(visibleRequests(busy, { rights: null }).length, 200);
+  assert.equal(visibleRequests(busy, { enforcedPermissions: null }).length, 200);
 });

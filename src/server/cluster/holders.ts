@@ -100,7 +100,7 @@ export class Holders {
     const { machine, times, clock } = this.#parts;
     const [, lease = '0', name = ''] = /^(\d{1,15})\.(.*)$/s.exec(after) ?? [];
     const cursor = { lease: Number(lease), key: unescapeBytes(name) };
-    const seen = await findLocks(machine, clock, cursor, ROWS_MAX, reader.rights);
+    const seen = await findLocks(machine, clock, cursor, ROWS_MAX, reader.enforcedPermissions);
     const { presence, silent } = await this.#presence({
       keys: seen.map(({ key }) => key),
       leases: seen.flatMap(({ lease, queue }) => [lease, ...queue]),
@@ -142,7 +142,7 @@ export class Holders {
         KEYS_MAX,
         (last: LeasedKey = { lease: id, key: '' }, count) =>
           machine.holdings.leasedKeys(last, count).filter(({ lease }) => lease === id),
-        ({ key }) => (reader.rights?.may('read', key) === false ? null : escapeBytes(key)),
+        ({ key }) => (reader.enforcedPermissions?.may('read', key) === false ? null : escapeBytes(key)),
       );
       rows.push({
         id,
@@ -264,7 +264,8 @@ export class Holders {
   }
 }
 
-const manages = ({ rights }: Principal): boolean => rights === null || rights.mayAll('manage');
+const manages = ({ enforcedPermissions: permissions }: Principal): boolean =>
+  permissions === null || permissions.mayAll('manage');
 
 const isOwn = (owner: number, reader: Principal): boolean =>
   manages(reader) || (owner !== 0 && owner === reader.userId);

@@ -39,22 +39,26 @@ export async function scan<Entry, Result>(
   }
 }
 
-/** Finds the readable locks after a key, ordered by lease. `rights` is null without authentication. */
+/** Finds the readable locks after a key, ordered by lease. `permissions` is null without authentication. */
 export const findLocks = (
   machine: KvStateMachine,
   clock: Pick<Clock, 'nextTurn'>,
   after: LeasedKey,
   limit: number,
-  rights: Permissions | null,
+  permissions: Permissions | null,
 ): Promise<FoundLock[]> =>
   scan(
     clock,
     limit,
     (last: LeasedKey = after, count) => machine.holdings.leasedKeys(last, count),
-    (key) => (rights?.may('read', key.key) === false ? null : lockOf(machine, key, rights)),
+    (key) => (permissions?.may('read', key.key) === false ? null : lockOf(machine, key, permissions)),
   );
 
-function lockOf(machine: KvStateMachine, leased: LeasedKey, rights: Permissions | null): FoundLock | null {
+function lockOf(
+  machine: KvStateMachine,
+  leased: LeasedKey,
+  permissions: Permissions | null,
+): FoundLock | null {
   const { key, lease, isLock = true } = leased;
   const name = etcdName(machine, leased);
   if (!isLock && name === null) return null;
@@ -62,7 +66,7 @@ function lockOf(machine: KvStateMachine, leased: LeasedKey, rights: Permissions 
   if (record?.lease !== lease) return null;
   if (name !== null) {
     // The holder of an etcd lock depends on all keys under its name.
-    if (rights?.mayRange('read', name, prefixEnd(name)) === false) return null;
+    if (permissions?.mayRange('read', name, prefixEnd(name)) === false) return null;
     const queue = queueBelow(machine, name);
     return queue[0]?.key === key
       ? { key, lease, record, queue: queue.slice(1).map(({ lease }) => lease) }

@@ -54,13 +54,13 @@ export function joinRequests(responses: readonly ServerResponse<SlowAnswer>[]): 
  */
 export function visibleRequests(
   requests: readonly ExplainedRequest[],
-  { rights }: Pick<Principal, 'rights'>,
+  { enforcedPermissions: permissions }: Pick<Principal, 'enforcedPermissions'>,
 ): ExplainedRequest[] {
   const visible =
-    rights === null || rights.mayAll('read')
+    permissions === null || permissions.mayAll('read')
       ? requests
       : requests
-          .filter(({ key }) => key !== undefined && rights.may('read', key))
+          .filter(({ key }) => key !== undefined && permissions.may('read', key))
           .map(({ operations: _batch, ...request }) => request);
   return visible
     .slice(0, REQUESTS_MAX)

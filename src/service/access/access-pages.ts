@@ -9,7 +9,7 @@ const CHARS_MAX = 1024 * 1024;
 
 interface Row {
   /** The cursor at which the page after this row starts. */
-  readonly place: string;
+  readonly cursor: string;
   readonly quota?: ShownQuota;
   readonly role?: ShownRole;
   readonly user?: ShownUser;
@@ -21,13 +21,13 @@ interface Row {
  */
 export function accessPage(
   { access, quotas, unknown }: Pick<Gate, 'access' | 'quotas' | 'unknown'>,
-  principal: Pick<Principal, 'user' | 'rights'>,
+  principal: Pick<Principal, 'user' | 'enforcedPermissions'>,
   after: string,
   logTimeMs: number,
 ): AccessPage {
-  const { user, rights } = principal;
-  const seesAll = rights === null || rights.mayAll('manage');
-  const sees = (prefix: string): boolean => seesAll || rights.mayReadSome(prefix);
+  const { user, enforcedPermissions: permissions } = principal;
+  const seesAll = permissions === null || permissions.mayAll('manage');
+  const sees = (prefix: string): boolean => seesAll || permissions.mayReadSome(prefix);
   const rows = seesAll ? allRows(access, logTimeMs) : ownRows(access, user, logTimeMs);
   const shownQuotas: ShownQuota[] = [];
   const roles: ShownRole[] = [];
@@ -35,12 +35,12 @@ export function accessPage(
   let chars = 0;
   let next: string | null = null;
   for (const row of [...quotaRows(quotas, sees), ...rows]) {
-    if (row.place <= after) continue;
+    if (row.cursor <= after) continue;
     if (chars >= CHARS_MAX) {
       next = after;
       break;
     }
-    after = row.place;
+    after = row.cursor;
     if (row.quota !== undefined) shownQuotas.push(row.quota);
     if (row.role !== undefined) roles.push(row.role);
     if (row.user !== undefined) users.push(row.user);
@@ -59,7 +59,7 @@ export function accessPage(
 
 /** Quotas come first, because rows are sorted by cursor. */
 function* quotaRows(quotas: QuotaView, sees: (prefix: string) => boolean): Iterable<Row> {
-  for (const quota of quotas) if (sees(quota.prefix)) yield { place: `q${quota.prefix}`, quota };
+  for (const quota of quotas) if (sees(quota.prefix)) yield { cursor: `q${quota.prefix}`, quota };
 }
 
 /** Roles, then users, each sorted by name. */
@@ -75,12 +75,12 @@ function* ownRows(access: AccessView, name: string, logTimeMs: number): Iterable
 
 function* roleRow({ roles }: AccessView, name: string): Iterable<Row> {
   const grants = name === ADMIN ? ADMIN_GRANTS : roles.get(name);
-  if (grants !== undefined) yield { place: `r${name}`, role: { name, ...grants } };
+  if (grants !== undefined) yield { cursor: `r${name}`, role: { name, ...grants } };
 }
 
 function* userRow({ users }: AccessView, name: string, logTimeMs: number): Iterable<Row> {
   const user = users.get(name);
-  if (user !== undefined) yield { place: `u${name}`, user: shown(name, user, logTimeMs) };
+  if (user !== undefined) yield { cursor: `u${name}`, user: shown(name, user, logTimeMs) };
 }
 
 const shown = (name: string, { roles, password, tokens }: User, logTimeMs: number): ShownUser => ({

@@ -29,7 +29,7 @@ const write = (store: GuardedStore, principal: Principal, ...ops: WriteOp[]): Pr
 
 test('each allowed or denied action is audited once, with the user name', async () => {
   const store = new GuardedStore(nodeClock);
-  const { witnessed } = store;
+  const { audited } = store;
   const ada = await enter(store, 'ada', 'secret');
   const app = await enter(store, 'app', 'pässword');
   await enter(store, 'app', 'wrong');
@@ -40,7 +40,7 @@ test('each allowed or denied action is audited once, with the user name', async 
   await write(store, ada, access({ action: 'set-user', user: 'bob', roles: [] }));
   await write(store, ada, access({ action: 'remove-quota', prefix: 'app/' }));
   await write(store, ada, access({ action: 'switch', on: false }));
-  assert.deepEqual(witnessed, [
+  assert.deepEqual(audited, [
     'nobody may not login app',
     'app did set app/1',
     'app may not set other',

@@ -33,7 +33,7 @@ export class GuardedStore implements Replicator<Reply> {
   passwordChecks = 0;
   passwordHashes = 0;
   /** The audit log, without timestamps: the user, whether the action was allowed, and the action. */
-  readonly witnessed: string[] = [];
+  readonly audited: string[] = [];
   readonly #clock: Clock;
   readonly #script: AccessScript;
   #stampMs = 1_000;
@@ -47,7 +47,7 @@ export class GuardedStore implements Replicator<Reply> {
     this.service = new TestService(clock, this.machine, this, {
       audit: {
         record: ({ user, action, target, allowed, details }) =>
-          this.witnessed.push(
+          this.audited.push(
             `${user || 'nobody'} ${allowed ? 'did' : 'may not'} ${action} ${target} ${JSON.stringify(details) ?? ''}`.trimEnd(),
           ),
         concerns: () => true,

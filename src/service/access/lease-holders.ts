@@ -22,7 +22,7 @@ export class LeaseHolders {
   readonly #holders = new Map<number, LeaseHolder>();
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #isAlive: (lease: number) => boolean;
-  #roomFor = FORGOTTEN_MIN;
+  #pruneAbove = FORGOTTEN_MIN;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, isAlive: (lease: number) => boolean) {
     this.#clock = clock;
@@ -42,7 +42,7 @@ export class LeaseHolders {
         address: who.peer.address,
         heardMs: this.#clock.monotonicMs(),
       });
-      if (this.#holders.size > this.#roomFor) this.#forget();
+      if (this.#holders.size > this.#pruneAbove) this.#forget();
     }
   }
 
@@ -52,6 +52,6 @@ export class LeaseHolders {
 
   #forget(): void {
     for (const lease of this.#holders.keys()) if (!this.#isAlive(lease)) this.#holders.delete(lease);
-    this.#roomFor = Math.max(FORGOTTEN_MIN, 2 * this.#holders.size);
+    this.#pruneAbove = Math.max(FORGOTTEN_MIN, 2 * this.#holders.size);
   }
 }

@@ -38,7 +38,7 @@ interface Failures {
 
 /** A cached verification result, and when it was last used. */
 interface Known {
-  readonly isRight: boolean;
+  readonly isCorrect: boolean;
   readonly atMs: number;
 }
 
@@ -62,7 +62,7 @@ const WAITING_CHARS_MAX = 8 * 1024 * 1024;
 const USUAL_CHARS_MAX = 1_024;
 
 /** A dummy hash for unknown users, so that rejecting them takes as long as checking a real user. */
-const NOBODY: PasswordHash = {
+const DUMMY_HASH: PasswordHash = {
   salt: Buffer.alloc(16).toString('base64'),
   hash: Buffer.alloc(32).toString('base64'),
   cost: [2 ** 14, 8, 5],
@@ -144,50 +144,50 @@ export class PasswordVerifier {
     }
     const known = this.#recall(job.digest);
     if (known !== null) {
-      this.#clock.setTimer(known ? 0 : DELAY_MS, () => tell(job, known));
+      this.#clock.setTimer(known ? 0 : DELAY_MS, () => complete(job, known));
       return this.#next();
     }
     this.#current = job;
     const { hash } = job.attempt;
-    this.#hasher.check(password, hash ?? NOBODY, (matches) => {
+    this.#hasher.check(password, hash ?? DUMMY_HASH, (matches) => {
       this.#current = null;
-      if (matches === null) tell(job, overloaded('the server could not check the password'));
+      if (matches === null) complete(job, overloaded('the server could not check the password'));
       else this.#answer(job, matches && hash !== null);
       this.#next();
     });
   }
 
-  #answer(waiting: Check, isRight: boolean): void {
+  #answer(waiting: Check, isCorrect: boolean): void {
     const { attempt, digest, sinceMs } = waiting;
     const key = JSON.stringify([attempt.address, attempt.user]);
     const failures = this.#failures.get(key) ?? { count: 0, untilMs: 0 };
     this.#failures.delete(key);
-    this.#remember(digest, isRight);
-    if (!isRight) {
+    this.#remember(digest, isCorrect);
+    if (!isCorrect) {
       const delayMs = DELAY_MS * 2 ** failures.count;
       const untilMs = Math.min(Math.max(sinceMs, failures.untilMs) + delayMs, sinceMs + DELAY_MS_MAX);
-      makeRoom(this.#failures, FAILURES_MAX);
+      evictIfFull(this.#failures, FAILURES_MAX);
       this.#failures.set(key, { count: failures.count + 1, untilMs });
     }
     // The correct password also waits out earlier delays, or a fast response would reveal it.
     const waitMs =
-      (isRight ? failures.untilMs : (this.#failures.get(key)?.untilMs ?? 0)) - this.#clock.monotonicMs();
-    if (waitMs <= 0) tell(waiting, isRight);
-    else this.#clock.setTimer(waitMs, () => tell(waiting, isRight));
+      (isCorrect ? failures.untilMs : (this.#failures.get(key)?.untilMs ?? 0)) - this.#clock.monotonicMs();
+    if (waitMs <= 0) complete(waiting, isCorrect);
+    else this.#clock.setTimer(waitMs, () => complete(waiting, isCorrect));
   }
 
   /** Returns the cached result, or null if there is none. */
   #recall(digest: string): boolean | null {
     const known = this.#remembered.get(digest);
     if (known === undefined || this.#clock.monotonicMs() - known.atMs >= REMEMBERED_MS) return null;
-    this.#remember(digest, known.isRight);
-    return known.isRight;
+    this.#remember(digest, known.isCorrect);
+    return known.isCorrect;
   }
 
-  #remember(digest: string, isRight: boolean): void {
+  #remember(digest: string, isCorrect: boolean): void {
     this.#remembered.delete(digest);
-    makeRoom(this.#remembered, REMEMBERED_MAX);
-    this.#remembered.set(digest, { isRight, atMs: this.#clock.monotonicMs() });
+    evictIfFull(this.#remembered, REMEMBERED_MAX);
+    this.#remembered.set(digest, { isCorrect, atMs: this.#clock.monotonicMs() });
   }
 
   /** The cache key. It includes the stored hash, so it changes with the user's password. */
@@ -197,7 +197,7 @@ export class PasswordVerifier {
   }
 }
 
-function tell({ done }: Check, outcome: boolean | KvraftError): void {
+function complete({ done }: Check, outcome: boolean | KvraftError): void {
   for (const each of done) each(outcome);
 }
 
@@ -205,7 +205,7 @@ const overloaded = (reason: string): KvraftError =>
   new KvraftError('OVERLOADED', `${reason}: try again later, or use a token`, { retryable: true });
 
 /** Evicts the oldest entry if the map is full. */
-function makeRoom<T>(map: Map<string, T>, sizeMax: number): void {
+function evictIfFull<T>(map: Map<string, T>, sizeMax: number): void {
   const [oldest] = map.keys();
   if (map.size >= sizeMax && oldest !== undefined) map.delete(oldest);
 }

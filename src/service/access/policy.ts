@@ -53,7 +53,9 @@ export class Policy {
       return denial;
     }
     if ('isStep' in request && request.isStep) return null;
-    const tooMany = machine.quotas.isEmpty ? null : rates.refusal(countedBy(request, principal.rights));
+    const tooMany = machine.quotas.isEmpty
+      ? null
+      : rates.refusal(countedBy(request, principal.enforcedPermissions));
     if (tooMany === null) auditor?.record(principal, request, true);
     return tooMany;
   }
@@ -72,51 +74,55 @@ export class Policy {
         ? (switchDenial(principal, request.ops) ?? excessIn(request.ops))
         : null;
     }
-    const rights = principal.permissions;
-    if (rights === null) return authenticationRequired();
+    const permissions = principal.permissions;
+    if (permissions === null) return authenticationRequired();
     if (request.type === 'write')
-      return this.#writeDenial(principal, rights, request) ?? excessIn(request.ops);
-    const missing = missingFor(request, rights);
+      return this.#writeDenial(principal, permissions, request) ?? excessIn(request.ops);
+    const missing = missingFor(request, permissions);
     return missing === null ? null : denied(principal.user, missing);
   }
 
-  #writeDenial(principal: Principal, rights: Permissions, { ops, terms }: WriteRequest): KvraftError | null {
+  #writeDenial(
+    principal: Principal,
+    permissions: Permissions,
+    { ops, terms }: WriteRequest,
+  ): KvraftError | null {
     for (const [index, op] of ops.entries()) {
-      const missing = this.#missingFor(op, principal, rights);
+      const missing = this.#missingFor(op, principal, permissions);
       if (missing !== null) return denied(principal.user, missing, index);
     }
     const lock = terms?.fence?.lock;
-    return lock === undefined || rights.may('read', lock)
+    return lock === undefined || permissions.may('read', lock)
       ? null
       : denied(principal.user, onKey('read', lock));
   }
 
   /** Describes the action that the permissions do not allow, or returns null if the operation is allowed. */
-  #missingFor(op: Op, principal: Principal, rights: Permissions): string | null {
-    if (!isKeyOp(op)) return this.#allows(op, principal, rights) ? null : actionOf(op);
+  #missingFor(op: Op, principal: Principal, permissions: Permissions): string | null {
+    if (!isKeyOp(op)) return this.#allows(op, principal, permissions) ? null : actionOf(op);
     const { right } = rowOf(op);
-    if (!rights.may(right, op.key)) return onKey(right, op.key);
+    if (!permissions.may(right, op.key)) return onKey(right, op.key);
     // A range that was granted through the etcd API can be write-only.
     const returnsValue = readsBack(op) || op.op === 'increment';
-    return returnsValue && !rights.may('read', op.key) ? onKey('read', op.key) : null;
+    return returnsValue && !permissions.may('read', op.key) ? onKey('read', op.key) : null;
   }
 
-  #allows(op: StateOp, principal: Principal, rights: Permissions): boolean {
-    if (rights.mayAll('manage')) return true;
+  #allows(op: StateOp, principal: Principal, permissions: Permissions): boolean {
+    if (permissions.mayAll('manage')) return true;
     switch (op.op) {
       case 'flush':
         return false;
       case 'lease-grant':
       case 'lease-open':
-        return rights.mayAny('write');
+        return permissions.mayAny('write');
       case 'transaction':
         for (const { right, range } of op.transaction === null ? [] : touchedBy(op.transaction))
-          if (!rights.mayRange(right, range.start, range.end)) return false;
+          if (!permissions.mayRange(right, range.start, range.end)) return false;
         return true;
       case 'lease-keep-alive':
       case 'lease-revoke': {
         const owner = this.#setup.machine.lease(op.lease)?.owner ?? 0;
-        return rights.mayAny('write') && (owner === 0 || owner === principal.userId);
+        return permissions.mayAny('write') && (owner === 0 || owner === principal.userId);
       }
       case 'access': {
         // Users are allowed to change their own password.
@@ -128,18 +134,20 @@ export class Policy {
 }
 
 /** Describes the action that the permissions do not allow, or returns null if the request is allowed. */
-function missingFor(request: Exclude<AccessRequest, WriteRequest>, rights: Permissions): string | null {
+function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: Permissions): string | null {
   if (request.type === 'admin')
-    return rights.mayAll('manage') ? null : `run ${request.action}, which requires an administrator`;
+    return permissions.mayAll('manage') ? null : `run ${request.action}, which requires an administrator`;
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true))
-    return request.right === undefined || rights.mayAny(request.right) ? null : request.right;
+    return request.right === undefined || permissions.mayAny(request.right) ? null : request.right;
   const { right = 'read' } = request;
   if (request.type === 'keys') {
-    const key = request.keys.find((key) => !rights.may(right, key));
+    const key = request.keys.find((key) => !permissions.may(right, key));
     return key === undefined ? null : onKey(right, key);
   }
   const { start, end } = request.range;
-  return rights.mayRange(right, start, end) ? null : `${right} all keys from ${JSON.stringify(start)} on`;
+  return permissions.mayRange(right, start, end)
+    ? null
+    : `${right} all keys from ${JSON.stringify(start)} on`;
 }
 
 /** The limit of the store itself, which would make the whole batch malformed. Protocols apply the lower, configured limits as they parse. */
@@ -157,9 +165,9 @@ function keyTooLong(ops: readonly Op[]): KvraftError | null {
 /** Only a user who could disable authentication again is allowed to enable it. */
 function switchDenial(principal: Principal, ops: readonly Op[]): KvraftError | null {
   if (!ops.some(enablesAuthentication)) return null;
-  const rights = principal.permissions;
-  if (rights === null) return unauthenticated(ADMINISTRATOR_REQUIRED);
-  return rights.mayAll('manage') ? null : denied(principal.user, 'manage users');
+  const permissions = principal.permissions;
+  if (permissions === null) return unauthenticated(ADMINISTRATOR_REQUIRED);
+  return permissions.mayAll('manage') ? null : denied(principal.user, 'manage users');
 }
 
 /** Checked after permissions, because a change can be derived from a user or role that the principal is not allowed to see. */
@@ -177,12 +185,14 @@ const enablesAuthentication = (op: Op): boolean =>
 /** The keys and ranges of a request that each count as one request against rate quotas. */
 function* countedBy(
   request: AccessRequest,
-  rights: Permissions | null,
+  permissions: Permissions | null,
 ): Generator<string | readonly KeyRange[]> {
   if (request.type === 'keys') yield* request.keys;
   else if (request.type === 'range') {
     const { range, isPartial = false } = request;
-    yield onlyKeyOf(range) ?? (isPartial && rights !== null ? rights.partsOf('read', range) : [range]);
+    yield (
+      onlyKeyOf(range) ?? (isPartial && permissions !== null ? permissions.partsOf('read', range) : [range])
+    );
   } else if (request.type === 'write') {
     let written: ReadonlySet<string> | undefined;
     for (const op of request.ops) {

@@ -5,7 +5,7 @@ import type { AccessView } from '../../kv/access/access.ts';
 import {
   ALL_PERMISSIONS,
   NO_PERMISSIONS,
-  type Right,
+  type PermissionLevel,
   type Permissions,
 } from '../../kv/access/permissions.ts';
 import { SERVER } from '../../kv/commands.ts';
@@ -44,7 +44,7 @@ export class Principal {
    */
   #goesByCertificate = true;
   /** The permissions as of `#seenVersion` of the users and roles, or null if the client is not authenticated. */
-  #rights: Permissions | null = null;
+  #permissions: Permissions | null = null;
   #seenVersion = -1;
   #isCounted = false;
 
@@ -89,7 +89,7 @@ export class Principal {
   }
 
   /** The permissions to enforce, or null if authentication is disabled and everything is allowed. */
-  get rights(): Permissions | null {
+  get enforcedPermissions(): Permissions | null {
     return this.#host.access.isOn ? (this.#current() ?? NO_PERMISSIONS) : null;
   }
 
@@ -104,8 +104,8 @@ export class Principal {
   }
 
   /** For filtering the results of an admitted request. The policy decides whether to admit one. */
-  can(right: Right, key: string): boolean {
-    return this.rights?.may(right, key) !== false;
+  can(right: PermissionLevel, key: string): boolean {
+    return this.enforcedPermissions?.may(right, key) !== false;
   }
 
   get isCounted(): boolean {
@@ -129,12 +129,12 @@ export class Principal {
       const { certificate } = this.peer;
       if (this.#goesByCertificate && certificate !== null)
         this.#login = this.#host.byCertificate(certificate);
-      this.#rights = this.#rightsNow();
+      this.#permissions = this.#permissionsNow();
     }
-    return this.#rights;
+    return this.#permissions;
   }
 
-  #rightsNow(): Permissions | null {
+  #permissionsNow(): Permissions | null {
     const login = this.#login;
     if (login === null) return this.peer.isOwner === true ? ALL_PERMISSIONS : null;
     return this.#host.isValid(login) ? this.#host.access.permissionsOf(login.user) : null;

@@ -35,8 +35,8 @@ test('a range returns exactly the readable keys, in order', () => {
       for (let pages = 0; ; pages++) {
         assert(pages < 100, 'paging terminates');
         const query = { ...range, start, end, bytesMax: 1_000 };
-        const rights = new Permissions([{ read, write: [], manage: [], ranges }]);
-        const page = readableRange(rights, query, (part) => machine.range(part));
+        const permissions = new Permissions([{ read, write: [], manage: [], ranges }]);
+        const page = readableRange(permissions, query, (part) => machine.range(part));
         found.push(...page.entries.map(({ key }) => key));
         if (page.next === null) break;
         if (range.reverse) end = page.next;

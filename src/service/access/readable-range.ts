@@ -9,16 +9,16 @@ const PARTS_MAX = 256;
  * ranges are skipped without being scanned.
  */
 export function readableRange(
-  rights: Permissions | null,
+  permissions: Permissions | null,
   query: RangeQuery,
   read: (query: RangeQuery) => RangePage,
 ): RangePage {
-  if (rights === null || rights.mayAll('read')) return read(query);
+  if (permissions === null || permissions.mayAll('read')) return read(query);
   const { reverse = false, limit, bytesMax } = query;
   const entries: RangeEntry[] = [];
   let bytes = 0;
   let partsRead = 0;
-  const parts = rights.partsOf('read', query);
+  const parts = permissions.partsOf('read', query);
   for (const part of reverse ? parts.toReversed() : parts) {
     if (entries.length >= limit || bytes >= bytesMax || partsRead++ >= PARTS_MAX) {
       return { entries, next: reverse ? part.end : part.start };

@@ -20,7 +20,7 @@ export class ReadScope {
   readonly #principal: Principal;
   readonly #ranges: readonly KeyRange[];
   /** The permissions at the last successful check. */
-  #rights: Permissions | null | undefined = undefined;
+  #permissions: Permissions | null | undefined = undefined;
 
   /** Without `number`, the first successful check sets the scope. */
   constructor(principal: Principal, ranges: readonly KeyRange[], number = UNSET) {
@@ -34,23 +34,23 @@ export class ReadScope {
   }
 
   get allowsAny(): boolean {
-    return numberOf(this.#principal.rights, this.#ranges) !== NO_KEYS;
+    return numberOf(this.#principal.enforcedPermissions, this.#ranges) !== NO_KEYS;
   }
 
   /** The scope must not be set from the permissions that a lagging server knows. */
   get needsBarrier(): boolean {
-    return this.number === UNSET && this.#principal.rights !== null;
+    return this.number === UNSET && this.#principal.enforcedPermissions !== null;
   }
 
   /** Checks the current permissions against the scope. Returns null if the watch can continue. */
   refusal(): KvraftError | null {
-    const { isAuthenticated, rights, user } = this.#principal;
+    const { isAuthenticated, enforcedPermissions: permissions, user } = this.#principal;
     if (!isAuthenticated) return unauthenticated('the credentials of this watch are no longer valid');
-    if (rights === this.#rights) return null;
-    const number = numberOf(rights, this.#ranges);
+    if (permissions === this.#permissions) return null;
+    const number = numberOf(permissions, this.#ranges);
     if (number !== NO_KEYS && (this.number === UNSET || this.number === number)) {
       this.number = number;
-      this.#rights = rights;
+      this.#permissions = permissions;
       return null;
     }
     const keys = `keys with the prefix ${this.#ranges.map(({ start }) => JSON.stringify(start)).join(' or ')}`;
@@ -64,14 +64,14 @@ export class ReadScope {
 
   /** True if the key is readable, as of the last successful check. */
   has(key: string): boolean {
-    return this.isWhole || this.#rights?.may('read', key) !== false;
+    return this.isWhole || this.#permissions?.may('read', key) !== false;
   }
 }
 
-function numberOf(rights: Permissions | null, ranges: readonly KeyRange[]): number {
-  if (rights === null || ranges.every(({ start, end }) => rights.mayRange('read', start, end)))
+function numberOf(permissions: Permissions | null, ranges: readonly KeyRange[]): number {
+  if (permissions === null || ranges.every(({ start, end }) => permissions.mayRange('read', start, end)))
     return ALL_KEYS;
-  const parts = ranges.flatMap((range) => rights.partsOf('read', range));
+  const parts = ranges.flatMap((range) => permissions.partsOf('read', range));
   if (parts.length === 0) return NO_KEYS;
   return SOME_KEYS + createHash('sha256').update(JSON.stringify(parts)).digest().readUIntBE(0, 6);
 }

@@ -230,7 +230,7 @@ test('a denied request is audited and hashes no password', async (t) => {
     );
   }
   assert.equal(store.passwordHashes, 0);
-  assert.equal(store.witnessed.filter((line) => line.includes('may not set-user')).length, 4);
+  assert.equal(store.audited.filter((line) => line.includes('may not set-user')).length, 4);
   await client.ask(AUTH, 'UserChangePassword', { name: 'app', password: 'own' }, { token });
   assert.equal(store.passwordHashes, 1);
   await logIn('own');

@@ -82,7 +82,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
   }
   const readAuthenticated = (call: Asked, answer: () => void): void =>
     read(backend, call, () => ifAllowed(backend, AUTHENTICATED, call, answer));
-  const nobody = (): boolean => false;
+  const adminOnly = (): boolean => false;
 
   /** True if some administrator has a password or a token. */
   const canManagerLogIn = (): boolean =>
@@ -190,7 +190,9 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     },
 
     UserList(_request, call) {
-      show(call, nobody, () => call.answer({ header: header(), users: [...access.users.keys()].toSorted() }));
+      show(call, adminOnly, () =>
+        call.answer({ header: header(), users: [...access.users.keys()].toSorted() }),
+      );
     },
 
     UserDelete({ name }, call) {
@@ -264,7 +266,9 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
     },
 
     RoleList(_request, call) {
-      show(call, nobody, () => call.answer({ header: header(), roles: [...access.roles.keys()].toSorted() }));
+      show(call, adminOnly, () =>
+        call.answer({ header: header(), roles: [...access.roles.keys()].toSorted() }),
+      );
     },
 
     RoleDelete({ role }, call) {

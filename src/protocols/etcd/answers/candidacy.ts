@@ -30,7 +30,7 @@ export interface Candidate {
 }
 
 /** The key that represents a candidate under the name. */
-export interface Standing {
+export interface CandidateKey {
   readonly key: string;
   readonly lease: bigint;
   /** The revision that created the key. */
@@ -65,7 +65,7 @@ export class Candidacy {
   /**
    * Calls back when the candidate is first in line. If the call is abandoned before that, the candidate is withdrawn.
    */
-  enter(candidate: Candidate, call: Waiting, done: (standing: Standing) => void): void {
+  enter(candidate: Candidate, call: Waiting, done: (candidateKey: CandidateKey) => void): void {
     if (candidate.lease !== 0n) return this.#enter(candidate, call, done);
     const op = { op: 'lease-grant', ttlMs: OWN_LEASE_MS } as const;
     write(this.#backend, op, call, (result) => {
@@ -76,7 +76,7 @@ export class Candidacy {
 
   /** Changes the value of a candidate's key. Calls back with false if the key was deleted or recreated. */
   proclaim(
-    { key, lease, revision }: Standing,
+    { key, lease, revision }: CandidateKey,
     value: Uint8Array,
     call: Asked,
     done: (isDone: boolean) => void,
@@ -86,7 +86,7 @@ export class Candidacy {
   }
 
   /** Withdraws a candidate, if it still exists, and calls back. */
-  resign({ key, revision }: Omit<Standing, 'lease'>, call: Asked, done: () => void): void {
+  resign({ key, revision }: Omit<CandidateKey, 'lease'>, call: Asked, done: () => void): void {
     const removal = filled(DeleteRangeRequest, { key: bytesOf(key) });
     this.#ifSame(key, revision, { request_delete_range: removal }, call, done);
   }
@@ -105,7 +105,7 @@ export class Candidacy {
     return () => undefined;
   }
 
-  #enter({ name, lease, value }: Candidate, call: Waiting, done: (standing: Standing) => void): void {
+  #enter({ name, lease, value }: Candidate, call: Waiting, done: (candidateKey: CandidateKey) => void): void {
     const key = `${name}/${lease.toString(16)}`;
     const own = { key: bytesOf(key) };
     const request = {
@@ -118,21 +118,26 @@ export class Candidacy {
         return this.#wait(name, { key, lease, revision: header?.revision ?? 0 }, call, done);
       // The candidate's key exists from an earlier call.
       const [known] = responses[0]?.response_range?.kvs ?? [];
-      const standing = { key, lease, revision: known?.create_revision ?? 0 };
-      if (textOf(known?.value ?? value) === textOf(value)) this.#wait(name, standing, call, done);
-      else this.proclaim(standing, value, call, () => this.#wait(name, standing, call, done));
+      const candidateKey = { key, lease, revision: known?.create_revision ?? 0 };
+      if (textOf(known?.value ?? value) === textOf(value)) this.#wait(name, candidateKey, call, done);
+      else this.proclaim(candidateKey, value, call, () => this.#wait(name, candidateKey, call, done));
     };
     this.#kv.Txn(request, within<TxnResponse>(this.#backend, call, take));
   }
 
-  #wait(name: string, standing: Standing, call: Waiting, done: (standing: Standing) => void): void {
+  #wait(
+    name: string,
+    candidateKey: CandidateKey,
+    call: Waiting,
+    done: (candidateKey: CandidateKey) => void,
+  ): void {
     let isOver = false;
     let stopWaiting = (): void => undefined;
     const { principal, deadlineMs } = call;
     const leave = (): void => {
       isOver = true;
       stopWaiting();
-      this.resign(standing, { principal, deadlineMs, fail: () => undefined }, () => undefined);
+      this.resign(candidateKey, { principal, deadlineMs, fail: () => undefined }, () => undefined);
     };
     call.onAbandoned = leave;
     const asked: Asked = {
@@ -143,8 +148,8 @@ export class Candidacy {
       },
     };
     const order = { sort_target: 'CREATE', sort_order: 'DESCEND', limit: 1, serializable: true } as const;
-    const before = { ...below(name), ...order, max_create_revision: standing.revision - 1 };
-    const own = { key: bytesOf(standing.key), serializable: true };
+    const before = { ...below(name), ...order, max_create_revision: candidateKey.revision - 1 };
+    const own = { key: bytesOf(candidateKey.key), serializable: true };
     const look = (): void => {
       const { version } = this.#backend.service.store;
       this.#range(before, asked, (last) => {
@@ -157,7 +162,7 @@ export class Candidacy {
       if (isOver) return;
       isOver = true;
       call.onAbandoned = () => undefined;
-      if (own?.create_revision === standing.revision) done(standing);
+      if (own?.create_revision === candidateKey.revision) done(candidateKey);
       else call.fail(new EtcdError('unknown', 'mutex: session is expired'));
     };
     look();

@@ -6,11 +6,11 @@ import { EtcdError } from '../etcd-error.ts';
 import { textOf } from '../kv/key-ranges.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { LeaderKey } from '../wire/messages/coordination.ts';
-import type { Candidacy, Kv, Standing } from './candidacy.ts';
+import type { Candidacy, Kv, CandidateKey } from './candidacy.ts';
 
 const noLeaderKey = (): EtcdError => new EtcdError('unknown', '"leader" field must be provided');
 
-const standingOf = ({ key, lease, rev }: ValueOf<typeof LeaderKey>): Standing => ({
+const candidateKeyOf = ({ key, lease, rev }: ValueOf<typeof LeaderKey>): CandidateKey => ({
   ...{ key: textOf(key), lease, revision: rev },
 });
 
@@ -28,7 +28,7 @@ export function electionAnswers(
 
     Proclaim({ leader, value }, call) {
       if (leader === undefined) return call.fail(noLeaderKey());
-      candidacy.proclaim(standingOf(leader), value, call, (isDone) => {
+      candidacy.proclaim(candidateKeyOf(leader), value, call, (isDone) => {
         if (isDone) call.answer({ header: header() });
         else call.fail(new EtcdError('unknown', 'election: not leader'));
       });
@@ -43,7 +43,7 @@ export function electionAnswers(
 
     Resign({ leader }, call) {
       if (leader === undefined) return call.fail(noLeaderKey());
-      candidacy.resign(standingOf(leader), call, () => call.answer({ header: header() }));
+      candidacy.resign(candidateKeyOf(leader), call, () => call.answer({ header: header() }));
     },
 
     /** Streams the current leader and its value. Intermediate changes between two responses are skipped. */

@@ -24,7 +24,7 @@ import { attempt, failure, ifAllowed, read, write, type Asked } from './calling.
 export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.KV'>> {
   const { service, header, clock } = backend;
   const { store } = service;
-  const tell = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, store);
+  const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, store);
 
   const carryOut = (op: WriteOp, call: Asked, done: (result: WriteResult) => void): void =>
     write(backend, op, call, (result) => {
@@ -124,7 +124,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
       const answer = (view: ReadView): void => {
         const own = header();
         readRange(view, selection, revision, call, ({ found, isMore, count }) =>
-          call.answer({ header: own, kvs: found.map(tell), more: isMore, count }),
+          call.answer({ header: own, kvs: found.map(toKeyValue), more: isMore, count }),
         );
       };
       read(backend, call, (view) => call.whenCapacity(() => attempt(call, () => answer(view))), serializable);
@@ -145,7 +145,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
         transact({ conditions: [], ifHeld: [put], otherwise: [] }, call, ({ results: [result] }, version) => {
           const previous = result?.step === 'put' ? result.previous : null;
           const own = header(revisionOf(version));
-          call.answer(previous === null ? { header: own } : { header: own, prev_kv: tell(previous) });
+          call.answer(previous === null ? { header: own } : { header: own, prev_kv: toKeyValue(previous) });
         });
       },
     ),
@@ -165,7 +165,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
       transact({ conditions: [], ifHeld: [step], otherwise: [] }, call, ({ results: [result] }, version) => {
         if (result?.step !== 'delete') return;
         const { deleted, previous } = result;
-        call.answer({ header: header(revisionOf(version)), deleted, prev_kvs: previous.map(tell) });
+        call.answer({ header: header(revisionOf(version)), deleted, prev_kvs: previous.map(toKeyValue) });
       });
     }),
 

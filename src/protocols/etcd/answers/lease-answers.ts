@@ -67,12 +67,12 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
     },
 
     LeaseKeepAlive(stream) {
-      let underWay = 0;
+      let inProgress = 0;
       let isEnding = false;
       const deadlineMs = (): number => backend.clock.monotonicMs() + backend.requestTimeoutMs;
       return {
         received({ ID }) {
-          underWay++;
+          inProgress++;
           const { principal } = stream;
           const call = { principal, deadlineMs: deadlineMs(), fail: stream.fail.bind(stream) };
           let ttlMs = 0;
@@ -84,18 +84,18 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
             },
             call,
             (status) => {
-              underWay--;
+              inProgress--;
               // A TTL of 0 means that the lease does not exist. Report the TTL read earlier, in case the
               // lease was revoked after this renewal.
               const TTL = status === 'ok' ? Math.ceil(ttlMs / MS_PER_S) : 0;
               stream.send({ header: header(), ID, TTL });
-              if (isEnding && underWay === 0) stream.end();
+              if (isEnding && inProgress === 0) stream.end();
             },
           );
         },
         ended() {
           isEnding = true;
-          if (underWay === 0) stream.end();
+          if (inProgress === 0) stream.end();
         },
         abandoned() {
           // Renewals that were already received still execute.

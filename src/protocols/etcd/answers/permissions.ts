@@ -7,7 +7,7 @@ import type { Permission as PermissionMessage } from '../wire/messages/auth.ts';
 
 export type Permission = ValueOf<typeof PermissionMessage>;
 
-const rights = { READ: 'read', WRITE: 'write', READWRITE: 'both' } as const;
+const levels = { READ: 'read', WRITE: 'write', READWRITE: 'both' } as const;
 const permTypes = { read: 'READ', write: 'WRITE', both: 'READWRITE' } as const;
 
 /** The `range_end` that means all keys from `key` on. */
@@ -36,7 +36,7 @@ export const permissionsOf = (grants: Grants): Permission[] =>
 export const withPermission = (grants: Grants, { permType, key, range_end }: Permission): Grants =>
   grantsOf([
     ...othersThan(keysOf(key, range_end), grants),
-    { right: rights[permType], ...keysOf(key, range_end) },
+    { right: levels[permType], ...keysOf(key, range_end) },
   ]);
 
 /** Removes the permission on exactly this range. Returns null if there is none. */

@@ -23,7 +23,7 @@ test('ranges and election leaders are audited', async (t) => {
   await client.ask(KV, 'Range', { key: bytesOf('app/'), range_end: bytesOf('app0') }, app);
   await client.ask('v3electionpb.Election', 'Leader', { name: bytesOf('app') }, app);
   await assert.rejects(client.ask(KV, 'Range', { key: bytesOf('secret') }, app), /permission denied/);
-  assert.deepEqual(store.witnessed, [
+  assert.deepEqual(store.audited, [
     'app did get app/k',
     'app did range app/',
     'app did range app/',
@@ -57,7 +57,7 @@ test('only an administrator can compact, and both outcomes are audited', async (
   await assert.rejects(client.ask(KV, 'Compact', { revision: 4 }, app), /permission denied/);
   assert.equal(store.machine.oldestVersion, oldestVersion);
   await client.ask(KV, 'Compact', { revision: 4 }, ada);
-  assert.deepEqual(store.witnessed, ['app may not compact', 'ada did compact 3']);
+  assert.deepEqual(store.audited, ['app may not compact', 'ada did compact 3']);
 });
 
 test('a lock fails if the cluster has no capacity for its lease', async (t) => {

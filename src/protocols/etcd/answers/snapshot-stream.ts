@@ -24,7 +24,7 @@ export class SnapshotStream implements Receiver<unknown> {
   #bytes = 0;
   #hasBegun = false;
   #isOver = false;
-  #goOn: () => void = () => undefined;
+  #proceed: () => void = () => undefined;
 
   constructor(backend: EtcdBackend, stream: Stream<ValueOf<typeof SnapshotResponse>>) {
     this.#backend = backend;
@@ -52,11 +52,11 @@ export class SnapshotStream implements Receiver<unknown> {
 
   abandoned(): void {
     this.#isOver = true;
-    this.#goOn();
+    this.#proceed();
   }
 
   onCapacity(): void {
-    this.#goOn();
+    this.#proceed();
   }
 
   async #send(backup: StateBackup | KvraftError): Promise<void> {
@@ -105,6 +105,6 @@ export class SnapshotStream implements Receiver<unknown> {
     if (this.#isOver) return Promise.resolve();
     this.#stream.send({ blob: bytes });
     if (this.#stream.hasCapacity) return Promise.resolve();
-    return new Promise((resolve) => (this.#goOn = resolve));
+    return new Promise((resolve) => (this.#proceed = resolve));
   }
 }

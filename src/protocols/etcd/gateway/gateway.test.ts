@@ -15,7 +15,7 @@ import { silentLogger } from '../../../base/logger.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { GuardedStore } from '../../../service/access/guarded-store.test-support.ts';
 import { Admission } from '../../../listeners/admission.ts';
-import { TlsEntrance } from '../../../listeners/tls-acceptor.ts';
+import { TlsAcceptor } from '../../../listeners/tls-acceptor.ts';
 import { Authority } from '../../../tls/authority.test-support.ts';
 import { openTls } from '../../../tls/open-tls.ts';
 import { bothWays, threadsOfTest } from '../../../listeners/threads/both-ways.test-support.ts';
@@ -81,11 +81,11 @@ async function open(t: TestContext, store = openStore()) {
   const counts = new GrpcCounts();
   const common = { clock: nodeClock, logger: silentLogger, admission };
   const tls = way.withTls ? await keys : null;
-  const entrance = tls && new TlsEntrance({ ...common, tls, wantsCertificate: false });
+  const acceptor = tls && new TlsAcceptor({ ...common, tls, wantsCertificate: false });
   const listener = etcdListener({
     ...{ ...common, backend: backendOf(store), port: 0, host: '127.0.0.1', counts },
-    tls: entrance,
-    threads: threadsOfTest(nodeClock, tls, entrance),
+    tls: acceptor,
+    threads: threadsOfTest(nodeClock, tls, acceptor),
     pages: new Map([
       ['/page', { needsName: true, answer: (reply) => answerJson(reply, 200, { is: 'here' }) }],
     ]),

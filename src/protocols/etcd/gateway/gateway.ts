@@ -3,7 +3,7 @@ import type { HttpHead } from '../../../listeners/http1/http1-request.ts';
 import { isFromOtherSite } from '../../http/http-credentials.ts';
 import type { HttpHosts } from '../../http/http-hosts.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
-import { nobody, type StreamReceiver } from '../http2/http2-stream.ts';
+import { discardBody, type StreamReceiver } from '../http2/http2-stream.ts';
 import type { CallHost } from '../served-call.ts';
 import { services, type Method } from '../wire/services.ts';
 import { answerJson, type HttpReply } from './http-reply.ts';
@@ -47,7 +47,7 @@ export class Gateway {
       (headers.origin !== undefined && !hosts.has(name))
     ) {
       answerJson(reply, 403, { error: 'cross-site requests are not allowed', code: 7 });
-      return nobody;
+      return discardBody;
     }
     const [path = '', query = ''] = url.split('?', 2);
     const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
@@ -62,7 +62,7 @@ export class Gateway {
             page.answer(reply, new URLSearchParams(query), principal instanceof Error ? null : principal);
           else answerJson(reply, 401, { error: refusal.message, code: 16 });
         });
-      return nobody;
+      return discardBody;
     }
     const found = this.#methods.get(path);
     if (found === undefined) answerFault(reply, 404, 5, 'Not Found');
@@ -72,7 +72,7 @@ export class Gateway {
       host.identify(authorization, deadlineMs, (principal) => call.begin(principal));
       return call;
     }
-    return nobody;
+    return discardBody;
   }
 }
 

@@ -15,7 +15,7 @@ export class Http1Exchange implements HttpReply, CallHost {
   #heldBytes = 0;
   #waitForCapacity: (() => void)[] = [];
   /** True if `hasCapacity` returned false, so the call must be notified when capacity returns. */
-  #lackedRoom = false;
+  #lackedCapacity = false;
 
   constructor(request: Http1Request, principals: EtcdPrincipals) {
     this.#request = request;
@@ -55,7 +55,7 @@ export class Http1Exchange implements HttpReply, CallHost {
 
   get hasCapacity(): boolean {
     const hasCapacity = this.#request.unsentBytes < FULL_BYTES;
-    this.#lackedRoom ||= !hasCapacity;
+    this.#lackedCapacity ||= !hasCapacity;
     return hasCapacity;
   }
 
@@ -107,8 +107,8 @@ export class Http1Exchange implements HttpReply, CallHost {
 
   #sent(call: ServedCall): void {
     this.#regulate();
-    if (!this.#lackedRoom || !this.hasCapacity) return;
-    this.#lackedRoom = false;
+    if (!this.#lackedCapacity || !this.hasCapacity) return;
+    this.#lackedCapacity = false;
     for (const callback of this.#waitForCapacity.splice(0)) callback();
     call.onCapacity();
   }

@@ -12,7 +12,7 @@ import { EtcdPrincipals } from '../etcd-principals.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import { Http2Reply } from '../gateway/http2-reply.ts';
 import { Http2Session, type Http2Host } from '../http2/http2-session.ts';
-import { nobody, type Http2Stream, type StreamReceiver } from '../http2/http2-stream.ts';
+import { discardBody, type Http2Stream, type StreamReceiver } from '../http2/http2-stream.ts';
 import type { CallHost, ServedCall } from '../served-call.ts';
 import { parseTimeout } from '../wire/grpc-messages.ts';
 import { encodeFields } from '../wire/hpack.ts';
@@ -64,7 +64,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
   #sendIsDue = false;
   #waitForCapacity: (() => void)[] = [];
   /** True if `hasCapacity` returned false, so calls must be notified when capacity returns. */
-  #lackedRoom = false;
+  #lackedCapacity = false;
 
   constructor(setup: GrpcConnectionSetup, stream: ConnectionStream) {
     this.#setup = setup;
@@ -139,13 +139,13 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
       const headers = { ...Object.fromEntries(fields), ...(host !== undefined && { host }) };
       return gateway.open({ method, url, headers }, new Http2Reply(stream, method), this);
     }
-    const patienceMs = Math.min(parseTimeout(fields.get('grpc-timeout')) ?? Infinity, requestTimeoutMs);
+    const timeoutMs = Math.min(parseTimeout(fields.get('grpc-timeout')) ?? Infinity, requestTimeoutMs);
     const method = methods.get(url);
     if (method === undefined) {
       stream.endWith(UNKNOWN);
-      return nobody;
+      return discardBody;
     }
-    const call = new GrpcCall(method, stream, this, clock.monotonicMs() + patienceMs);
+    const call = new GrpcCall(method, stream, this, clock.monotonicMs() + timeoutMs);
     this.identify(fields.get('token') ?? fields.get('authorization'), call.deadlineMs, (principal) =>
       call.begin(principal),
     );
@@ -162,7 +162,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
 
   get hasCapacity(): boolean {
     const hasCapacity = this.#flow.hasCapacity(this.#session.output.length + this.#session.blockedBytes);
-    this.#lackedRoom ||= !hasCapacity;
+    this.#lackedCapacity ||= !hasCapacity;
     return hasCapacity;
   }
 
@@ -220,16 +220,16 @@ export class GrpcConnection implements ClientConnection, Http2Host, CallHost {
     const { output } = this.#session;
     if (output.length > 0 && !this.#flow.isGone) {
       this.#setup.counts.sentBytes += output.length;
-      for (const piece of output.take()) this.#stream.write(piece);
+      for (const part of output.take()) this.#stream.write(part);
     }
     if (this.#awaitedBytes > AWAITED_BYTES_MAX) this.#stream.destroy();
-    if (this.#lackedRoom && this.hasCapacity) this.#tellOfRoom();
+    if (this.#lackedCapacity && this.hasCapacity) this.#notifyCapacity();
     this.#count();
     if (!this.#isOpen && this.#session.openStreams === 0 && !this.#sendIsDue) this.#flow.end();
   }
 
-  #tellOfRoom(): void {
-    this.#lackedRoom = false;
+  #notifyCapacity(): void {
+    this.#lackedCapacity = false;
     const waiting = this.#waitForCapacity;
     this.#waitForCapacity = [];
     for (const callback of waiting) callback();

@@ -18,7 +18,7 @@ import {
   type Frame,
 } from '../wire/http2-frames.ts';
 import { Http2Session } from './http2-session.ts';
-import { nobody, type Http2Stream } from './http2-stream.ts';
+import { discardBody, type Http2Stream } from './http2-stream.ts';
 
 const fieldsOf = (path: string): Buffer =>
   encodeFields({ ':method': 'POST', ':scheme': 'http', ':path': path, 'content-type': 'application/grpc' });
@@ -96,7 +96,7 @@ test('a response of any size arrives in full at a client that sends only window 
       let answered: Http2Stream | undefined;
       let hasOutput = false;
       const host = {
-        open: (stream: Http2Stream) => ((answered = stream), nobody),
+        open: (stream: Http2Stream) => ((answered = stream), discardBody),
         hasOutput: () => (hasOutput = true),
       };
       const session = new Http2Session(host, new ManualClock());

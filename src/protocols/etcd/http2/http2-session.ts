@@ -122,7 +122,7 @@ export class Http2Session implements StreamHost {
     this.#reader.push(chunk);
     try {
       for (let frame = this.#reader.next(); frame !== null; frame = this.#reader.next()) this.#onFrame(frame);
-      if (this.#hasMoreWindow) this.#goOn();
+      if (this.#hasMoreWindow) this.#proceed();
       if (this.#blockedMessages > BLOCKED_MESSAGES_MAX)
         throw new Http2Error(errorCode.calmDown, 'too many responses are unread');
     } catch (error) {
@@ -135,7 +135,7 @@ export class Http2Session implements StreamHost {
   close(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
-    this.#sayGoodbye(errorCode.none, '');
+    this.#sendGoAway(errorCode.none, '');
   }
 
   /** Called when the connection has closed. */
@@ -219,7 +219,7 @@ export class Http2Session implements StreamHost {
       case frameType.settings:
         return this.#onSettings(frame);
       case frameType.ping:
-        this.#bringsNothing();
+        this.#countIdleFrame();
         if (payload.length !== 8) throw new Http2Error(errorCode.frameSize, 'a PING frame must have 8 bytes');
         if ((frame.flags & frameFlag.ack) === 0) this.output.frame(frameType.ping, frameFlag.ack, 0, payload);
         return;
@@ -229,11 +229,11 @@ export class Http2Session implements StreamHost {
         throw new Http2Error(errorCode.protocol, 'a client must not send PUSH_PROMISE');
       default:
         // PRIORITY, GOAWAY and unknown frame types are ignored.
-        this.#bringsNothing();
+        this.#countIdleFrame();
     }
   }
 
-  #bringsNothing(): void {
+  #countIdleFrame(): void {
     if (!this.#idleFrames.take()) throw new Http2Error(errorCode.calmDown, 'too many frames without effect');
   }
 
@@ -242,7 +242,7 @@ export class Http2Session implements StreamHost {
   }
 
   #onReset(stream: Http2Stream | null): void {
-    if (stream === null) return this.#bringsNothing();
+    if (stream === null) return this.#countIdleFrame();
     this.#countReset();
     stream.hasEnded = true;
     stream.abandon();
@@ -273,14 +273,14 @@ export class Http2Session implements StreamHost {
       stream.receivedBytes = 0;
     }
     if (content.length > 0) stream.receiver?.received(content);
-    else if (!isEnd) this.#bringsNothing();
+    else if (!isEnd) this.#countIdleFrame();
     if (isEnd) this.#end(stream);
   }
 
   /** A frame on a closed stream. */
   #onLateFrame(): void {
     if (this.#lateFramesAllowed > 0) this.#lateFramesAllowed--;
-    else this.#bringsNothing();
+    else this.#countIdleFrame();
   }
 
   #end(stream: Http2Stream): void {
@@ -315,13 +315,13 @@ export class Http2Session implements StreamHost {
       const stream = this.#known(id);
       if (stream?.hasEnded === true)
         throw new Http2Error(errorCode.streamClosed, 'headers after the end of a stream');
-      return stream !== null && isEnd ? this.#end(stream) : this.#bringsNothing();
+      return stream !== null && isEnd ? this.#end(stream) : this.#countIdleFrame();
     }
     if (id % 2 === 0) throw new Http2Error(errorCode.protocol, 'a client must use odd stream ids');
     this.#lastStream = id;
     const stream = new Http2Stream(id, this);
     if (this.#isClosing || this.#streams.size >= STREAMS_MAX) {
-      this.#bringsNothing();
+      this.#countIdleFrame();
       this.reset(stream, errorCode.refusedStream);
       return;
     }
@@ -333,7 +333,7 @@ export class Http2Session implements StreamHost {
   }
 
   #onSettings({ flags, payload }: Frame): void {
-    this.#bringsNothing();
+    this.#countIdleFrame();
     if ((flags & frameFlag.ack) !== 0) return;
     if (payload.length % SETTING_BYTES !== 0)
       throw new Http2Error(errorCode.frameSize, `each setting must have ${SETTING_BYTES} bytes`);
@@ -360,7 +360,7 @@ export class Http2Session implements StreamHost {
     if (payload.length !== 4)
       throw new Http2Error(errorCode.frameSize, 'a WINDOW_UPDATE frame must have 4 bytes');
     const more = payload.readUInt32BE(0) & WINDOW_MAX;
-    if (more === 0) return this.#bringsNothing();
+    if (more === 0) return this.#countIdleFrame();
     if (id === 0) {
       this.#window += more;
       if (this.#window > WINDOW_MAX) throw new Http2Error(errorCode.flowControl, 'the window is too large');
@@ -370,27 +370,27 @@ export class Http2Session implements StreamHost {
     const stream = this.#known(id);
     if (stream === null) return this.#onLateFrame();
     stream.credit += more;
-    if (this.#streamWindow + stream.credit <= WINDOW_MAX) return stream.goOn();
+    if (this.#streamWindow + stream.credit <= WINDOW_MAX) return stream.proceed();
     this.#countReset();
     stream.reset(errorCode.flowControl);
   }
 
-  #goOn(): void {
+  #proceed(): void {
     this.#hasMoreWindow = false;
     if (this.#blockedBytes === 0) return;
     for (const stream of this.#streams.values()) {
       if (this.#window <= 0) return;
-      if (stream.blockedBytes > 0) stream.goOn();
+      if (stream.blockedBytes > 0) stream.proceed();
     }
   }
 
   #fail(code: number, message: string): void {
     this.#hasFailed = true;
-    this.#sayGoodbye(code, message);
+    this.#sendGoAway(code, message);
     this.abandon();
   }
 
-  #sayGoodbye(code: number, message: string): void {
+  #sendGoAway(code: number, message: string): void {
     this.output.frame(frameType.goAway, 0, 0, uint32(this.#lastStream), uint32(code), Buffer.from(message));
     this.#host.hasOutput();
   }

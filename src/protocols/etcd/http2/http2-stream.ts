@@ -13,7 +13,7 @@ export interface StreamReceiver {
 }
 
 /** A receiver that discards the body. */
-export const nobody: StreamReceiver = {
+export const discardBody: StreamReceiver = {
   received: () => undefined,
   ended: () => undefined,
   abandoned: () => undefined,
@@ -100,7 +100,7 @@ export class Http2Stream {
   }
 
   /** Sends blocked data after a window has grown. */
-  goOn(): void {
+  proceed(): void {
     const before = this.#blockedBytes;
     const blocked = this.#blocked;
     if (blocked === null) return;

@@ -173,7 +173,7 @@ export const txnResponse = (
 function responseOf(asked: RequestOp, result: StepResult, context: TxnContext): Draft<ResponseOp> {
   const { version, names, earlier } = context;
   const header = { revision: revisionOf(version) };
-  const tell = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, names);
+  const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, names);
   switch (result.step) {
     case 'get': {
       const {
@@ -181,13 +181,13 @@ function responseOf(asked: RequestOp, result: StepResult, context: TxnContext): 
         isMore: more,
         count,
       } = (asked.request_range && earlier.get(asked.request_range)) ?? result;
-      return { response_range: { header, kvs: found.map(tell), more, count } };
+      return { response_range: { header, kvs: found.map(toKeyValue), more, count } };
     }
     case 'put':
-      return { response_put: { header, ...(result.previous && { prev_kv: tell(result.previous) }) } };
+      return { response_put: { header, ...(result.previous && { prev_kv: toKeyValue(result.previous) }) } };
     case 'delete': {
       const { deleted, previous } = result;
-      return { response_delete_range: { header, deleted, prev_kvs: previous.map(tell) } };
+      return { response_delete_range: { header, deleted, prev_kvs: previous.map(toKeyValue) } };
     }
     case 'transaction':
       return {

@@ -111,13 +111,16 @@ test('progress is reported only after all earlier events', async (t) => {
     await Promise.all(writes);
   }
   const all = await watch.until((all) => all.filter(({ watch_id: id }) => id === -1).length >= 20);
-  let told = 0;
+  let reported = 0;
   for (const { watch_id: id, header, events } of all) {
     for (const { kv } of events)
-      assert.ok((kv?.mod_revision ?? 0) > told, 'no event follows a progress notification that covers it');
-    if (id === -1) told = header?.revision ?? 0;
+      assert.ok(
+        (kv?.mod_revision ?? 0) > reported,
+        'no event follows a progress notification that covers it',
+      );
+    if (id === -1) reported = header?.revision ?? 0;
   }
-  assert.ok(told > 1);
+  assert.ok(reported > 1);
 });
 
 test('a flush is reported as a delete of each key', async (t) => {
@@ -184,7 +187,7 @@ test('a watch is audited once, and so is the loss of its permission', async (t) 
   const all = await watch.until((all) => all.some(({ canceled }) => canceled));
   assert.equal(all.at(-1)?.cancel_reason, 'etcdserver: permission denied');
   assert.deepEqual(
-    store.witnessed.filter((line) => line.includes(' watch ')),
+    store.audited.filter((line) => line.includes(' watch ')),
     ['nobody did watch a', 'nobody may not watch a'],
   );
 });

@@ -118,21 +118,21 @@ const COPIED_BYTES_MAX = 16 * 1024;
 
 /** Batches the frames of one event-loop iteration. */
 export class FrameWriter {
-  #pieces: Buffer[] = [];
+  #chunks: Buffer[] = [];
   #bytes = nothing;
   #length = 0;
-  #pieceBytes = 0;
+  #chunkBytes = 0;
 
   /** The number of bytes that wait for `take`. */
   get length(): number {
-    return this.#pieceBytes + this.#length;
+    return this.#chunkBytes + this.#length;
   }
 
   /** Appends a frame whose payload is the concatenation of `parts`. They must not be modified until they are sent. */
   frame(type: number, flags: number, stream: number, ...parts: readonly Buffer[]): void {
     let length = 0;
     for (const part of parts) length += part.length;
-    this.#makeRoom(FRAME_HEADER_BYTES);
+    this.#evictIfFull(FRAME_HEADER_BYTES);
     const bytes = this.#bytes;
     let at = this.#length;
     bytes[at++] = length >>> 16;
@@ -147,33 +147,33 @@ export class FrameWriter {
   /** Returns all buffered output, which the caller then owns. */
   take(): readonly Buffer[] {
     this.#cut();
-    const pieces = this.#pieces;
-    this.#pieces = [];
-    this.#pieceBytes = 0;
-    return pieces;
+    const chunks = this.#chunks;
+    this.#chunks = [];
+    this.#chunkBytes = 0;
+    return chunks;
   }
 
   #put(part: Buffer): void {
     if (part.length > COPIED_BYTES_MAX) {
       this.#cut();
-      this.#pieces.push(part);
-      this.#pieceBytes += part.length;
+      this.#chunks.push(part);
+      this.#chunkBytes += part.length;
       return;
     }
-    this.#makeRoom(part.length);
+    this.#evictIfFull(part.length);
     this.#bytes.set(part, this.#length);
     this.#length += part.length;
   }
 
   #cut(): void {
     if (this.#length === 0) return;
-    this.#pieces.push(this.#bytes.subarray(0, this.#length));
-    this.#pieceBytes += this.#length;
+    this.#chunks.push(this.#bytes.subarray(0, this.#length));
+    this.#chunkBytes += this.#length;
     this.#bytes = nothing;
     this.#length = 0;
   }
 
-  #makeRoom(bytes: number): void {
+  #evictIfFull(bytes: number): void {
     const needed = this.#length + bytes;
     if (needed <= this.#bytes.length) return;
     const longer = Buffer.allocUnsafe(Math.max(needed, this.#length * 2, FIRST_BYTES));

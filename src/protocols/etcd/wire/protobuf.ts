@@ -33,7 +33,7 @@ class Writer {
   #at = FIRST_BYTES;
 
   written(bytesInFront: number): Buffer {
-    this.#makeRoom(bytesInFront);
+    this.#evictIfFull(bytesInFront);
     return this.#bytes.subarray(this.#at - bytesInFront);
   }
 
@@ -55,9 +55,9 @@ class Writer {
       return this.#scalar(number, kind, value);
     }
     if (isEnum(kind)) {
-      const place = kind.names.indexOf(value as string);
-      if (place <= 0 && !isItem) return;
-      this.#uint(place);
+      const index = kind.names.indexOf(value as string);
+      if (index <= 0 && !isItem) return;
+      this.#uint(index);
       return this.#uint(number * 8 + WIRE.varint);
     }
     const end = this.#at - this.#bytes.length;
@@ -71,7 +71,7 @@ class Writer {
       case 'bytes':
       case 'string': {
         const bytes = kind === 'bytes' ? (value as Uint8Array) : Buffer.from(value as string, 'utf8');
-        this.#makeRoom(bytes.length);
+        this.#evictIfFull(bytes.length);
         this.#at -= bytes.length;
         this.#bytes.set(bytes, this.#at);
         this.#uint(bytes.length);
@@ -91,7 +91,7 @@ class Writer {
   }
 
   #uint(value: number): void {
-    this.#makeRoom(10);
+    this.#evictIfFull(10);
     let size = 1;
     for (let rest = value; rest >= 0x80; rest /= 0x80) size++;
     this.#at -= size;
@@ -108,14 +108,14 @@ class Writer {
     if (value >= 0n && value <= Number.MAX_SAFE_INTEGER) return this.#uint(Number(value));
     const groups: number[] = [];
     for (let rest = BigInt.asUintN(64, value); rest > 0n; rest >>= 7n) groups.push(Number(rest & 0x7fn));
-    this.#makeRoom(groups.length);
+    this.#evictIfFull(groups.length);
     this.#at -= groups.length;
     for (const [i, group] of groups.entries()) {
       this.#bytes[this.#at + i] = i === groups.length - 1 ? group : group | 0x80;
     }
   }
 
-  #makeRoom(bytes: number): void {
+  #evictIfFull(bytes: number): void {
     if (bytes <= this.#at) return;
     const used = this.#bytes.length - this.#at;
     const longer = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, used + bytes));

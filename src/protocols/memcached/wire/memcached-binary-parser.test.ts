@@ -20,16 +20,16 @@ type Parsed = Record<string, unknown>;
 const toParsed = (request: BinaryRequest): Parsed =>
   'value' in request ? { ...request, value: Buffer.from(request.value).toString('latin1') } : { ...request };
 
-function parse(pieces: readonly string[]): { readonly requests: Parsed[]; readonly closed: boolean } {
+function parse(chunks: readonly string[]): { readonly requests: Parsed[]; readonly closed: boolean } {
   const parser = new BinaryParser(smallLimits);
   const requests: BinaryRequest[] = [];
-  for (const piece of pieces) parser.parse(Buffer.from(piece, 'latin1'), requests);
+  for (const part of chunks) parser.parse(Buffer.from(part, 'latin1'), requests);
   return { requests: requests.map(toParsed), closed: parser.closed };
 }
 
 /** Asserts the requests for every split of the input. */
 function expect(input: string, requests: readonly Parsed[], closed = false): void {
-  for (const pieces of cuts(input)) assert.deepEqual(parse(pieces), { requests, closed });
+  for (const chunks of cuts(input)) assert.deepEqual(parse(chunks), { requests, closed });
 }
 
 /** Returns the status of each rejected request, without its reason. */
@@ -83,8 +83,8 @@ test('a rejected packet is skipped, and its body is never parsed as requests', (
     [packet(0x20, { value: evil }), binaryStatus.invalid],
     [packet(0xff, { value: evil }), binaryStatus.unknownCommand],
   ] as const) {
-    for (const pieces of cuts(input + noop)) {
-      const { requests, closed } = parse(pieces);
+    for (const chunks of cuts(input + noop)) {
+      const { requests, closed } = parse(chunks);
       assert.deepEqual(
         requests.map((request) => request['status']),
         [status, undefined],
@@ -123,17 +123,17 @@ const anyPacket = fc
     opaque: fc.nat(),
   })
   .map(({ opcode, ...fields }) => packet(opcode, fields));
-const places = fc.array(fc.nat(2_000), { maxLength: 8, size: 'max' });
+const offsets = fc.array(fc.nat(2_000), { maxLength: 8, size: 'max' });
 
-function cut(input: string, places: readonly number[]): string[] {
-  const at = places.map((place) => place % (input.length + 1)).toSorted((a, b) => a - b);
+function cut(input: string, offsets: readonly number[]): string[] {
+  const at = offsets.map((offset) => offset % (input.length + 1)).toSorted((a, b) => a - b);
   return [0, ...at].map((from, i) => input.slice(from, at[i] ?? input.length));
 }
 
 test('each packet yields one request or rejection, regardless of chunk boundaries', () => {
   fc.assert(
-    fc.property(fc.array(anyPacket, { maxLength: 8 }), places, (packets, places) => {
-      const { requests, closed } = parse(cut(packets.join(''), places));
+    fc.property(fc.array(anyPacket, { maxLength: 8 }), offsets, (packets, offsets) => {
+      const { requests, closed } = parse(cut(packets.join(''), offsets));
       if (!closed) assert.equal(requests.length, packets.length);
       assert.deepEqual({ requests, closed }, parse([packets.join('')]));
     }),
@@ -146,8 +146,8 @@ test('arbitrary bytes never throw, parse the same in any chunks, and stay within
     .tuple(fc.array(anyPacket, { maxLength: 4 }), bytes(60), fc.array(anyPacket, { maxLength: 2 }))
     .map(([before, middle, after]) => before.join('') + middle + after.join(''));
   fc.assert(
-    fc.property(input, places, (input, places) => {
-      const { requests, closed } = parse(cut(input, places));
+    fc.property(input, offsets, (input, offsets) => {
+      const { requests, closed } = parse(cut(input, offsets));
       assert.deepEqual({ requests, closed }, parse([input]));
       for (const { key = 'k', value = '' } of requests) {
         assert.ok(String(key).length <= smallLimits.keyBytesMax);

@@ -43,7 +43,7 @@ export class BinaryParser {
   #headerLength = 0;
   #started: Started | null = null;
   /** Collects a body that spans chunks. */
-  readonly #pieces = new AnnouncedBytes();
+  readonly #chunks = new AnnouncedBytes();
   #skipLeft = 0;
 
   constructor(limits: MemcachedLimits) {
@@ -116,7 +116,7 @@ export class BinaryParser {
     const started = { ...header, form };
     if (header.bodyBytes === 0) return this.#finish(started, noBody, out);
     this.#started = started;
-    this.#pieces.expect(header.bodyBytes);
+    this.#chunks.expect(header.bodyBytes);
     this.#state = 'body';
   }
 
@@ -147,13 +147,13 @@ export class BinaryParser {
   #takeBody(chunk: Buffer, at: number, out: BinaryRequest[]): number {
     const started = this.#started as Started;
     const end = at + started.bodyBytes;
-    if (this.#pieces.isEmpty && chunk.length >= end) {
+    if (this.#chunks.isEmpty && chunk.length >= end) {
       this.#finish(started, chunk.subarray(at, end), out);
       return end;
     }
-    const next = this.#pieces.add(chunk, at);
-    if (this.#pieces.isWhole) {
-      const { buffer, byteOffset, length } = this.#pieces.take();
+    const next = this.#chunks.add(chunk, at);
+    if (this.#chunks.isWhole) {
+      const { buffer, byteOffset, length } = this.#chunks.take();
       this.#finish(started, Buffer.from(buffer, byteOffset, length), out);
     }
     return next;

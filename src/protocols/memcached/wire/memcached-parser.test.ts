@@ -20,17 +20,17 @@ type Parsed = Record<string, unknown>;
 const toParsed = (request: MemcachedRequest): Parsed =>
   'value' in request ? { ...request, value: Buffer.from(request.value).toString('latin1') } : { ...request };
 
-function parse(pieces: readonly string[]): { readonly requests: Parsed[]; readonly closed: boolean } {
+function parse(chunks: readonly string[]): { readonly requests: Parsed[]; readonly closed: boolean } {
   const parser = new MemcachedParser(smallLimits);
   const requests: MemcachedRequest[] = [];
-  for (const piece of pieces) parser.parse(Buffer.from(piece, 'latin1'), requests);
+  for (const part of chunks) parser.parse(Buffer.from(part, 'latin1'), requests);
   return { requests: requests.map(toParsed), closed: parser.closed };
 }
 
 /** Asserts the requests for every split of the input. */
 function expect(input: string, requests: readonly Parsed[], closed = false): void {
-  for (const pieces of cuts(input))
-    assert.deepEqual(parse(pieces), { requests, closed }, JSON.stringify(pieces));
+  for (const chunks of cuts(input))
+    assert.deepEqual(parse(chunks), { requests, closed }, JSON.stringify(chunks));
 }
 
 const line = (text: string, close = false): Parsed => ({ kind: 'line', text, close });

@@ -223,8 +223,8 @@ test('random bytes and mutated messages either decode or throw PROTOCOL', () => 
   const harmed = fc
     .tuple(messages, fc.nat(), fc.uint8Array({ maxLength: 4 }), fc.nat(4))
     .map(([message, at, put, drop]) => {
-      const place = at % (message.length + 1);
-      return Buffer.concat([message.subarray(0, place), put, message.subarray(place + drop)]);
+      const offset = at % (message.length + 1);
+      return Buffer.concat([message.subarray(0, offset), put, message.subarray(offset + drop)]);
     });
   const anything = fc.oneof(
     harmed,
@@ -253,11 +253,11 @@ test('frames are decoded correctly at any chunk boundaries', () => {
       fc.array(fc.nat(), { maxLength: 8 }),
       (requests, cuts) => {
         const stream = Buffer.concat(requests.map((request, i) => encodeRequest(i + 1, request)));
-        const places = [...cuts.map((cut) => cut % stream.length), stream.length].sort((a, b) => a - b);
+        const offsets = [...cuts.map((cut) => cut % stream.length), stream.length].sort((a, b) => a - b);
         const decoder = new FrameDecoder(rpcLimits.frameBytesMax);
         const ids: number[] = [];
         let from = 0;
-        for (const to of places) {
+        for (const to of offsets) {
           decoder.push(Buffer.from(stream.subarray(from, to)));
           for (let payload = decoder.next(); payload !== null; payload = decoder.next()) {
             ids.push(decodeRequest(payload).id);

@@ -168,7 +168,7 @@ interface Codec<R> {
 
 const credentialCharsMax = 1_024;
 /** The limit on an access cursor: one letter followed by a name or key prefix. */
-const placeCharsMax = 1_025;
+const cursorCharsMax = 1_025;
 
 const bytesOf = (fields: Fields): string => Buffer.from(fields.bytes()).toString('latin1');
 
@@ -285,7 +285,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   access: {
     code: 16,
     encode: ({ after }) => [after],
-    decode: (fields) => ({ type: 'access', after: fields.text(placeCharsMax) }),
+    decode: (fields) => ({ type: 'access', after: fields.text(cursorCharsMax) }),
   },
   backup: {
     code: 17,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cuts, parsePieces, smallLimits, type Parsed } from '../../../wire/parse.test-support.ts';
+import { cuts, parseChunks, smallLimits, type Parsed } from '../../../wire/parse.test-support.ts';
 import { TextParser } from './text-parser.ts';
 
 const error = { kind: 'error', noreply: false, close: false };
@@ -10,8 +10,8 @@ const silentClosing = { kind: 'error', noreply: true, close: true };
 const get = { kind: 'get', key: 'k' };
 
 function expectRequests(input: string, expected: readonly Parsed[]): void {
-  for (const pieces of cuts(input)) {
-    assert.deepEqual(parsePieces(pieces), expected, `cut as ${JSON.stringify(pieces)}`);
+  for (const chunks of cuts(input)) {
+    assert.deepEqual(parseChunks(chunks), expected, `cut as ${JSON.stringify(chunks)}`);
   }
 }
 
@@ -99,7 +99,7 @@ test('the value after a well-formed line that exceeds a limit is skipped, never 
 });
 
 test('an oversized value is rejected before it arrives', () => {
-  assert.deepEqual(parsePieces(['set k 0 21\r\n']), [error]);
+  assert.deepEqual(parseChunks(['set k 0 21\r\n']), [error]);
 });
 
 test('a value too large to skip closes the connection', () => {

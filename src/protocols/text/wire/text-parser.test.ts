@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cuts, parsePieces, type Parsed } from '../../../wire/parse.test-support.ts';
+import { cuts, parseChunks, type Parsed } from '../../../wire/parse.test-support.ts';
 import { TextParser } from './text-parser.ts';
 import { exptimeSMax, type TextRequest, type TextRequestLimits } from './text-requests.ts';
 
 /** Asserts the requests for every split of the input. */
 function expectRequests(input: string, expected: readonly Parsed[], limits?: TextRequestLimits): void {
-  for (const pieces of cuts(input)) {
-    assert.deepEqual(parsePieces(pieces, limits), expected, `cut as ${JSON.stringify(pieces)}`);
+  for (const chunks of cuts(input)) {
+    assert.deepEqual(parseChunks(chunks, limits), expected, `cut as ${JSON.stringify(chunks)}`);
   }
 }
 
@@ -118,10 +118,10 @@ test('a large value is assembled from small chunks', () => {
 test('a value assembled from chunks does not alias them', () => {
   const parser = new TextParser();
   const requests: TextRequest[] = [];
-  const pieces = ['set k 0 6\r\nab', 'cdef', '\r\n'].map((piece) => Buffer.from(piece));
-  for (const piece of pieces) {
-    parser.parse(piece, requests);
-    piece.fill(0);
+  const chunks = ['set k 0 6\r\nab', 'cdef', '\r\n'].map((part) => Buffer.from(part));
+  for (const part of chunks) {
+    parser.parse(part, requests);
+    part.fill(0);
   }
   const [request] = requests;
   assert.ok(request?.kind === 'set');

@@ -1,5 +1,5 @@
 import type { AccessChange, Grants } from '../../../kv/access/access-change.ts';
-import type { Right } from '../../../kv/access/permissions.ts';
+import type { PermissionLevel } from '../../../kv/access/permissions.ts';
 
 /** How a client authenticates. */
 export type Badge =
@@ -52,7 +52,7 @@ export class PermissionsModel {
     return badge.by === 'token' ? user.tokens.has(badge.token) : user.password === badge.password;
   }
 
-  may(badge: Badge, right: Right, key: string): boolean {
+  may(badge: Badge, right: PermissionLevel, key: string): boolean {
     return !this.#isOn || this.#has(badge, right, key);
   }
 
@@ -62,7 +62,7 @@ export class PermissionsModel {
     return begins ? this.#has(badge, 'manage', '') : this.may(badge, 'manage', '');
   }
 
-  #has(badge: Badge, right: Right, key: string): boolean {
+  #has(badge: Badge, right: PermissionLevel, key: string): boolean {
     if (!this.knows(badge)) return false;
     const grants = this.#users.get(badge.user)?.roles.map((role) => this.#roles.get(role)) ?? [];
     return holding[right].some((kind) =>
