@@ -1,8 +1,8 @@
-// The rules of the linter, and with them which way imports go.
+// Lint rules, including the allowed direction of imports.
 
 /**
- * What the files of each folder of `src/` may import from other folders; in brackets: its types alone. The longest name
- * that fits a file counts. Folders that are not named, `cli` among them, may import whatever does not import them.
+ * The directories that each directory of `src/` may import from; parentheses allow only types. The longest
+ * matching name applies. Unlisted directories, such as `cli`, may import anything that does not import them.
  */
 const uses = {
   'web/ui': [],
@@ -76,7 +76,7 @@ const uses = {
   'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual'],
 };
 
-/** The folders whose insides the core of the second engine must not use: it shares the log and how it is replicated. */
+/** Raft internals that primary/backup must not import. It shares only the log and its replication. */
 const alsoRefused = {
   'primary-backup': [
     'raft/step*.ts',
@@ -122,7 +122,7 @@ const boundaryOf = (folder) =>
 
 const isProtocol = (path) => /^(src\/)?(protocols|listeners)\b/.test(path);
 
-/** Modules of Node that only some files may wrap. */
+/** Node.js modules that only wrapper files may import. */
 const wrapped = {
   'node:timers': 'Take a Clock.',
   'node:timers/promises': 'Take a Clock.',
@@ -131,7 +131,7 @@ const wrapped = {
   'node:fs/promises': 'Take a Vfs.',
 };
 
-/** Folders that may use some of these modules, as a command does. */
+/** Directories that may import some of the wrapped modules directly. */
 const mayUse = {
   tls: ['node:net', 'node:fs', 'node:fs/promises'],
   server: ['node:fs', 'node:fs/promises'],
@@ -168,7 +168,7 @@ function imports(path) {
             ...types.map((name) => ({
               group: [`**/${name}/**`],
               allowTypeImports: true,
-              message: 'Only types may come from here.',
+              message: 'Only types may be imported from here.',
             })),
           ],
         },
@@ -246,7 +246,7 @@ export default {
     'unicorn/require-post-message-target-origin': 'off',
   },
   overrides: [
-    // Shorter names first: the last rule that fits a file counts.
+    // Shorter names come first, because the last matching override wins.
     ...[...Object.keys(uses), 'protocols/etcd', 'cli'].sort((a, b) => a.length - b.length).map(imports),
     { files: wrappers.imports, rules: { 'no-restricted-imports': 'off' } },
     {

@@ -8,24 +8,24 @@ import { loadMetrics } from './rows/load-rows.ts';
 import { standard } from './rows/standard.ts';
 import { Kvraft } from './systems/kvraft.ts';
 
-/** Of load, before the first turn: until then a server runs code that is not optimized yet. */
+/** Warm-up before the first measurement, so that V8 has optimized the servers' code. */
 const FIRST_WARM_UP_MS = 8_000;
-/** Servers that were paused have their timeouts behind them: the leader is found anew. */
+/** Time to find the leader again after a resume: the timeouts of paused servers have expired. */
 const AWAKE_MS = 250;
 
 export interface BuildsOptions {
   readonly folder: string;
   readonly effort: Effort;
   readonly say: (line: string) => void;
-  /** The servers of this checkout ask for users. */
+  /** Whether the servers of this checkout require authentication. */
   readonly withUsers: boolean;
 }
 
 const isLoad = ({ metrics, keys }: Row): boolean => metrics === loadMetrics && keys === standard.keys;
 
 /**
- * Measures this checkout and another one, which is built, in turn, on the same loads. While one has its turn the servers of the other are
- * paused. Many short turns see less of a machine whose speed changes than few long ones. Returns tables in text.
+ * Measures this checkout and another built one alternately, pausing the servers of the idle build. Many short
+ * measurements are less sensitive to changes in machine speed than a few long ones. Returns text tables.
  */
 export async function compareBuilds(
   checkout: string,
@@ -33,7 +33,7 @@ export async function compareBuilds(
   { folder, effort, say, withUsers }: BuildsOptions,
 ): Promise<string> {
   const loads = rows.filter((row) => isLoad(row) && row.systems.includes('kvraft'));
-  if (loads.length === 0) throw new Error('builds can be compared by loads only, as write-50 and read-50x16');
+  if (loads.length === 0) throw new Error('builds can only be compared on load rows, such as write-50 and read-50x16');
   const other = resolve(checkout);
   if (!existsSync(join(other, 'dist', 'bundle', 'main.js'))) {
     throw new Error(`${other} holds no build of kvraft: run "npm run build" there`);
@@ -60,7 +60,7 @@ export async function compareBuilds(
   }
 }
 
-/** Either build begins every second pair. */
+/** Measures pairs of samples, alternating which build goes first. */
 async function takeTurns(
   row: Row,
   [own, other]: readonly [Kvraft, Kvraft],

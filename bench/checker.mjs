@@ -1,5 +1,5 @@
-// How fast histories are checked: the time from a history in memory to the verdict, and of reading it from JSON
-// lines. Plain clients of a simulated store with random delays; a share of the answers is lost.
+// Measures how long it takes to parse a history from JSON lines and to check it. The histories come from a
+// simulated store with random delays that loses a fraction of its responses.
 //
 //   node bench/checker.mjs [--operations 100000] [--keys 100] [--clients 20] [--unknown 0.01] [--dist dist]
 import { join, resolve } from 'node:path';
@@ -29,7 +29,7 @@ const load = (file) => import(pathToFileURL(join(folder, file)).href);
 const { checkHistory, formatHistory, parseHistory } = await load('index.js');
 const { generateHistory } = await load('generator.test-support.js');
 
-/** Runs `work` and returns its result with the milliseconds of wall time and of processor time that it took. */
+/** Runs `work` and returns its result, with its wall time and CPU time in milliseconds. */
 function measure(work) {
   const processor = process.cpuUsage();
   const start = performance.now();
@@ -42,7 +42,7 @@ function measure(work) {
   };
 }
 
-const seconds = ({ wallMs, processorMs }) => `${wallMs} ms (${processorMs} ms of processor)`;
+const seconds = ({ wallMs, processorMs }) => `${wallMs} ms (${processorMs} ms CPU)`;
 
 for (const model of ['register', 'append', 'versioned']) {
   const history = generateHistory({

@@ -1,6 +1,6 @@
-// `npm run build && node bench/consoles.mjs [view…]`: what a hundred open consoles cost the servers beside many writes, view by view, in
-// processor time. So that it stands out from what the writes take, two thousand look, and a part of it is told; what a server makes once for
-// all of them is told by itself.
+// `npm run build && node bench/consoles.mjs [view…]`: measures the server CPU time that 100 open consoles
+// cost under write load, for each view. To rise above the noise, it applies the load of 2,000 consoles and
+// scales the result down. Work that a server shares between all consoles is reported separately.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,16 +11,19 @@ import { ProcessCluster } from '../dist/test/support/processes.js';
 
 const CONSOLES = 100;
 const TIMES = 20;
-/** So much is written at once, and so often. */
+/** The size of a batch of writes, and the interval between batches. */
 const LOAD = { atOnce: 20, everyMs: 10 };
 const KEYS = 10_000;
 const PHASE_MS = 4_000;
-/** Within so long all consoles are opened. */
+/** The consoles are opened at random times within this period. */
 const OPENING_MS = 1_500;
 
 const since = Date.now() - 10_000;
 
-/** What each view asks for, as `src/web/console` does while keys are changed: path, and milliseconds between; Infinity: a stream. */
+/**
+ * The requests that `src/web/console` sends for each view while keys change: path and interval in ms
+ * (Infinity for a stream).
+ */
 const VIEWS = {
   cluster: [
     ['v1/cluster', 2_000],
@@ -32,7 +35,7 @@ const VIEWS = {
   ],
   keys: [
     ['v1/cluster', 5_000],
-    // A list of a thousand keys rests for long.
+    // The console rarely refreshes a list of a thousand keys.
     ['v1/keys?prefix=load%2F&details=true&delimiter=%2F', 210_000],
   ],
   live: [
@@ -49,20 +52,20 @@ const VIEWS = {
   ],
 };
 
-/** Resolves with the first answer, and goes on until the process ends. */
+/** Resolves after the first response, and keeps polling until the process exits. */
 async function ask(address, path, everyMs) {
   await sleep(Math.random() * Math.min(everyMs, OPENING_MS));
   const read = () => fetch(address + path, { headers: { 'X-Requested-With': 'fetch' } });
   const first = await read();
-  const goOn = async ({ body }) => {
+  const poll = async ({ body }) => {
     for await (const _ of body);
     await sleep(everyMs);
-    void goOn(await read());
+    void poll(await read());
   };
-  void goOn(first);
+  void poll(first);
 }
 
-/** People who look at a view, `times` as many as there would be. */
+/** Simulates consoles that show a view, with their load multiplied by `times`. */
 function look(view, consoles, times, addresses) {
   return VIEWS[view].flatMap(([path, everyMs]) => {
     const isStream = everyMs === Infinity;
@@ -72,7 +75,7 @@ function look(view, consoles, times, addresses) {
   });
 }
 
-/** Percent of a processor that the servers take together. */
+/** The combined CPU usage of the servers, in percent of one core. */
 async function usage(pids) {
   const used = () => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
   const before = used();
@@ -97,7 +100,7 @@ async function main(views) {
   const timer = setInterval(write, LOAD.everyMs);
   await sleep(6_000);
 
-  /** What the servers take while so many look at these views. */
+  /** The servers' CPU usage while the given views are open. */
   const usageWith = async (views, consoles, times) => {
     const readers = fork(import.meta.filename, ['look', views.join(), consoles, times, ...addresses]);
     await once(readers, 'message');
@@ -120,12 +123,12 @@ async function main(views) {
   clearInterval(timer);
   await sleep(2_000);
   const idle = await usage(pids);
-  lines.push(['once for all views and consoles', (await usageWith(views, addresses.length, 1)) - idle]);
+  lines.push(['shared by all views and consoles', (await usageWith(views, addresses.length, 1)) - idle]);
   const writes = alone.reduce((a, b) => a + b) / alone.length - idle;
-  console.log(`${rate.toFixed(0)} writes a second take ${writes.toFixed(0)} % of a processor`);
+  console.log(`${rate.toFixed(0)} writes per second use ${writes.toFixed(0)} % of a core`);
   for (const [what, cost] of lines) {
     const share = (100 * cost) / writes;
-    console.log(`${what}: ${cost.toFixed(2)} % of a processor, ${share.toFixed(1)} % of the writes`);
+    console.log(`${what}: ${cost.toFixed(2)} % of a core, ${share.toFixed(1)} % of the cost of the writes`);
   }
   await client.close();
   await cluster[Symbol.asyncDispose]();

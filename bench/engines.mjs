@@ -1,7 +1,7 @@
-// Durable writes and linearizable reads under both engines, in turn on this machine and in one run: Raft with three
-// servers, primary/backup with two servers and a monitor, and with a spare and three monitors. 256-byte values, one
-// request in flight a connection, all connections to the server that leads. A line is the median of the rounds and, in
-// brackets, the least and the most of them; takes about two minutes.
+// Compares durable writes and linearizable reads on Raft (three servers) and primary/backup (two servers and
+// one monitor; three servers and three monitors). Values have 256 bytes. Every connection goes to the leader
+// and has one request in flight. Prints the median, minimum and maximum of the rounds. Takes about two
+// minutes.
 //
 //   node bench/engines.mjs [--connections 32] [--seconds 2] [--rounds 5]
 import { spawn } from 'node:child_process';
@@ -54,13 +54,13 @@ try {
     for (const { port } of targets) await measure(port, connections, request, WARM_UP_MS);
     const rounds = targets.map(() => []);
     for (let round = 0; round < Number(options.rounds); round++) {
-      // Every other round backwards: whatever grows in the course of the run falls on all alike.
+      // Reverse the order in every other round, so that drift affects all targets equally.
       const turns = round % 2 === 0 ? [...targets.keys()] : [...targets.keys()].toReversed();
       for (const i of turns) {
         rounds[i].push(await measure(targets[i].port, connections, request, Number(options.seconds) * 1_000));
       }
     }
-    console.log(line(`\n${kind}`.padEnd(NAME_CHARS + 1), ['a second', 'p50, ms', 'p99, ms']));
+    console.log(line(`\n${kind}`.padEnd(NAME_CHARS + 1), ['per second', 'p50, ms', 'p99, ms']));
     for (const [i, { name }] of targets.entries()) {
       const column = (at, digits) =>
         spread(
@@ -83,7 +83,7 @@ function read(i, n) {
   return `get key-${i}-${n % 1_000}\r\n`;
 }
 
-/** Requests a second, and the median and 99th percentile of their latencies in milliseconds. */
+/** Returns requests per second, and the p50 and p99 latencies in milliseconds. */
 async function measure(port, connections, request, forMs) {
   const latencies = [];
   const endMs = performance.now() + forMs;
@@ -160,7 +160,7 @@ function line(name, columns) {
   return name + columns.map((text) => text.padStart(COLUMN_CHARS)).join('');
 }
 
-/** The median, and the least and the most. */
+/** Formats the median, minimum and maximum. */
 function spread(list, digits) {
   const sorted = list.toSorted((a, b) => a - b);
   const text = (value) =>

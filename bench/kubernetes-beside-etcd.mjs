@@ -1,6 +1,7 @@
-// `npm run build && node bench/kubernetes-beside-etcd.mjs [--rounds 3] [--objects 10000] [--stores etcd,kvraft-etcd]`: how long Kubernetes takes on
-// three servers of kvraft, and on three of etcd, by turns: until `kube-apiserver` is ready, for the first time and after a restart, and, with
-// `--objects`, until so many are created and until their namespace is deleted. Needs `node test/programs/install.mjs`.
+// `npm run build && node bench/kubernetes-beside-etcd.mjs [--rounds 3] [--objects 10000] [--stores
+// etcd,kvraft-etcd]`: runs Kubernetes alternately on three kvraft and three etcd servers. Measures the time
+// until `kube-apiserver` is ready, on first start and after a restart. With `--objects`, also measures
+// creating that many objects and deleting their namespace. Requires `node test/programs/install.mjs`.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
@@ -61,7 +62,7 @@ async function measure(store) {
     const [sinceMs, before] = [performance.now(), usedS()];
     const result = await action();
     const seconds = ((performance.now() - sinceMs) / 1_000).toFixed(1);
-    figures.push(`${what} ${seconds} s (${(usedS() - before).toFixed(1)} s of processors in the store)`);
+    figures.push(`${what} ${seconds} s (${(usedS() - before).toFixed(1)} s of store CPU time)`);
     return result;
   };
   const first = await time('ready', () => Kubernetes.start(system.ports));

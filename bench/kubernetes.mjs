@@ -1,10 +1,11 @@
-// `npm run build && node bench/kubernetes.mjs [--minutes 60] [--kill-every 15]`: three servers keep the state of a Kubernetes that is as busy as one with fifty
-// machines and few users. The server that leads is killed now and then. Each minute it prints what the servers use; at the end it says
-// whether that was flat and whether anything failed, and exits with 1 if not. Needs `node test/programs/install.mjs`.
+// `npm run build && node bench/kubernetes.mjs [--minutes 60] [--kill-every 15]`: runs Kubernetes on three
+// servers, with the load of 50 nodes and a few users, and kills the leader periodically. Prints resource
+// usage every minute. Exits with 1 if usage grew or anything failed. Requires `node
+// test/programs/install.mjs`.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { cpuSeconds } from '../dist/bench/load/cpu-time.js';
-import { folderBytes } from '../dist/bench/systems/folder-bytes.js';
+import { directoryBytes } from '../dist/bench/systems/directory-bytes.js';
 import { memoryUse } from '../dist/bench/systems/memory-use.js';
 import { startKvraft } from '../dist/test/support/etcd.js';
 import { Kubernetes } from '../dist/test/support/kubernetes.js';
@@ -27,22 +28,22 @@ const PAGE = 100;
 const LIST_MS = 30_000;
 const EVENT_MS = 2_000;
 const EVENT_TTL_MS = 5 * MINUTE_MS;
-/** `kube-apiserver` gives a lease of etcd to the events of a minute. */
+/** Events can expire late, because `kube-apiserver` shares one etcd lease among a minute's events. */
 const EVENT_LATE_MS = 1.5 * MINUTE_MS;
 const SCALE_MS = MINUTE_MS;
 const KILL_MS = Number(options['kill-every']) * MINUTE_MS;
-/** The caches of a server that has started are full after so long. */
+/** The time that a restarted server needs to fill its caches. */
 const WARM_MINUTES = 8;
 /**
- * V8 takes up to 32 MiB of room for new objects, and gives it back when garbage is collected, which happens once at least in so long: what is lowest
- * in such a time is compared.
+ * V8 uses up to 32 MiB for new objects and releases it in a garbage collection, which happens at least once
+ * in this period. The minimums of such periods are compared.
  */
 const COLLECTED_MINUTES = 15;
-/** As much as this is flat. */
+/** Growth up to this factor counts as flat. */
 const GROWTH_MAX = 1.1;
-/** Up to three files of 64 MiB with the log, the next one among them, and two of 32 MiB with earlier values; the rest is for the state. */
+/** Up to three 64 MiB log segments (one preallocated) and two 32 MiB history files. The rest is for the state. */
 const FILES_MIB_MAX = 320;
-/** With any store, some requests fail while it has no leader. Kubernetes and its clients ask again. */
+/** With any store, some requests fail during a failover. Kubernetes and its clients retry them. */
 const FAILOVER_MS = 10_000;
 
 const BUSY = '/api/v1/namespaces/busy';
@@ -52,7 +53,7 @@ const DEPLOYMENTS = '/apis/apps/v1/namespaces/busy/deployments';
 
 const startedMs = performance.now();
 const endMs = startedMs + forMs;
-// As users start them: with the settings of memory that the executable has.
+// Start through the shell, as users do, so that the executable's memory settings apply.
 const kvraft = await startKvraft(3, {}, 'sh');
 const kubernetes = await Kubernetes.start(kvraft.ports, { 'event-ttl': `${EVENT_TTL_MS / 1_000}s` });
 const { api } = kubernetes;
@@ -61,7 +62,7 @@ kubernetes.startControllers();
 const faults = [];
 let requests = 0;
 let slowestMs = 0;
-let askedAgain = 0;
+let retries = 0;
 let killedMs = -Infinity;
 
 function fault(text) {
@@ -69,15 +70,15 @@ function fault(text) {
   console.log(`FAULT at ${minutes().toFixed(1)} min: ${text}`);
 }
 
-/** A request has failed that began then. */
+/** Records the failure of a request that started at `sinceMs`. */
 function failed(text, sinceMs) {
-  askedAgain++;
+  retries++;
   if (sinceMs > killedMs + FAILOVER_MS) fault(text);
 }
 
 const minutes = () => (performance.now() - startedMs) / MINUTE_MS;
 
-/** Asks until it is done, as clients of Kubernetes do. */
+/** Retries a request until it succeeds, as Kubernetes clients do. */
 async function ask(method, path, body) {
   for (let times = 0; ; times++) {
     const sinceMs = performance.now();
@@ -87,7 +88,7 @@ async function ask(method, path, body) {
     requests++;
     slowestMs = Math.max(slowestMs, performance.now() - sinceMs);
     if (status >= 200 && status < 300) return;
-    // An earlier request has done it whose answer was lost.
+    // An earlier attempt succeeded, but its response was lost.
     if (times > 0 && ((method === 'POST' && status === 409) || (method === 'DELETE' && status === 404)))
       return;
     failed(`${method} ${path}: ${status} ${text}`, sinceMs);
@@ -95,7 +96,7 @@ async function ask(method, path, body) {
   }
 }
 
-/** Does something at fixed times until the end. */
+/** Runs `action` at a fixed interval until the run ends. */
 async function every(ms, action) {
   for (let dueMs = performance.now(); dueMs < endMs; dueMs += ms) {
     await sleep(Math.max(0, dueMs - performance.now()));
@@ -122,14 +123,14 @@ const mapName = (i) => `map-${String(i).padStart(8, '0')}`;
 const createMap = () =>
   ask('POST', MAPS, { metadata: metadata(mapName(nextMap++)), data: { text: 'x'.repeat(1_000) } });
 
-/** The newest comes, the one in the middle changes, the oldest goes. */
+/** Creates a ConfigMap, updates the middle one and deletes the oldest. */
 async function changeMaps() {
   await createMap();
   await ask('PATCH', `${MAPS}/${mapName(nextMap - OBJECTS / 2)}`, { data: { changed: String(nextMap) } });
   await ask('DELETE', `${MAPS}/${mapName(nextMap - OBJECTS - 1)}`);
 }
 
-/** All pages of a list show the same moment: at each there are so many objects, or one more. */
+/** Checks that a paginated list is a consistent snapshot: it has `OBJECTS` items, or one more. */
 async function listMaps() {
   const sinceMs = performance.now();
   try {
@@ -143,12 +144,12 @@ async function listMaps() {
 }
 
 let nextEvent = 0;
-const tellEvent = () =>
+const createEvent = () =>
   ask('POST', `${BUSY}/events`, {
     metadata: metadata(`event-${nextEvent++}`),
     involvedObject: { kind: 'ConfigMap', namespace: 'busy', name: mapName(nextMap) },
     reason: 'Changed',
-    message: 'somebody changed it',
+    message: 'the object changed',
     type: 'Normal',
   });
 
@@ -158,7 +159,7 @@ async function scale() {
   await ask('PATCH', `${DEPLOYMENTS}/web`, { spec: { replicas } });
 }
 
-/** Objects and their versions, as somebody knows them who has read them once and watches since. */
+/** The objects and their versions, as seen by a client that lists once and then watches. */
 const seen = new Map();
 let listed = 0;
 async function watchMaps() {
@@ -172,12 +173,12 @@ async function watchMaps() {
         from = list.resourceVersion;
       }
       for await (const { type, object } of api.watch(MAPS, from)) {
-        // What was changed since is not known any more.
+        // The revision was compacted, so list again.
         if (type === 'ERROR') from = null;
         if (type === 'ERROR') break;
         const { name, resourceVersion } = object.metadata;
         const isLater = BigInt(resourceVersion) > BigInt(from) || type === 'BOOKMARK';
-        if (!isLater) fault(`the watch told of ${resourceVersion} after ${from}`);
+        if (!isLater) fault(`the watch reported ${resourceVersion} after ${from}`);
         from = resourceVersion;
         if (type === 'DELETED') seen.delete(name);
         else if (type !== 'BOOKMARK') seen.set(name, resourceVersion);
@@ -189,25 +190,25 @@ async function watchMaps() {
 }
 
 async function killLeader() {
-  // Not at the very beginning, nor so late that nobody sees what follows.
+  // Skip the first and the last minute, so that the effects can be observed.
   if (minutes() < 1 || performance.now() > endMs - MINUTE_MS) return;
   const leader = await kvraft.cluster.leader();
-  console.log(`server ${leader} is killed`);
+  console.log(`killing server ${leader}`);
   killedMs = performance.now();
   await kvraft.cluster.kill('SIGKILL', leader);
   await sleep(5_000);
   kvraft.cluster.start(leader);
 }
 
-/** By server: own memory without what is kept up to a limit, minute by minute, of each time that it ran; and its files. */
-const lives = kvraft.ports.map(() => []);
+/** Per server and incarnation: private memory without the bounded caches, by minute. `files` has the disk usage. */
+const incarnations = kvraft.ports.map(() => []);
 const files = kvraft.ports.map(() => []);
 const lastPids = [];
 let usedS = { kvraft: 0, kubernetes: 0 };
 
 const KEPT = ['log_memory', 'store_unflushed', 'store_cache', 'change_log'];
 
-/** What a server keeps in memory up to a limit, in MiB: that grows until it is there. Null: it has just been killed. */
+/** The size in MiB of a server's bounded caches, which grow up to their limits. Null if the server is down. */
 async function keptMib(port) {
   const metrics = await fetch(`http://127.0.0.1:${port}/metrics`).then(
     (response) => response.text(),
@@ -228,11 +229,11 @@ async function report() {
       columns.push('down');
       continue;
     }
-    if (lastPids[id] !== status.pid) lives[id].push([]);
+    if (lastPids[id] !== status.pid) incarnations[id].push([]);
     lastPids[id] = status.pid;
     const { ownMib, fileMib } = memoryUse(status.pid);
-    const fileBytes = folderBytes(`${kvraft.cluster.folder}/data/server-${id}`);
-    lives[id].at(-1).push(ownMib - kept);
+    const fileBytes = directoryBytes(`${kvraft.cluster.folder}/data/server-${id}`);
+    incarnations[id].at(-1).push(ownMib - kept);
     files[id].push(fileBytes / 2 ** 20);
     nowS += cpuSeconds(status.pid);
     const [own, cached, mapped, disk] = [ownMib - kept, kept, fileMib, fileBytes / 2 ** 20].map(Math.round);
@@ -243,14 +244,14 @@ async function report() {
     .map((seconds) => ((100 * Math.max(0, seconds)) / (MINUTE_MS / 1_000)).toFixed(1))
     .join(' + ');
   usedS = { kvraft: nowS, kubernetes: kubernetesS };
-  const work = `${requests} requests, slowest ${slowestMs.toFixed(0)} ms, ${askedAgain} again, ${percent} %`;
+  const work = `${requests} requests, slowest ${slowestMs.toFixed(0)} ms, ${retries} retried, ${percent} %`;
   console.log([minutes().toFixed(0).padStart(3), ...columns.map((text) => text.padEnd(22)), work].join('  '));
   requests = 0;
   slowestMs = 0;
-  askedAgain = 0;
+  retries = 0;
 }
 
-/** How much more there was at least in the second half than in the first one; null: that was too short to say. */
+/** The minimum of the second half divided by that of the first half, or null if the run was too short. */
 function growth(byMinute) {
   const warm = byMinute.slice(WARM_MINUTES);
   if (warm.length < 2 * COLLECTED_MINUTES) return null;
@@ -268,7 +269,7 @@ function judge(what, byMinute) {
 
 async function main() {
   await ask('POST', '/api/v1/namespaces', { metadata: metadata('busy') });
-  await until('machines can have leases', async () => {
+  await until('the namespace for node leases exists', async () => {
     const { status } = await api.ask('GET', '/api/v1/namespaces/kube-node-lease');
     return status === 200;
   });
@@ -281,14 +282,14 @@ async function main() {
     metadata: metadata('web'),
     spec: { replicas, selector: { matchLabels: labels }, template },
   });
-  console.log('MiB of each server: memory + log and caches + mapped files, files on disk; * leads');
-  console.log('% of a processor: all servers of kvraft + Kubernetes');
+  console.log('MiB per server: memory + log and caches + mapped files, files on disk; * marks the leader');
+  console.log('% of a core: all kvraft servers + Kubernetes');
   void watchMaps();
   await Promise.all([
     every(LEASE_MS / MACHINES, renewLease),
     every(CHANGE_MS, changeMaps),
     every(LIST_MS, listMaps),
-    every(EVENT_MS, tellEvent),
+    every(EVENT_MS, createEvent),
     every(SCALE_MS, scale),
     every(KILL_MS, killLeader),
     every(MINUTE_MS, report),
@@ -298,19 +299,19 @@ async function main() {
   for (const { metadata: map } of (await api.list(MAPS)).items) now.set(map.name, map.resourceVersion);
   const ours = [...now.keys()].filter((name) => name.startsWith('map-'));
   const expected = Array.from({ length: OBJECTS }, (_, i) => mapName(nextMap - OBJECTS + i));
-  if (ours.join() !== expected.join()) fault('the objects are not those that were created last');
+  if (ours.join() !== expected.join()) fault('the objects are not the most recently created ones');
   const isSame = () =>
     seen.size === now.size && [...now].every(([name, version]) => seen.get(name) === version);
-  await until('the watch has seen all', () => Promise.resolve(isSame())).catch((error) =>
+  await until('the watch has caught up', () => Promise.resolve(isSame())).catch((error) =>
     fault(String(error)),
   );
   const { items: events } = await api.list(`${BUSY}/events`);
   const ages = events.map((event) => Date.now() - Date.parse(event.metadata.creationTimestamp));
-  if (Math.max(...ages) > EVENT_TTL_MS + EVENT_LATE_MS) fault('there are events whose time is over');
+  if (Math.max(...ages) > EVENT_TTL_MS + EVENT_LATE_MS) fault('expired events still exist');
   console.log(`${events.length} events, ${listed} lists for the watch`);
   await kvraft.cluster.converged();
   for (const id of kvraft.cluster.ids) {
-    for (const life of lives[id]) judge(`memory of server ${id}`, life);
+    for (const incarnation of incarnations[id]) judge(`memory of server ${id}`, incarnation);
     const most = Math.max(...files[id]);
     if (most > FILES_MIB_MAX) fault(`the files of server ${id} take ${most.toFixed(0)} MiB`);
   }
@@ -323,5 +324,5 @@ try {
 }
 await kubernetes[Symbol.asyncDispose]();
 await kvraft[Symbol.asyncDispose]();
-console.log(faults.length === 0 ? 'nothing failed, nothing grew' : `${faults.length} faults`);
+console.log(faults.length === 0 ? 'no failures and no growth' : `${faults.length} faults`);
 process.exit(faults.length === 0 ? 0 : 1);

@@ -6,7 +6,7 @@ import { Histogram } from './load/histogram.ts';
 const SYNCS = 300;
 const BLOCK = Buffer.alloc(4096, 1);
 
-/** What the figures were measured on. */
+/** The machine on which the benchmark ran. */
 export interface Machine {
   readonly processor: string;
   readonly cores: number;
@@ -16,7 +16,7 @@ export interface Machine {
   /** Median and 99th percentile of a 4 KiB write into an allocated file with its fdatasync. */
   readonly syncP50Ms: number;
   readonly syncP99Ms: number;
-  /** Load average over the last minute when the run began: others on the machine spoil figures. */
+  /** The one-minute load average at the start of the run. Other processes distort the results. */
   readonly loadAverage: number;
 }
 

@@ -1,4 +1,4 @@
-// Measures kvraft beside other stores, on this machine, in turn. See docs/performance.md.
+// Benchmarks kvraft and other stores alternately on this machine. See docs/performance.md.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -54,22 +54,22 @@ const words = (text: string): string[] => text.split(',').filter((word) => word 
 
 function readOptions(): Options {
   return new Command('npm run bench --')
-    .description('measures kvraft beside etcd, NATS, redis and memcached, where they are installed')
-    .option('--only <rows>', 'ids of rows, or their beginnings, with commas between', words, [])
-    .option('--systems <names>', 'which systems, with commas between', words, [...SYSTEMS])
-    .option('--rounds <n>', 'how often every system is measured in turn', positive, 5)
-    .option('--seconds <n>', 'length of a measurement', positive, 5)
+    .description('benchmark kvraft against etcd, NATS, Redis and memcached, if they are installed')
+    .option('--only <rows>', 'comma-separated row IDs or ID prefixes', words, [])
+    .option('--systems <names>', 'comma-separated systems to measure', words, [...SYSTEMS])
+    .option('--rounds <n>', 'number of measurements per system', positive, 5)
+    .option('--seconds <n>', 'duration of each measurement', positive, 5)
     .option('--warm-up <n>', 'seconds of load before each measurement', positive, 2)
-    .option('--minutes <n>', 'length of the endurance run', positive, 60)
-    .option('--curves', 'measure the curves of the plots, too (--html does)')
-    .option('--long', 'also 10 million keys, and the endurance run')
-    .option('--against <checkout>', 'compare this build with that of another checkout, not with other stores')
-    .option('--users', 'with --against: the servers of this build ask for users')
-    .option('--folder <path>', 'where the data goes; on the disk that is to be measured', tmpdir())
+    .option('--minutes <n>', 'duration of the endurance run', positive, 60)
+    .option('--curves', 'also measure the curves for the plots (implied by --html)')
+    .option('--long', 'also run the long rows, such as 10 million keys and the endurance run')
+    .option('--against <checkout>', 'compare with the build in another checkout instead of other stores')
+    .option('--users', 'with --against: require authentication in this build')
+    .option('--folder <path>', 'data directory, on the disk to measure', tmpdir())
     .option('--json <file>', 'write all samples')
     .option('--markdown <file>', 'write the tables')
     .option('--html <file>', 'write one page with tables and plots')
-    .option('--list', 'print the rows')
+    .option('--list', 'list the rows')
     .parse()
     .opts<Options>();
 }
@@ -93,7 +93,7 @@ async function run(options: Options): Promise<number> {
   }
   mkdirSync(options.folder, { recursive: true });
   const folder = mkdtempSync(join(options.folder, 'kvraft-bench-'));
-  // Servers that were killed a moment ago may still be closing files.
+  // Servers that were just killed may still be closing files.
   process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 10 }));
   const machine = describeMachine(folder);
   console.error(machineText(machine));
@@ -124,7 +124,7 @@ async function run(options: Options): Promise<number> {
   return lost.length === 0 ? 0 : 1;
 }
 
-// What was started is ended on the way out.
+// Exit normally, so that the exit handlers stop the servers.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
 try {
   process.exit(await run(readOptions()));

@@ -10,10 +10,10 @@ import { createSystem, versionOf } from './systems/installed.ts';
 import { rest } from './systems/rest.ts';
 import type { System } from './systems/system.ts';
 
-/** The load generator writes no keys to them. */
+/** Systems that the load generator does not fill with keys. */
 const WITHOUT_KEYS: ReadonlySet<SystemName> = new Set(['echo', 'nats']);
 
-/** Systems take writes for so many times the warm-up of a turn before the first row, which would else measure Node's compiler. */
+/** The initial warm-up, as a multiple of the usual one. Without it, the first row would measure the JIT compiler. */
 const FIRST_WARM_UP_TIMES = 10;
 
 export interface RunnerOptions {
@@ -21,11 +21,11 @@ export interface RunnerOptions {
   readonly effort: Effort;
   readonly systems: readonly SystemName[];
   readonly say: (line: string) => void;
-  /** Called after each row, with all results so far in the order of the rows: a run of hours may be cut short. */
+  /** Called after each row with all results so far, in row order, because a long run may be interrupted. */
   readonly onRow: (results: readonly RowResult[]) => void;
 }
 
-/** Runs rows: those that want as many keys use the same systems, which stand side by side and are measured in turn. */
+/** Runs the rows. Rows with the same number of keys share systems, which run side by side and are measured in turn. */
 export async function runRows(rows: readonly Row[], options: RunnerOptions): Promise<RowResult[]> {
   const results = new Map<Row, RowResult>();
   const inOrder = (): RowResult[] => rows.flatMap((row) => results.get(row) ?? []);
@@ -33,7 +33,7 @@ export async function runRows(rows: readonly Row[], options: RunnerOptions): Pro
     const sharing = rows.filter((row) => row.keys === keys);
     const systems: System[] = [];
     try {
-      for (const name of wanted(sharing, options)) systems.push(await standUp(name, keys, options));
+      for (const name of wanted(sharing, options)) systems.push(await startSystem(name, keys, options));
       for (const row of sharing) {
         if (systems.some(({ name }) => row.systems.includes(name))) {
           results.set(row, await runRow(row, systems, options));
@@ -54,7 +54,7 @@ function wanted(rows: readonly Row[], { systems }: RunnerOptions): SystemName[] 
   return [...names].filter((name) => systems.includes(name) && versionOf(name) !== null);
 }
 
-async function standUp(
+async function startSystem(
   name: SystemName,
   keys: number,
   { folder, say, effort }: RunnerOptions,
@@ -74,14 +74,14 @@ async function standUp(
   return system;
 }
 
-async function runRow(row: Row, standing: readonly System[], options: RunnerOptions): Promise<RowResult> {
+async function runRow(row: Row, running: readonly System[], options: RunnerOptions): Promise<RowResult> {
   const { say, effort } = options;
-  const systems = standing.filter(({ name }) => row.systems.includes(name));
+  const systems = running.filter(({ name }) => row.systems.includes(name));
   const rounds: Round[] = [];
   for (let i = 0; i < (row.rounds ?? effort.rounds); i++) {
     const round: Round = {};
     for (const system of systems) {
-      await rest(standing);
+      await rest(running);
       const sample = await row.measure(system, effort);
       round[system.name] = sample;
       const [first] = row.metrics;

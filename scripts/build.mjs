@@ -1,5 +1,5 @@
-// Brings a checkout up to date: installs what the lock file names when it is newer than what is installed, and
-// compiles and bundles when a source is newer than what was compiled. Prints nothing when there is nothing to do.
+// Brings a checkout up to date: installs dependencies if the lock file has changed, and compiles and bundles
+// if a source file has changed. Prints nothing if there is nothing to do.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -9,11 +9,11 @@ import { buildLabPage } from './lab-page.mjs';
 import { BROWSER_FOLDERS, bundlePages } from './pages.mjs';
 
 const root = join(import.meta.dirname, '..');
-/** Its time is that of the last build, and in it stand the sources of which that was made. */
+/** The stamp file's mtime is the time of the last build, and it lists that build's source files. */
 const stamp = join(root, 'dist', '.built');
 const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
 
-/** Runs a command in the checkout; a failing one ends this process with its exit code. */
+/** Runs a command in the checkout. If it fails, this process exits with the same code. */
 export function run(command, args, options = {}) {
   const { status, signal, error } = spawnSync(command, args, { cwd: root, stdio: 'inherit', ...options });
   if (error) throw error;
@@ -43,7 +43,7 @@ export function install() {
   if (existsSync(installed)) utimesSync(installed, now, now);
 }
 
-/** What the command line begins with: its own start, and that of its threads and helpers. */
+/** The entry points of the CLI and of its worker threads and helper processes. */
 const ENTRY_POINTS = [
   'cli/main.js',
   'cli/soak/worker.js',
@@ -53,12 +53,12 @@ const ENTRY_POINTS = [
 ];
 
 /**
- * Puts the modules of the command line together in a few files, for most of a short command, and a third of a server's
- * restart, was the loading of hundreds. What a command does not need stays in files of its own.
+ * Bundles the CLI into a few files. Loading hundreds of modules would take most of a short command's time,
+ * and a third of a server restart. Code splitting keeps a command from loading code that it does not need.
  */
 function bundle() {
   rmSync(join(root, 'dist', 'bundle'), { recursive: true, force: true });
-  // Loaded here: it may have been installed just now.
+  // Load esbuild late, because it may only just have been installed.
   const { buildSync } = createRequire(import.meta.url)('esbuild');
   buildSync({
     absWorkingDir: root,
@@ -76,7 +76,7 @@ function bundle() {
   });
 }
 
-/** Compiles a folder, and only what has changed in it since the last time. */
+/** Compiles a directory incrementally. */
 function compile(folder, config = folder) {
   const known = join('dist', '.compiled', `${folder.replaceAll('/', '-')}.json`);
   run(process.execPath, [tsc, '-p', config, '--incremental', '--tsBuildInfoFile', known]);
@@ -84,7 +84,7 @@ function compile(folder, config = folder) {
 
 const SOURCE_FOLDERS = ['src', 'test', 'bench', 'examples'];
 
-/** Nobody would delete what was made of a source that is gone. */
+/** Removes `dist` if a source file was deleted, because tsc leaves stale output behind. */
 function forgetLostSources() {
   const known = existsSync(stamp) ? readFileSync(stamp, 'utf8').split('\n') : [];
   if (known.length > 1 && known.every((file) => existsSync(join(root, file)))) return;
@@ -117,11 +117,11 @@ export function build() {
   writeFileSync(stamp, files.join('\n'));
 }
 
-/** npm is about to pack this checkout, also where somebody installs it from git, or has installed what it needs. */
+/** True when npm is about to pack this checkout (also for an install from git) or has installed its dependencies. */
 const isPreparing = process.env['npm_lifecycle_event'] === 'prepare';
 
 if (process.argv[1] === import.meta.filename) {
   if (!isPreparing) install();
-  // Without the tools of developers there is nothing to build with: who left them out brings what was built.
+  // Without the development dependencies, skip the build and rely on an existing `dist`.
   if (!isPreparing || existsSync(tsc)) build();
 }

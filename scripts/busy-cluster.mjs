@@ -1,9 +1,9 @@
-// Servers with some keys that were read and written for a while: what the pictures of the console show.
+// A cluster with sample keys and recent traffic, for the screenshots of the console.
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const BUSY_MS = 150_000;
 
-/** Gives back what `ConsoleWorld` of `test/support/browser.ts` is: its addresses, and an end. */
+/** Returns a `ConsoleWorld` (see `test/support/browser.ts`), which the caller must close. */
 export async function busyCluster() {
   const { ConsoleWorld } = await import('../dist/test/support/browser.js');
   const world = await ConsoleWorld.open(3);
@@ -25,7 +25,7 @@ async function fill(client) {
     await client.put(`users/${name}`, JSON.stringify({ name }));
 }
 
-/** Reads and writes, now more and now less. */
+/** Reads and writes at a varying rate. */
 async function work(client, endMs) {
   while (performance.now() < endMs) {
     const many = 6 + Math.round(5 * Math.sin(performance.now() / 15_000));

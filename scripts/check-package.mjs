@@ -1,5 +1,5 @@
-// `npm run check:package`: packs what would be published and has it judged: publint looks at the packages themselves,
-// arethetypeswrong at how TypeScript sees every entry point.
+// `npm run check:package`: packs the packages and checks them with publint (package structure) and
+// arethetypeswrong (how TypeScript resolves each entry point).
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ run('npm', [...pack, '.', './dist/kvraft-client'], { stdio: ['ignore', 'ignore',
 for (const name of readdirSync(folder)) {
   const tarball = join(folder, name);
   run(process.execPath, [join(modules, 'publint', 'src', 'cli.js'), 'run', tarball, '--strict']);
-  // ES modules only: every Node.js that the package is for can `require` them, too, which this tool does not know.
+  // The package is ESM only. Every supported Node.js can `require` it, but this tool does not know that.
   run(process.execPath, [
     join(modules, '@arethetypeswrong', 'cli', 'dist', 'index.js'),
     tarball,

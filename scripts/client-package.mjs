@@ -1,5 +1,5 @@
-// Makes `kvraft-client` in `dist/kvraft-client`: the client, its stores for libraries and its commands, without the servers.
-// What they need of other packages is a part of the files, so nothing else is installed, and nothing native.
+// Builds `kvraft-client` in `dist/kvraft-client`: the client, its adapters and its commands, without the
+// server. Dependencies are bundled, so the package installs nothing else and has no native code.
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
@@ -16,14 +16,14 @@ function readme() {
   return `# ${section}`;
 }
 
-/** What of `kvraft` is the client's, by the names under which this package has it: `./client` is the package itself. */
+/** The client's entry points in `kvraft`, under their names in this package, where `./client` becomes the root. */
 const entries = Object.entries(manifest.exports)
   .filter(([, { types }]) => /^\.\/dist\/(client|adapters)\//.test(types))
   .map(([name, entry]) => [name === './client' ? '.' : name, entry]);
 
 const moduleOf = (name) => (name === '.' ? 'index' : name.slice('./'.length));
 
-/** Puts modules together in a few files. Gives the paths of all that went into them. */
+/** Bundles modules into a few files and returns the paths of all inputs. */
 function bundle(entryPoints, outdir, options = {}) {
   const { buildSync } = createRequire(import.meta.url)('esbuild');
   const { metafile } = buildSync({
@@ -44,7 +44,7 @@ function bundle(entryPoints, outdir, options = {}) {
   return Object.keys(metafile.inputs);
 }
 
-/** Copies declarations, and all that they name. */
+/** Copies declaration files and everything that they import. */
 function copyTypes(files) {
   const copied = new Set();
   const copy = (file) => {
@@ -61,7 +61,7 @@ function copyTypes(files) {
   for (const file of files) copy(file);
 }
 
-/** The licences of the packages that are in the files ask to be passed on with them. */
+/** Collects the licenses of the bundled packages, which must be distributed with them. */
 function licencesOf(inputs) {
   const packages = new Set(
     inputs.flatMap(
@@ -71,7 +71,7 @@ function licencesOf(inputs) {
   return [...packages].map((path) => {
     const { name, version, license } = JSON.parse(readFileSync(join(root, path, 'package.json'), 'utf8'));
     const file = readdirSync(join(root, path)).find((name) => /^licen[cs]e/i.test(name));
-    if (file === undefined) throw new Error(`${name} has no file with its licence`);
+    if (file === undefined) throw new Error(`${name} has no license file`);
     return `${name} ${version} (${license})\n\n${readFileSync(join(root, path, file), 'utf8').trim()}\n`;
   });
 }
@@ -83,7 +83,7 @@ export function buildClientPackage() {
     join(folder, 'dist', 'library'),
   );
   const commands = bundle({ main: './dist/cli/client/main.js' }, join(folder, 'dist', 'commands'), {
-    // For packages that are no ES modules.
+    // Bundled CommonJS packages need `require`.
     banner: {
       js: `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`,
     },

@@ -1,4 +1,4 @@
-// `npm run fuzz -- --protocol <name> --inputs <count> --seed <number>`: inputs made by chance for one protocol.
+// `npm run fuzz -- --protocol <name> --inputs <count> --seed <number>`: fuzzes one protocol with random inputs.
 import { join } from 'node:path';
 import { build, install, run } from './build.mjs';
 

@@ -1,4 +1,4 @@
-// Makes the page of the lab: one file that opens without any server, with the simulator and the servers in it.
+// Builds the lab as a single HTML file that contains the simulator and the server code, and needs no web server.
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -18,21 +18,21 @@ const shared = {
   logLevel: 'warning',
 };
 
-/** What the servers need of Node, for the browser. */
+/** Browser replacements for the Node.js APIs that the server code uses. */
 const NODE = {
   alias: { 'node:crypto': './src/web/lab/node/crypto.ts', 'node:zlib': './src/web/lab/node/zlib.ts' },
   inject: ['src/web/lab/node/buffer.ts'],
-  // A page that was opened as a file has none, and no other thread to share it with.
+  // A page opened from a file has no SharedArrayBuffer, and the lab shares no memory between threads.
   define: { SharedArrayBuffer: 'ArrayBuffer' },
 };
 
-/** Nothing in a script may look like its end. */
+/** Escapes sequences that would end an inline script early. */
 const scriptText = (code) => code.replaceAll('</script', '<\\/script').replaceAll('<!--', '<\\!--').trim();
 
 const hashOf = (text) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
 export function buildLabPage() {
-  // Loaded here: it may have been installed just now.
+  // Load esbuild late, because it may only just have been installed.
   const { buildSync } = createRequire(import.meta.url)('esbuild');
   const engine = buildSync({
     ...shared,
@@ -55,7 +55,7 @@ export function buildLabPage() {
   const policy = [
     `default-src 'none'`,
     `script-src ${hashOf(script)}`,
-    // Elements say where they stand by their style.
+    // Elements are positioned with inline styles.
     `style-src 'unsafe-inline'`,
     'img-src data:',
     'worker-src blob:',

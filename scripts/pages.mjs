@@ -1,20 +1,20 @@
-// Puts the pages for browsers together: everything that one needs stands in `dist/<name>`, and it asks nobody else for more.
+// Bundles the browser pages. Each is self-contained in `dist/<name>` and loads nothing from other hosts.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
-/** Where the sources of each page are, and its files; `address` leads from the page to them. */
+/** The source directory and entry points of each page. `address` is the URL of its assets, relative to the page. */
 const PAGES = [
   { name: 'console', files: ['index.html', 'main.tsx', 'changes-worker.ts'], address: 'console' },
 ];
 
-/** Folders with sources for browsers, each of which is checked by its own `tsconfig.json`. */
+/** Directories with browser code. Each is type-checked with its own `tsconfig.json`. */
 export const BROWSER_FOLDERS = ['src/web/ui', ...PAGES.map(({ name }) => `src/web/${name}`)];
 
 export function bundlePages() {
-  // Loaded here: it may have been installed just now.
+  // Load esbuild late, because it may only just have been installed.
   const { buildSync } = createRequire(import.meta.url)('esbuild');
   for (const { name, files, address } of PAGES) {
     const { metafile } = buildSync({
@@ -37,13 +37,13 @@ export function bundlePages() {
   }
 }
 
-/** What the authors of the libraries in a page want to be passed on with it. */
+/** Collects the licenses of the libraries bundled into a page. */
 export function licensesOf(files) {
   const folders = files.flatMap((file) => /^node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []);
   return [...new Set(folders)]
     .map((folder) => {
       const licence = readdirSync(join(root, folder)).find((name) => /^licen[cs]e/i.test(name));
-      if (licence === undefined) throw new Error(`${folder} has no licence`);
+      if (licence === undefined) throw new Error(`${folder} has no license file`);
       return `${folder.replace('node_modules/', '')}\n\n${readFileSync(join(root, folder, licence), 'utf8')}`;
     })
     .join('\n\n');

@@ -1,4 +1,4 @@
-// `npm run soak`: everything that a fresh clone needs, then simulated worlds with many seeds.
+// `npm run soak`: installs and builds if needed, then runs simulations with many seeds.
 import { join } from 'node:path';
 import { build, install, run } from './build.mjs';
 

@@ -1,4 +1,4 @@
-// `npm start`: everything that a fresh clone needs, then the cluster of config.json.
+// `npm start`: installs and builds if needed, then starts the cluster in config.json.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { build, install } from './build.mjs';
@@ -7,7 +7,7 @@ install();
 build();
 const kvraft = join(import.meta.dirname, '..', 'bin', 'kvraft.js');
 const child = spawn(process.execPath, [kvraft, 'cluster', ...process.argv.slice(2)], { stdio: 'inherit' });
-// The terminal sends Ctrl-C to the cluster, too; it decides when it has stopped.
+// The terminal also sends Ctrl-C to the cluster, so wait for it to exit.
 process.on('SIGINT', () => undefined);
 process.on('SIGTERM', () => child.kill('SIGTERM'));
 child.on('exit', (code, signal) => process.exit(signal === null ? (code ?? 1) : 1));

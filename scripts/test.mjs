@@ -20,17 +20,17 @@ const files = readdirSync(dist, { recursive: true, withFileTypes: true })
   .filter((file) => (words.length === 0 ? fits(file) : words.some((word) => file.includes(word))))
   .sort();
 if (files.length === 0) {
-  console.error(`no test file fits ${words.join(' ')}`);
+  console.error(`no test file matches ${words.join(' ')}`);
   process.exit(1);
 }
 
-/** These measure their own process, or wait for others most of the time. */
+/** Tests that get their own process, because they measure it or mostly wait for other processes. */
 const isAlone = (file) => /^dist\/(test|bench)\//.test(file);
 
 /**
- * Puts the files of each folder together in one, which is run in one process: most tests of `src` take less time than Node
- * does to load what they need. The first test ends when all files are loaded: some wait while they load, and their tests
- * would come too late for a run that has ended.
+ * Combines each directory's test files into one process, because most tests in `src` take less time than
+ * loading their modules. A first test keeps the run open until all files are loaded: some use top-level
+ * await, and would otherwise register their tests after the run has ended.
  */
 function together(files) {
   const folders = new Map();
@@ -52,9 +52,9 @@ function together(files) {
 }
 
 const options = [
-  // Many tests wait for processes and disks: three at a time on two processors.
+  // Many tests wait for processes and disks, so run three at a time on two cores.
   '--test-concurrency=3',
-  // Of one file. One that failed may have left open what keeps its process alive.
+  // The timeout applies per file. A failed test can leave handles open that keep its process alive.
   `--test-timeout=${(isFull ? 40 : 15) * 60_000}`,
   '--enable-source-maps',
 ];

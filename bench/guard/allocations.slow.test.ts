@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import type { Allocations } from './allocations.ts';
 
-/** MiB; so large that nothing is collected while it is counted. */
+/** In MiB; large enough that no garbage collection runs during the measurement. */
 const YOUNG_GENERATION = 256;
 const REQUESTS = 4_000;
 
@@ -13,7 +13,7 @@ async function allocations(work: string, waste = 0): Promise<number> {
   const { stdout } = await promisify(execFile)(process.execPath, [
     ...[
       '--expose-gc',
-      // How soon code is optimised, and allocates less, must not go by how busy the machine is.
+      // Optimized code allocates less, so the time of optimization must not depend on machine load.
       '--no-concurrent-recompilation',
       `--min-semi-space-size=${YOUNG_GENERATION}`,
       `--max-semi-space-size=${YOUNG_GENERATION}`,
@@ -22,20 +22,20 @@ async function allocations(work: string, waste = 0): Promise<number> {
     ...[work, '50', '16', String(REQUESTS), String(waste)],
   ]);
   const { heapBytes, collections } = JSON.parse(stdout) as Allocations;
-  assert.equal(collections, 0, 'a collection spoiled the count');
+  assert.equal(collections, 0, 'a garbage collection invalidated the measurement');
   return heapBytes;
 }
 
 /**
- * Bytes for a request of three servers, the simulated disks among them; a quarter or more above what it is, as versions
- * of Node differ.
+ * Heap bytes per request on three servers, including the simulated disks. The limits leave at least 25%
+ * headroom, because Node.js versions differ.
  */
 const WRITE_BYTES_MAX = 5_200;
 const READ_BYTES_MAX = 1_200;
-/** Objects that a regression makes more for each operation. */
+/** Extra objects per operation in the simulated regression. */
 const WASTE = 100;
 
-test('a write and a read allocate no more than they may, and waste shows', async () => {
+test('writes and reads stay within their allocation limits, and extra allocations are detected', async () => {
   const [write, read] = await Promise.all([allocations('write'), allocations('read')]);
   assert.ok(write > 0 && write <= WRITE_BYTES_MAX, `a write: ${write} bytes`);
   assert.ok(read > 0 && read <= READ_BYTES_MAX, `a read: ${read} bytes`);

@@ -1,14 +1,15 @@
-// Prints how many bytes of the JavaScript heap a request takes of three servers together, the clients and the simulated
-// disks and network among them. To be run with --expose-gc and a young generation that holds it all.
+// Prints the JavaScript heap bytes that a request allocates on three servers, including the clients and the
+// simulated disks and network. Run it with --expose-gc and a young generation large enough to avoid
+// collections.
 import { PerformanceObserver } from 'node:perf_hooks';
 import { startPattern, type Pattern } from './patterns.ts';
 import { ReadView } from '#dist/service/read-view.js';
 import { Service } from '#dist/service/service.js';
 
 export interface Allocations {
-  /** Bytes for each request. */
+  /** Bytes per request. */
   readonly heapBytes: number;
-  /** Collections that ran meanwhile and spoil the count. */
+  /** Garbage collections during the measurement. Any collection invalidates it. */
   readonly collections: number;
 }
 
@@ -20,7 +21,7 @@ const pattern: Pattern = {
 };
 const kept: unknown[] = [];
 
-/** A fault of the code under guard, where a test asks for one: so many objects more for each operation. */
+/** Simulates a regression by allocating `waste` extra objects per operation. */
 function squander(what: unknown): void {
   for (let i = 0; i < Number(waste); i++) kept.push({ what, i });
 }
@@ -45,7 +46,7 @@ const observer = new PerformanceObserver((list) => {
 });
 observer.observe({ entryTypes: ['gc'] });
 
-// Code is compiled and optimised by now, which allocates, too.
+// Warm up first, because compiling and optimizing also allocate.
 cluster.runFor(Number(requests));
 const collect = globalThis.gc;
 if (collect === undefined) throw new Error('node must be started with --expose-gc');

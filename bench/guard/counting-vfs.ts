@@ -1,6 +1,6 @@
 import type { Vfs, VfsFile } from '#dist/wal/vfs.js';
 
-/** What a log asks of the system while requests are served. */
+/** The system calls that a log makes while serving requests. */
 export interface LogWork {
   /** Calls of writev. */
   writes: number;
@@ -9,7 +9,7 @@ export interface LogWork {
   syncs: number;
 }
 
-/** The same file system, with the work on files below `folder` counted. */
+/** Wraps a file system and counts the I/O on files below `folder`. */
 export function countingVfs(vfs: Vfs, folder: string, work: LogWork): Vfs {
   const counted = (path: string, file: VfsFile): VfsFile =>
     path.startsWith(`${folder}/`) ? countingFile(file, work) : file;

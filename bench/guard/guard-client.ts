@@ -1,9 +1,9 @@
 import type { ClientConnection, ConnectionStream } from '#dist/listeners/client-connection.js';
 
-/** How long replies take to the client and its next requests back. */
+/** The time from sending a reply until the client's next request arrives. */
 const ROUND_TRIP_MS = 0.1;
 
-/** A client at the other end of a connection: for every reply it sends the next request. */
+/** A simulated client that sends a new request for every reply. */
 export class GuardClient implements ConnectionStream {
   readonly unsentBytes = 0;
   readonly #depth: number;
@@ -14,7 +14,7 @@ export class GuardClient implements ConnectionStream {
   #sent = 0;
   #due = 0;
   replies = 0;
-  /** Writes of the server to this client. */
+  /** The number of socket writes from the server to this client. */
   writes = 0;
 
   constructor(
@@ -52,14 +52,14 @@ export class GuardClient implements ConnectionStream {
     this.#due += requests;
   }
 
-  // None of these happens to a client that reads everything and keeps to the limits.
+  // The server should never call these for a client that reads every reply and stays within the limits.
 
   pause(): void {
-    throw new Error('the server does not read any more');
+    throw new Error('the server paused reading');
   }
 
   resume(): void {
-    throw new Error('the server had not stopped reading');
+    throw new Error('the server resumed reading without a pause');
   }
 
   end(): void {

@@ -23,17 +23,17 @@ import { GuardClient } from './guard-client.ts';
 
 export type KeyChanged = (version: number, key: string) => void;
 
-/** What a fault of the code under guard would do; put in by tests, to see that it is found. */
+/** Regressions that tests inject to verify that the guard detects them. */
 export interface Sabotage {
-  /** Stands between the connections and the server. */
+  /** Wraps the service that connections call. */
   readonly service?: (service: KvService) => KvService;
-  /** Stands between a server and its disk. */
+  /** Wraps a server's file system. */
   readonly vfs?: (vfs: Vfs) => Vfs;
-  /** Stands between the state machine and the watches. */
+  /** Wraps the state machine's notifications to watches. */
   readonly onKeyChange?: (notify: KeyChanged) => KeyChanged;
 }
 
-/** A sync takes what a good disk needs, a message what a switch does; every one the same, so that counts repeat. */
+/** Latencies of a fast disk and a LAN. They are constant so that the counts are reproducible. */
 const SYNC_MS = 0.3;
 const WRITE_MS = 0.02;
 const NETWORK_MS = 0.05;
@@ -46,14 +46,14 @@ const WORLD: MachineWorld = {
   disk: { writeMsMin: WRITE_MS, writeMsMax: WRITE_MS, syncMsMin: SYNC_MS, syncMsMax: SYNC_MS },
   replica: defaultReplicaOptions,
   segmentBytes: 64 * MIB,
-  // Never reached: what the state's file costs is not counted here.
+  // Never reached, because the cost of checkpoints is not measured here.
   checkpointBytes: 1_024 * MIB,
   sessionTtlMs: defaultKvOptions.sessionTtlMs,
   kvLimits: {},
   historyLimits: { bytesMax: limits.historyBytesMax, msMax: limits.historyMsMax },
 };
 
-const unheard: ServerEvents = {
+const ignoreEvents: ServerEvents = {
   observe: () => undefined,
   started: () => undefined,
   ended: () => undefined,
@@ -65,24 +65,24 @@ const unheard: ServerEvents = {
   log: () => undefined,
 };
 
-/** Counts since the start; `GuardCluster.counts` gives copies. */
+/** Cumulative counters. `GuardCluster.counts` returns a copy. */
 export interface Counts {
-  /** Of the leader's log, and of both followers' together. */
+  /** Log I/O of the leader, and of both followers combined. */
   readonly leaderLog: Readonly<LogWork>;
   readonly followerLogs: Readonly<LogWork>;
   readonly entries: number;
-  /** Messages between servers, and their bytes without frames. */
+  /** Messages between servers, and their size without framing. */
   readonly messages: number;
   readonly messageBytes: number;
   /** Writes to clients' sockets. */
   readonly replyWrites: number;
-  /** How often the leader has looked at a watch. */
-  readonly watchLooks: number;
+  /** How many times the leader has read changes for a watch. */
+  readonly watchReads: number;
 }
 
 /**
- * Three servers as in production, on disks and a network that take a fixed time, and clients on connections to the
- * leader, all on a virtual clock: the same requests cause the same work, to the last system call, on every machine.
+ * Three servers that run production code on a virtual clock, with constant disk and network latencies and
+ * clients connected to the leader. The same requests cause exactly the same system calls on every machine.
  */
 export class GuardCluster {
   readonly #scheduler = new Scheduler();
@@ -90,7 +90,7 @@ export class GuardCluster {
   readonly #servers: readonly SimServer[];
   readonly #logs: readonly LogWork[];
   readonly #leader: SimServer;
-  #watchLooks = 0;
+  #watchReads = 0;
   readonly #clientSetup: TextConnectionSetup;
   readonly #process: SimProcess;
   readonly #clients: GuardClient[] = [];
@@ -108,7 +108,7 @@ export class GuardCluster {
       world: WORLD,
       scheduler: this.#scheduler,
       network: this.#network,
-      events: unheard,
+      events: ignoreEvents,
     };
     this.#servers = serverIds.map((serverId) => {
       return new SimServer({ ...shared, serverId, prng: createPrng(prng.uint32()) });
@@ -125,7 +125,7 @@ export class GuardCluster {
     for (const server of this.#servers) server.start();
     this.#leader = this.#elect();
     const { process, service, open } = this.#leader;
-    if (process === null || service === null || open === null) throw new Error('the leader does not run');
+    if (process === null || service === null || open === null) throw new Error('the leader is not running');
     this.#process = process;
     if (sabotage.onKeyChange !== undefined)
       open.machine.onKeyChange = sabotage.onKeyChange(open.machine.onKeyChange);
@@ -155,7 +155,7 @@ export class GuardCluster {
     return leader;
   }
 
-  /** Writes keys before there are clients. */
+  /** Writes the initial keys, before clients connect. */
   seed(keys: readonly string[], value: Buffer): void {
     let isDone = false;
     const ops = keys.map((key) => ({ op: 'set', key, value, flags: 0, ttlMs: 0, when: 'always' }) as const);
@@ -165,7 +165,7 @@ export class GuardCluster {
     if (!isDone) throw new Error('the first keys were not written');
   }
 
-  /** A client that keeps `depth` requests of a kind in flight on one connection. */
+  /** Adds a client that keeps `depth` requests in flight on one connection. */
   addClient(
     depth: number,
     request: (number: number) => Buffer,
@@ -180,7 +180,7 @@ export class GuardCluster {
     this.#clients.push(client);
   }
 
-  /** A watch of keys that nobody changes. */
+  /** Adds a watch on keys that never change. */
   addWatch(prefix: string): void {
     const { service } = this.#leader;
     const unexpected = (): never => {
@@ -190,7 +190,7 @@ export class GuardCluster {
       { principal: service.self, ranges: [rangeOf(prefix)], from: 0, wantsProgress: true },
       {
         read: (cursor) => {
-          this.#watchLooks++;
+          this.#watchReads++;
           return readChanges(cursor, { changesMax: 1, bytesMax: 0 });
         },
         ...{ hasCapacity: () => true, blocked: unexpected, deliver: unexpected, fail: unexpected },
@@ -199,31 +199,31 @@ export class GuardCluster {
     if (watch instanceof KvraftError) throw watch;
   }
 
-  /** Milliseconds from the end of a write until somebody hears of it who waits for changes at a follower. */
-  hearingMs(): number {
+  /** Milliseconds from the completion of a write until a watcher on a follower is notified. */
+  notificationDelayMs(): number {
     const service = this.#servers.find((server) => server !== this.#leader)?.service;
-    if (service == null) throw new Error('no follower runs');
-    let heardMs: number | null = null;
-    service.watch.onNextChange(service.self, rangeOf('watched'), 0, () => (heardMs = this.#scheduler.nowMs));
+    if (service == null) throw new Error('no follower is running');
+    let notifiedMs: number | null = null;
+    service.watch.onNextChange(service.self, rangeOf('watched'), 0, () => (notifiedMs = this.#scheduler.nowMs));
     this.seed(['watched'], Buffer.of(1));
     const doneMs = this.#scheduler.nowMs;
-    this.#scheduler.runUntil(() => heardMs !== null, doneMs + ELECTION_MS_MAX);
-    return (heardMs ?? Infinity) - doneMs;
+    this.#scheduler.runUntil(() => notifiedMs !== null, doneMs + ELECTION_MS_MAX);
+    return (notifiedMs ?? Infinity) - doneMs;
   }
 
   get replies(): number {
     return this.#clients.reduce((sum, client) => sum + client.replies, 0);
   }
 
-  /** Lets time pass until the clients have had so many more replies. */
+  /** Advances time until the clients have received `replies` more replies. */
   runFor(replies: number): void {
     const end = this.replies + replies;
     const isDone = this.#scheduler.runUntil(() => this.replies >= end, this.#scheduler.nowMs + 60_000);
-    if (!isDone) throw new Error('the requests did not come to their end');
+    if (!isDone) throw new Error('the requests did not complete');
   }
 
-  /** Lets so many seconds pass, and tells how many events each brought, on all servers together. */
-  eventsASecond(seconds: number): number {
+  /** Advances time and returns the scheduler events per second, for all servers combined. */
+  eventsPerSecond(seconds: number): number {
     const { steps } = this.#scheduler;
     this.#scheduler.runFor(seconds * 1_000);
     return (this.#scheduler.steps - steps) / seconds;
@@ -245,7 +245,7 @@ export class GuardCluster {
       messages: this.#network.counts.sent,
       messageBytes: this.#network.counts.bytes,
       replyWrites: this.#clients.reduce((writes, client) => writes + client.writes, 0),
-      watchLooks: this.#watchLooks,
+      watchReads: this.#watchReads,
     };
   }
 }

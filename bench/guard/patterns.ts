@@ -6,7 +6,7 @@ export interface Pattern {
   readonly work: 'write' | 'read';
   readonly connections: number;
   readonly depth: number;
-  /** Watches of other keys, each of keys of its own. */
+  /** The number of idle watches, each on its own prefix. */
   readonly watches?: number;
 }
 
@@ -15,7 +15,7 @@ const KEYS = 1_000;
 const value = 'v'.repeat(VALUE_BYTES);
 const LF = 0x0a;
 
-/** What a client wants to be kept of one write. */
+/** The size of one write's key and value. */
 export const PAYLOAD_BYTES = KEY_BYTES + VALUE_BYTES;
 
 function lineFeeds(bytes: Uint8Array): number {
@@ -24,7 +24,7 @@ function lineFeeds(bytes: Uint8Array): number {
   return count;
 }
 
-/** A cluster with some data, and the pattern's clients at work. */
+/** Starts a cluster with some data and with clients that send the pattern's requests. */
 export function startPattern(
   { work, connections, depth, watches = 0 }: Pattern,
   sabotage?: Sabotage,
@@ -38,31 +38,31 @@ export function startPattern(
     const set = (number: number): Buffer =>
       Buffer.from(`set ${key(number)} 0 ${VALUE_BYTES}\r\n${value}\r\n`);
     const get = (number: number): Buffer => Buffer.from(`get ${key(number)}\r\n`);
-    // The reply to a write is a line, that to a read a line and a value.
+    // A reply has one line for a write and two for a read.
     if (work === 'write') cluster.addClient(depth, set, lineFeeds);
     else cluster.addClient(depth, get, (bytes) => lineFeeds(bytes) / 2);
   }
-  // Sessions are opened, windows are full, the first heartbeats are over.
+  // Warm up until sessions are open, windows are full and the first heartbeats are done.
   cluster.runFor(connections * depth * 4);
   return cluster;
 }
 
-/** Work for each request. */
+/** Work per request. */
 export interface Work {
   readonly entries: number;
   readonly leaderWrites: number;
   readonly leaderSyncs: number;
   readonly followerSyncs: number;
-  /** Bytes that the leader's log grew by, for each byte of keys and values. */
+  /** Bytes written to the leader's log per byte of payload. */
   readonly leaderLogBytes: number;
   readonly messages: number;
-  /** Bytes to and from peers, for each byte of keys and values. */
+  /** Bytes sent between servers per byte of payload. */
   readonly messageBytes: number;
   readonly replyWrites: number;
-  readonly watchLooks: number;
+  readonly watchReads: number;
 }
 
-/** What `requests` requests of the pattern cost, each. */
+/** Runs `requests` requests of the pattern and returns the average work per request. */
 export function workOf(pattern: Pattern, requests: number, sabotage?: Sabotage): Work {
   const cluster = startPattern(pattern, sabotage);
   const before = cluster.counts();
@@ -80,6 +80,6 @@ export function workOf(pattern: Pattern, requests: number, sabotage?: Sabotage):
     messages: each(({ messages }) => messages),
     messageBytes: each(({ messageBytes }) => messageBytes) / PAYLOAD_BYTES,
     replyWrites: each(({ replyWrites }) => replyWrites),
-    watchLooks: each(({ watchLooks }) => watchLooks),
+    watchReads: each(({ watchReads }) => watchReads),
   };
 }

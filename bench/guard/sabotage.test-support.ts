@@ -3,7 +3,7 @@ import type { KvService } from '#dist/service/kv-service.js';
 import type { Vfs, VfsFile } from '#dist/wal/vfs.js';
 import type { KeyChanged } from './guard-cluster.ts';
 
-/** No group commit: a write of a connection begins when that of the one before is done. */
+/** Disables group commit: each write starts only after the previous one has completed. */
 export function oneAtATime(service: KvService): KvService {
   const waiting = new RingQueue<() => void>();
   let isBusy = false;
@@ -31,7 +31,7 @@ export function oneAtATime(service: KvService): KvService {
   } satisfies Partial<KvService>);
 }
 
-/** No sharing of confirmations: every read asks once more for itself. */
+/** Makes every read wait for a second read barrier. */
 export function readTwice(service: KvService): KvService {
   const readBarrier = service.readBarrier.bind(service);
   service.readBarrier = (deadlineMs, done) => readBarrier(deadlineMs, () => readBarrier(deadlineMs, done));
@@ -60,7 +60,7 @@ const file = (inner: VfsFile, changed: Partial<VfsFile>): VfsFile => ({
   ...changed,
 });
 
-/** A sync too many. */
+/** Syncs every file twice. */
 export const syncTwice = (vfs: Vfs): Vfs =>
   wrapped(vfs, (inner) =>
     file(inner, {
@@ -68,7 +68,7 @@ export const syncTwice = (vfs: Vfs): Vfs =>
     }),
   );
 
-/** Everything is written a second time. */
+/** Performs every write twice. */
 export const writeTwice = (vfs: Vfs): Vfs =>
   wrapped(vfs, (inner) =>
     file(inner, {

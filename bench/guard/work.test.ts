@@ -1,5 +1,5 @@
-// The guard against regressions that need no clock to be seen: the work that fixed patterns of requests cause, with a
-// bound a little above what it is. Who makes it less lowers the bound.
+// Detects performance regressions without measuring time: counts the work that fixed request patterns cause,
+// and compares it with bounds just above the current values. If you reduce the work, lower the bound.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GuardCluster, type Sabotage } from './guard-cluster.ts';
@@ -16,18 +16,18 @@ interface Guard {
 const noWork = { entries: 0, leaderWrites: 0, leaderSyncs: 0, followerSyncs: 0, leaderLogBytes: 0 };
 
 const writesOfOne: Guard = {
-  name: 'writes of one connection',
+  name: 'writes on one connection',
   pattern: { work: 'write', connections: 1, depth: 1 },
   requests: 200,
   bounds: {
-    // Two hundredths are for marks of how far the log is durable.
+    // The extra 0.02 is for the markers that record how much of the log is durable.
     ...{ entries: 1, leaderWrites: 1.02, leaderSyncs: 1.02, followerSyncs: 2.04 },
-    // Two messages to each follower and two back, at most: the entry, and word of its commit.
+    // At most two messages to each follower and two back: the entry and its commit notification.
     ...{ leaderLogBytes: 1.57, messages: 4.1, messageBytes: 2.48, replyWrites: 1 },
   },
 };
 const writesOfMany: Guard = {
-  name: 'writes of 50 connections',
+  name: 'writes on 50 connections',
   pattern: { work: 'write', connections: 50, depth: 1 },
   requests: 2_000,
   bounds: {
@@ -36,7 +36,7 @@ const writesOfMany: Guard = {
   },
 };
 const pipelinedWrites: Guard = {
-  name: 'writes of 50 connections with 16 in flight on each',
+  name: 'writes on 50 connections with 16 in flight on each',
   pattern: { work: 'write', connections: 50, depth: 16 },
   requests: 8_000,
   bounds: {
@@ -45,20 +45,20 @@ const pipelinedWrites: Guard = {
   },
 };
 const writesBesideWatches: Guard = {
-  name: 'writes of 50 connections beside 10,000 watches of other keys',
+  name: 'writes on 50 connections with 10,000 watches on other keys',
   pattern: { ...writesOfMany.pattern, watches: 10_000 },
   requests: 2_000,
-  bounds: { ...writesOfMany.bounds, watchLooks: 0 },
+  bounds: { ...writesOfMany.bounds, watchReads: 0 },
 };
 const reads: Guard = {
-  name: 'reads of 50 connections',
+  name: 'reads on 50 connections',
   pattern: { work: 'read', connections: 50, depth: 1 },
   requests: 2_000,
-  // One follower is asked for all who wait.
+  // All waiting reads share one round trip to one follower.
   bounds: { ...noWork, messages: 0.041, messageBytes: 0.001, replyWrites: 1 },
 };
 const pipelinedReads: Guard = {
-  name: 'reads of 50 connections with 16 in flight on each',
+  name: 'reads on 50 connections with 16 in flight on each',
   pattern: { work: 'read', connections: 50, depth: 16 },
   requests: 8_000,
   bounds: { ...noWork, messages: 0.0026, messageBytes: 0.000062, replyWrites: 1 / 16 },
@@ -77,19 +77,19 @@ const guards = [
   ...[reads, pipelinedReads],
 ];
 for (const guard of guards) {
-  test(`${guard.name} cause no more work than they may`, () => {
+  test(`${guard.name} stay within their work bounds`, () => {
     assert.deepEqual(exceeded(guard), []);
   });
 }
 
-test('the same pattern causes the same work, to the last call', () => {
+test('the same pattern causes exactly the same work', () => {
   const { pattern } = writesOfMany;
   assert.deepEqual(workOf(pattern, 500), workOf(pattern, 500));
 });
 
 const kinds = (lines: readonly string[]): string[] => lines.map((line) => line.slice(0, line.indexOf(':')));
 
-test('without group commit the guard breaks', () => {
+test('the guard detects missing group commit', () => {
   const found = kinds(exceeded(writesOfMany, { service: oneAtATime }));
   assert.ok(
     found.includes('entries') && found.includes('leaderSyncs') && found.includes('messages'),
@@ -97,36 +97,36 @@ test('without group commit the guard breaks', () => {
   );
 });
 
-test('a sync too many breaks the guard', () => {
+test('the guard detects an extra sync', () => {
   assert.deepEqual(kinds(exceeded(writesOfOne, { vfs: syncTwice })), ['leaderSyncs', 'followerSyncs']);
 });
 
-test('bytes that are written twice break the guard', () => {
+test('the guard detects duplicate writes', () => {
   const found = kinds(exceeded(pipelinedWrites, { vfs: writeTwice }));
   assert.deepEqual(found, ['leaderWrites', 'leaderLogBytes']);
 });
 
-test('a confirmation too many breaks the guard', () => {
+test('the guard detects an extra read barrier', () => {
   assert.deepEqual(kinds(exceeded(reads, { service: readTwice })), ['messages', 'messageBytes']);
 });
 
-test('watches that all look whenever something changes break the guard', () => {
+test('the guard detects watches that are polled on every change', () => {
   const found = kinds(exceeded(writesBesideWatches, { onKeyChange: withoutKeys }));
-  assert.deepEqual(found, ['watchLooks']);
+  assert.deepEqual(found, ['watchReads']);
 });
 
-test('whoever waits for changes at a follower does not wait for its next heartbeat', () => {
+test('a watcher on a follower is notified without waiting for the next heartbeat', () => {
   const cluster = new GuardCluster();
-  const waits = Array.from({ length: 5 }, () => cluster.hearingMs());
+  const waits = Array.from({ length: 5 }, () => cluster.notificationDelayMs());
   assert.ok(Math.max(...waits) < 1, `milliseconds: ${waits.join(', ')}`);
 });
 
-/** Timers, messages and what follows from them; each wakes a server up that had nothing to do. */
-const EVENTS_AT_REST_MAX = 30;
+/** Limit on timer and message events per second. Each event wakes an idle server. */
+const IDLE_EVENTS_MAX = 30;
 
-test('a cluster that nobody asks for anything hardly does anything', () => {
+test('an idle cluster does almost no work', () => {
   const cluster = new GuardCluster();
-  cluster.eventsASecond(2);
-  const events = cluster.eventsASecond(10);
-  assert.ok(events <= EVENTS_AT_REST_MAX, `${events} events a second`);
+  cluster.eventsPerSecond(2);
+  const events = cluster.eventsPerSecond(10);
+  assert.ok(events <= IDLE_EVENTS_MAX, `${events} events per second`);
 });

@@ -2,13 +2,13 @@ import { KEYS_MAX, STAMP_BYTES, type MakeWire } from '../wires/wire.ts';
 import { LoadConnection, type ConnectionHandler } from './connection.ts';
 import { Histogram, type LatencySummary } from './histogram.ts';
 
-/** A request begins so long after the answer to the one before. */
+/** The pause between a response and the next request. */
 const REST_MS = 10;
-/** No load writes it. */
+/** A key that no load writes. */
 const KEY = KEYS_MAX - 1;
 
-/** Runs a load, and tells how long somebody waited meanwhile who wrote a few bytes now and then. */
-export async function besideBystander<T>(
+/** Runs a load and reports the latency that a separate client saw meanwhile for occasional small writes. */
+export async function withBystander<T>(
   makeWire: MakeWire,
   port: number,
   load: () => Promise<T>,
@@ -44,7 +44,7 @@ class Bystander implements ConnectionHandler {
     });
   }
 
-  /** With the one that is under way. */
+  /** The latencies so far, including that of the request in flight. */
   waits(): LatencySummary {
     if (this.#error !== null) throw this.#error;
     if (this.#connection.inFlight > 0) this.#record(performance.now());
@@ -70,7 +70,7 @@ class Bystander implements ConnectionHandler {
   }
 
   failed(_connection: LoadConnection, _slot: number, text: string): void {
-    this.#fail(new Error(`a small write beside the load failed: ${text}`));
+    this.#fail(new Error(`a small write during the load failed: ${text}`));
   }
 
   received(): void {

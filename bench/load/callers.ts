@@ -3,7 +3,7 @@ import { connect as connectToNats } from '@nats-io/transport-node';
 import { connect } from '#dist/client/index.js';
 import type { System } from '../systems/system.ts';
 
-/** What programs call: the typed client of a store. */
+/** A store's typed client, as applications use it. */
 export interface Caller {
   put(key: string, value: Uint8Array): Promise<unknown>;
   get(key: string): Promise<Uint8Array | null>;

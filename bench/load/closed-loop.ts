@@ -2,7 +2,7 @@ import type { LoadConnection } from './connection.ts';
 import type { ClosedLoopJob } from './job.ts';
 import { Load } from './load.ts';
 
-/** Every connection keeps `depth` requests in flight: a reply sends the next one. */
+/** Keeps `depth` requests in flight on every connection: each reply triggers the next request. */
 export class ClosedLoop extends Load<ClosedLoopJob> {
   #timer: NodeJS.Timeout | undefined;
 

@@ -1,24 +1,24 @@
 import { connect, type Socket } from 'node:net';
 import type { MakeWire, RequestShape, Wire, WireHandler } from '../wires/wire.ts';
 
-/** What a load wants to know of its connections. */
+/** Receives the events of a load's connections. */
 export interface ConnectionHandler {
   opened(connection: LoadConnection): void;
-  /** The request in `slot` came to its end. `valueStart` is negative where there is no value. */
+  /** The request in `slot` succeeded. `valueStart` is negative if the reply has no value. */
   succeeded(connection: LoadConnection, slot: number, bytes: Buffer, valueStart: number): void;
   missed(connection: LoadConnection, slot: number): void;
   failed(connection: LoadConnection, slot: number, text: string): void;
-  /** All replies that one read from the socket brought have been told. */
+  /** All replies from one socket read have been reported. */
   received(connection: LoadConnection): void;
-  /** The connection broke; what was in flight gets no reply. */
+  /** The connection failed. Requests in flight get no reply. */
   broken(connection: LoadConnection, error: Error): void;
 }
 
-/** All sockets read into one buffer: what it holds is dealt with before the next read. */
+/** All sockets share one read buffer, which is fully processed before the next read. */
 const READ_BYTES = 256 * 1024;
 const readBuffer = Buffer.allocUnsafeSlow(READ_BYTES);
 
-/** A connection with `depth` slots for requests, and what is known of the request in each. */
+/** A connection with `depth` slots, each of which tracks one request in flight. */
 export class LoadConnection implements WireHandler {
   readonly index: number;
   /** When the request in the slot was sent, or was due, in milliseconds. */
@@ -28,7 +28,7 @@ export class LoadConnection implements WireHandler {
   readonly #makeWire: MakeWire;
   readonly #shape: RequestShape;
   readonly #handler: ConnectionHandler;
-  /** A stack of the slots that are free. */
+  /** A stack of free slots. */
   readonly #free: Int32Array;
   #freeCount: number;
   #socket: Socket | null = null;
@@ -36,7 +36,7 @@ export class LoadConnection implements WireHandler {
   #out: Buffer | null = null;
   #outEnd = 0;
   isOpen = false;
-  /** When the replies that are being told came. One reading of the clock serves all that one read brought. */
+  /** When the current replies arrived. The clock is read once per socket read. */
   receivedMs = 0;
 
   constructor(
@@ -101,7 +101,7 @@ export class LoadConnection implements WireHandler {
     socket.on('close', () => this.#broke(socket, new Error('the server closed the connection')));
   }
 
-  /** Puts a request into a free slot; it leaves with the next `send`. */
+  /** Puts a request into a free slot. The next `send` transmits it. */
   add(key: number, number: number, sinceMs: number): void {
     const wire = this.#wire;
     if (wire === null || this.#freeCount === 0) throw new Error('no slot is free');
@@ -109,12 +109,12 @@ export class LoadConnection implements WireHandler {
     this.sinceMs[slot] = sinceMs;
     this.keys[slot] = key;
     this.numbers[slot] = number;
-    // A slot that is free now may still be filled before they are sent, and the buffer has room for all of them.
+    // Size the buffer for every free slot, because all of them may be filled before `send`.
     this.#out ??= Buffer.allocUnsafe((this.#freeCount + 1) * wire.requestBytesMax);
     this.#outEnd = wire.encode(this.#out, this.#outEnd, slot, key, number);
   }
 
-  /** Sends what was added, in one write. */
+  /** Sends the added requests in one write. */
   send(): void {
     if (this.#out === null) return;
     if (this.#outEnd > 0) this.#socket?.write(this.#out.subarray(0, this.#outEnd));

@@ -3,14 +3,14 @@ import { readdirSync, readFileSync } from 'node:fs';
 /** The unit of times in /proc/<pid>/stat: 1/100 s on every Linux that Node runs on (USER_HZ). */
 const TICKS_PER_SECOND = 100;
 
-/** Processor seconds that a process has used, all its threads together; 0 when it is gone. */
+/** CPU seconds used by all threads of a process; 0 if it has exited. */
 export const cpuSeconds = (pid: number): number => secondsIn(`/proc/${pid}/stat`);
 
-/** Of several processes together. */
+/** CPU seconds used by several processes combined. */
 export const cpuSecondsOf = (pids: readonly number[]): number =>
   pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
 
-/** What each thread of a process has used, by their ids. The main thread has that of the process; in Node, it runs the program. */
+/** CPU seconds by thread ID. The main thread, which runs the JavaScript in Node.js, has the process ID. */
 export function threadSeconds(pid: number): ReadonlyMap<number, number> {
   try {
     const ids = readdirSync(`/proc/${pid}/task`).map(Number);
@@ -28,7 +28,7 @@ function secondsIn(file: string): number {
   }
 }
 
-/** The name in parentheses may hold blanks and parentheses of its own. */
+/** Parses /proc/<pid>/stat. The process name in parentheses can itself contain spaces and parentheses. */
 export function parseCpuSeconds(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;

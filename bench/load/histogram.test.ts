@@ -16,7 +16,7 @@ test('percentiles agree with the sorted values to 1 %, over eight orders of magn
   }
 });
 
-test('the rank is that of the definition: of 100 values, the 99th is p99', () => {
+test('percentiles use the nearest rank: p99 of 100 values is the 99th', () => {
   const histogram = new Histogram();
   for (let i = 1; i <= 100; i++) histogram.record(i / 1000);
   assert.equal(histogram.percentile(0.99), 0.0991);
@@ -25,7 +25,7 @@ test('the rank is that of the definition: of 100 values, the 99th is p99', () =>
   assert.ok(Math.abs(histogram.summary().meanMs - 0.0505) < 1e-9);
 });
 
-test('a value is never told smaller than it was, but by the step of the count', () => {
+test('a value is never underreported by more than the resolution', () => {
   for (const ms of [0, 0.0001, 0.0127, 0.0128, 0.0129, 1, 3.3, 1_000, 400_000]) {
     const histogram = new Histogram();
     histogram.record(ms);
@@ -35,7 +35,7 @@ test('a value is never told smaller than it was, but by the step of the count', 
   }
 });
 
-test('what is out of range is counted at its end, and the longest is told exactly', () => {
+test('out-of-range values are clamped, but the maximum is exact', () => {
   const histogram = new Histogram();
   histogram.record(-1);
   histogram.record(1e9);
@@ -44,7 +44,7 @@ test('what is out of range is counted at its end, and the longest is told exactl
   assert.ok(histogram.percentile(1) > 420_000);
 });
 
-test('an empty or cleared histogram says 0', () => {
+test('an empty or cleared histogram reports 0', () => {
   const histogram = new Histogram();
   assert.equal(histogram.percentile(0.5), 0);
   histogram.record(3);

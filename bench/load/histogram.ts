@@ -1,12 +1,12 @@
-/** Buckets per power of two: a recorded value is known to better than 1 %. */
+/** 128 buckets per power of two keep the error below 1%. */
 const SUB_BITS = 7;
 const SUB_BUCKETS = 2 ** SUB_BITS;
 const BUCKETS = (32 - SUB_BITS + 1) * SUB_BUCKETS;
-/** Values are counted in steps of 100 ns, so that 32 bits reach to seven minutes. */
+/** The resolution is 100 ns, so 32 bits cover seven minutes. */
 const STEPS_PER_MS = 10_000;
 const STEPS_MAX = 2 ** 32 - 1;
 
-/** What is told of a set of durations, in milliseconds. */
+/** Summary statistics of durations, in milliseconds. */
 export interface LatencySummary {
   readonly count: number;
   readonly meanMs: number;
@@ -51,8 +51,8 @@ export class Histogram {
   }
 
   /**
-   * The duration that `share` (0 to 1) of the recorded ones do not exceed, in milliseconds: the upper end of its bucket, at
-   * most the longest that was recorded; 0 when nothing was.
+   * The percentile for `share` (0 to 1) in milliseconds: the upper bound of its bucket, capped at the
+   * recorded maximum. Returns 0 if the histogram is empty.
    */
   percentile(share: number): number {
     const rank = Math.max(1, Math.ceil(share * this.#count));

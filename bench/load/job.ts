@@ -1,54 +1,54 @@
 import type { LatencySummary } from './histogram.ts';
 import type { Violation } from './ledger.ts';
 
-/** One server of kvraft, with so many threads for clients. */
-export const threadsOfAlone = { 'alone-0': 0, 'alone-1': 1, 'alone-2': 2 } as const;
+/** The number of client threads of each single-server kvraft system. */
+export const singleServerThreads = { 'alone-0': 0, 'alone-1': 1, 'alone-2': 2 } as const;
 
 export type SystemName =
   | 'kvraft'
   | 'kvraft-users'
   | 'kvraft-etcd'
-  | keyof typeof threadsOfAlone
+  | keyof typeof singleServerThreads
   | 'etcd'
   | 'nats'
   | 'redis'
   | 'memcached'
   | 'echo';
 
-/** What all loads have. Sent to the process that makes them. */
+/** The fields common to all jobs. A job is sent to the load generator process. */
 interface JobBase {
   readonly work: 'write' | 'read';
-  /** Connections go to these in turn. */
+  /** Connections are assigned to these ports round-robin. */
   readonly ports: readonly number[];
   readonly connections: number;
-  /** Most requests in flight on a connection. */
+  /** The maximum number of requests in flight per connection. */
   readonly depth: number;
-  /** Keys are drawn from so many. */
+  /** The size of the key space. */
   readonly keys: number;
   readonly valueBytes: number;
   readonly warmUpMs: number;
   readonly measureMs: number;
-  /** Processes whose processor time is to be counted over the measurement. */
+  /** Processes whose CPU time is measured. */
   readonly pids: readonly number[];
 }
 
-/** The next request of a connection leaves when a reply comes. */
+/** A connection sends its next request when a reply arrives. */
 export interface ClosedLoopJob extends JobBase {
   readonly kind: 'closed';
 }
 
-/** Requests leave when they are due, whatever the replies do; latency counts from when they were due. */
+/** Requests are sent on a schedule, regardless of replies. Latency counts from the scheduled time. */
 export interface OpenLoopJob extends JobBase {
   readonly kind: 'open';
-  /** Requests a second over all connections. */
+  /** Requests per second, for all connections combined. */
   readonly rate: number;
   /** Width of the intervals of the time series. */
   readonly intervalMs: number;
-  /** A process that is ended by SIGKILL so long after the measurement began. */
+  /** A process to kill with SIGKILL, `afterMs` into the measurement. */
   readonly kill: { readonly pid: number; readonly afterMs: number } | null;
 }
 
-/** Every key (or every `stride`-th) once, with all that `connections` and `depth` allow. Reads check what they find. */
+/** Accesses every `stride`-th key once, as fast as `connections` and `depth` allow. Reads verify the values. */
 export interface SweepJob extends Omit<JobBase, 'warmUpMs' | 'measureMs'> {
   readonly kind: 'sweep';
   readonly stride: number;
@@ -66,40 +66,40 @@ export interface Interval {
 }
 
 export interface KillResult {
-  /** When, counted as `Interval.atMs` is. */
+  /** The time of the kill, on the same scale as `Interval.atMs`. */
   readonly atMs: number;
-  /** From the kill to the first acknowledgement of a request that was sent after it; null: none came. */
+  /** The time from the kill to the first acknowledgement of a later request, or null if there was none. */
   readonly toNextMs: number | null;
 }
 
-/** Processor seconds of the threads of a process. */
+/** CPU seconds used by the threads of a process. */
 export interface ThreadTimes {
   readonly mainSeconds: number;
-  /** Of the busiest thread beside the main one. */
+  /** CPU seconds of the busiest thread other than the main thread. */
   readonly otherSecondsMax: number;
 }
 
 export interface LoadResult {
   /** When the measurement began, in milliseconds since 1970. */
   readonly startMs: number;
-  /** Length of the measurement in fact. */
+  /** The actual duration of the measurement. */
   readonly elapsedMs: number;
   readonly replies: number;
   readonly repliesPerSecond: number;
   readonly latency: LatencySummary;
-  /** Open loop: how late requests left the generator. It is a part of the latency. */
+  /** Open loop only: how late the generator sent requests. This delay is included in the latency. */
   readonly sendDelay: LatencySummary | null;
-  /** Requests without a success: only where a process is killed, else the job fails. */
+  /** Failed requests. They are tolerated only in jobs that kill a process. */
   readonly failed: number;
   readonly missing: number;
-  /** Processor seconds of each of `pids`, and of the generator itself. */
+  /** CPU seconds of each of `pids`, and of the generator itself. */
   readonly cpuSeconds: readonly number[];
   readonly generatorCpuSeconds: number;
-  /** Of each of `pids`. */
+  /** Thread times of each of `pids`. */
   readonly threads: readonly ThreadTimes[];
   readonly intervals: readonly Interval[];
   readonly kill: KillResult | null;
-  /** Of a sweep of reads: how many were checked, and the first that were not as they had to be. */
+  /** Read sweeps only: the number of keys checked, and the first violations. */
   readonly checked: number;
   readonly violations: readonly Violation[];
 }

@@ -1,4 +1,4 @@
-/** Why what a key holds cannot be right. */
+/** A value that a key cannot legally hold. */
 export interface Violation {
   readonly key: number;
   readonly found: number | null;
@@ -7,9 +7,9 @@ export interface Violation {
 }
 
 /**
- * Remembers, for every key, which writes were sent and acknowledged, to tell afterwards whether what the key holds is
- * possible. Writes have ascending numbers, which are in their values. A key has one write in flight at a time, so its
- * writes take effect in the order of their numbers; only one whose outcome is unknown may do so later.
+ * Records the sent and acknowledged writes of every key, so that final values can be verified. Each value
+ * contains its write's sequence number. A key has one write in flight at a time, so its writes apply in
+ * order; only a write with an unknown outcome can apply later.
  */
 export class Ledger {
   readonly #lastSent: Float64Array;
@@ -22,7 +22,7 @@ export class Ledger {
     this.#lastAcked = new Float64Array(keys);
   }
 
-  /** The number of the write to `key` that is sent now. */
+  /** Records a new write to `key` and returns its sequence number. */
   sent(key: number): number {
     this.#lastSent[key] = ++this.#number;
     return this.#number;
@@ -32,14 +32,14 @@ export class Ledger {
     if (number > (this.#lastAcked[key] ?? 0)) this.#lastAcked[key] = number;
   }
 
-  /** The write may have taken effect, may do so yet, or never will. */
+  /** Records a write whose outcome is unknown: it may have applied, may apply later, or may never apply. */
   unknown(key: number, number: number): void {
     const numbers = this.#unknown.get(key) ?? new Set();
     numbers.add(number);
     this.#unknown.set(key, numbers);
   }
 
-  /** Whether a read of `key`, made while nothing is in flight, may find this write (null: no value). */
+  /** Checks the write number that a read of `key` found (null for no value) while no writes were in flight. */
   check(key: number, found: number | null): Violation | null {
     const lastSent = this.#lastSent[key] ?? 0;
     const lastAcked = this.#lastAcked[key] ?? 0;

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import type { LoadJob, LoadResult, SystemName } from './job.ts';
 import type { LoadAnswer } from './load-process.ts';
 
-/** A process of its own that makes loads on one system and remembers what it wrote there. */
+/** A child process that generates load on one system and records its writes. */
 export class LoadGenerator {
   readonly #child: ChildProcess;
 
-  /** `keys`: how many keys there are at most in all of its jobs. */
+  /** `keys` is the size of the largest key space of any job. */
   constructor(system: SystemName, keys: number) {
     this.#child = fork(join(import.meta.dirname, 'load-process.js'), [system, String(keys)], {
       execArgv: ['--enable-source-maps', '--max-semi-space-size=32'],
@@ -19,7 +19,7 @@ export class LoadGenerator {
     const aborter = new AbortController();
     const { signal } = aborter;
     const answered = once(this.#child, 'message', { signal }) as Promise<[LoadAnswer]>;
-    const ended = once(this.#child, 'exit', { signal }).then((): [LoadAnswer] => [{ error: 'it ended' }]);
+    const ended = once(this.#child, 'exit', { signal }).then((): [LoadAnswer] => [{ error: 'the process exited' }]);
     this.#child.send(job);
     const [answer] = await Promise.race([answered, ended]);
     aborter.abort();

@@ -1,5 +1,5 @@
-// The process that makes loads: one for each system, which lives as long as the system does, so that its code is warm
-// and its ledger knows every write. Takes jobs from its parent one by one.
+// The load generator process, which runs its parent's jobs one at a time. Each system has one for its whole
+// lifetime, so that the code stays warm and the ledger has every write.
 import { wires } from '../wires/wires.ts';
 import { ClosedLoop } from './closed-loop.ts';
 import type { LoadJob, LoadResult, SystemName } from './job.ts';
@@ -7,7 +7,7 @@ import { Ledger } from './ledger.ts';
 import { OpenLoop } from './open-loop.ts';
 import { Sweep } from './sweep.ts';
 
-/** What the process is asked, and what it answers. */
+/** The process's response to a job. */
 export type LoadAnswer = { readonly result: LoadResult } | { readonly error: string };
 
 const [name = 'kvraft', keys = '0'] = process.argv.slice(2);

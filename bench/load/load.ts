@@ -5,12 +5,12 @@ import type { LoadJob, LoadResult } from './job.ts';
 import type { Ledger, Violation } from './ledger.ts';
 import { Meter } from './meter.ts';
 
-/** How long replies that are due are waited for at the end, and connections at the beginning. */
-const PATIENCE_MS = 30_000;
+/** The timeout for connecting at the start, and for outstanding replies at the end. */
+const TIMEOUT_MS = 30_000;
 const RECONNECT_MS = 5;
 const VIOLATIONS_MAX = 10;
 
-/** Something that makes requests; which, and when, its kinds decide. */
+/** The base class of loads. Subclasses decide which requests to send and when. */
 export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
   protected readonly job: Job;
   protected readonly meter: Meter;
@@ -20,19 +20,19 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
   /** 1 for the keys that have a request in flight. */
   readonly #inFlight: Uint8Array;
   readonly #ports: number[];
-  /** Requests are made: neither before all connections stand nor once the end has come. */
+  /** True from when all connections are open until the load ends. */
   protected active = false;
   readonly #violations: Violation[] = [];
   #checked = 0;
   #finish: (error: Error | null) => void = () => undefined;
-  #patience: NodeJS.Timeout | undefined;
+  #timeout: NodeJS.Timeout | undefined;
 
   constructor(job: Job, makeWire: MakeWire, ledger: Ledger, seed: number) {
     this.job = job;
     this.#ledger = ledger;
     this.#inFlight = new Uint8Array(job.keys);
     if (job.kind !== 'sweep' && Math.floor(job.keys / job.connections) <= job.depth) {
-      throw new Error('there are too few keys for so many requests in flight');
+      throw new Error('too few keys for this many requests in flight');
     }
     this.prng = createPrng(seed);
     this.meter = new Meter(job.pids, job.kind === 'open' ? job.intervalMs : 0);
@@ -46,28 +46,28 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
     try {
       await new Promise<void>((resolve, reject) => {
         this.#finish = (error) => (error === null ? resolve() : reject(error));
-        this.#wait('the connections were not made in time');
+        this.#wait('timed out while connecting');
         for (const [i, connection] of this.connections.entries()) connection.open(this.#ports[i] ?? 0);
       });
     } finally {
-      clearTimeout(this.#patience);
+      clearTimeout(this.#timeout);
       this.stopped();
       for (const connection of this.connections) connection.close();
     }
     return { ...this.meter.result(), checked: this.#checked, violations: this.#violations };
   }
 
-  /** All connections stand. */
+  /** Called when all connections are open. */
   protected abstract begin(): void;
-  /** Slots of the connection became free. */
+  /** Called when slots of the connection become free. */
   protected abstract refill(connection: LoadConnection): void;
-  /** The load is over: no timer may run on. */
+  /** Called when the load has ended. Must cancel all timers. */
   protected stopped(): void {}
 
-  /** No more requests; over once those that are in flight have come to their end. */
+  /** Stops sending. The load finishes when the requests in flight have completed. */
   protected end(): void {
     this.active = false;
-    this.#wait('the last replies did not come in time');
+    this.#wait('timed out waiting for the last replies');
     this.#finishWhenQuiet();
   }
 
@@ -77,8 +77,8 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
   }
 
   /**
-   * A key of the connection's own share that has no request in flight: so the writes to a key keep their order, in
-   * systems, too, that execute the requests of one connection side by side.
+   * Picks a key from the connection's partition that has no request in flight. This keeps the writes to a key
+   * ordered, even in systems that execute a connection's requests concurrently.
    */
   protected drawKey(connection: LoadConnection): number {
     const { keys, connections } = this.job;
@@ -91,7 +91,7 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
 
   opened(): void {
     if (this.active || this.connections.some(({ isOpen }) => !isOpen)) return;
-    clearTimeout(this.#patience);
+    clearTimeout(this.#timeout);
     this.active = true;
     this.begin();
   }
@@ -129,7 +129,7 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
       return;
     }
     if (!this.active) return this.#finishWhenQuiet();
-    // The next server in the list; a refused connection comes back here.
+    // Try the next server. A refused connection ends up here again.
     const { ports } = this.job;
     const port = ports[(ports.indexOf(this.#ports[connection.index] ?? 0) + 1) % ports.length] ?? 0;
     this.#ports[connection.index] = port;
@@ -156,8 +156,8 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
   }
 
   #wait(reason: string): void {
-    clearTimeout(this.#patience);
-    this.#patience = setTimeout(() => this.#finish(new Error(reason)), PATIENCE_MS);
+    clearTimeout(this.#timeout);
+    this.#timeout = setTimeout(() => this.#finish(new Error(reason)), TIMEOUT_MS);
   }
 
   #finishWhenQuiet(): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Meter } from './meter.ts';
 
-test('only what is answered while the meter runs counts', () => {
+test('only replies that arrive while the meter runs are counted', () => {
   const meter = new Meter([], 0);
   meter.replied(5, 4);
   meter.start(10);
@@ -19,7 +19,7 @@ test('only what is answered while the meter runs counts', () => {
   assert.equal(kill, null);
 });
 
-test('a time series has an interval for every stretch of time, those without replies, too', () => {
+test('a time series includes intervals without replies', () => {
   const meter = new Meter([], 10);
   meter.start(100);
   for (const [now, since] of [
@@ -44,7 +44,7 @@ test('a time series has an interval for every stretch of time, those without rep
   );
 });
 
-test('after a kill, only the reply to a request that was sent later ends the pause', () => {
+test('after a kill, only a reply to a later request ends the outage', () => {
   const meter = new Meter([], 0);
   meter.start(0);
   meter.killed(50);
@@ -55,7 +55,7 @@ test('after a kill, only the reply to a request that was sent later ends the pau
   assert.deepEqual(meter.result().kill, { atMs: 50, toNextMs: 200 });
 });
 
-test('a kill that nothing came after is told as such', () => {
+test('a kill without a later acknowledgement is reported as null', () => {
   const meter = new Meter([], 0);
   meter.start(0);
   meter.killed(50);

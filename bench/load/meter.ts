@@ -2,7 +2,7 @@ import { cpuSeconds, threadSeconds } from './cpu-time.ts';
 import { Histogram } from './histogram.ts';
 import type { Interval, KillResult, LoadResult, ThreadTimes } from './job.ts';
 
-/** What happens during the measured part of a load. Times are those of `performance.now()`. */
+/** Collects statistics during the measured part of a load. Times come from `performance.now()`. */
 export class Meter {
   readonly #pids: readonly number[];
   readonly #latency = new Histogram();
@@ -24,7 +24,7 @@ export class Meter {
   failed = 0;
   missing = 0;
 
-  /** `intervalMs` of 0: no time series. */
+  /** An `intervalMs` of 0 disables the time series. */
   constructor(pids: readonly number[], intervalMs: number) {
     this.#pids = pids;
     this.#intervalMs = intervalMs;
@@ -43,7 +43,7 @@ export class Meter {
     this.#elapsedMs = nowMs - this.#startMs;
     const { user, system } = process.cpuUsage(this.#ownBefore);
     this.#ownSeconds = (user + system) / 1e6;
-    // A process that was killed has lost its count.
+    // A killed process reports 0, which would give a negative difference.
     this.#cpuSeconds = this.#pids.map((pid, i) => Math.max(0, cpuSeconds(pid) - (this.#cpuBefore[i] ?? 0)));
     this.#threads = this.#pids.map((pid, i) => this.#threadTimes(pid, this.#threadsBefore[i] ?? new Map()));
     if (this.#intervalMs > 0) this.#closeIntervals(nowMs);
@@ -76,7 +76,7 @@ export class Meter {
     if (this.#killedMs !== null && this.#nextMs === null && sinceMs > this.#killedMs) this.#nextMs = nowMs;
   }
 
-  /** Ends the intervals before `nowMs`, those without replies, too. */
+  /** Closes all intervals before `nowMs`, including empty ones. */
   #closeIntervals(nowMs: number): void {
     for (;;) {
       const atMs = this.#intervals.length * this.#intervalMs;

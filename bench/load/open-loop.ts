@@ -3,10 +3,10 @@ import type { OpenLoopJob } from './job.ts';
 import { Load } from './load.ts';
 import { Schedule } from './schedule.ts';
 
-/** How often due requests are looked for. */
+/** The interval at which the schedule is checked for due requests. */
 const TICK_MS = 1;
 
-/** Requests leave when the schedule says so, on the connections in turn. */
+/** Sends requests on a schedule, round-robin over the connections. */
 export class OpenLoop extends Load<OpenLoopJob> {
   #schedule = new Schedule(0, 1);
   #ticks: NodeJS.Timeout | undefined;

@@ -1,12 +1,12 @@
 /**
- * When the requests of an open loop are due: evenly, at `rate` a second from `startMs` on. Requests that could not leave
- * in time stay due since then, so that a server that stands still is charged for all whom it keeps waiting, and not
- * only for the one that each connection had in flight (coordinated omission).
+ * The schedule of an open loop: `rate` evenly spaced requests per second from `startMs`. A late request keeps
+ * its original due time, so a stalled server is charged for every request that it delays. This avoids
+ * coordinated omission.
  */
 export class Schedule {
   readonly #startMs: number;
   readonly #intervalMs: number;
-  /** Requests that were taken. */
+  /** The number of requests taken so far. */
   taken = 0;
 
   constructor(startMs: number, rate: number) {
@@ -20,7 +20,7 @@ export class Schedule {
     return Math.floor((nowMs - this.#startMs) / this.#intervalMs) + 1 - this.taken;
   }
 
-  /** Takes the next request and tells when it was or is due. */
+  /** Takes the next request and returns its due time. */
   take(): number {
     return this.#startMs + this.taken++ * this.#intervalMs;
   }

@@ -2,7 +2,7 @@ import type { LoadConnection } from './connection.ts';
 import type { SweepJob } from './job.ts';
 import { Load } from './load.ts';
 
-/** Goes through the keys once, each on the connection that it belongs to. */
+/** Accesses each key once, on the connection that owns it. */
 export class Sweep extends Load<SweepJob> {
   /** The next key of every connection. */
   readonly #next = this.connections.map(({ index }) => index);

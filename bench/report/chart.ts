@@ -3,7 +3,7 @@ import { linearScale, logScale, type Scale } from './scale.ts';
 export interface Series {
   readonly name: string;
   readonly color: string;
-  /** A second series of the same color. */
+  /** Distinguishes a second series of the same color. */
   readonly dashed?: boolean;
   readonly points: readonly { readonly x: number; readonly y: number }[];
 }
@@ -12,10 +12,10 @@ export interface Chart {
   readonly title: string;
   readonly xLabel: string;
   readonly yLabel: string;
-  /** Logarithms suit latencies and numbers of connections; figures that are not above zero are left out. */
+  /** Logarithmic axes, for latencies and connection counts. Values that are not positive are omitted. */
   readonly xLog?: boolean;
   readonly yLog?: boolean;
-  /** Where to draw a line across, and what it is. */
+  /** The position and label of a vertical marker line. */
   readonly mark?: { readonly x: number; readonly text: string };
   readonly series: readonly Series[];
 }
@@ -27,7 +27,7 @@ const box = { left: 64, right: WIDTH - 12, top: 34, bottom: HEIGHT - 62 };
 export const escapeText = (text: string): string =>
   text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
 
-/** A chart of lines as SVG that needs nothing else. Empty when there is nothing to draw. */
+/** Draws a line chart as self-contained SVG. Returns an empty string if there are no points. */
 export function drawChart(chart: Chart): string {
   const series = chart.series.map((one) => ({
     ...one,
@@ -77,7 +77,7 @@ function text(x: number, y: number, content: string, anchor: string, kind = ''):
   return `<text x="${px(x)}" y="${px(y)}" text-anchor="${anchor}" class="${kind}">${escapeText(content)}</text>`;
 }
 
-/** 12000 as 12k. */
+/** Formats 12000 as 12k. */
 function tickText(figure: number): string {
   if (figure >= 1e6) return `${Number((figure / 1e6).toPrecision(3))}M`;
   if (figure >= 1e3) return `${Number((figure / 1e3).toPrecision(3))}k`;
@@ -98,12 +98,12 @@ const strokeOf = ({ color, dashed }: Series): string =>
 
 function line(series: Series, x: Scale, y: Scale): string {
   const { points, color } = series;
-  const places = points.map((point) => ({ x: px(x.at(point.x)), y: px(y.at(point.y)) }));
-  const path = places.map((place, i) => `${i === 0 ? 'M' : 'L'}${place.x} ${place.y}`).join('');
+  const positions = points.map((point) => ({ x: px(x.at(point.x)), y: px(y.at(point.y)) }));
+  const path = positions.map((position, i) => `${i === 0 ? 'M' : 'L'}${position.x} ${position.y}`).join('');
   const dots =
-    places.length > 40
+    positions.length > 40
       ? []
-      : places.map((place) => `<circle cx="${place.x}" cy="${place.y}" r="2.5" fill="${color}"/>`);
+      : positions.map((position) => `<circle cx="${position.x}" cy="${position.y}" r="2.5" fill="${color}"/>`);
   return `<path class="line" d="${path}" ${strokeOf(series)}/>${dots.join('')}`;
 }
 

@@ -23,7 +23,7 @@ svg { width: 100%; height: auto; } svg text { font: 11px system-ui, sans-serif; 
 .grid { stroke: #e4e4e4; fill: none; } .mark { stroke: #b00; stroke-dasharray: 2 3; fill: none; } .line { fill: none; stroke-width: 1.8; }
 `;
 
-/** One page that needs no network: tables and plots of whatever was measured. */
+/** Renders the tables and plots as one self-contained page. */
 export function htmlReport(report: Report): string {
   const plots = [
     ...curves.flatMap((curve) => curveCharts(curve, report.results)),
@@ -52,7 +52,7 @@ function htmlTable([head = [], ...lines]: Table): string {
   return `<table>${row('th', head)}${lines.map((cells) => row('td', cells)).join('')}</table>`;
 }
 
-/** Throughput, and latency percentiles, over a curve's axis. */
+/** Plots throughput and latency percentiles along a curve's axis. */
 function curveCharts(curve: Curve, results: readonly RowResult[]): Chart[] {
   const seriesOf = (system: SystemName, key: string, name: string, dashed: boolean): Series => ({
     ...{ name, dashed, color: colors[system] ?? '#000' },
@@ -77,7 +77,7 @@ function curveCharts(curve: Curve, results: readonly RowResult[]): Chart[] {
   ];
 }
 
-/** Rows with a time series: replies and the longest latency in every interval, of the first round. */
+/** Plots the first round's throughput and maximum latency over time, for rows that have a time series. */
 function timeCharts({ row, rounds }: RowResult): Chart[] {
   const [first] = rounds;
   const measured = Object.entries(first ?? {}).flatMap(([system, sample]) => {
@@ -105,6 +105,6 @@ function timeCharts({ row, rounds }: RowResult): Chart[] {
       ...mark,
       series: seriesOf('rate'),
     },
-    { title: `${row.title}: longest latency`, xLabel: 's', yLabel: 'ms', ...mark, series: seriesOf('maxMs') },
+    { title: `${row.title}: maximum latency`, xLabel: 's', yLabel: 'ms', ...mark, series: seriesOf('maxMs') },
   ];
 }

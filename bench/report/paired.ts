@@ -4,7 +4,7 @@ import type { Table } from './table.ts';
 
 type Values = Readonly<Record<string, number>>;
 
-/** What this build gave and what the other one did, one right after the other. */
+/** Back-to-back samples of this build and the other build. */
 export type Pair = readonly [Values, Values];
 
 export interface Quotient {
@@ -14,7 +14,7 @@ export interface Quotient {
   readonly error: number;
 }
 
-/** Of the first by the second of each pair; null where one of them is 0. */
+/** The mean ratio of the first to the second number of each pair, or null if any number is 0. */
 export function meanQuotient(pairs: readonly (readonly [number, number])[]): Quotient | null {
   if (pairs.length === 0 || pairs.some(([a, b]) => !(a > 0 && b > 0))) return null;
   const logs = pairs.map(([a, b]) => Math.log(a / b));
@@ -24,7 +24,7 @@ export function meanQuotient(pairs: readonly (readonly [number, number])[]): Quo
   return { mean: Math.exp(mean), error };
 }
 
-/** Each figure of both builds, as medians, and by how much they differ. */
+/** Tabulates each metric's median for both builds, and their ratio. */
 export function pairedTable(title: string, metrics: readonly Metric[], pairs: readonly Pair[]): Table {
   const lines = metrics.map(({ key, label, digits }) => {
     const figures = pairs.map(([own, other]) => [own[key] ?? 0, other[key] ?? 0] as const);
@@ -34,5 +34,5 @@ export function pairedTable(title: string, metrics: readonly Metric[], pairs: re
     const text = quotient === null ? '–' : `${quotient.mean.toFixed(2)} ± ${quotient.error.toFixed(2)}`;
     return [label, median(0), median(1), text];
   });
-  return [[title, 'this build', 'the other', 'this by the other'], ...lines];
+  return [[title, 'this build', 'other build', 'this / other'], ...lines];
 }

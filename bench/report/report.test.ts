@@ -33,7 +33,7 @@ const round = (own: [number, number], etcd: [number, number]): Round => ({
 });
 const result: RowResult = {
   row,
-  // Ratios of the rates 4, 2, 5; of p99 0.5, 2, 0.6. The ratio of the medians would be another one.
+  // The rate ratios are 4, 2, 5 and the p99 ratios 0.5, 2, 0.6. The ratio of the medians would differ.
   rounds: [round([4_000, 1], [1_000, 2]), round([1_000, 4], [500, 2]), round([10_000, 3], [2_000, 5])],
   audits: { kvraft: { checked: 1_234, violations: [] } },
 };
@@ -47,7 +47,7 @@ const report: Report = {
   results: [result],
 };
 
-test('a goal goes by the median of the ratios of its rounds, and what was not measured is left out', () => {
+test('a goal uses the median of the per-round ratios, and unmeasured goals are omitted', () => {
   const goals = goalResults(result).map(({ goal, spread, met }) => [goal.text, spread, met]);
   assert.deepEqual(goals, [
     ['rate ≥ 3 × etcd', { median: 4, low: 2, high: 5 }, true],
@@ -55,7 +55,7 @@ test('a goal goes by the median of the ratios of its rounds, and what was not me
   ]);
 });
 
-test('medians of odd and even numbers of figures', () => {
+test('the median is correct for odd and even counts', () => {
   assert.deepEqual(spreadOf([3, 1, 2]), { median: 2, low: 1, high: 3 });
   assert.deepEqual(spreadOf([4, 1, 2, 3]), { median: 2.5, low: 1, high: 4 });
   assert.equal(spreadOf([]), null);
@@ -74,7 +74,7 @@ test('the tables name every system and goal', () => {
   assert.ok(markdown.includes('| write, <x> | p99 ≤ 0.5 × etcd | 0.60 (0.50–2.00) | no |'), markdown);
 });
 
-test('the JSON holds every sample', () => {
+test('the JSON report contains every sample', () => {
   const parsed = JSON.parse(jsonReport(report)) as {
     rows: { rounds: Round[]; goals: { median: number }[] }[];
   };
@@ -82,7 +82,7 @@ test('the JSON holds every sample', () => {
   assert.equal(parsed.rows[0]?.goals[0]?.median, 4);
 });
 
-test('a lost write is named and makes the run fail', () => {
+test('a lost write is reported and fails the run', () => {
   assert.deepEqual(lostWrites([result]), []);
   const violations = [{ key: 7, found: null, lastAcked: 3, lastSent: 4 }];
   const lost = lostWrites([{ ...result, audits: { kvraft: { checked: 1, violations } } }]);
@@ -90,7 +90,7 @@ test('a lost write is named and makes the run fail', () => {
   assert.match(lost[0] ?? '', /kvraft holds write null of key 7; 3 was acknowledged/);
 });
 
-test('the page is whole, escaped, and asks nobody for anything', () => {
+test('the HTML page is complete, escaped and self-contained', () => {
   const [curve] = curves;
   const points = (curve?.points ?? []).map(({ row }) => ({ row, rounds: result.rounds, audits: {} }));
   const intervals = [0, 20, 40].map((atMs) => ({ atMs, replies: 5, p50Ms: 1, p99Ms: 2, maxMs: 3 }));
@@ -106,7 +106,7 @@ test('the page is whole, escaped, and asks nobody for anything', () => {
   assert.doesNotMatch(html, /https?:|<script|src=|NaN|Infinity/);
 });
 
-test('a line goes through its points, from left to right and from the bottom up', () => {
+test('a chart line passes through its points, with the origin at the bottom left', () => {
   const points = [
     { x: 0, y: 0 },
     { x: 10, y: 100 },
@@ -121,13 +121,13 @@ test('a line goes through its points, from left to right and from the bottom up'
   assert.equal(drawChart({ title: 't', xLabel: 'x', yLabel: 'y', series: [] }), '');
 });
 
-test('rows are chosen by group, by name, or by the beginning of names', () => {
+test('rows are selected by group, ID or ID prefix', () => {
   const ids = (only: string[], more: { curves?: boolean; long?: boolean } = {}): string[] =>
     chooseRows(allRows, { only, curves: false, long: false, ...more }).map(({ id }) => id);
   assert.deepEqual(ids(['write-50']), ['write-50']);
   assert.deepEqual(ids(['echo', 'kill']), ['kill', 'echo-50x1', 'echo-50x16']);
   assert.ok(!ids([]).includes('endurance') && !ids([]).includes('keys-10000') && ids([]).includes('kill'));
   assert.ok(ids([], { long: true }).includes('growth') && ids([], { curves: true }).includes('keys-10000'));
-  assert.throws(() => ids(['nothing']), /no row is called nothing/);
+  assert.throws(() => ids(['nothing']), /unknown row: nothing/);
   assert.equal(new Set(allRows.map(({ id }) => id)).size, allRows.length);
 });

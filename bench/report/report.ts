@@ -1,13 +1,13 @@
-import { threadsOfAlone } from '../load/job.ts';
+import { singleServerThreads } from '../load/job.ts';
 import type { Machine } from '../machine.ts';
 import { machineText } from '../machine.ts';
 import { goalResults, type RowResult } from './results.ts';
 import { figuresTable, goalsTable, markdown, plainText, type Table } from './table.ts';
 
-/** Everything that a run gave. */
+/** All results of a run. */
 export interface Report {
   readonly machine: Machine;
-  /** Null: not installed. */
+  /** The version of each system, or null if it is not installed. */
   readonly versions: Readonly<Record<string, string | null>>;
   readonly settings: { readonly rounds: number; readonly seconds: number; readonly warmUp: number };
   readonly results: readonly RowResult[];
@@ -27,11 +27,11 @@ function auditText({ results }: Report): string {
 
 const versionsText = ({ versions, settings }: Report): string =>
   `${Object.entries(versions)
-    .filter(([name, version]) => version !== null && name !== 'echo' && !(name in threadsOfAlone))
+    .filter(([name, version]) => version !== null && name !== 'echo' && !(name in singleServerThreads))
     .map(([name, version]) => `${name} ${version}`)
     .join(', ')}; ${settings.rounds} rounds of ${settings.seconds} s after ${settings.warmUp} s of warm-up`;
 
-/** None where no row with a goal was measured. */
+/** Formats the goals table, or returns nothing if no measured row has a goal. */
 function goalsTexts({ results }: Report, format: (table: Table) => string): string[] {
   const table = goalsTable(results);
   return table.length > 1 ? [format(table)] : [];
@@ -52,7 +52,7 @@ export function markdownReport(report: Report): string {
   return `${[head.join('\n'), ...goalsTexts(report, markdown), ...figures].join('\n\n')}\n`;
 }
 
-/** All samples, for programs. */
+/** Formats all samples as JSON. */
 export function jsonReport(report: Report): string {
   const rows = report.results.map((result) => {
     const { row, rounds, audits } = result;

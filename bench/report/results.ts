@@ -9,14 +9,14 @@ export interface RowResult {
   readonly audits: Partial<Record<SystemName, Audit>>;
 }
 
-/** The middle of several figures, and how far they lie apart. */
+/** The median and range of several values. */
 export interface Spread {
   readonly median: number;
   readonly low: number;
   readonly high: number;
 }
 
-/** Null when there are no figures. Of an even number, the mean of the two in the middle. */
+/** Returns null for an empty list. The median of an even count is the mean of the two middle values. */
 export function spreadOf(figures: readonly number[]): Spread | null {
   const sorted = figures.toSorted((a, b) => a - b);
   const low = sorted[0];
@@ -37,7 +37,7 @@ export interface GoalResult {
   readonly met: boolean;
 }
 
-/** Goals go by the median of their rounds' figures; those that the rounds tell nothing of are left out. */
+/** Evaluates each goal on the median of its rounds. Goals without data are omitted. */
 export function goalResults({ row, rounds }: RowResult): GoalResult[] {
   return row.goals.flatMap((goal) => {
     const spread = spreadOf(rounds.flatMap((round) => goal.of(round) ?? []));
@@ -47,7 +47,7 @@ export function goalResults({ row, rounds }: RowResult): GoalResult[] {
   });
 }
 
-/** Acknowledged writes that could not be read afterwards, in words. */
+/** Describes the acknowledged writes that could not be read back. */
 export function lostWrites(results: readonly RowResult[]): string[] {
   return results.flatMap(({ row, audits }) =>
     Object.entries(audits).flatMap(([system, { violations }]) =>

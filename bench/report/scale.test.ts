@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { linearScale, logScale } from './scale.ts';
 
-test('a linear scale ends at a round figure that holds everything', () => {
+test('a linear scale ends at a round number that covers the maximum', () => {
   const scale = linearScale(23_100, 0, 100);
   assert.deepEqual(scale.ticks, [0, 5_000, 10_000, 15_000, 20_000, 25_000]);
   assert.equal(scale.at(25_000), 100);
@@ -12,7 +12,7 @@ test('a linear scale ends at a round figure that holds everything', () => {
   assert.deepEqual(linearScale(0, 0, 1).ticks.length > 1, true);
 });
 
-test('a scale may run downwards, as pictures do', () => {
+test('a scale can be inverted, for the y axis of SVG', () => {
   const scale = linearScale(10, 200, 20);
   assert.equal(scale.at(0), 200);
   assert.equal(scale.at(10), 20);

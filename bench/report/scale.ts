@@ -1,13 +1,13 @@
-/** Maps figures onto a stretch of a picture. */
+/** Maps values to coordinates along a chart axis. */
 export interface Scale {
   at(figure: number): number;
-  /** Round figures to mark, inside the range. */
+  /** Round values within the range, for tick marks. */
   readonly ticks: readonly number[];
 }
 
 const TICKS_WANTED = 5;
 
-/** From zero to at least `max`, in steps of 1, 2 or 5 times a power of ten. */
+/** A scale from zero to at least `max`, in steps of 1, 2 or 5 times a power of ten. */
 export function linearScale(max: number, from: number, to: number): Scale {
   const rough = (max > 0 ? max : 1) / TICKS_WANTED;
   const power = 10 ** Math.floor(Math.log10(rough));
@@ -20,7 +20,7 @@ export function linearScale(max: number, from: number, to: number): Scale {
   };
 }
 
-/** By the logarithm, between two figures above zero; marks powers of ten, or the ends where there is none between. */
+/** A logarithmic scale between two positive values. Ticks are the powers of ten, or the ends if fewer than two fit. */
 export function logScale(min: number, max: number, from: number, to: number): Scale {
   const [low, high] = [Math.log10(min), Math.max(Math.log10(max), Math.log10(min) + 1e-9)];
   const powers = Array.from(

@@ -1,13 +1,13 @@
 import type { SystemName } from '../load/job.ts';
 import { goalResults, valueSpread, type RowResult, type Spread } from './results.ts';
 
-/** A table of texts; the first row is its head. */
+/** A table of strings. The first row is the header. */
 export type Table = readonly (readonly string[])[];
 
 const grouped = (figure: number, digits: number): string =>
   figure.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 
-/** As many digits as three significant ones need. */
+/** Formats a number with about three significant digits. */
 const compact = (figure: number): string =>
   grouped(figure, Math.abs(figure) >= 100 ? 0 : Math.abs(figure) >= 10 ? 1 : 2);
 
@@ -15,7 +15,7 @@ export function spreadText({ median, low, high }: Spread): string {
   return low === high ? compact(median) : `${compact(median)} (${compact(low)}–${compact(high)})`;
 }
 
-/** Every goal with what came of it. */
+/** Tabulates every goal and its result. */
 export function goalsTable(results: readonly RowResult[]): Table {
   const lines = results.flatMap((result) =>
     goalResults(result).map(({ goal, spread, met }) => [
@@ -28,7 +28,7 @@ export function goalsTable(results: readonly RowResult[]): Table {
   return [['work', 'goal', 'measured (lowest–highest round)', 'met'], ...lines];
 }
 
-/** The figures of one row: medians, and the spread of the first one. */
+/** Tabulates a row's medians, with the range for the first metric. */
 export function figuresTable({ row, rounds }: RowResult): Table {
   const systems = row.systems.filter((system) => rounds.some((round) => round[system] !== undefined));
   const lines = systems.map((system) => [system, ...row.metrics.map((metric, i) => cell(system, metric, i))]);
@@ -45,7 +45,7 @@ export function figuresTable({ row, rounds }: RowResult): Table {
   }
 }
 
-/** For a terminal: the first column to the left, all others to the right. */
+/** Formats a table for a terminal: the first column is left-aligned, the others right-aligned. */
 export function plainText(table: Table): string {
   const widths = (table[0] ?? []).map((_, column) =>
     Math.max(...table.map((line) => line[column]?.length ?? 0)),

@@ -7,14 +7,14 @@ import { standard } from './standard.ts';
 
 const KEYS = 1_000_000;
 
-/** A follower is killed by SIGKILL and started again; the others go on. */
+/** Kills a follower with SIGKILL and restarts it while the other servers keep running. */
 export const restartRow: Row = {
   id: 'restart',
-  title: 'restart of a server with 1 million keys, to its first answer',
+  title: 'restart with 1 million keys, time to first response',
   systems: ['kvraft', 'etcd'],
   keys: KEYS,
   group: 'goals',
-  metrics: [{ key: 'firstAnswerMs', label: 'first answer, ms', digits: 0 }],
+  metrics: [{ key: 'firstAnswerMs', label: 'first response, ms', digits: 0 }],
   goals: [
     { text: '≤ 1 s', sense: '≤', bound: 1_000, of: value('firstAnswerMs') },
     { text: '≤ 0.5 × etcd', sense: '≤', bound: 0.5, of: ratio('firstAnswerMs', 'etcd') },
@@ -34,10 +34,10 @@ export const restartRow: Row = {
   },
 };
 
-/** What a load leaves behind is given back when checkpoints and collectors of garbage are through with it. */
+/** Time for checkpoints and garbage collection to release the memory that the load used. */
 const SETTLED_AFTER_MS = 15_000;
 
-/** The largest of the three servers, once the keys were written and the system has rested. */
+/** Measures the largest of the three servers, after the keys are written and the system is idle. */
 export const memoryRow: Row = {
   id: 'memory',
   title: `memory of a server with 1 million keys of ${standard.valueBytes} bytes`,
@@ -47,17 +47,17 @@ export const memoryRow: Row = {
   rounds: 1,
   metrics: [
     { key: 'totalMib', label: 'resident MiB', digits: 0 },
-    { key: 'ownMib', label: 'of it its own', digits: 0 },
-    { key: 'fileMib', label: 'of it mapped files', digits: 0 },
+    { key: 'ownMib', label: 'private', digits: 0 },
+    { key: 'fileMib', label: 'mapped files', digits: 0 },
     { key: 'smallestMib', label: 'smallest server', digits: 0 },
-    { key: 'mostMib', label: 'most so far', digits: 0 },
+    { key: 'mostMib', label: 'peak', digits: 0 },
   ],
   goals: [{ text: '≤ 0.8 × etcd', sense: '≤', bound: 0.8, of: ratio('totalMib', 'etcd') }],
   async measure(system) {
     await new Promise((resolve) => setTimeout(resolve, SETTLED_AFTER_MS));
     const uses = system.pids.map(memoryUse).sort((a, b) => b.totalMib - a.totalMib);
     const [largest] = uses;
-    if (largest === undefined) throw new Error('no server runs');
+    if (largest === undefined) throw new Error('no server is running');
     const mostMib = Math.max(...uses.map((use) => use.mostMib));
     return { values: { ...largest, mostMib, smallestMib: uses.at(-1)?.totalMib ?? 0 } };
   },

@@ -5,7 +5,7 @@ import type { Effort, Row } from './row.ts';
 import { ratio, type Sample } from './sample.ts';
 import { standard } from './standard.ts';
 
-/** What one program gets by the typed client of a store, with many calls under way at once. */
+/** These rows measure one application that makes concurrent calls through a store's typed client. */
 
 const CALLS = 50;
 const KEYS = 1_000;
@@ -18,10 +18,10 @@ type Work = 'put' | 'get';
 async function call(caller: Caller, work: Work, number: number): Promise<void> {
   if (work === 'put') await caller.put(keyAt(number), value);
   else if ((await caller.get(keyAt(number)))?.length !== value.length)
-    throw new Error(`${keyAt(number)} is not what was written`);
+    throw new Error(`${keyAt(number)} has the wrong value`);
 }
 
-/** Calls until `isOver` says so; a call begins when another one ends. Returns how long they took. */
+/** Keeps `CALLS` calls in flight until `isOver` returns true, and returns their latencies. */
 async function run(caller: Caller, work: Work, isOver: (calls: number) => boolean): Promise<Histogram> {
   const took = new Histogram();
   let calls = 0;
@@ -43,7 +43,7 @@ function until(ms: number): () => boolean {
 
 const callRow = (work: Work, title: string): Row => ({
   id: `call-${work}`,
-  title: `${title} by the typed client, ${CALLS} calls under way`,
+  title: `${title} with the typed client, ${CALLS} calls in flight`,
   systems: ['kvraft', 'nats'],
   keys: standard.keys,
   group: 'goals',

@@ -4,7 +4,7 @@ import type { Row } from './row.ts';
 import type { Goal } from './sample.ts';
 import { standard } from './standard.ts';
 
-/** What a plot shows over its horizontal axis. */
+/** A series of rows that is plotted along one axis. */
 export interface Curve {
   readonly id: string;
   readonly title: string;
@@ -14,7 +14,7 @@ export interface Curve {
 
 const systems: SystemName[] = ['kvraft', 'etcd'];
 
-/** Of the points that have any, by their rows. */
+/** The goals of individual points, by row ID. */
 const goals: Partial<Record<string, readonly Goal[]>> = { 'value-bytes-4096': [atLeast(2.5, 'etcd')] };
 
 function curve(
@@ -79,7 +79,7 @@ export const curves: readonly Curve[] = [
   curve(
     'value-bytes',
     'writes, 50 × 4 in flight',
-    'bytes of a value',
+    'value size, bytes',
     [64, 256, 1024, 4096, 12_288],
     (valueBytes) => {
       return { work: 'write', connections: 50, depth: 4, valueBytes };

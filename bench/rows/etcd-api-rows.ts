@@ -9,10 +9,10 @@ const shapes: readonly LoadShape[] = [
   { work: 'read', connections: 50, depth: 1 },
 ];
 
-/** Programs that were written for etcd, on kvraft and on etcd: both are asked by the same clients. */
+/** Measures kvraft and etcd through the etcd API, with the same clients. */
 export const etcdApiRows: readonly Row[] = shapes.map((shape) => ({
   id: `etcd-api-${shape.work}-${shape.connections}`,
-  title: `${shape.work === 'write' ? 'writes' : 'linearizable reads'} by etcd's protocol, ${shape.connections} connections`,
+  title: `${shape.work === 'write' ? 'writes' : 'linearizable reads'} over the etcd API, ${shape.connections} connections`,
   ...{ systems: ['kvraft-etcd', 'etcd'], keys: standard.keys, group: 'goals' },
   goals: [
     {

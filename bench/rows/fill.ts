@@ -3,7 +3,7 @@ import type { Violation } from '../load/ledger.ts';
 import type { System } from '../systems/system.ts';
 import { standard } from './standard.ts';
 
-/** Beyond so many keys, only a sample is read back. */
+/** With more keys than this, only a sample is read back. */
 const CHECKED_MAX = 200_000;
 
 const sweep = (system: System, leader: number, keys: number): Omit<SweepJob, 'work' | 'stride'> => ({
@@ -22,7 +22,7 @@ export interface Audit {
   readonly violations: readonly Violation[];
 }
 
-/** Reads what was written and compares it with what was acknowledged. */
+/** Reads the keys back and compares them with the acknowledged writes. */
 export async function audit(system: System, keys: number): Promise<Audit> {
   const leader = await system.leader();
   const stride = Math.ceil(keys / CHECKED_MAX);

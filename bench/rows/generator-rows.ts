@@ -9,7 +9,7 @@ const shapes: readonly LoadShape[] = [
   { work: 'write', connections: 50, depth: 16 },
 ];
 
-/** The generator against a server that stores nothing: what it can do at most, and what a request costs it. */
+/** Runs the generator against an echo server, to find its maximum rate and its cost per request. */
 const echoRows: readonly Row[] = shapes.map((shape) => ({
   id: `echo-${shape.connections}x${shape.depth}`,
   title: `bare echo, ${shape.connections} × ${shape.depth} in flight`,
@@ -17,10 +17,10 @@ const echoRows: readonly Row[] = shapes.map((shape) => ({
   measure: (system, effort) => measureLoad(system, shape, effort),
 }));
 
-/** Whether etcd is driven as hard as h2load, a client in C, can. */
+/** Checks that our client loads etcd as heavily as h2load, which is written in C. */
 const etcdClientRows: readonly Row[] = shapes.map((shape) => ({
   id: `etcd-client-${shape.connections}x${shape.depth}`,
-  title: `etcd's writes by our client and by h2load, ${shape.connections} × ${shape.depth} in flight`,
+  title: `etcd writes with our client and with h2load, ${shape.connections} × ${shape.depth} in flight`,
   ...{ systems: ['etcd'], keys: standard.keys, group: 'goals' },
   goals: [
     {

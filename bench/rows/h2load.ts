@@ -11,23 +11,23 @@ import type { LoadShape } from './load-rows.ts';
 import type { Effort } from './row.ts';
 import { standard } from './standard.ts';
 
-/** What is written is not one that the ledger of our writes knows; what is read is there. */
+/** h2load writes a key that the ledger does not track, and reads a key that exists. */
 const keys = { write: KEYS_MAX - 1, read: 0 } as const;
 const methods = { write: 'Put', read: 'Range' } as const;
 
-const unheard = {
+const ignoreEvents = {
   succeeded: () => undefined,
   missed: () => undefined,
   failed: () => undefined,
   say: () => undefined,
 };
 
-/** The gRPC message of a request, as a file: what stands in it behind its second frame header. */
+/** Writes a request's gRPC message, which follows its second frame header, to a file. */
 function bodyFile(folder: string, work: LoadShape['work']): string {
-  const wire = new GrpcWire({ work, valueBytes: standard.valueBytes }, unheard);
+  const wire = new GrpcWire({ work, valueBytes: standard.valueBytes }, ignoreEvents);
   const out = Buffer.alloc(wire.requestBytesMax);
   wire.encode(out, 0, 0, keys[work], 0);
-  // The second one: its headers are those of all later ones.
+  // Use the second request, which has the short headers of all later ones.
   const end = wire.encode(out, 0, 0, keys[work], 0);
   const bodyAt = FRAME_HEADER_BYTES + out.readUIntBE(0, 3) + FRAME_HEADER_BYTES;
   const file = join(folder, `${work}.grpc`);
@@ -36,8 +36,8 @@ function bodyFile(folder: string, work: LoadShape['work']): string {
 }
 
 /**
- * Requests a second that h2load, a client in C, makes a server of etcd's protocol answer; nothing where it is not installed. It can send one
- * body only, so all are for one key.
+ * Measures requests per second over the etcd API with h2load, if it is installed. h2load can send only one
+ * body, so all requests use the same key.
  */
 export async function h2loadValues(
   system: System,

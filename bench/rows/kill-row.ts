@@ -3,13 +3,13 @@ import type { Row } from './row.ts';
 import { ratio, value, type Sample } from './sample.ts';
 import { standard } from './standard.ts';
 
-/** Modest, so that what is measured is the pause and not a backlog of work. */
+/** A low rate, so that the row measures the outage and not a backlog. */
 const RATE = 1_000;
 const KILL_AFTER_MS = 1_500;
 /** Longer than any election with default settings takes. */
 const MEASURE_MS = 8_000;
 
-/** SIGKILL of the leader while writes come evenly over connections to all servers. */
+/** Kills the leader with SIGKILL under a steady write load on all servers. */
 export const killRow: Row = {
   id: 'kill',
   title: `leader killed by SIGKILL under ${RATE} writes/s`,
@@ -18,9 +18,9 @@ export const killRow: Row = {
   group: 'goals',
   metrics: [
     { key: 'toNextMs', label: 'to next acknowledgement, ms', digits: 0 },
-    { key: 'maxMs', label: 'longest write ms', digits: 0 },
-    { key: 'failed', label: 'writes without an answer', digits: 0 },
-    { key: 'sendDelayP99Ms', label: 'generator late, p99 ms', digits: 2 },
+    { key: 'maxMs', label: 'slowest write, ms', digits: 0 },
+    { key: 'failed', label: 'failed writes', digits: 0 },
+    { key: 'sendDelayP99Ms', label: 'send delay, p99 ms', digits: 2 },
   ],
   goals: [
     { text: 'median ≤ 0.3 s', sense: '≤', bound: 300, of: value('toNextMs') },

@@ -11,7 +11,7 @@ export interface LoadShape {
   readonly depth: number;
   readonly keys?: number;
   readonly valueBytes?: number;
-  /** Which servers are asked. */
+  /** Which servers receive the requests. */
   readonly through?: 'leader' | 'all';
 }
 
@@ -23,9 +23,9 @@ export const loadMetrics: readonly Metric[] = [
   { key: 'maxMs', label: 'max ms', digits: 1 },
   { key: 'serverCpuUs', label: 'servers µs/op', digits: 1 },
   { key: 'leaderCpuUs', label: 'leader µs/op', digits: 1 },
-  { key: 'mainThreadCpuUs', label: 'its main thread', digits: 1 },
-  { key: 'otherThreadCpuUs', label: 'its busiest other', digits: 1 },
-  { key: 'ceilingPerSecond', label: 'so at most per second', digits: 0 },
+  { key: 'mainThreadCpuUs', label: 'main thread', digits: 1 },
+  { key: 'otherThreadCpuUs', label: 'busiest other thread', digits: 1 },
+  { key: 'ceilingPerSecond', label: 'ceiling per second', digits: 0 },
   { key: 'generatorCpuUs', label: 'generator µs/op', digits: 1 },
   { key: 'coresBusy', label: 'cores busy', digits: 2 },
 ];
@@ -41,16 +41,16 @@ export async function measureLoad(system: System, shape: LoadShape, effort: Effo
     warmUpMs: effort.warmUpMs,
     measureMs: effort.measureMs,
   });
-  if (result.missing > 0) throw new Error(`${system.name} lacks ${result.missing} keys that were written`);
+  if (result.missing > 0) throw new Error(`${system.name} is missing ${result.missing} keys that were written`);
   return {
     values: { ...loadValues(result, leader), ...(hasFixedThreads(system) && threadValues(result, leader)) },
   };
 }
 
-/** Go moves the work of a server between threads: what each of them has used says nothing there. */
+/** Go moves work between threads, so per-thread CPU time is meaningless for etcd. */
 const hasFixedThreads = ({ name }: System): boolean => name !== 'etcd';
 
-/** What a request takes of the threads of the leader. On any machine, it answers no more than its busiest thread can. */
+/** The leader's CPU time per request, by thread. Its busiest thread limits throughput on any number of cores. */
 function threadValues({ threads, replies }: LoadResult, leader: number): Record<string, number> {
   const { mainSeconds = 0, otherSecondsMax = 0 } = threads[leader] ?? {};
   const busiestSeconds = Math.max(mainSeconds, otherSecondsMax);
@@ -138,16 +138,16 @@ export const loadRows: readonly Row[] = [
   ),
 ];
 
-/** Reads through all servers beside reads through the leader alone. */
+/** Compares reads from all servers with reads from the leader only. */
 export const followersRow: Row = {
   id: 'followers',
-  title: 'linearizable read, all three servers asked, 50 connections',
+  title: 'linearizable read from all three servers, 50 connections',
   systems: ['kvraft', 'etcd'],
   keys: standard.keys,
   group: 'goals',
   metrics: [
     { key: 'perSecond', label: 'all, per second', digits: 0 },
-    { key: 'leaderPerSecond', label: 'leader alone', digits: 0 },
+    { key: 'leaderPerSecond', label: 'leader only', digits: 0 },
     { key: 'gain', label: 'gain', digits: 2 },
     { key: 'p99Ms', label: 'all, p99 ms', digits: 2 },
     { key: 'serverCpuUs', label: 'all, servers µs/op', digits: 1 },
@@ -155,7 +155,7 @@ export const followersRow: Row = {
   ],
   goals: [
     {
-      text: 'more than through the leader alone, where cores allow',
+      text: 'faster than the leader only, given enough cores',
       sense: '≥',
       bound: 1,
       of: (round) => round.kvraft?.values['gain'] ?? null,

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { DiskProbe } from '../systems/disk-probe.ts';
-import { folderBytes } from '../systems/folder-bytes.ts';
+import { directoryBytes } from '../systems/directory-bytes.ts';
 import { createSystem } from '../systems/installed.ts';
 import { MachineProbe } from '../systems/machine-probe.ts';
 import { memoryUse } from '../systems/memory-use.ts';
-import { calmMaxMs } from '../systems/stretch.ts';
+import { calmMaxMs } from '../systems/time-span.ts';
 import { fill } from './fill.ts';
 import { loadMetrics, measureLoad, type LoadShape } from './load-rows.ts';
 import type { Row } from './row.ts';
@@ -16,7 +16,7 @@ const MANY_KEYS = 10_000_000;
 const many: LoadShape = { work: 'write', connections: 50, depth: 16, keys: MANY_KEYS };
 const few: LoadShape = { ...many, keys: standard.keys };
 
-/** A cluster that holds ten million keys, beside a fresh one with the standard number in every round. */
+/** Compares a cluster of ten million keys with a fresh cluster of the standard size, in every round. */
 const growthRow: Row = {
   id: 'growth',
   title: 'writes with 10 million keys, 50 × 16 in flight',
@@ -28,7 +28,7 @@ const growthRow: Row = {
     { key: 'fewPerSecond', label: '100 thousand keys', digits: 0 },
     { key: 'share', label: 'share', digits: 2 },
   ],
-  goals: [{ text: '≥ 0.7 × that with 100 thousand', sense: '≥', bound: 0.7, of: value('share') }],
+  goals: [{ text: '≥ 0.7 × the rate with 100 thousand', sense: '≥', bound: 0.7, of: value('share') }],
   async measure(system, effort) {
     const small = await createSystem('kvraft', join(system.folder, 'few'), standard.keys);
     let fewPerSecond: number;
@@ -62,11 +62,11 @@ const enduranceRow: Row = {
     { key: 'firstP50Ms', label: 'p50 ms, first tenth', digits: 2 },
     { key: 'lastP50Ms', label: 'last tenth', digits: 2 },
     { key: 'p99Ms', label: 'p99 ms', digits: 2 },
-    { key: 'maxMs', label: 'longest ms', digits: 1 },
-    { key: 'syncMaxMs', label: 'longest sync of the disk beside it, ms', digits: 1 },
-    { key: 'stillMaxMs', label: 'longest standstill of the machine, ms', digits: 1 },
-    { key: 'calmMaxMs', label: 'longest write while both were ≤ 20 ms', digits: 1 },
-    { key: 'sendDelayMaxMs', label: 'generator late, ms', digits: 1 },
+    { key: 'maxMs', label: 'max ms', digits: 1 },
+    { key: 'syncMaxMs', label: 'slowest disk probe sync, ms', digits: 1 },
+    { key: 'stillMaxMs', label: 'longest machine stall, ms', digits: 1 },
+    { key: 'calmMaxMs', label: 'slowest write while both were ≤ 20 ms', digits: 1 },
+    { key: 'sendDelayMaxMs', label: 'send delay, ms', digits: 1 },
     { key: 'earlyMib', label: 'files MiB, second tenth', digits: 0 },
     { key: 'lateMib', label: 'last tenth', digits: 0 },
     { key: 'memoryMib', label: 'largest server, MiB', digits: 0 },
@@ -89,7 +89,7 @@ const enduranceRow: Row = {
     const machine = new MachineProbe();
     const observer = setInterval(
       () => {
-        files.push(folderBytes(system.folder) / MIB);
+        files.push(directoryBytes(system.folder) / MIB);
         for (const pid of system.pids) memoryMib = Math.max(memoryMib, memoryUse(pid).totalMib);
       },
       Math.min(OBSERVE_MS, effort.enduranceMs / 20),
@@ -121,8 +121,8 @@ const enduranceRow: Row = {
         syncMaxMs: disk.maxMs,
         stillMaxMs: machine.maxMs,
         calmMaxMs: calmMaxMs(intervals, result.startMs, ENDURANCE_INTERVAL_MS, [
-          ...disk.still,
-          ...machine.still,
+          ...disk.stalls,
+          ...machine.stalls,
         ]),
         sendDelayMaxMs: result.sendDelay?.maxMs ?? 0,
         earlyMib: mean(tenth(files, 1)),

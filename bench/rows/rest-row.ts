@@ -1,19 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuSecondsOf } from '../load/cpu-time.ts';
-import { folderBytes } from '../systems/folder-bytes.ts';
+import { directoryBytes } from '../systems/directory-bytes.ts';
 import { memoryUse } from '../systems/memory-use.ts';
 import type { Row } from './row.ts';
 import { value } from './sample.ts';
 
-/** By then a server has given back what its start took. */
+/** Time for a server to release the memory that it used at startup. */
 const SETTLED_AFTER_MS = 100_000;
 const MEASURE_MS = 30_000;
 const MIB = 2 ** 20;
 
-/** An empty cluster that nobody asks anything. */
+/** Measures an empty cluster that receives no requests. */
 export const restRow: Row = {
   id: 'rest',
-  title: 'an empty cluster at rest',
+  title: 'an empty, idle cluster',
   systems: ['kvraft', 'etcd'],
   keys: 0,
   group: 'goals',
@@ -21,8 +21,8 @@ export const restRow: Row = {
   metrics: [
     { key: 'corePercent', label: 'all servers, % of a core', digits: 1 },
     { key: 'totalMib', label: 'largest server, resident MiB', digits: 0 },
-    { key: 'ownMib', label: 'of it its own', digits: 0 },
-    { key: 'diskMib', label: 'disk of a server, MiB', digits: 0 },
+    { key: 'ownMib', label: 'private', digits: 0 },
+    { key: 'diskMib', label: 'disk per server, MiB', digits: 0 },
   ],
   goals: [
     { text: 'all servers ≤ 1 % of a core', sense: '≤', bound: 1, of: value('corePercent') },
@@ -35,6 +35,6 @@ export const restRow: Row = {
     await sleep(MEASURE_MS);
     const corePercent = (100 * (cpuSecondsOf(pids) - before)) / (MEASURE_MS / 1000);
     const [largest] = pids.map(memoryUse).sort((a, b) => b.totalMib - a.totalMib);
-    return { values: { ...largest, corePercent, diskMib: folderBytes(folder) / pids.length / MIB } };
+    return { values: { ...largest, corePercent, diskMib: directoryBytes(folder) / pids.length / MIB } };
   },
 };

@@ -2,27 +2,27 @@ import type { SystemName } from '../load/job.ts';
 import type { System } from '../systems/system.ts';
 import type { Goal, Metric, Sample } from './sample.ts';
 
-/** What the command line says about how long things take. */
+/** The durations and the number of rounds, from the command line. */
 export interface Effort {
   readonly rounds: number;
   readonly measureMs: number;
   readonly warmUpMs: number;
-  /** Of the endurance run. */
+  /** The duration of the endurance run. */
   readonly enduranceMs: number;
 }
 
-/** A line of the table of results: something that is measured on several systems in turn. */
+/** One benchmark, which is measured on several systems in turn. */
 export interface Row {
   readonly id: string;
   readonly title: string;
   readonly systems: readonly SystemName[];
-  /** How many keys the systems hold. Rows with as many share their systems. */
+  /** The number of keys in the systems. Rows with the same number share their systems. */
   readonly keys: number;
   readonly metrics: readonly Metric[];
   readonly goals: readonly Goal[];
-  /** Only when asked for: it takes long, or serves a plot. */
+  /** `curves` (for plots) and `long` rows run only on request. */
   readonly group: 'goals' | 'curves' | 'long';
-  /** Rounds of its own, where those of the command line do not fit. */
+  /** Overrides the number of rounds from the command line. */
   readonly rounds?: number;
   measure(system: System, effort: Effort): Promise<Sample>;
 }

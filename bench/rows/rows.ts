@@ -11,7 +11,7 @@ import type { Row } from './row.ts';
 import { scaleRows } from './scale-rows.ts';
 import { threadRows } from './thread-rows.ts';
 
-/** Everything that can be measured, in the order of the report. Memory comes before the restarts. */
+/** All rows, in report order. The memory row must run before the restart row. */
 export const allRows: readonly Row[] = [
   ...loadRows,
   followersRow,
@@ -29,17 +29,17 @@ export const allRows: readonly Row[] = [
 ];
 
 export interface Choice {
-  /** Ids, or their beginnings; empty: all of the groups that are wanted. */
+  /** Row IDs or ID prefixes. If empty, all rows of the selected groups run. */
   readonly only: readonly string[];
   readonly curves: boolean;
   readonly long: boolean;
 }
 
-/** Throws for a word that fits no row. */
+/** Selects rows. Throws if an entry of `only` matches no row. */
 export function chooseRows(rows: readonly Row[], { only, curves, long }: Choice): Row[] {
   const unknown = only.find((word) => !rows.some(({ id }) => id.startsWith(word)));
   if (unknown !== undefined)
-    throw new Error(`no row is called ${unknown}; rows: ${rows.map(({ id }) => id).join(', ')}`);
+    throw new Error(`unknown row: ${unknown}; rows: ${rows.map(({ id }) => id).join(', ')}`);
   return rows.filter(({ id, group }) => {
     if (only.length > 0)
       return only.some((word) => (rows.some((row) => row.id === word) ? id === word : id.startsWith(word)));

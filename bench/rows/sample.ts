@@ -1,6 +1,6 @@
 import type { Interval, SystemName } from '../load/job.ts';
 
-/** What one measurement of one system gave. Names of values carry their unit. */
+/** One measurement of one system. The name of each value includes its unit. */
 export interface Sample {
   readonly values: Readonly<Record<string, number>>;
   readonly intervals?: readonly Interval[];
@@ -20,11 +20,11 @@ export interface Goal {
   readonly text: string;
   readonly sense: '≤' | '≥';
   readonly bound: number;
-  /** The figure that the goal bounds, of one round; null when the round lacks what it takes. */
+  /** Computes the goal's value for one round, or null if the round lacks the data. */
   of(round: Round): number | null;
 }
 
-/** The quotient of one value of kvraft and of another system. */
+/** The ratio of a kvraft value to the same value of another system. */
 export const ratio =
   (key: string, other: SystemName, kvraft: SystemName = 'kvraft') =>
   (round: Round): number | null => {
@@ -33,7 +33,7 @@ export const ratio =
     return own === undefined || theirs === undefined || theirs === 0 ? null : own / theirs;
   };
 
-/** One value of kvraft's, by itself. */
+/** An absolute value of kvraft. */
 export const value =
   (key: string) =>
   (round: Round): number | null =>

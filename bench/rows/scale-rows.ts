@@ -1,5 +1,5 @@
 import { connect, type Client } from '#dist/client/index.js';
-import { besideBystander } from '../load/bystander.ts';
+import { withBystander } from '../load/bystander.ts';
 import { memoryUse } from '../systems/memory-use.ts';
 import { rest } from '../systems/rest.ts';
 import type { System } from '../systems/system.ts';
@@ -10,15 +10,15 @@ import type { Effort, Row } from './row.ts';
 import { value, type Goal, type Metric, type Sample } from './sample.ts';
 import { standard } from './standard.ts';
 
-/** Rows that show what ten and a hundred times as much of something costs, and what somebody else notices of it. */
+/** These rows show the cost of scaling a dimension by 10 and 100, and the effect on another client. */
 
 const bystanderMetrics: readonly Metric[] = [
-  { key: 'bystanderP50Ms', label: 'somebody else, p50 ms', digits: 1 },
-  { key: 'bystanderMaxMs', label: 'longest ms', digits: 0 },
+  { key: 'bystanderP50Ms', label: 'other client, p50 ms', digits: 1 },
+  { key: 'bystanderMaxMs', label: 'max ms', digits: 0 },
 ];
 
 const noLongWait: Goal = {
-  text: 'nobody waits for over 500 ms',
+  text: 'no client waits over 500 ms',
   sense: '≤',
   bound: 500,
   of: value('bystanderMaxMs'),
@@ -26,7 +26,7 @@ const noLongWait: Goal = {
 
 async function measureBeside(system: System, shape: LoadShape, effort: Effort): Promise<Sample> {
   const port = system.ports[await system.leader()] ?? 0;
-  const { result, waits } = await besideBystander(wires[system.name], port, () =>
+  const { result, waits } = await withBystander(wires[system.name], port, () =>
     measureLoad(system, shape, effort),
   );
   return { values: { ...result.values, bystanderP50Ms: waits.p50Ms, bystanderMaxMs: waits.maxMs } };
@@ -41,10 +41,10 @@ const scaleRow = (row: Omit<Row, 'keys' | 'group' | 'systems'> & Partial<Row>): 
 
 const writes: LoadShape = { work: 'write', connections: 50, depth: 1 };
 
-/** A server takes more on one connection, but not many more. */
+/** Watches or leases per client; slightly below the server's limit per connection. */
 const HELD_BY_CLIENT = 1_000;
 
-/** Has clients hold so many of something, each as `hold` says, until the answer is called. */
+/** Creates `count` watches or leases with `hold`. Returns a function that closes their clients. */
 async function holdMany(
   port: number,
   count: number,
@@ -62,11 +62,11 @@ async function holdMany(
   };
 }
 
-/** A watch of keys that nobody changes, as programs have them. */
+/** Opens a watch on keys that never change, as applications often do. */
 async function watchNothing(client: Client, number: number): Promise<void> {
   const watch = client.watch({ prefix: `watched/${number}/` });
   await watch.started;
-  // The next change; there is none, and the end of the client is no error here.
+  // Wait for a change that never comes, and ignore the error when the client closes.
   void watch[Symbol.asyncIterator]()
     .next()
     .catch(() => undefined);
@@ -76,12 +76,12 @@ interface Held {
   readonly id: string;
   readonly title: string;
   readonly hold: (client: Client, number: number) => Promise<unknown>;
-  /** Of the writes without them. */
+  /** The minimum write rate, as a fraction of the baseline. */
   readonly shareMin: number;
 }
 
-const watches: Held = { id: 'watches', title: 'watches of other keys', hold: watchNothing, shareMin: 0.95 };
-/** Each is renewed every few seconds, which is a write, too. */
+const watches: Held = { id: 'watches', title: 'watches on other keys', hold: watchNothing, shareMin: 0.95 };
+/** Each lease is renewed every few seconds, and a renewal is also a write. */
 const leases: Held = {
   id: 'leases',
   title: 'leases that are kept alive',
@@ -94,24 +94,24 @@ const rateOf = ({ values }: Sample): number => values['perSecond'] ?? 0;
 const heldRow = ({ id, title, hold, shareMin }: Held, count: number): Row =>
   scaleRow({
     id: `${id}-${count}`,
-    title: `write, 50 connections, beside ${count} ${title}`,
+    title: `write, 50 connections, with ${count} ${title}`,
     metrics: [
       ...loadMetrics,
-      { key: 'alonePerSecond', label: 'without them', digits: 0 },
+      { key: 'alonePerSecond', label: 'baseline', digits: 0 },
       { key: 'share', label: 'share', digits: 2 },
       ...bystanderMetrics,
     ],
-    goals: [{ text: `≥ ${shareMin} × that without them`, sense: '≥', bound: shareMin, of: value('share') }],
+    goals: [{ text: `≥ ${shareMin} × baseline`, sense: '≥', bound: shareMin, of: value('share') }],
     async measure(system, effort) {
       const measure = async (): Promise<Sample> => {
-        // Servers take any pause for a checkpoint, also that in which thousands of watches are opened.
+        // Servers start a checkpoint in any pause, including the one in which the watches are opened.
         await rest([system]);
         return measureBeside(system, writes, effort);
       };
       const before = await measure();
       const close = await holdMany(system.ports[await system.leader()] ?? 0, count, hold);
       const beside = await measure().finally(close);
-      // Before and after: the machine changes its speed.
+      // Average the baseline before and after, because the machine's speed drifts.
       const alonePerSecond = (rateOf(before) + rateOf(await measure())) / 2;
       return { values: { ...beside.values, alonePerSecond, share: rateOf(beside) / alonePerSecond } };
     },
@@ -120,14 +120,14 @@ const heldRow = ({ id, title, hold, shareMin }: Held, count: number): Row =>
 const clientsRow = (connections: number): Row =>
   scaleRow({
     id: `clients-${connections}`,
-    title: `write, ${connections} connections, and how long somebody else waits`,
+    title: `write, ${connections} connections, and the latency of another client`,
     metrics: [...loadMetrics, ...bystanderMetrics],
     goals: [noLongWait],
     measure: (system, effort) => measureBeside(system, { ...writes, connections }, effort),
   });
 
-/** So few that the longest values of all fit into any memory. */
-const LONG_VALUES = 250;
+/** Few enough keys that the largest values fit in memory on any machine. */
+const LARGE_VALUE_KEYS = 250;
 
 const valuesRow = (valueBytes: number): Row =>
   scaleRow({
@@ -136,18 +136,18 @@ const valuesRow = (valueBytes: number): Row =>
     metrics: [...loadMetrics, ...bystanderMetrics],
     goals: [noLongWait],
     async measure(system, effort) {
-      const sample = await measureBeside(system, { ...writes, keys: LONG_VALUES, valueBytes }, effort);
-      // Other rows find what they expect.
-      await fill(system, LONG_VALUES);
+      const sample = await measureBeside(system, { ...writes, keys: LARGE_VALUE_KEYS, valueBytes }, effort);
+      // Restore the standard values for other rows.
+      await fill(system, LARGE_VALUE_KEYS);
       return sample;
     },
   });
 
-/** As somebody does who brings all his data at once. */
+/** Measures a bulk import. */
 const fillRow = (keys: number): Row =>
   scaleRow({
     id: `fill-${keys}`,
-    title: `writing ${keys} keys one after the other, 50 × 16 in flight`,
+    title: `writing ${keys} keys sequentially, 50 × 16 in flight`,
     keys,
     rounds: 1,
     metrics: [
@@ -159,7 +159,7 @@ const fillRow = (keys: number): Row =>
     async measure(system) {
       const port = system.ports[await system.leader()] ?? 0;
       const startMs = performance.now();
-      const { waits } = await besideBystander(wires[system.name], port, () => fill(system, keys));
+      const { waits } = await withBystander(wires[system.name], port, () => fill(system, keys));
       const perSecond = (keys * 1_000) / (performance.now() - startMs);
       const largestMib = Math.max(...system.pids.map((pid) => memoryUse(pid).totalMib));
       return { values: { perSecond, largestMib, bystanderP50Ms: waits.p50Ms, bystanderMaxMs: waits.maxMs } };

@@ -1,4 +1,4 @@
-/** What every figure is measured with, where it does not say otherwise. */
+/** The default parameters of all rows. */
 export const standard = {
   keys: 100_000,
   valueBytes: 256,

@@ -1,25 +1,25 @@
 import { open, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { epochMs, type Stretch } from './stretch.ts';
+import { epochMs, type TimeSpan } from './time-span.ts';
 
 const BLOCK = Buffer.alloc(4096, 1);
 const PAUSE_MS = 50;
-/** Syncs that take less are not told one by one. */
+/** Syncs that take longer than this are recorded as stalls. */
 const SLOW_MS = 20;
 
 /**
- * Writes and syncs one block twenty times a second beside a load. Where even that stands still, the disk did: no server can
- * acknowledge anything meanwhile that is to be durable.
+ * Writes and syncs one block 20 times per second during a load. If that stalls, the disk has stalled, and no
+ * server can acknowledge a durable write.
  */
 export class DiskProbe {
   readonly #path: string;
   readonly #file: FileHandle;
   readonly #ended: Promise<void>;
   #stopped = false;
-  /** The longest sync, and when those that took long were under way. */
+  /** The duration of the slowest sync. */
   maxMs = 0;
-  readonly still: Stretch[] = [];
+  readonly stalls: TimeSpan[] = [];
 
   private constructor(path: string, file: FileHandle) {
     this.#path = path;
@@ -46,7 +46,7 @@ export class DiskProbe {
       await this.#file.datasync();
       const toMs = epochMs();
       this.maxMs = Math.max(this.maxMs, toMs - fromMs);
-      if (toMs - fromMs > SLOW_MS) this.still.push({ fromMs, toMs });
+      if (toMs - fromMs > SLOW_MS) this.stalls.push({ fromMs, toMs });
       await sleep(PAUSE_MS);
     }
   }

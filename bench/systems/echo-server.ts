@@ -1,16 +1,16 @@
-// A server without a store: one short reply for as many bytes as a `set` of the standard shape has. Measures the load
-// generator, not a database.
+// A server without a store, for measuring the load generator. It sends one short reply each time it has
+// received as many bytes as a standard `set` request has.
 import { createServer } from 'node:net';
 import { textWire } from '../wires/line-protocols.ts';
 import { standard } from '../rows/standard.ts';
 
-const unheard = {
+const ignoreEvents = {
   succeeded: () => undefined,
   missed: () => undefined,
   failed: () => undefined,
   say: () => undefined,
 };
-const requestBytes = textWire({ work: 'write', valueBytes: standard.valueBytes }, unheard).requestBytesMax;
+const requestBytes = textWire({ work: 'write', valueBytes: standard.valueBytes }, ignoreEvents).requestBytesMax;
 const reply = 'OK 123456\r\n';
 
 createServer({ noDelay: true }, (socket) => {

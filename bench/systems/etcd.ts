@@ -5,7 +5,7 @@ import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
 const SERVERS = 3;
-/** More than the default of 2 GiB, which a long run would fill; it changes nothing else. */
+/** A long run would fill etcd's default quota of 2 GiB. The quota has no other effect. */
 const QUOTA_BYTES = 8 * 2 ** 30;
 
 interface EtcdStatus {
@@ -13,7 +13,7 @@ interface EtcdStatus {
   readonly header: { readonly member_id: string };
 }
 
-/** Three servers of etcd with its default settings. */
+/** Three etcd servers with default settings. */
 export class Etcd extends System {
   readonly name = 'etcd';
   readonly servers: readonly ServerProcess[];

@@ -3,12 +3,12 @@ import type { MakeWire } from '../wires/wire.ts';
 import { standard } from '../rows/standard.ts';
 
 const RETRY_MS = 1;
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
-/** Asks a server that is starting for a key until it answers; resolves with whether it has the key. */
+/** Polls a starting server for a key until it responds. Resolves with whether the key exists. */
 export function firstAnswer(port: number, makeWire: MakeWire, key: number): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const end = performance.now() + PATIENCE_MS;
+    const end = performance.now() + TIMEOUT_MS;
     const again = (connection: LoadConnection): void => {
       connection.close();
       if (performance.now() > end) return reject(new Error('the server did not answer'));

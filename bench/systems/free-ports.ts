@@ -1,6 +1,6 @@
 import { createServer, type AddressInfo } from 'node:net';
 
-/** Ports of this machine that nobody listens at now. All are held until the last one is known, so they differ. */
+/** Returns free local ports. All stay bound until the last is found, so they are distinct. */
 export async function freePorts(count: number): Promise<number[]> {
   const servers = await Promise.all(
     Array.from({ length: count }, async () => {

@@ -9,7 +9,7 @@ import type { System, SystemSetup } from './system.ts';
 
 interface Known {
   readonly create: (setup: SystemSetup) => Promise<System>;
-  /** Null: not installed. */
+  /** Returns null if the system is not installed. */
   readonly version: () => string | null;
 }
 
@@ -38,7 +38,7 @@ const known: Record<SystemName, Known> = {
   echo: { create: createEcho, version: () => process.version },
 };
 
-/** The commit that is measured, marked when the checkout differs from it. */
+/** The commit under test, marked as dirty if the checkout has changes. */
 function revision(): string | null {
   const root = join(import.meta.dirname, '..', '..', '..');
   const commit = outputOf('git', '-C', root, 'describe', '--always', '--dirty');

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { connect } from '#dist/client/index.js';
 import { askAdmin } from '#dist/net/admin-client.js';
 import type { ServerStatus } from '#dist/server/status.js';
-import { threadsOfAlone } from '../load/job.ts';
+import { singleServerThreads } from '../load/job.ts';
 import { loadUser } from '../wires/line-protocols.ts';
 import { keyText } from '../wires/wire.ts';
 import { freePorts } from './free-ports.ts';
@@ -16,13 +16,15 @@ const STATUS_TIMEOUT_MS = 2_000;
 
 interface Build {
   readonly checkout?: string;
-  /** `kvraft-users`: they ask for users; `kvraft-etcd`: clients speak etcd's protocol; `alone-…`: there is one. */
+  /**
+   * `kvraft-users` requires authentication, `kvraft-etcd` is accessed over the etcd API, `alone-…` is a single server.
+   */
   readonly name?: Kvraft['name'];
 }
 
-/** Three servers of a checkout, with the defaults of a configuration, unless the name says otherwise. */
+/** Three servers of a checkout with the default configuration, unless the name selects a variant. */
 export class Kvraft extends System {
-  readonly name: 'kvraft' | 'kvraft-users' | 'kvraft-etcd' | keyof typeof threadsOfAlone;
+  readonly name: 'kvraft' | 'kvraft-users' | 'kvraft-etcd' | keyof typeof singleServerThreads;
   readonly servers: readonly ServerProcess[];
   readonly ports: readonly number[];
   readonly #logPorts: readonly number[];
@@ -36,7 +38,7 @@ export class Kvraft extends System {
     this.name = name;
     const { folder } = setup;
     mkdirSync(folder, { recursive: true });
-    const clientThreads = (threadsOfAlone as Partial<Record<string, number>>)[name];
+    const clientThreads = (singleServerThreads as Partial<Record<string, number>>)[name];
     const count = clientThreads === undefined ? SERVERS : 1;
     const clientPorts = ports.slice(0, count);
     const etcdPorts = ports.slice(SERVERS * 2);
@@ -71,7 +73,7 @@ export class Kvraft extends System {
     await administrator.access.enable();
   }
 
-  /** The servers stand still, and take nothing from others, until `resume`. */
+  /** Suspends the servers until `resume`, so that they use no CPU. */
   pause(): void {
     for (const pid of this.pids) process.kill(pid, 'SIGSTOP');
   }

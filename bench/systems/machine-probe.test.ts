@@ -4,9 +4,9 @@ import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const STILL_MS = 200;
+const STALL_MS = 200;
 
-test('a standstill of everything is noticed', async (context) => {
+test('the machine probe detects a stall of the whole process', async (context) => {
   const program = `import(${JSON.stringify(new URL('machine-probe.js', import.meta.url).href)}).then(
     ({ MachineProbe }) => {
       const probe = new MachineProbe();
@@ -15,10 +15,10 @@ test('a standstill of everything is noticed', async (context) => {
   const child = spawn(process.execPath, ['--eval', program]);
   context.after(() => child.kill('SIGKILL'));
   for await (const line of createInterface(child.stdout)) {
-    if (Number(line) > STILL_MS / 2) return;
-    // The probe's thread may not run yet: then this is done again.
+    if (Number(line) > STALL_MS / 2) return;
+    // The probe's thread may not have started yet, in which case the loop repeats.
     child.kill('SIGSTOP');
-    await sleep(STILL_MS);
+    await sleep(STALL_MS);
     child.kill('SIGCONT');
   }
   assert.fail('the probe ended');

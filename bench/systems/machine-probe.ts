@@ -1,27 +1,27 @@
 import { setPriority } from 'node:os';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
-import { epochMs, type Stretch } from './stretch.ts';
+import { epochMs, type TimeSpan } from './time-span.ts';
 
 const PAUSE_MS = 5;
-/** To be woken later than that is told. */
+/** A wake-up that is later than this is recorded as a stall. */
 const LATE_MS = 20;
-/** Ahead of all that is measured; only root may. */
+/** A higher priority than all measured processes. Setting it requires root. */
 const PRIORITY = -20;
 
 /**
- * Sleeps for five milliseconds again and again beside a load, on a thread that does nothing else. Where even that one is
- * woken late, the machine stood still: another guest had its processors, or the kernel kept them.
+ * Sleeps repeatedly for 5 ms on a dedicated thread during a load. A late wake-up means that the machine
+ * stalled, because the hypervisor or the kernel withheld the CPUs.
  */
 export class MachineProbe {
   readonly #worker = new Worker(import.meta.filename);
-  /** The longest delay, and all that were long. */
+  /** The duration of the longest stall. */
   maxMs = 0;
-  readonly still: Stretch[] = [];
+  readonly stalls: TimeSpan[] = [];
 
   constructor() {
-    this.#worker.on('message', (stretch: Stretch) => {
-      this.maxMs = Math.max(this.maxMs, stretch.toMs - stretch.fromMs);
-      this.still.push(stretch);
+    this.#worker.on('message', (span: TimeSpan) => {
+      this.maxMs = Math.max(this.maxMs, span.toMs - span.fromMs);
+      this.stalls.push(span);
     });
   }
 
@@ -34,12 +34,12 @@ function run(): never {
   try {
     setPriority(PRIORITY);
   } catch {
-    // Then it waits for its turn like all others.
+    // Without root, run at normal priority.
   }
-  const nobody = new Int32Array(new SharedArrayBuffer(4));
+  const sleepCell = new Int32Array(new SharedArrayBuffer(4));
   for (;;) {
     const fromMs = epochMs() + PAUSE_MS;
-    Atomics.wait(nobody, 0, 0, PAUSE_MS);
+    Atomics.wait(sleepCell, 0, 0, PAUSE_MS);
     const toMs = epochMs();
     if (toMs - fromMs > LATE_MS) parentPort?.postMessage({ fromMs, toMs });
   }

@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs';
 const MIB = 2 ** 20;
 const KIB = 1024;
 
-/** Where a process's resident memory lies, in MiB: its own, and pages of files that it has mapped. */
+/** A process's resident memory in MiB, split into private memory and mapped files. */
 export interface MemoryUse {
   readonly totalMib: number;
   readonly ownMib: number;
   readonly fileMib: number;
-  /** The most that was ever resident. */
+  /** Peak resident memory. */
   readonly mostMib: number;
 }
 

@@ -10,7 +10,7 @@ interface JetStreamStatus {
   readonly meta_cluster?: { readonly leader?: string; readonly cluster_size?: number };
 }
 
-/** Three servers of NATS with JetStream, which has every write on the disk before it is answered. */
+/** Three NATS servers with JetStream, configured to sync every write before acknowledging it. */
 export class Nats extends System {
   readonly name = 'nats';
   readonly servers: readonly ServerProcess[];
@@ -42,7 +42,7 @@ export class Nats extends System {
     return new Nats(setup, await freePorts(SERVERS * 3));
   }
 
-  /** Of the cluster. Each bucket has a leader of its own. */
+  /** Finds the JetStream meta leader. Each bucket has its own leader. */
   async findLeader(): Promise<number | null> {
     const found = await Promise.all(this.#monitorPorts.map((port) => leaderBy(port)));
     const [first] = found;
@@ -52,7 +52,7 @@ export class Nats extends System {
 
 const nameOf = (id: number): string => `n${id}`;
 
-/** Null: this server knows no leader yet, or not all of the others. */
+/** Returns null until the server knows a leader and all other servers. */
 async function leaderBy(port: number): Promise<number | null> {
   try {
     const response = await fetch(`http://127.0.0.1:${port}/jsz`, { signal: AbortSignal.timeout(2_000) });

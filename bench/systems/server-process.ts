@@ -2,13 +2,13 @@ import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
-/** All servers that run, so that none outlives the benchmark. */
+/** All running servers, which are killed when the benchmark exits. */
 const running = new Set<ChildProcess>();
 process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-/** A server of any system; what it prints goes to a file. */
+/** A server process of any system. Its output goes to a file. */
 export class ServerProcess {
   readonly #command: string;
   readonly #args: readonly string[];
@@ -23,7 +23,7 @@ export class ServerProcess {
 
   get pid(): number {
     const pid = this.#child?.pid;
-    if (pid === undefined) throw new Error(`${this.#command} does not run`);
+    if (pid === undefined) throw new Error(`${this.#command} is not running`);
     return pid;
   }
 
@@ -44,7 +44,7 @@ export class ServerProcess {
     });
   }
 
-  /** Waits until the process is gone; it may be already. */
+  /** Sends a signal and waits for the process to exit. Does nothing if it has already exited. */
   async kill(signal: NodeJS.Signals): Promise<void> {
     const child = this.#child;
     if (child === null) return;
@@ -53,18 +53,18 @@ export class ServerProcess {
     await exit;
   }
 
-  /** Waits until a process that somebody else killed is gone. */
+  /** Waits for a process that was killed externally to exit. */
   async ended(): Promise<void> {
     if (this.#child !== null) await once(this.#child, 'exit');
   }
 
-  /** The end of what it printed. */
+  /** The tail of the server's output. */
   log(): string {
     return readFileSync(this.#logFile, 'utf8').slice(-2_000);
   }
 }
 
-/** What a command prints, null when it is not installed. */
+/** The output of a command, or null if it is not installed. */
 export function outputOf(command: string, ...args: string[]): string | null {
   const { status, stdout } = spawnSync(command, args, { encoding: 'utf8' });
   return status === 0 ? stdout : null;

@@ -6,14 +6,14 @@ import { freePorts } from './free-ports.ts';
 import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
-/** How a store that is one server is started. */
+/** How to start a single-server store. */
 interface Recipe {
   readonly name: SystemName;
   readonly command: string;
   readonly args: (port: number, folder: string) => string[];
 }
 
-/** Every write is on the disk before it is answered; nothing else is saved. */
+/** Redis, syncing every write before acknowledging it, without snapshots. */
 const redis: Recipe = {
   name: 'redis',
   command: 'redis-server',
@@ -23,7 +23,7 @@ const redis: Recipe = {
   ],
 };
 
-/** Memory alone, with room for all keys. */
+/** memcached, with enough memory for all keys. */
 const memcached: Recipe = {
   name: 'memcached',
   command: 'memcached',
@@ -43,7 +43,7 @@ const memcached: Recipe = {
   ],
 };
 
-/** What the generator costs by itself: a server that counts requests and thinks nothing of them. */
+/** A server that only counts requests, for measuring the generator's own cost. */
 const echo: Recipe = {
   name: 'echo',
   command: process.execPath,

@@ -4,35 +4,35 @@ import { LoadGenerator } from '../load/load-generator.ts';
 import type { ServerProcess } from './server-process.ts';
 
 const POLL_MS = 25;
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
-/** Polls until `probe` gives something. */
+/** Polls until `probe` returns a non-null value. */
 export async function until<T>(what: string, probe: () => Promise<T | null>): Promise<T> {
-  const end = performance.now() + PATIENCE_MS;
+  const end = performance.now() + TIMEOUT_MS;
   while (performance.now() < end) {
     const found = await probe();
     if (found !== null) return found;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
-  throw new Error(`waited in vain until ${what}`);
+  throw new Error(`timed out waiting until ${what}`);
 }
 
 export interface SystemSetup {
-  /** For its data, made for it alone. */
+  /** The system's own data directory. */
   readonly folder: string;
-  /** Most keys that will be written to it. */
+  /** The maximum number of keys that will be written. */
   readonly keysMax: number;
 }
 
-/** A store under measurement: its servers, and the process that makes loads on it. */
+/** A store under test: its servers and its load generator. */
 export abstract class System {
   abstract readonly name: SystemName;
   abstract readonly servers: readonly ServerProcess[];
-  /** For clients, one a server. */
+  /** The client port of each server. */
   abstract readonly ports: readonly number[];
   readonly folder: string;
   readonly keysMax: number;
-  /** When it was made, by `performance.now()`. */
+  /** The creation time, from `performance.now()`. */
   readonly sinceMs = performance.now();
   #generator: LoadGenerator | null = null;
 
@@ -41,10 +41,10 @@ export abstract class System {
     this.keysMax = keysMax;
   }
 
-  /** Which server leads, null while none is known to; a store without replication is led by its only server. */
+  /** The index of the leader, or null if there is none. A store without replication returns its only server. */
   abstract findLeader(): Promise<number | null>;
 
-  /** Processes of the servers that run. */
+  /** The process IDs of the running servers. */
   get pids(): number[] {
     return this.servers.filter(({ isRunning }) => isRunning).map(({ pid }) => pid);
   }
@@ -63,7 +63,7 @@ export abstract class System {
     try {
       return await until(`${this.name} has a leader`, async () => {
         const dead = this.servers.findIndex(({ isRunning }) => !isRunning);
-        if (dead >= 0) throw new Error(`server ${dead} of ${this.name} ended`);
+        if (dead >= 0) throw new Error(`server ${dead} of ${this.name} exited`);
         const leader = await this.findLeader();
         return leader === null ? null : { leader };
       }).then(({ leader }) => leader);
@@ -77,7 +77,7 @@ export abstract class System {
     }
   }
 
-  /** Ends everything and removes the data. */
+  /** Stops all processes and removes the data. */
   async stop(): Promise<void> {
     await this.#generator?.stop();
     await Promise.all(this.servers.map((server) => server.kill('SIGKILL')));

@@ -25,12 +25,12 @@ import {
 } from './wire.ts';
 
 const GRPC_HEAD_BYTES = 5;
-/** How much is received before the server's window is opened again. */
+/** The flow-control window is replenished after this many received bytes. */
 const WINDOW_REFILL_BYTES = 2 ** 30;
-/** Most bytes of acknowledgements that wait for a request to go with. */
+/** The maximum size of the acknowledgements that wait to be sent with a request. */
 const ACKNOWLEDGEMENTS_BYTES_MAX = 64;
 
-/** etcd's RangeResponse: the list of key-values, and the value within one. */
+/** Field numbers in etcd's RangeResponse: the key-value list, and the value within an item. */
 const RANGE_KVS = 2;
 const KEY_VALUE_VALUE = 5;
 
@@ -40,15 +40,15 @@ interface Call {
 }
 
 /**
- * etcd's v3 API: gRPC over HTTP/2 written out by hand, as cheap as a line protocol. A request is two small frames from a
- * template; of a reply only the frame headers are read, and of a read the place of its value. A call failed if its
- * stream ended without a message, which is how gRPC servers tell errors.
+ * A minimal gRPC client for etcd's v3 API, as cheap as a line protocol. A request is two small frames copied
+ * from a template. Of a reply, only the frame headers and the value's offset are parsed. A stream that ends
+ * without a message is a failed call, because that is how gRPC servers report errors.
  */
 export class GrpcWire implements Wire {
   readonly #handler: WireHandler;
   readonly #isWrite: boolean;
   readonly #firstHeaders: Buffer;
-  /** A whole request, with the short headers. */
+  /** A complete request with the short (indexed) headers. */
   readonly #template: Buffer;
   readonly #bodyBytes: number;
   readonly #keyAt: number;
@@ -57,12 +57,12 @@ export class GrpcWire implements Wire {
   readonly #reader = new FieldReader();
   #nextStream = 1;
   #sendWindow = INITIAL_WINDOW_BYTES;
-  /** Whole requests that wait for the server to open its window. */
+  /** Encoded requests that wait for the server to open its flow-control window. */
   readonly #held: Buffer[] = [];
   #unrefilled = 0;
   /**
-   * What HTTP/2 wants to be acknowledged. etcd pings a connection nearly every time that it receives data, and a write of
-   * its own for every answer would double those of this client.
+   * Pending HTTP/2 acknowledgements. etcd sends a ping almost every time it receives data, so acknowledging
+   * each one separately would double this client's writes.
    */
   #acknowledgements: Buffer[] = [];
   #carry: Buffer | null = null;
@@ -121,7 +121,7 @@ export class GrpcWire implements Wire {
     return end;
   }
 
-  /** Goes with the next request, unless many wait already. */
+  /** Queues an acknowledgement for the next request, or flushes the queue if it is full. */
   #acknowledge(type: number, payload: Buffer): void {
     this.#acknowledgements.push(frame(type, frameFlags.ack, 0, payload));
     const bytes = Buffer.concat(this.#acknowledgements);
@@ -135,7 +135,7 @@ export class GrpcWire implements Wire {
     const shortBytes = template.length - this.#bodyBytes - FRAME_HEADER_BYTES;
     let start = at;
     if (stream === 1) {
-      // The long headers take the place of the short ones.
+      // The first request has the full headers instead of the short ones.
       out.set(this.#firstHeaders, at);
       out.set(template.subarray(shortBytes), at + this.#firstHeaders.length);
       start += this.#firstHeaders.length - shortBytes;
@@ -194,7 +194,7 @@ export class GrpcWire implements Wire {
     }
   }
 
-  /** The message of a reply, which must be whole in one frame. */
+  /** Handles a reply's message, which must fit in one frame. */
   #data(stream: number, bytes: Buffer, start: number, end: number): void {
     this.#refill(end - start);
     const call = this.#calls.get(stream);

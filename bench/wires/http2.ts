@@ -1,10 +1,10 @@
 /** The parts of HTTP/2 (RFC 9113) and HPACK (RFC 7541) that a client of one fixed request needs. */
 export const FRAME_HEADER_BYTES = 9;
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
-/** What either side may send before it is told more. */
+/** The flow-control window of each side before any update. */
 export const INITIAL_WINDOW_BYTES = 65_535;
 export const WINDOW_BYTES_MAX = 2 ** 31 - 1;
-/** Largest frame without further agreement. */
+/** The default maximum frame size. */
 export const FRAME_BYTES_MAX = 16_384;
 
 export const frameTypes = {
@@ -46,8 +46,8 @@ export function settingsFrame(entries: readonly (readonly [id: number, value: nu
 const short = (text: string): Buffer => Buffer.from([text.length, ...Buffer.from(text, 'latin1')]);
 
 /**
- * The header fields of a gRPC request: in full the first time, which puts them into the server's dynamic table, and by
- * their places in it from then on. No field is longer than 126 bytes.
+ * Encodes the headers of a gRPC request. `first` has literals, which the server adds to its dynamic table;
+ * `later` refers to them by index. A field must not exceed 126 bytes.
  */
 export function grpcHeaders(path: string, authority: string): { first: Buffer; later: Buffer } {
   const methodPost = 0x83;
@@ -64,6 +64,6 @@ export function grpcHeaders(path: string, authority: string): { first: Buffer; l
     short('te'),
     short('trailers'),
   ]);
-  // The newest entry of the dynamic table stands at 62.
+  // The newest entry of the dynamic table has index 62.
   return { first, later: Buffer.from([methodPost, schemeHttp, 0x80 | 65, 0x80 | 64, 0x80 | 63, 0x80 | 62]) };
 }

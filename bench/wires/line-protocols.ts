@@ -16,7 +16,7 @@ const text: LineProtocol = {
   valueTailBytes: CRLF.length,
 };
 
-/** Who makes the load, where kvraft asks for users. */
+/** The load generator's credentials when kvraft requires authentication. */
 export const loadUser = { user: 'load', password: 'a-word-for-the-load' } as const;
 const textOfUser: LineProtocol = { ...text, login: `auth ${loadUser.user} ${loadUser.password}${CRLF}` };
 
@@ -32,7 +32,7 @@ const memcached: LineProtocol = {
   valueTailBytes: `${CRLF}END${CRLF}`.length,
 };
 
-/** redis, RESP2. */
+/** The Redis protocol (RESP2). */
 const resp: LineProtocol = {
   request: ({ work, valueBytes }) => {
     const head = (count: number, name: string): string =>

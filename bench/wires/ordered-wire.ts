@@ -1,6 +1,6 @@
 import { putKey, putStamp, type RequestShape, type Wire, type WireHandler } from './wire.ts';
 
-/** A request with gaps: where the key and the value's stamp go. */
+/** An encoded request, with the offsets at which the key and the value's stamp are filled in. */
 export interface RequestTemplate {
   readonly bytes: Buffer;
   readonly keyAt: number;
@@ -26,32 +26,32 @@ export function template(
   };
 }
 
-/** What a protocol whose replies come in the order of the requests, each with a line in front, has to say. */
+/** Describes a protocol whose replies arrive in request order and start with a line. */
 export interface LineProtocol {
-  /** What a client says first, to be answered with one line. */
+  /** A login request to send first. Its reply is one line. */
   readonly login?: string;
   request(shape: RequestShape): RequestTemplate;
-  /** What the line of a write's success begins with. */
+  /** The prefix of the reply to a successful write. */
   readonly acknowledgement: string;
-  /** What a line that a value follows begins with. */
+  /** The prefix of a line that is followed by a value. */
   readonly valueMark: string;
-  /** What the line begins with that says that there is no value. */
+  /** The prefix of the reply for a missing key. */
   readonly missing: string;
-  /** Bytes behind a value, its line end included. */
+  /** The number of bytes after a value, including the line ending. */
   readonly valueTailBytes: number;
 }
 
-/** The wire of all such protocols: the line's last number is the length of the value behind it. */
+/** Implements any `LineProtocol`. The last number of a reply line is the length of the value that follows. */
 export class OrderedWire implements Wire {
   readonly #protocol: LineProtocol;
   readonly #template: RequestTemplate;
   readonly #handler: WireHandler;
   readonly #isWrite: boolean;
-  /** Slots of the requests that were sent, in order, in a ring. */
+  /** A ring buffer with the slots of the sent requests, in order. */
   #ring = new Int32Array(64);
   #head = 0;
   #waiting = 0;
-  /** The beginning of a reply that has not come whole. */
+  /** The start of an incomplete reply. */
   #carry: Buffer | null = null;
   #awaitsLogin: boolean;
 
@@ -112,7 +112,7 @@ export class OrderedWire implements Wire {
     return slot;
   }
 
-  /** Takes the reply at `start` and returns where it ends; -1 when it is not whole. */
+  /** Consumes the reply at `start` and returns its end offset, or -1 if it is incomplete. */
   #reply(bytes: Buffer, start: number): number {
     let lineEnd = start;
     while (lineEnd < bytes.length && bytes[lineEnd] !== LF) lineEnd++;
@@ -146,7 +146,7 @@ function beginsWith(bytes: Buffer, start: number, text: string): boolean {
   return true;
 }
 
-/** The decimal number that ends the line in front of its line feed at `lineEnd`. */
+/** Parses the decimal number at the end of the line whose line feed is at `lineEnd`. */
 function lastNumber(bytes: Buffer, start: number, lineEnd: number): number {
   let at = bytes[lineEnd - 1] === CR ? lineEnd - 1 : lineEnd;
   let number = 0;

@@ -1,7 +1,7 @@
-/** Just enough of protobuf for two requests and one reply of etcd's. */
+/** A minimal protobuf codec, for two etcd requests and one response. */
 const LENGTH_DELIMITED = 2;
 
-/** A length-delimited field: its number is below 16, its payload of any length. */
+/** Encodes a length-delimited field. Its number must be below 16. */
 export function field(number: number, payload: Buffer): Buffer {
   const length: number[] = [];
   let rest = payload.length;
@@ -10,13 +10,13 @@ export function field(number: number, payload: Buffer): Buffer {
   return Buffer.concat([Buffer.from([(number << 3) | LENGTH_DELIMITED, ...length]), payload]);
 }
 
-/** Walks the fields of a message in place: after `advance`, `number`, `start` and `end` are those of the next one. */
+/** Iterates over a message's fields without copying. `advance` sets `number`, `start` and `end`. */
 export class FieldReader {
   #bytes: Buffer = Buffer.alloc(0);
   #end = 0;
   #next = 0;
   number = 0;
-  /** Where a length-delimited field's payload lies; both 0 for other fields. */
+  /** The offsets of a length-delimited field's payload; both 0 for other fields. */
   start = 0;
   end = 0;
 
@@ -42,7 +42,7 @@ export class FieldReader {
     } else if ((tag & 7) === 0) {
       this.#varint();
     } else {
-      throw new Error(`a field of wire type ${tag & 7}`);
+      throw new Error(`unsupported wire type ${tag & 7}`);
     }
     return true;
   }
@@ -53,7 +53,7 @@ export class FieldReader {
     return false;
   }
 
-  /** Of a number past 32 bits only the length counts. */
+  /** Reads a varint. Values beyond 32 bits are skipped correctly but not decoded. */
   #varint(): number {
     let value = 0;
     for (let shift = 0; ; shift += 7) {

@@ -1,34 +1,34 @@
-/** What the requests of a load are. */
+/** The kind and size of a load's requests. */
 export interface RequestShape {
   readonly work: 'write' | 'read';
   /** Length of a value; at least `STAMP_BYTES`. */
   readonly valueBytes: number;
 }
 
-/** What a wire tells of replies; called while it receives. */
+/** Receives the replies that a wire parses. Called from within `receive`. */
 export interface WireHandler {
-  /** A write was done, or a read found a value, which begins at `valueStart`. Valid only during the call. */
+  /** A write succeeded, or a read found a value at `valueStart`. `bytes` is valid only during the call. */
   succeeded(slot: number, bytes: Buffer, valueStart: number): void;
   /** A read found no value. */
   missed(slot: number): void;
   /** The server answered with an error. */
   failed(slot: number, text: string): void;
-  /** The protocol itself wants something said. */
+  /** Sends protocol-level bytes, such as acknowledgements. */
   say(bytes: Buffer): void;
 }
 
 /**
- * One connection's side of a protocol, without its socket. Requests stand in slots: a slot is used again only once its
- * reply has come.
+ * The client side of a protocol for one connection, without the socket. Each request occupies a slot until
+ * its reply arrives.
  */
 export interface Wire {
-  /** What is said before the first request, if anything. */
+  /** The bytes to send before the first request, if any. */
   hello(): Buffer | null;
-  /** Most bytes that a request takes. */
+  /** The maximum size of an encoded request. */
   readonly requestBytesMax: number;
-  /** Puts a request at `out[at…]` and returns where it ends. `number` is that of a write. */
+  /** Encodes a request at `out[at…]` and returns its end offset. `number` is a write's sequence number. */
   encode(out: Buffer, at: number, slot: number, key: number, number: number): number;
-  /** Takes what the socket brought; `bytes` belongs to the caller again afterwards. Throws on malformed input. */
+  /** Parses received bytes without retaining `bytes`. Throws on malformed input. */
   receive(bytes: Buffer): void;
 }
 
@@ -36,21 +36,21 @@ export type MakeWire = (shape: RequestShape, handler: WireHandler) => Wire;
 
 const NUMBER_DIGITS = 12;
 const KEY_DIGITS = 8;
-/** A value begins with the number of its write and the key, in digits. */
+/** A value starts with a stamp: the write's sequence number and the key, in decimal. */
 export const STAMP_BYTES = NUMBER_DIGITS + KEY_DIGITS;
 export const KEY_BYTES = 4 + KEY_DIGITS;
 const ZERO = 0x30;
 
-/** Most keys that the names can tell apart. */
+/** The number of distinct key names. */
 export const KEYS_MAX = 10 ** KEY_DIGITS;
 
-/** A key as all systems see it; all have the same length. */
+/** The name of a key. All names have the same length. */
 export const keyText = (key: number): string => `key-${String(key).padStart(KEY_DIGITS, '0')}`;
 
-/** A value that only wants its stamp. */
+/** A value whose stamp is not filled in yet. */
 export const blankValue = (bytes: number): string => '0'.repeat(STAMP_BYTES).padEnd(bytes, 'v');
 
-/** Puts a whole number of up to eight digits, padded by zeroes, in front of `end`. */
+/** Writes a zero-padded integer of up to eight digits between `start` and `end`. */
 function putDigits(out: Buffer, start: number, end: number, number: number): void {
   let rest = number | 0;
   for (let at = end - 1; at >= start; at--) {
@@ -60,7 +60,7 @@ function putDigits(out: Buffer, start: number, end: number, number: number): voi
   }
 }
 
-/** Puts the digits of a key behind its `key-`, which is there. */
+/** Writes a key's digits after its existing `key-` prefix. */
 export function putKey(out: Buffer, at: number, key: number): void {
   putDigits(out, at + KEY_BYTES - KEY_DIGITS, at + KEY_BYTES, key);
 }
@@ -74,7 +74,7 @@ export function putStamp(out: Buffer, at: number, key: number, number: number): 
   putDigits(out, keyAt, keyAt + KEY_DIGITS, key);
 }
 
-/** The number of the write that made a value; NaN if none did that was to this key. */
+/** The sequence number in a value's stamp, or NaN if the stamp is invalid or belongs to another key. */
 export function readStamp(bytes: Buffer, at: number, key: number): number {
   const keyAt = at + NUMBER_DIGITS;
   if (readDigits(bytes, keyAt, keyAt + KEY_DIGITS) !== key) return Number.NaN;

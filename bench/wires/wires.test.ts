@@ -10,7 +10,7 @@ const VALUE_BYTES = 24;
 const value = (key: number, number: number): string =>
   `${String(number).padStart(12, '0')}${String(key).padStart(8, '0')}vvvv`;
 
-/** Notes what a wire says, one text for each. */
+/** Records each handler call as a string. */
 function noted(): { events: string[]; handler: WireHandler } {
   const events: string[] = [];
   const handler: WireHandler = {
@@ -27,7 +27,7 @@ function encode(wire: Wire, slot: number, key: number, number: number): Buffer {
   return out.subarray(3, wire.encode(out, 3, slot, key, number));
 }
 
-/** The events of `replies` after requests in `slots`, the same however the bytes are cut. */
+/** Returns the events for `replies`, and checks that they do not depend on how the bytes are split. */
 function receive(
   make: MakeWire,
   work: 'read' | 'write',
@@ -49,7 +49,7 @@ function receive(
 const shape = (work: 'read' | 'write') => ({ work, valueBytes: VALUE_BYTES });
 const { handler: deaf } = noted();
 
-test('the text protocol', () => {
+test('text protocol: requests are encoded and replies parsed', () => {
   assert.equal(
     encode(textWire(shape('write'), deaf), 0, 123, 45).toString(),
     `set key-00000123 0 24\r\n${value(123, 45)}\r\n`,
@@ -108,7 +108,7 @@ test('more replies than requests are an error', () => {
   assert.throws(() => wire.receive(Buffer.from('OK 1\r\n')), /no request/);
 });
 
-test('many requests may wait', () => {
+test('many requests can be in flight', () => {
   const { events, handler } = noted();
   const wire = textWire(shape('write'), handler);
   for (let slot = 0; slot < 500; slot++) encode(wire, slot, slot, 1);
@@ -135,7 +135,7 @@ function message(stream: number, payload: Buffer): Buffer {
 const reply = (stream: number, payload: Buffer): Buffer =>
   Buffer.concat([headers(stream, false), message(stream, payload), headers(stream, true)]);
 
-test('etcd: the first request names its headers, later ones point at them', () => {
+test('etcd: the first request has literal headers, and later ones have indexed headers', () => {
   const wire = etcd(shape('write'), deaf);
   const first = encode(wire, 0, 1, 1).toString('latin1');
   const later = encode(wire, 1, 2, 3);
@@ -147,7 +147,7 @@ test('etcd: the first request names its headers, later ones point at them', () =
   assert.ok(first.endsWith(`\n\x0ckey-00000001\x12\x18${value(1, 1)}`));
 });
 
-test('etcd: replies of any order, and errors', () => {
+test('etcd: out-of-order replies and errors are matched to their requests', () => {
   const record = (key: number, number: number): Buffer =>
     field(
       2,
@@ -177,7 +177,7 @@ test('etcd: replies of any order, and errors', () => {
   );
 });
 
-test('etcd: a request that the window has no room for waits until it opens', () => {
+test('etcd: a request waits until the flow-control window has capacity', () => {
   const { events, handler } = noted();
   const wire = new GrpcWire({ work: 'write', valueBytes: 16_000 }, handler);
   const sent = [0, 1, 2, 3, 4].map((slot) => encode(wire, slot, slot, 1).length);
@@ -191,7 +191,7 @@ test('etcd: a request that the window has no room for waits until it opens', () 
   assert.ok(events.join('').length > 32_000);
 });
 
-test('etcd: what HTTP/2 wants to be acknowledged goes with the next request, unless it is much', () => {
+test('etcd: HTTP/2 acknowledgements are sent with the next request unless too many are pending', () => {
   const { events, handler } = noted();
   const wire = new GrpcWire(shape('read'), handler);
   encode(wire, 0, 0, 0);
@@ -202,5 +202,5 @@ test('etcd: what HTTP/2 wants to be acknowledged goes with the next request, unl
   assert.ok(encode(wire, 2, 2, 0).toString('hex').startsWith(acknowledged));
   assert.ok(!encode(wire, 3, 3, 0).toString('hex').startsWith('0000000401'));
   for (let i = 0; i < 4; i++) wire.receive(ping);
-  assert.equal(events.length, 1, 'said at once');
+  assert.equal(events.length, 1, 'sent immediately');
 });

@@ -5,7 +5,7 @@ import type { MakeWire } from './wire.ts';
 
 const etcdWire: MakeWire = (shape, handler) => new GrpcWire(shape, handler);
 
-/** What each system is spoken to in. */
+/** The protocol used for each system. */
 export const wires: Record<SystemName, MakeWire> = {
   kvraft: textWire,
   'kvraft-users': textWireOfUser,
@@ -15,7 +15,7 @@ export const wires: Record<SystemName, MakeWire> = {
   'alone-2': textWire,
   etcd: etcdWire,
   nats: () => {
-    throw new Error('only the typed client speaks to NATS');
+    throw new Error('NATS can only be accessed through its typed client');
   },
   redis: respWire,
   memcached: memcachedWire,

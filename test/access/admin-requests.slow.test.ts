@@ -200,7 +200,7 @@ test('only a valid address is written to the log, without unknown fields', async
     assert.ok(isStatus(await add(fields)), JSON.stringify(fields));
 
   assert.deepEqual(await add({ place: { ...place, extra: 'x' } }), { state: 'begun' });
-  const added = await until('it is expected', async () =>
+  const added = await until('the pending server is listed', async () =>
     (await cluster.status(0))?.places?.find(({ id }) => id === 5),
   );
   assert.deepEqual(added.to, place);

@@ -7,7 +7,7 @@ import { kvraft } from '../support/command.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-test('what clients and operators do through any port stands in the audit log, as far as it is asked for', async () => {
+test('the audit log records the configured client and operator actions on every port', async () => {
   const httpPorts = await freePorts(3);
   const auditLog = { file: 'audit.log', reads: ['secrets/'], writes: ['secrets/'] };
   await using cluster = await ProcessCluster.create(3, { auditLog }, (id) => ({ HttpPort: httpPorts[id] }));
@@ -15,18 +15,18 @@ test('what clients and operators do through any port stands in the audit log, as
   await cluster.leader();
   const { ClientPort } = cluster.address(0);
   await using db = await connect({ servers: `127.0.0.1:${ClientPort}` });
-  await db.put('secrets/a', 'never told');
+  await db.put('secrets/a', 'never logged');
   await db.put('other', 'x');
   await db.get('secrets/a');
   await db.get('other');
   await db.append('secrets/a', ' either');
   const url = `http://127.0.0.1:${httpPorts[0]}/v1/keys/secrets/b`;
-  await fetch(url, { method: 'PUT', body: 'never told' });
+  await fetch(url, { method: 'PUT', body: 'never logged' });
   await fetch(url);
   const client = await cluster.client(0);
   await client.get('secrets/b');
   client.close();
-  // Release 1 knows no backups.
+  // Release 1 does not support backups.
   const backup = join(cluster.folder, 'backup');
   assert.equal((await kvraft('upgrade', '--finish', '--config', cluster.configFile)).code, 0);
   assert.equal((await kvraft('backup', backup, '--config', cluster.configFile)).code, 0);
@@ -58,5 +58,5 @@ test('what clients and operators do through any port stands in the audit log, as
     assert.deepEqual([user, from], ['', '127.0.0.1']);
     assert.match(String(time), /^\d{4}-\d\d-\d\dT[\d:.]+Z$/);
   }
-  assert.doesNotMatch(read(), /never told|either/);
+  assert.doesNotMatch(read(), /never logged|either/);
 });

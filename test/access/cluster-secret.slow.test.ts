@@ -13,7 +13,7 @@ import { root } from '../support/root.ts';
 const OLD = 'the-old-secret-of-the-cluster-of-this-test';
 const NEW = 'the-new-secret-of-the-cluster-of-this-test';
 const today = root;
-/** How many writes are answered between two steps. */
+/** The number of writes to wait for between steps. */
 const WRITES = 20;
 
 const secretOf = (text: string): ClusterSecret => ({
@@ -21,7 +21,7 @@ const secretOf = (text: string): ClusterSecret => ({
   isRequired: false,
 });
 
-/** Writes one value after the other, and fails at the first that is not taken. */
+/** Writes values sequentially, and fails on the first rejected write. */
 class Writer {
   readonly #client: Client;
   readonly #ended: Promise<void>;
@@ -44,7 +44,7 @@ class Writer {
 
   async progress(): Promise<void> {
     const enough = this.#writes + WRITES;
-    await Promise.race([until('writes are taken', async () => this.#writes >= enough), this.#ended]);
+    await Promise.race([until('writes are acknowledged', async () => this.#writes >= enough), this.#ended]);
   }
 
   async end(): Promise<void> {
@@ -54,7 +54,7 @@ class Writer {
   }
 }
 
-/** The servers that do not know the secret yet, as an operator finds out. */
+/** The servers that `kvraft status` reports as not having the secret yet. */
 async function withoutSecret(cluster: ProcessCluster): Promise<number[]> {
   const env = { KVRAFT_CLUSTER_SECRET: OLD, KVRAFT_CLUSTER_SECRET_REQUIRED: 'true' };
   const { stdout } = await kvraftIn({ env }, 'status', '--config', cluster.configFile);
@@ -64,7 +64,7 @@ async function withoutSecret(cluster: ProcessCluster): Promise<number[]> {
   return [...lines].map(([, id]) => Number(id));
 }
 
-/** Three servers whose secrets stand in a file for each, as on machines of their own. */
+/** Introduces and rotates a secret on three servers, each with its own secret file, as on separate machines. */
 async function roll(t: TestContext, builds: readonly string[]): Promise<void> {
   await using cluster = await ProcessCluster.create(3);
   const fileOf = (id: number): string => join(cluster.folder, `secret-${id}`);
@@ -85,7 +85,7 @@ async function roll(t: TestContext, builds: readonly string[]): Promise<void> {
   const writer = new Writer(client);
   await writer.progress();
 
-  // The secret comes to one server after the other, which may run a released version until then.
+  // Add the secret to one server at a time. Until then, a server may run a released version.
   cluster.secret = secretOf(OLD);
   for (const id of cluster.ids) {
     write(id, OLD);
@@ -103,31 +103,31 @@ async function roll(t: TestContext, builds: readonly string[]): Promise<void> {
   assert.equal(stranger.code, 4);
   assert.match(stranger.stdout, /server 0 is not responding: .* the cluster secret is required/);
 
-  // It is changed without a restart: all get to know the new one, and then forget the old one.
+  // Rotate without a restart: add the new secret everywhere, then remove the old one.
   for (const id of cluster.ids) write(id, OLD, NEW);
   cluster.secret = secretOf(NEW);
-  for (const id of cluster.ids) await until('the new secret is known', () => cluster.status(id));
+  for (const id of cluster.ids) await until('the new secret is accepted', () => cluster.status(id));
   for (const id of cluster.ids) write(id, NEW);
   cluster.secret = secretOf(OLD);
   for (const id of cluster.ids)
-    await until('the old secret is forgotten', async () => (await cluster.status(id)) === null);
+    await until('the old secret is rejected', async () => (await cluster.status(id)) === null);
   cluster.secret = secretOf(NEW);
   for (const id of cluster.ids) await restart(id);
   await writer.end();
-  t.diagnostic(`a write waited for ${Math.round(writer.longestPauseMs)} ms at most`);
+  t.diagnostic(`the slowest write took ${Math.round(writer.longestPauseMs)} ms`);
   await cluster.converged();
 }
 
-test('a running cluster gets a secret, requires it, and has it changed, while it is written to', (t) =>
+test('a cluster secret can be added, required and rotated under write load', (t) =>
   roll(t, []));
 
 test(
-  'servers of the released version get the secret as they are upgraded',
+  'a cluster secret can be added during an upgrade from a released version',
   { skip: full ? whyNotBuildable(RELEASE_1) : 'only in the full tests' },
   async (t) => roll(t, Array<string>(3).fill(await releasedBuild(RELEASE_1))),
 );
 
-test('a server that lacks the secret is left out and says why, and the others serve', async () => {
+test('a server without the secret is excluded and logs the reason, while the others keep serving', async () => {
   await using cluster = await ProcessCluster.create(3, { clusterSecret: OLD });
   cluster.secret = secretOf(OLD);
   cluster.configure(2, { clusterSecret: undefined });
@@ -136,7 +136,7 @@ test('a server that lacks the secret is left out and says why, and the others se
     const rows = await Promise.all([0, 1].map((id) => cluster.status(id)));
     return rows.every((row) => row !== null && row.leaderId !== null && row.leaderId === rows[0]?.leaderId);
   });
-  await until('the third one says why', async () =>
+  await until('the third server logs the reason', async () =>
     /the peer rejected this server: the cluster secret is required/.test(cluster.logs.get(2) ?? ''),
   );
   assert.equal((await cluster.status(2))?.leaderId, null);

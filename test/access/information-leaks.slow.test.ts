@@ -10,10 +10,10 @@ import { STORED, type Entry, type Fixture, type Protocol, type Reply } from '../
 import { rpc, setOp, type RpcConnection } from '../support/policy/rpc.ts';
 import { newToken, PolicyServer, protocols, setRole } from '../support/policy/server.ts';
 
-/** Part of every name that the user cannot read. */
+/** A substring of every key and prefix that the user cannot read. */
 const MARK = 'zebra';
 const READABLE = ['m/r/', 'm/w/'];
-/** Before, between and after the readable prefixes. */
+/** Hidden prefixes that sort before, between and after the readable ones. */
 const HIDDEN = ['a/', 'm/', 'm/r', 'm/s/', 'm/x/', 'z/'].map((prefix) => `${prefix}${MARK}/`);
 const SPANNING = ['', 'm', 'm/'];
 /** More than a page of locks or leases. */

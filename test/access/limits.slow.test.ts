@@ -88,7 +88,7 @@ async function assertOk(reply: Promise<Reply>): Promise<void> {
   assert.equal(verdict, 'ok', text.slice(0, 300));
 }
 
-/** The error has the code, and states the limit unless that is null. */
+/** Asserts that the error has the code, and that it states the limit unless `limit` is null. */
 async function assertRefused(reply: Promise<Reply>, code: string, limit: number | null): Promise<void> {
   const { text } = await reply;
   assert.ok(
@@ -119,7 +119,7 @@ async function assertEtcdRefuses(
   for (const etcd of etcds) await assertRefused(etcd.call(method, request), code, limit);
 }
 
-test('prefixes of a role', async () => {
+test('the prefixes per role are limited', async () => {
   const max = limits.rolePrefixesMax;
   const full = names(max, 'p/');
   await db.access.setRole('wide', { read: full, write: full, manage: full });
@@ -133,7 +133,7 @@ test('prefixes of a role', async () => {
   );
 });
 
-test('ranges of a role', async () => {
+test('the key ranges per role are limited', async () => {
   const ranges = names(limits.roleRangesMax, 'k').map((start): RangeGrant => ({
     right: 'read',
     start,
@@ -147,7 +147,7 @@ test('ranges of a role', async () => {
   );
 });
 
-test('size of a role, and of a prefix', async () => {
+test('the sizes of a role and of a prefix are limited', async () => {
   const max = limits.keyBytesCeiling;
   await db.access.setRole('wide', { read: ['p'.repeat(max)] });
   await assertRefused(typed(db.access.setRole('wide', { read: ['p'.repeat(max + 1)] })), INVALID, max);
@@ -157,12 +157,12 @@ test('size of a role, and of a prefix', async () => {
     { name: 'wide', perm: { key: bytes('p'.repeat(max + 1)) } },
     max,
   );
-  // JSON takes six bytes for each of these.
+  // JSON escapes each of these control bytes as six characters.
   const read = times(limits.rolePrefixesMax, (at) => Buffer.alloc(max - at, 1));
   await assertRefused(typed(db.access.setRole('wide', { read })), INVALID, limits.accessChangeBytesMax);
 });
 
-test('length of a name', async () => {
+test('the length of user and role names is limited', async () => {
   const max = limits.nameCharsMax;
   const name = 'n'.repeat(max + 1);
   await db.access.setUser(name.slice(1));
@@ -171,7 +171,7 @@ test('length of a name', async () => {
   for (const method of ['UserAdd', 'RoleAdd']) await assertEtcdRefuses(method, { name }, max);
 });
 
-test('roles of a user', async () => {
+test('the roles per user are limited', async () => {
   const max = limits.userRolesMax;
   const roles = names(max, 'own-');
   await server.root.change(...roles.map((role) => setRole(role, {})));
@@ -180,7 +180,7 @@ test('roles of a user', async () => {
   await assertEtcdRefuses('UserGrantRole', { user: 'busy', role: 'admin' }, max);
 });
 
-test('tokens of a user', async () => {
+test('the tokens per user are limited', async () => {
   const max = limits.userTokensMax;
   await server.root.change(setPassword('many', 'password'), ...times(max, () => newToken('many').change));
   await assertRefused(typed(db.access.createToken('many')), 'TOO_LARGE', max);
@@ -192,7 +192,7 @@ test('tokens of a user', async () => {
   await assertEtcdRefuses('Authenticate', { name: 'many', password: 'password' }, max, ETCD_EXHAUSTED);
 });
 
-test('operations and keys of an RPC request', async () => {
+test('the operations and keys per RPC request are limited', async () => {
   const { root } = server;
   const cases: readonly (readonly [number, (count: number) => Promise<Reply>])[] = [
     [limits.rpcBatchOpsMax, (count) => root.batch(times(count, () => setOp('k', '')))],
@@ -208,7 +208,7 @@ test('operations and keys of an RPC request', async () => {
   }
 });
 
-test('waiting requests of an RPC connection', async () => {
+test('the waiting requests per RPC connection are limited', async () => {
   await server.root.apply([setOp('lock', '')]);
   using connection = await rpc.connect(server.ports, server.login);
   const replies = times(limits.rpcWatchesMax + 1, () => connection.send({ type: 'turn', key: 'lock' }));
@@ -217,7 +217,7 @@ test('waiting requests of an RPC connection', async () => {
   for (const reply of replies.slice(0, -1)) await assertRefused(reply, 'ABORTED', null);
 });
 
-test('watches and lock waiters of a server', async () => {
+test('the watches and lock waiters per server are limited', async () => {
   const max = limits.watchesMax;
   const turn = { type: 'turn', key: 'lock' } as const;
   await server.root.apply([setOp('lock', '')]);
@@ -245,7 +245,7 @@ test('watches and lock waiters of a server', async () => {
   }
 });
 
-test('parts of an HTTP request', async () => {
+test('the batch size, watch prefixes and body size of an HTTP request are limited', async () => {
   const [written] = await server.root.apply([setOp('p0', '')]);
   const batch = (count: number) =>
     web.send('POST', '/v1/batch', { operations: names(count, 'b').map((key) => ({ op: 'delete', key })) });
@@ -271,7 +271,7 @@ test('parts of an HTTP request', async () => {
   }
 });
 
-test('operations and levels of an etcd transaction', async () => {
+test('the operations and nesting depth of an etcd transaction are limited', async () => {
   const wide = (count: number) => ({ success: times(count, () => ({ request_range: { key: bytes('k') } })) });
   const deep = (levels: number): object =>
     levels === 1 ? {} : { success: [{ request_txn: deep(levels - 1) }] };
@@ -288,7 +288,7 @@ test('operations and levels of an etcd transaction', async () => {
   await assertEtcdRefuses('Txn', deep(limits.transactionDepthMax + 1), limits.transactionDepthMax);
 });
 
-test('users, roles and quotas of a cluster', async () => {
+test('the users, roles and quotas per cluster are limited', async () => {
   const { users, roles } = await db.access.list();
   const ownRoles = roles.filter(({ name }) => name !== 'admin');
   await server.root.change(
@@ -310,7 +310,7 @@ test('users, roles and quotas of a cluster', async () => {
   await assertEtcdRefuses('RoleAdd', { name: 'more' }, limits.rolesMax);
 });
 
-test('leases of a cluster', async () => {
+test('the leases per cluster are limited', async () => {
   const max = limits.leasesMax;
   const { text } = await (etcds[0] as EtcdConnection).call('LeaseLeases', {});
   const existing = text.split('"ID"').length - 1;
@@ -322,7 +322,7 @@ test('leases of a cluster', async () => {
   await assertEtcdRefuses('Lock', { name: bytes('more') }, null, ETCD_EXHAUSTED);
 });
 
-test('sessions of a cluster', async () => {
+test('the sessions per cluster are limited', async () => {
   // Only an idle session can be evicted, so all of them are registered at once.
   const replies = times(limits.sessionsMax + 1, () => server.root.send({ type: 'register' }));
   await assertRefused(replies.at(-1) as Promise<Reply>, 'OVERLOADED', limits.sessionsMax);

@@ -16,7 +16,7 @@ const hasPylibmc = has(python, '-c', 'import pylibmc; assert pylibmc.support_sas
 const hasPhp = has('php', '-r', 'exit(class_exists("Memcached") && Memcached::HAVE_SASL ? 0 : 1);');
 const hasTools = has('memccat', '--version');
 
-/** A port that asks everybody who he is. */
+/** Starts a memcached listener that requires authentication. */
 async function serve(t: TestContext): Promise<{ readonly store: GuardedStore; readonly address: string }> {
   const store = new GuardedStore(nodeClock);
   const listener = memcachedListener({
@@ -39,7 +39,7 @@ async function run(command: string, ...args: readonly string[]): Promise<string>
   return output.trim();
 }
 
-test('memjs shows a user and a password, and fails with wrong ones', async (t) => {
+test('memjs authenticates with a user name and password, and fails with a wrong password', async (t) => {
   const { store, address } = await serve(t);
   const connect = (password: string): MemjsClient =>
     MemjsClient.create(address, { username: 'app', password, retries: 1, logger: { log: () => undefined } });
@@ -47,7 +47,7 @@ test('memjs shows a user and a password, and fails with wrong ones', async (t) =
   assert.equal(await client.set('app/1', 'one', {}), true);
   assert.equal((await client.get('app/1')).value?.toString(), 'one');
   await assert.rejects(client.set('other', 'x', {}));
-  assert.equal((await client.get('app/1')).value?.toString(), 'one', 'the connection goes on');
+  assert.equal((await client.get('app/1')).value?.toString(), 'one', 'the connection stays usable');
   client.close();
   const stranger = connect('wrong');
   await assert.rejects(stranger.set('app/1', 'two', {}), /authentication failed/);
@@ -56,7 +56,7 @@ test('memjs shows a user and a password, and fails with wrong ones', async (t) =
   assert.equal(store.machine.keyCount, 1);
 });
 
-test('memcached, from npm, knows no passwords, and logs in by its first set', async (t) => {
+test('the npm client memcached, which has no password option, logs in with its first set', async (t) => {
   const { store, address } = await serve(t);
   const client = new Memcached(address, { poolSize: 1 });
   const call = (run: (done: (error: unknown, result: unknown) => void) => void): Promise<unknown> =>
@@ -83,7 +83,7 @@ test('memcached, from npm, knows no passwords, and logs in by its first set', as
 });
 
 test(
-  "libmemcached's tools log in by SASL",
+  "libmemcached's tools log in with SASL",
   { skip: !hasTools && 'libmemcached-tools are not installed' },
   async (t) => {
     const { address } = await serve(t);
@@ -98,7 +98,7 @@ test(
   },
 );
 
-test('pylibmc logs in by SASL', { skip: !hasPylibmc && 'python3-pylibmc is not installed' }, async (t) => {
+test('pylibmc logs in with SASL', { skip: !hasPylibmc && 'python3-pylibmc is not installed' }, async (t) => {
   const { store, address } = await serve(t);
   const code = `
 import pylibmc
@@ -114,7 +114,7 @@ assert mc.get("app/1") == "one"
   assert.deepEqual([store.valueOf('app/1'), store.machine.keyCount], ['one', 1]);
 });
 
-test('PHP logs in by SASL', { skip: !hasPhp && 'php-memcached is not installed' }, async (t) => {
+test('PHP logs in with SASL', { skip: !hasPhp && 'php-memcached is not installed' }, async (t) => {
   const { store, address } = await serve(t);
   const [host, port] = address.split(':');
   const code = `

@@ -28,7 +28,7 @@ import { newToken, PolicyServer, protocols, setPassword, setRole } from '../supp
 const AUDITED = 'data/audited/';
 const VALUE_BYTES_MAX = 1_000;
 const PASSWORD = 'first-password';
-/** Fewer than the passwords that can wait for one address. */
+/** Stays below the limit on queued password checks per address. */
 const PARALLEL_MAX = 40;
 
 let server: PolicyServer;

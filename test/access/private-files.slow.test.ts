@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { kvraft } from '../support/command.ts';
 import { ProcessCluster } from '../support/processes.ts';
 
-/** Of all there is in a folder, and of itself. */
+/** The paths of a directory and of everything below it. */
 const pathsIn = (folder: string): string[] => [
   folder,
   ...readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
@@ -14,7 +14,7 @@ const pathsIn = (folder: string): string[] => [
 const openToOthers = (paths: readonly string[]): string[] =>
   paths.filter((path) => (statSync(path).mode & 0o077) !== 0);
 
-test('other users of the machine cannot read what is stored, nor a backup of it', async () => {
+test('other OS users cannot read the data directory or an export', async () => {
   await using cluster = await ProcessCluster.create(1);
   const data = join(cluster.folder, 'data');
   const backup = join(cluster.folder, 'backup.jsonl');
@@ -28,7 +28,7 @@ test('other users of the machine cannot read what is stored, nor a backup of it'
   assert.ok(pathsIn(data).some((path) => path.endsWith('.mdb')));
   assert.deepEqual(openToOthers([...pathsIn(data), backup]), []);
 
-  // As an earlier version has left them.
+  // Restore the file modes that an earlier version used.
   for (const path of pathsIn(data)) chmodSync(path, statSync(path).isDirectory() ? 0o755 : 0o644);
   chmodSync(backup, 0o644);
   cluster.startAll();

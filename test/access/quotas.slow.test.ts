@@ -13,7 +13,7 @@ const counted = (client: Client): Promise<QuotaInfo[]> =>
     return quotas.every(({ isCounted }) => isCounted) && quotas;
   });
 
-test('a quota counts what is there, holds on every server, and outlasts restarts', async () => {
+test('a quota counts existing keys, is enforced on every server, and survives restarts', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await cluster.leader();

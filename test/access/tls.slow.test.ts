@@ -23,7 +23,7 @@ const authority = await Authority.create(folder);
 const files = await authority.issue('server', { hosts: ['127.0.0.1', 'localhost'] });
 const { ca } = files;
 
-test('a cluster serves everybody by TLS, also after its leader was killed', async () => {
+test('a cluster serves every protocol over TLS, and keeps serving after its leader is killed', async () => {
   const [httpPort = 0, memcachedPort = 0] = await freePorts(2);
   await using cluster = await ProcessCluster.create(3, { tls: files }, (id) =>
     id === 0 ? { HttpPort: httpPort, MemcachedPort: memcachedPort } : {},
@@ -31,7 +31,7 @@ test('a cluster serves everybody by TLS, also after its leader was killed', asyn
   cluster.tls = await openTls(files);
   const config = ['--config', cluster.configFile];
   using launcher = new Command('cluster', ...config);
-  await until('the launcher has met a leader', async () => launcher.stdout.includes('leads'));
+  await until('the launcher reports a leader', async () => launcher.stdout.includes('leads'));
 
   const servers = cluster.servers.map(({ Hostname: host, ClientPort: port }) => ({ host, port }));
   await using db = await connect({ servers, tls: { ca } });
@@ -47,7 +47,7 @@ test('a cluster serves everybody by TLS, also after its leader was killed', asyn
   assert.equal(await read('/v1/keys/key'), 'by the client');
   assert.match(await read('/metrics'), /^kvraft_certificate_expiry_timestamp_seconds \d{10}$/m);
 
-  // As Kubernetes does it: by address, and without a look at the certificate.
+  // Probe as Kubernetes does: by IP address, without verifying the certificate.
   const documented = blocksOf(readDocument('http.md'), 'yaml').join('\n');
   const probes = [...documented.matchAll(/path: (\S+), port: 8100, scheme: HTTPS }/g)].map(
     ([, path]) => path,
@@ -76,7 +76,7 @@ test('a cluster serves everybody by TLS, also after its leader was killed', asyn
   await launcher.ended();
 });
 
-test('an embedded server has clients show certificates, and says to others what they lack', async () => {
+test('an embedded server requires client certificates, and misconfigured clients get a specific error', async () => {
   const [clientPort = 0, logPort = 0] = await freePorts(2);
   const config = {
     servers: [{ id: 0, clientPort, logPort }],
@@ -106,13 +106,13 @@ test('an embedded server has clients show certificates, and says to others what 
   await assert.rejects(plain, { code: 'UNREACHABLE', message: /may require TLS \(use the tls option/ });
 });
 
-test('replicas of a state machine speak TLS with one another', async () => {
+test('replicas of a custom state machine communicate over TLS', async () => {
   await using cluster = await LedgerCluster.create({ tls: files });
   await cluster.replica(1).call('propose', 'a line');
   assert.deepEqual(await cluster.lines(), ['a line']);
 });
 
-test('so do primary, backup and monitor', async () => {
+test('the primary, backup and monitor communicate over TLS', async () => {
   await using cluster = await PrimaryBackupCluster.create(2, 1, undefined, { tls: files });
   cluster.servers.tls = await openTls(files);
   await cluster.startAll();

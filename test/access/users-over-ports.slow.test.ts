@@ -12,14 +12,14 @@ import { freePorts } from '../support/ports.ts';
 import { blocksOf, exchangesOf, play, readDocument, runCommands } from '../support/printed-session.ts';
 import { ProcessCluster } from '../support/processes.ts';
 
-/** What a page says of users. */
+/** The "Users" section of a documentation page. */
 function aboutUsers(name: string): string {
   const [, text] = /^## Users\n([^]*?)^## /m.exec(readDocument(name)) ?? [];
   assert.ok(text !== undefined, name);
   return text;
 }
 
-test('every port asks for users as its page prints it', async () => {
+test('authentication works on every port as its documentation shows', async () => {
   const [HttpPort = 0, MemcachedPort = 0] = await freePorts(2);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ HttpPort, MemcachedPort }));
   cluster.startAll();
@@ -54,7 +54,7 @@ test('every port asks for users as its page prints it', async () => {
   assert.equal(await root.get('secrets/key'), null);
 });
 
-test('the name in a certificate is a user on every port', async () => {
+test('the name in a client certificate identifies the user on every port', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   const authority = await Authority.create(folder);
   const files = await authority.issue('server', { hosts: ['127.0.0.1', 'localhost'] });
@@ -79,7 +79,7 @@ test('the name in a certificate is a user on every port', async () => {
     const ask = async (port: number, request: string): Promise<string> => {
       const socket = tls.connect({ host: '127.0.0.1', port });
       socket.write(request);
-      // Node's HTTP server answers nobody who has ended his side.
+      // The Node.js HTTP server does not respond on a half-closed connection.
       if (port !== HttpPort) socket.end();
       return text(socket);
     };

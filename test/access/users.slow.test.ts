@@ -28,14 +28,14 @@ async function started(size: number): Promise<ProcessCluster> {
   return cluster;
 }
 
-/** `ada` may do everything, and `bob` read `config/` and write `app/`. */
+/** Creates `ada`, an administrator, and `bob`, who can read `config/` and write `app/`. */
 async function makeUsers({ access }: Client): Promise<void> {
   await access.setRole('app', { read: ['config/'], write: ['app/'] });
   await access.setUser(ada.user, { password: ada.password, roles: ['admin'] });
   await access.setUser(bob.user, { password: bob.password, roles: ['app'] });
 }
 
-/** Why a call failed that has to. */
+/** Returns the error of a call that must fail. */
 async function failureOf(call: Promise<unknown>): Promise<KvraftError> {
   const error = await call.then(
     () => null,
@@ -45,7 +45,7 @@ async function failureOf(call: Promise<unknown>): Promise<KvraftError> {
   return error;
 }
 
-test('users are made, asked for their names and kept apart by commands', async () => {
+test('CLI commands create users, enable authentication and enforce permissions', async () => {
   await using cluster = await started(1);
   const { folder } = cluster;
   const common = { KVRAFT_SERVERS: placesOf(cluster).join(), HOME: folder, USERPROFILE: folder };
@@ -91,7 +91,7 @@ test('users are made, asked for their names and kept apart by commands', async (
     ['bob'],
   );
 
-  // The file in the home folder, which nobody else may read.
+  // The credentials file in the home directory must not be readable by other users.
   const file = join(folder, '.kvraft_credentials');
   writeFileSync(file, `# who I am\n${placesOf(cluster)[0]} ada ${ada.password}\n`, { mode: 0o644 });
   chmodSync(file, 0o644);
@@ -113,7 +113,7 @@ test('users are made, asked for their names and kept apart by commands', async (
   await done({ KVRAFT_CREDENTIALS: join(folder, 'none') }, 'get other');
 });
 
-test('before everybody is asked, it can be seen who comes without a name', async () => {
+test('auth watch reports anonymous clients before authentication is enabled', async () => {
   await using cluster = await started(3);
   const servers = placesOf(cluster);
   await using admin = await connect({ servers });
@@ -130,18 +130,18 @@ test('before everybody is asked, it can be seen who comes without a name', async
       .map((line) => JSON.parse(line) as Line);
   const last = (server: number): number =>
     seen().findLast((line) => line.server === server)?.connections ?? 0;
-  await until('it tells of who made the users', async () => seen().length > 0);
+  await until('the client that created the users is reported', async () => seen().length > 0);
   await using named = await connect({ servers: [servers[1] ?? ''], learnServers: false, ...ada });
   await named.put('a', '1');
   const before = last(1);
   await using unnamed = await connect({ servers: [servers[1] ?? ''], learnServers: false });
   await unnamed.put('a', '2');
-  await until('it tells of the one without a name', async () => last(1) === before + 1);
+  await until('the anonymous client is reported', async () => last(1) === before + 1);
   watch.process.kill('SIGINT');
   assert.equal((await watch.ended()).code, 0);
 });
 
-test('a right is taken away while a watch is open, and while writes are on their way', async () => {
+test('revoking a permission affects open watches and writes in flight', async () => {
   await using cluster = await started(1);
   const servers = placesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
@@ -155,7 +155,7 @@ test('a right is taken away while a watch is open, and while writes are on their
   );
   await admin.put('other/1', 'x');
   await db.put('app/1', 'x');
-  await until('the watch has told of it', async () => events.length > 0);
+  await until('the watch has reported the write', async () => events.length > 0);
   assert.deepEqual(
     events.map(({ key }) => key),
     ['app/1'],
@@ -170,7 +170,7 @@ test('a right is taken away while a watch is open, and while writes are on their
   assert.deepEqual([refusal.code, refusal.index, refusal.outcome], ['PERMISSION_DENIED', 1, 'not-applied']);
   assert.equal((await failureOf(db.deletePrefix(''))).code, 'PERMISSION_DENIED');
 
-  // Those that come before the change are done, those behind it are not, and each call says so.
+  // Writes ordered before the revocation apply and later ones do not. Each call must report its true outcome.
   const writes = Array.from({ length: 200 }, async (_, i) => {
     if (i % 10 === 0) await sleep(i / 10);
     return db.append('app/all', `${i};`).then(
@@ -193,7 +193,7 @@ test('a right is taken away while a watch is open, and while writes are on their
   assert.equal((await end).code, 'PERMISSION_DENIED');
 });
 
-test('watches and live maps end, or begin anew, when their user may read other keys than before', async () => {
+test("watches and live maps fail or reload when their user's read scope changes", async () => {
   await using cluster = await started(3);
   const servers = placesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
@@ -214,19 +214,19 @@ test('watches and live maps end, or begin anew, when their user may read other k
   const [{ code, message }] = await lost;
   assert.equal(code, 'PERMISSION_DENIED');
   assert.match(message, /"config\/"/);
-  await until('the map has no key that may not be read', async () => !all.has('config/1'));
-  // It has not asked for more since then, and other keys of its prefix may be read.
+  await until('the map has dropped the unreadable key', async () => !all.has('config/1'));
+  // This watch was not consumed in the meantime, and the user can still read part of its prefix.
   assert.equal((await failureOf(changes.next())).code, 'PERMISSION_DENIED');
 
   await admin.put('config/3', 'x');
   await db.get('a/1');
   await mayRead('config/', 'a/');
   await admin.put('a/1', 'x');
-  await until('the map has what was changed meanwhile', async () => all.has('config/3'));
+  await until('the map has the keys that became readable', async () => all.has('config/3'));
   assert.equal(all.get('config/1')?.string(), 'new');
 });
 
-test('who may read nothing is told so at once, by a watch as by a backup', async () => {
+test('a watch or backup without read permission is denied immediately', async () => {
   await using cluster = await started(3);
   const servers = placesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
@@ -245,14 +245,14 @@ test('who may read nothing is told so at once, by a watch as by a backup', async
   }
 });
 
-/** Makes the users, and gives what the administrator shows. */
+/** Creates the users and returns the administrator's credentials. */
 async function usersOf(servers: readonly string[]): Promise<Partial<ConnectOptions>> {
   await using first = await connect({ servers });
   await makeUsers(first);
   return ada;
 }
 
-test('a token that is ended or removed is good for nothing, also for those who are connected', async () => {
+test('an expired or removed token is rejected, even on an open connection', async () => {
   await using cluster = await started(1);
   const servers = placesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
@@ -265,7 +265,7 @@ test('a token that is ended or removed is good for nothing, also for those who a
   await admin.access.removeToken(removed.id);
   const refusal = await failureOf(db.put('app/1', 'y'));
   assert.deepEqual([refusal.code, refusal.outcome], ['UNAUTHENTICATED', 'not-applied']);
-  await until('the other one has ended', () =>
+  await until('the short-lived token has expired', () =>
     brief.get('app/2').then(
       () => false,
       ({ code }: KvraftError) => code === 'UNAUTHENTICATED',
@@ -274,7 +274,7 @@ test('a token that is ended or removed is good for nothing, also for those who a
   assert.equal((await failureOf(connect({ servers, token: short.token }))).code, 'UNAUTHENTICATED');
 });
 
-test('clients that have always said who they are notice nothing when everybody is asked, nor new passwords', async () => {
+test('clients with credentials are unaffected by enabling authentication, and can pick up a new password', async () => {
   await using cluster = await started(3);
   const servers = placesOf(cluster);
   const admin = await connect({ servers, ...(await usersOf(servers)) });
@@ -305,7 +305,7 @@ test('clients that have always said who they are notice nothing when everybody i
   for (const [i, db] of clients.entries())
     assert.equal((await db.get(`app/${i}`))?.string().length, counts[i]);
 
-  // The one that can bring another password goes on, also at another server.
+  // The client with a credentials callback continues with the new password, also after a failover.
   const [fixed, renewed] = clients;
   assert.ok(fixed !== undefined && renewed !== undefined);
   password = 'next';
@@ -319,7 +319,7 @@ test('clients that have always said who they are notice nothing when everybody i
   await Promise.all([admin, ...clients].map((client) => client.close()));
 });
 
-test('whoever has a server gets back in when all administrators are lost', async () => {
+test('--admin-token recovers access when all administrator passwords are lost', async () => {
   await using cluster = await started(3);
   const servers = placesOf(cluster);
   await using first = await connect({ servers });
@@ -331,7 +331,7 @@ test('whoever has a server gets back in when all administrators are lost', async
   writeFileSync(file, 'of others', { mode: 0o644 });
   await cluster.kill('SIGTERM', server);
   cluster.startWith(server, '--admin-token', file);
-  const token = await until('there is a token', async () => {
+  const token = await until('the token file is written', async () => {
     const text = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
     return text.startsWith('kvraft_') && text;
   });

@@ -7,7 +7,7 @@ import { connect, type Client, type Entry } from '#dist/client/index.js';
 import { Command, kvraft, type CommandResult } from '../support/command.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-/** So many that a restore is still under way when it is interrupted. */
+/** Enough keys that a restore is still in progress when it is interrupted. */
 const KEYS = 30_000;
 const VALUE = 'x'.repeat(400);
 
@@ -66,12 +66,12 @@ before(async () => {
   assert.equal(taken.code, 0, taken.stderr);
   source = await entriesOf(client);
   sourceId = client.clusterId;
-  // Written after the backup: its version must never mean anything else.
+  // This write is not in the backup, and its version must never be reused.
   lastVersion = (await client.put('after', 'the backup')).version;
 });
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-test('a backup is for its owner alone, and says what is in it without a cluster', async () => {
+test('a backup is readable only by its owner, and can be verified without a cluster', async () => {
   assert.equal(statSync(backup).mode & 0o777, 0o600);
   assert.equal(existsSync(`${backup}.partial`), false);
   const { code, stdout } = await kvraft('backup', '--verify', backup, '--json');
@@ -89,7 +89,7 @@ test('a backup is for its owner alone, and says what is in it without a cluster'
   assert.match(damaged.stderr, /cut\.kvb is truncated: it ends at byte 100000/);
 });
 
-test('three accidents, the same file, and all is there each time, under versions that never fall', async () => {
+test('restoring the same backup three times yields all keys each time, and versions never decrease', async () => {
   let before = lastVersion;
   for (let accident = 1; accident <= 3; accident++) {
     await using cluster = await started(accident === 1 ? 3 : 1);
@@ -104,10 +104,10 @@ test('three accidents, the same file, and all is there each time, under versions
   }
 });
 
-test('an interrupted restore serves nobody, and goes on when it is started again', async () => {
+test('an interrupted restore blocks all clients, and resumes when it is run again', async () => {
   await using cluster = await started(3);
   using restore = new Command('restore', backup, '--config', cluster.configFile);
-  await until('a part is there', async () => ((await cluster.status(0))?.keys ?? 0) > 0);
+  await until('some keys are restored', async () => ((await cluster.status(0))?.keys ?? 0) > 0);
   restore.process.kill('SIGKILL');
   await restore.ended();
   const leader = await cluster.leader();
@@ -133,7 +133,7 @@ test('an interrupted restore serves nobody, and goes on when it is started again
   await assertSame(client);
 });
 
-test('single keys come back beside others, and none is replaced unasked', async () => {
+test('a prefix restore adds keys to a non-empty cluster, and replaces existing ones only on request', async () => {
   await using cluster = await started(1);
   await using client = await clientOf(cluster);
   await client.put('key/100', 'newer');
@@ -158,7 +158,7 @@ test('single keys come back beside others, and none is replaced unasked', async 
   assert.equal((await client.get('key/100'))?.string(), `100 ${VALUE}`);
 });
 
-test('keys that come to another cluster get versions above those that the other one gave out later', async () => {
+test('keys restored into another cluster get versions above those that the source issued after the backup', async () => {
   await using cluster = await started(1);
   await using client = await clientOf(cluster);
   const { version } = await client.put('other', 'stays');
@@ -170,13 +170,13 @@ test('keys that come to another cluster get versions above those that the other 
   assert.ok((await client.lock('lock', {}, ({ fence }) => fence.token)) > lastVersion);
   assert.equal((await client.get('other'))?.version, version);
   const again = await run(cluster, 'restore', backup, '--prefix', 'key/11');
-  assert.doesNotMatch(again.stderr, /new versions/, 'once is enough');
+  assert.doesNotMatch(again.stderr, /new versions/, 'versions are raised only once');
 });
 
-test('some keys that were interrupted on their way are counted, and the same command brings the others', async () => {
+test('an interrupted prefix restore reports its progress, and rerunning it restores the rest', async () => {
   await using cluster = await started(1);
   using restore = new Command('restore', backup, '--prefix', '', '--config', cluster.configFile);
-  await until('a part is there', async () => ((await cluster.status(0))?.keys ?? 0) > 0);
+  await until('some keys are restored', async () => ((await cluster.status(0))?.keys ?? 0) > 0);
   restore.process.kill('SIGINT');
   await restore.ended();
   assert.match(restore.stderr, /\d+ of 30001 keys were restored.*: run the same command again/);
@@ -186,7 +186,7 @@ test('some keys that were interrupted on their way are counted, and the same com
   assert.equal((await cluster.status(0))?.keys, KEYS + 1);
 });
 
-test('programs of the time before are told that this is another life', async () => {
+test('a restored cluster rejects the cluster ID and versions from before the restore', async () => {
   await using cluster = await started(1);
   await run(cluster, 'restore', backup, '--quiet');
   const servers = cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`);

@@ -33,7 +33,7 @@ describe('every server of a running cluster', () => {
     client.close();
   });
 
-  onEachServer('keeps values that hold line ends, byte for byte', async (id) => {
+  onEachServer('preserves values that contain line endings', async (id) => {
     const client = await cluster.client(id);
     const value = Buffer.from([0, 13, 10, 255, 13, 10, ...Buffer.from('get x\r\n')]);
     assert.match(await client.set('binary', value), /^OK/);
@@ -44,7 +44,7 @@ describe('every server of a running cluster', () => {
   });
 
   onEachServer(
-    'answers pipelined requests in their order, reads after the writes before them',
+    'answers pipelined requests in order, and reads see earlier writes',
     async (id) => {
       const client = await cluster.client(id);
       const requests: string[] = [];
@@ -61,7 +61,7 @@ describe('every server of a running cluster', () => {
     },
   );
 
-  onEachServer('answers errors and goes on', async (id) => {
+  onEachServer('keeps the connection usable after an error', async (id) => {
     const client = await cluster.client(id);
     assert.equal((await client.send('frobnicate\r\n')).line, 'ERR_CMD_ERR');
     assert.equal((await client.send('get\r\n')).line, 'ERR_CMD_ERR');
@@ -70,7 +70,7 @@ describe('every server of a running cluster', () => {
     client.close();
   });
 
-  test('expires keys on all servers alike, and shows the seconds that are left', async () => {
+  test('expires keys consistently, and reports the remaining TTL', async () => {
     const writer = await cluster.client(0);
     const clients = await Promise.all(cluster.ids.map((id) => cluster.client(id)));
     assert.match(await writer.set('long', 'x', 300), /^OK/);
@@ -78,7 +78,7 @@ describe('every server of a running cluster', () => {
     assert.match(await writer.set('short', 'x', 1), /^OK/);
     await until('the key has expired', async () => (await writer.get('short')) === null);
     for (const client of clients) {
-      assert.equal(await client.get('short'), null, 'gone on one server is gone on all');
+      assert.equal(await client.get('short'), null, 'a key that expired on one server has expired on all');
       assert.equal(await client.delete('short'), 'ERR_NOT_FOUND');
       assert.match((await client.send('getm long\r\n')).line, /^VALUE \d+ (2\d\d|300) 1$/);
       client.close();

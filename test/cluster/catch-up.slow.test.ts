@@ -8,7 +8,7 @@ import { Workload } from '../support/workload.ts';
 const MIB = 1024 * 1024;
 const ROUNDS = full ? 2 : 1;
 
-test('a follower that was down while the log was cut catches up by a snapshot while the cluster goes on', async () => {
+test('a follower that was down during log compaction catches up from a snapshot under load', async () => {
   await using cluster = await ProcessCluster.create(3, { logBytesMax: MIB });
   cluster.startAll();
   const leader = await cluster.leader();
@@ -23,7 +23,7 @@ test('a follower that was down while the log was cut catches up by a snapshot wh
       cluster.logs.get(follower)?.includes('installed a snapshot'),
     );
     const goal = (await cluster.status(leader))?.commitIndex ?? 0;
-    await until('it has caught up', async () => ((await cluster.status(follower))?.lastApplied ?? 0) >= goal);
+    await until('the follower has caught up', async () => ((await cluster.status(follower))?.lastApplied ?? 0) >= goal);
   }
   await workload.stop();
   await workload.verify(follower);
@@ -37,7 +37,7 @@ test('the log on disk stays bounded under load', async () => {
   cluster.startAll();
   await cluster.leader();
   for (let round = 0; round < 3; round++) await writePastTheLog(cluster, 0, round);
-  const status = await until('the log was cut', async () => {
+  const status = await until('the log is compacted', async () => {
     const row = await cluster.status(0);
     return row !== null && row.logBytes < 4 * MIB ? row : null;
   });

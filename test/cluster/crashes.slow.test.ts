@@ -34,7 +34,7 @@ test(`no acknowledged write is lost and no read is stale while ${LEADER_KILLS} l
   await cluster.converged();
 });
 
-test('two of five may be down; with three down nothing is acknowledged until they return', async () => {
+test('a cluster of five tolerates two failures, and acknowledges nothing while three servers are down', async () => {
   await using cluster = await ProcessCluster.create(5);
   cluster.startAll();
   const leader = await cluster.leader();
@@ -53,7 +53,7 @@ test('two of five may be down; with three down nothing is acknowledged until the
   const read = reader.get('k').finally(() => {
     answered = true;
   });
-  await until('the leader has noticed', async () => (await cluster.status(leader))?.role !== 'leader');
+  await until('the leader has stepped down', async () => (await cluster.status(leader))?.role !== 'leader');
   assert.equal(answered, false, 'neither write nor read is answered without a majority');
   cluster.start(a, b, c);
   assert.match(await pending, /^OK/, 'the write goes through once a majority is back');

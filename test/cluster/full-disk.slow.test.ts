@@ -10,11 +10,11 @@ import { ProcessCluster, until } from '../support/processes.ts';
 import { SmallDisk } from '../support/small-disk.ts';
 
 const MIB = 1024 * 1024;
-/** The log begins with a small one. */
+/** The first log segment is smaller than the later ones. */
 const FIRST_SEGMENT_BYTES = 4 * MIB;
-/** Some segments of the log, and room for the state. */
+/** Enough for a few log segments and the state. */
 const DISK_MIB = 200;
-/** The state goes to the disk, and so finds the disk full, long before the log is. */
+/** With a short log, a checkpoint hits the full disk long before the log segment fills. */
 const settings = { logBytesMax: MIB, requestTimeoutMs: 5_000 };
 const value = Buffer.alloc(64 * 1024, 'v');
 
@@ -26,7 +26,7 @@ function cannotMount(): string | false {
     SmallDisk.mount(folder, 1)[Symbol.dispose]();
     return false;
   } catch (error) {
-    return `needs the right to mount a file system: ${String(error)}`;
+    return `needs permission to mount a file system: ${String(error)}`;
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -37,32 +37,32 @@ const skipLong = skip || (!full && 'only in the full tests');
 const mountFor = (cluster: ProcessCluster, id: number): SmallDisk =>
   SmallDisk.mount(join(cluster.folder, 'data', `server-${id}`), DISK_MIB);
 
-/** Waits until the server has a log, then takes all that is left. */
+/** Waits until the server has allocated its log, then fills the rest of the disk. */
 async function fill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promise<void> {
   await until(
-    'the log is made',
+    'the log is allocated',
     async () => ((await cluster.status(id))?.walBytesOnDisk ?? 0) > FIRST_SEGMENT_BYTES,
   );
   disk.fill();
 }
 
-/** Writes until everything is refused; gives back how many were acknowledged. */
+/** Writes until all changes are refused, and returns the number of acknowledged writes. */
 async function writeUntilRefused(cluster: ProcessCluster, server: number): Promise<number> {
   const client = await cluster.client(server);
   for (let i = 0; ;) {
     const reply = await client.set(`key-${i}`, value);
     if (reply.startsWith('OK ')) {
-      assert.ok(++i < 4_000, 'a full disk takes no more');
+      assert.ok(++i < 4_000, 'a full disk stops accepting writes');
       continue;
     }
     assert.equal(reply, 'ERR_INTERNAL');
     const began = performance.now();
     if ((await client.delete('not-there')) !== 'ERR_INTERNAL') {
-      // The others make their checkpoints at other moments: one may lead that did not find its disk full yet.
+      // Servers checkpoint at different times, so a new leader may not have hit its full disk yet.
       assert.ok(cluster.ids.length > 1, 'every change is refused');
       continue;
     }
-    assert.ok(performance.now() - began < settings.requestTimeoutMs / 2, 'at once: it surely did not happen');
+    assert.ok(performance.now() - began < settings.requestTimeoutMs / 2, 'a write that was definitely not applied is refused immediately');
     client.close();
     return i;
   }
@@ -76,19 +76,19 @@ async function assertAllThere(cluster: ProcessCluster, server: number, count: nu
   client.close();
 }
 
-/** Whether server 0 said what is in its way. */
+/** Whether server 0 has logged that its disk is full. */
 const saysFull = (cluster: ProcessCluster): boolean =>
   /rejecting writes, but still serving reads: .*(the disk is full|ENOSPC)/.test(cluster.logs.get(0) ?? '');
 
 const takesWrites = (cluster: ProcessCluster, server: number): Promise<true> =>
-  until('writes are taken', async () => {
+  until('writes are accepted', async () => {
     const client = await cluster.client(server);
     const reply = await client.set('again', 'x').catch(() => '');
     client.close();
     return reply.startsWith('OK ') ? (true as const) : null;
   });
 
-test('a server that finds no room for its first files says so', { skip }, async () => {
+test('a server without disk space for its initial files exits with a clear error', { skip }, async () => {
   await using cluster = await ProcessCluster.create(1, settings);
   const folder = join(cluster.folder, 'data', 'server-0');
   for (const kibibytes of [4, 8, 12, 16, 20, 24, 40, 64]) {
@@ -101,7 +101,7 @@ test('a server that finds no room for its first files says so', { skip }, async 
 });
 
 test(
-  'a server on a full disk refuses writes, serves reads, and goes on by itself once there is space',
+  'a server on a full disk refuses writes, serves reads, and recovers once space is freed',
   { skip },
   async () => {
     await using cluster = await ProcessCluster.create(1, settings);
@@ -111,7 +111,7 @@ test(
     await fill(cluster, 0, disk);
     const written = await writeUntilRefused(cluster, 0);
     assert.ok(written > 0);
-    await until('it says so', async () => saysFull(cluster));
+    await until('the full disk is logged', async () => saysFull(cluster));
     const { stdout } = await kvraft('status', '--config', cluster.configFile);
     assert.match(stdout, /^server 0 rejects writes: .*the disk is full/m);
     await using client = await connect({ servers: [`127.0.0.1:${cluster.address(0).ClientPort}`] });
@@ -123,11 +123,11 @@ test(
     await assertAllThere(cluster, 0, written);
     disk.free();
     await takesWrites(cluster, 0);
-    await until('it says so', async () => cluster.logs.get(0)?.includes('accepting writes again'));
+    await until('the recovery is logged', async () => cluster.logs.get(0)?.includes('accepting writes again'));
     await assertAllThere(cluster, 0, written);
-    assert.equal((await cluster.status(0))?.keys, written + 1, 'what was refused did not happen');
+    assert.equal((await cluster.status(0))?.keys, written + 1, 'refused writes were not applied');
 
-    // And over a crash with the disk full again.
+    // The server also recovers from a crash while the disk is full.
     disk.fill();
     await writeUntilRefused(cluster, 0);
     await cluster.kill('SIGKILL', 0);
@@ -136,7 +136,7 @@ test(
     await assertAllThere(cluster, 0, written);
     disk.free();
     await takesWrites(cluster, 0);
-    // LMDB says by itself that a write has failed, and not again and again.
+    // LMDB prints its own message for a failed write, which must not flood the log.
     const lines = cluster.logs.get(0)?.trimEnd().split('\n') ?? [];
     const printed = lines.filter((line) => /^Write error: [^{]+$/.test(line));
     assert.ok(printed.length <= 4, printed.join('\n'));
@@ -145,7 +145,7 @@ test(
 );
 
 test(
-  'a cluster whose disks are all full recovers in the same way, and all servers are equal',
+  'a cluster whose disks are all full recovers and converges once space is freed',
   { skip: skipLong },
   async () => {
     await using cluster = await ProcessCluster.create(3, settings);
@@ -161,13 +161,13 @@ test(
     for (const disk of disks) disk.free();
     for (const id of cluster.ids) await takesWrites(cluster, id);
     for (const id of cluster.ids) await assertAllThere(cluster, id, written);
-    assert.equal(cluster.running.length, 3, 'no server ended');
+    assert.equal(cluster.running.length, 3, 'no server exited');
     await cluster.converged();
   },
 );
 
 test(
-  'a leader whose disk is full lets another one lead, and catches up once there is space',
+  'a leader whose disk is full steps down, and catches up once space is freed',
   { skip },
   async () => {
     await using cluster = await ProcessCluster.create(3, settings);
@@ -179,25 +179,25 @@ test(
     let written = 0;
     const write = async (count: number): Promise<void> => {
       for (const end = written + count; written < end;) {
-        // Refused only while the one without space leads.
+        // Writes are refused only while the server with the full disk is the leader.
         if ((await client.set(`key-${written}`, value)).startsWith('OK ')) written++;
       }
     };
     await write(100);
-    await until('the one without space does not lead', async () => (await cluster.leader()) !== 0);
+    await until('the server with the full disk is not the leader', async () => (await cluster.leader()) !== 0);
     await write(100);
-    await until('it says so', async () => saysFull(cluster));
+    await until('the full disk is logged', async () => saysFull(cluster));
     disk.free();
     await takesWrites(cluster, 0);
     await assertAllThere(cluster, 0, written);
-    assert.equal(cluster.running.length, 3, 'no server ended');
+    assert.equal(cluster.running.length, 3, 'no server exited');
     client.close();
     await cluster.converged();
   },
 );
 
 test(
-  'a snapshot that does not fit on the disk says so, and comes again by itself',
+  'a snapshot that does not fit on the disk is logged and retried',
   { skip: skipLong },
   async () => {
     await using cluster = await ProcessCluster.create(3, settings);
@@ -212,30 +212,30 @@ test(
       assert.match(reply, /^OK /);
     client.close();
     cluster.start(2);
-    await until('it says so', async () =>
+    await until('the aborted snapshot is logged', async () =>
       /the disk is full.*aborted an incoming snapshot/.test(cluster.logs.get(2) ?? ''),
     );
     disk.remount(`size=${2 * DISK_MIB}m`);
-    await until('it has the snapshot', async () => cluster.logs.get(2)?.includes('installed a snapshot'));
+    await until('the snapshot is installed', async () => cluster.logs.get(2)?.includes('installed a snapshot'));
     assert.equal((await cluster.converged()).keys, keys.length);
   },
 );
 
-test('a data folder that cannot be written to is called so', { skip }, async () => {
+test('a read-only data directory is reported as not writable', { skip }, async () => {
   await using cluster = await ProcessCluster.create(1);
   using disk = mountFor(cluster, 0);
   disk.remount('ro');
   cluster.startAll();
-  assert.equal(await cluster.exitOf(0), 1, 'a service is started again');
+  assert.equal(await cluster.exitOf(0), 1, 'the exit code lets a service manager restart it');
   assert.match(cluster.logs.get(0) ?? '', /the data directory is not writable: EROFS: read-only file system/);
 });
 
-test('servers outlive that their log cannot be written', { skip: !existsSync('/dev/full') }, async () => {
+test('servers keep running when their log output cannot be written', { skip: !existsSync('/dev/full') }, async () => {
   await using cluster = await ProcessCluster.create(3, settings);
   cluster.stderr = openSync('/dev/full', 'w');
   cluster.startAll();
   closeSync(cluster.stderr);
-  // The others have more to say then.
+  // A failover makes the other servers log more.
   await cluster.kill('SIGKILL', await cluster.leader());
   const [one = 0, other = 0] = cluster.running;
   await cluster.leader();

@@ -7,7 +7,7 @@ const KEYS = 500;
 const ROUNDS = 20;
 const AT_ROUND = 5;
 
-test('servers that were killed know earlier values, and so does one that begins anew', async () => {
+test('history survives killing all servers, and is transferred to a rebuilt server', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await cluster.leader();

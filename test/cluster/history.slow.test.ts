@@ -29,7 +29,7 @@ after(async () => {
 const run = (command: string, ...args: string[]): Promise<CommandResult> =>
   kvraft(command, '--servers', servers, ...args);
 
-test('programs read keys as they were, one by one and in ranges', async () => {
+test('the client reads past versions of single keys and ranges', async () => {
   const { version: first } = await db.put('page/a', '1');
   await db.put('page/b', '1');
   const { version: last } = await db.put('page/a', '2');
@@ -57,7 +57,7 @@ test('programs read keys as they were, one by one and in ranges', async () => {
   await assert.rejects(db.get('page/a', { at: last + 1_000 }), { code: 'INVALID_ARGUMENT' });
 });
 
-test('commands tell what a key was, and bring it back', async () => {
+test('CLI commands show and restore past values of a key', async () => {
   const { version } = await db.put('text', 'first');
   await db.put('text', 'second\nline');
   assert.equal((await run('get', 'text', '--at', String(version))).stdout, 'first');
@@ -65,7 +65,7 @@ test('commands tell what a key was, and bring it back', async () => {
   assert.deepEqual(
     [forgotten.code, /history does not reach back/.test(forgotten.stderr)],
     [2, true],
-    'it is no "no such key"',
+    'the error differs from a missing key',
   );
   const { stdout } = await run('history', 'text');
   assert.match(
@@ -84,7 +84,7 @@ test('commands tell what a key was, and bring it back', async () => {
   assert.equal(code, 1);
 });
 
-test('all changes that were asked for are told, however long the values are', async () => {
+test('history returns all requested changes, however large the values are', async () => {
   for (const letter of 'abcd') await db.put('long', letter.repeat(700_000));
   await db.put('long', 'short');
   const first = (changes: readonly KeyChange[]): string =>
@@ -101,7 +101,7 @@ test('all changes that were asked for are told, however long the values are', as
   assert.equal((await db.history('often')).length, 100);
 });
 
-test('a key is there though no change of it is remembered', async () => {
+test('history distinguishes a key whose changes were compacted from a missing key', async () => {
   const { version } = await db.put('old', 'x');
   await db.delete('gone');
   const { version: last } = await db.put('other', 'x');
@@ -116,7 +116,7 @@ test('a key is there though no change of it is remembered', async () => {
   assert.match((await run('history', 'nothing')).stderr, /key "nothing" not found/);
 });
 
-test('a folder is read as it was, and brought back as a whole', async () => {
+test('a whole prefix can be read at a past version and restored', async () => {
   await db.put('team/kept', '1');
   await db.put('team/changed', '1');
   const { version } = await db.put('team/lost', '1');
@@ -134,7 +134,7 @@ test('a folder is read as it was, and brought back as a whole', async () => {
   assert.equal((await run('undo', '--prefix', 'team/')).code, 2);
 });
 
-test('what came by another protocol is brought back, however long it is', async (t) => {
+test('long keys and large values written over the etcd API can be restored', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const [key, other] = [`mix/${'k'.repeat(400)}`, 'mix/value'];
@@ -168,7 +168,7 @@ test('what came by another protocol is brought back, however long it is', async 
   await isBack('restore', '--prefix', 'mix/', backup);
 });
 
-test('a watch tells what its keys had before, if that is wanted', async () => {
+test('a watch reports previous values on request', async () => {
   const { version } = await db.put('stock/a', '1');
   await db.put('stock/a', '2');
   await db.delete('stock/a');

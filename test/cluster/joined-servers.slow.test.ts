@@ -9,7 +9,7 @@ import { ProcessCluster, until } from '../support/processes.ts';
 
 const asAda = { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'word' };
 
-test('servers that join have the settings of the cluster, and start also where everybody is asked who he is', async (context) => {
+test("joining servers get the cluster's settings, and can start when authentication is required", async (context) => {
   const auditLog = { file: 'audit.log', writes: ['secrets/'] };
   await using cluster = await ProcessCluster.create(1, { auditLog, publicMetrics: true });
   cluster.startAll();
@@ -31,7 +31,7 @@ test('servers that join have the settings of the cluster, and start also where e
     const told = await done(`member add ${id} 127.0.0.${id + 1} ${ports} --copy`);
     assert.ok(told.includes(`kvraft server ${id} --join ${atLogPort}`), told);
   };
-  /** On a machine where nobody is known by a file in the home folder. */
+  /** Starts a server with a home directory that has no credentials file. */
   const start = (id: number, target: string | null, env: Readonly<Record<string, string>> = {}): Program => {
     const cwd = folderOf(id);
     const surroundings = { cwd, env: { HOME: cwd, USERPROFILE: cwd, ...env } };
@@ -46,7 +46,7 @@ test('servers that join have the settings of the cluster, and start also where e
   };
   const urlOf = (id: number): string => `http://127.0.0.${id + 1}:${httpPort}`;
   const shownToAll = (id: number): Promise<unknown> =>
-    until(`server ${id} shows its metrics to everybody`, async () => {
+    until(`server ${id} serves public metrics`, async () => {
       const response = await fetch(`${urlOf(id)}/metrics`).catch(() => null);
       await response?.text();
       return response?.status === 200;
@@ -58,13 +58,13 @@ test('servers that join have the settings of the cluster, and start also where e
   await expect(1);
   const first = start(1, atLogPort);
   await shownToAll(1);
-  await until('a write through it is done', async () => {
+  await until('a write through the new server succeeds', async () => {
     const response = await fetch(`${urlOf(1)}/v1/keys/secrets/a`, { method: 'PUT', body: 'x' });
     await response.text();
     return response.ok;
   });
   const log = join(folderOf(1), 'audit.log');
-  await until('it has written that down', async () => existsSync(log) && readFileSync(log, 'utf8') !== '');
+  await until('the write is in the audit log', async () => existsSync(log) && readFileSync(log, 'utf8') !== '');
   assert.match(readFileSync(log, 'utf8'), /"target":"secrets\/a"/);
 
   await done('auth on');

@@ -9,7 +9,7 @@ import { ProcessCluster, until } from '../support/processes.ts';
 
 const HOST = '127.0.0.1';
 
-/** Programs that write and read one value after the other, and how long the slowest request took. */
+/** Clients that alternately write and read, and record the latency of the slowest request. */
 class Load {
   readonly #clients: readonly Client[];
   readonly #ends: Promise<void>[];
@@ -43,7 +43,7 @@ class Load {
     await Promise.all(this.#ends);
   }
 
-  /** Also where the test has failed: open clients would keep its process alive. */
+  /** Must also run when the test fails, because open clients would keep the process alive. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#runs = false;
     await Promise.all(this.#clients.map((client) => client.close()));
@@ -51,15 +51,15 @@ class Load {
   }
 }
 
-test('a cluster moves to other machines under load, and no request fails or waits for a second', async (context) => {
+test('a cluster moves to other hosts under load, without failing a request or delaying it by a second', async (context) => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await cluster.leader();
   const servers = cluster.servers.map(({ ClientPort }) => `${HOST}:${ClientPort}`);
   const clients = await Promise.all([0, 1, 2, 3].map(() => connect({ servers })));
   await using load = new Load(clients);
-  await until('the clients are at work', async () => load.requests > 500);
-  // On a machine that others use, too, requests wait without any move.
+  await until('the clients are sending requests', async () => load.requests > 500);
+  // Measure a baseline, because requests also wait on a busy machine.
   const usualMs = load.slowestMs;
   let config = ['--config', cluster.configFile];
   for (const id of cluster.ids) {
@@ -75,14 +75,14 @@ test('a cluster moves to other machines under load, and no request fails or wait
       return places.some((place) => place.id === id && place.at?.host === host && place.votes);
     });
     const { ClientPort } = cluster.address(id);
-    await until('the old one is told so', async () =>
+    await until('the old server logs that it has moved', async () =>
       cluster.logs.get(id)?.includes('this server has moved'),
     );
     await cluster.kill('SIGTERM', id);
     config = ['--servers', `${host}:${ClientPort}`];
   }
   const before = load.requests;
-  await until('clients go on with the new ones', async () => load.requests > before + 100);
+  await until('clients continue on the new servers', async () => load.requests > before + 100);
   await load.stop();
   const [slowest, usual] = [load.slowestMs, usualMs].map(Math.round);
   context.diagnostic(
@@ -93,7 +93,7 @@ test('a cluster moves to other machines under load, and no request fails or wait
   assert.equal(stdout.match(/^ +\d +(leader|follower)/gm)?.length, 3, stdout);
 });
 
-test('a server that only copies serves reads and never votes; one that was down finds where all have gone', async (context) => {
+test('a read replica serves reads and never votes, and a server that was down finds the moved members', async (context) => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   const leader = await cluster.leader();
@@ -117,8 +117,8 @@ test('a server that only copies serves reads and never votes; one that was down 
   );
   runAsTold(context, cluster, told, 'copy');
   const at = ['--servers', `127.0.0.7:${ClientPort}`];
-  await until('the copy has all data', async () => (await kvraft('get', 'k', ...at)).stdout.trim() === 'v');
-  await until('it is there', async () =>
+  await until('the read replica has all data', async () => (await kvraft('get', 'k', ...at)).stdout.trim() === 'v');
+  await until('the read replica is listed', async () =>
     (await listMembers(...config)).some(({ id, at }) => id === 7 && at !== null),
   );
   assert.match(await done('status', ...config), /^ +7 +copy /m);
@@ -135,7 +135,7 @@ test('a server that only copies serves reads and never votes; one that was down 
   }
   await done('put', 'k', 'w', ...at);
   cluster.start(down);
-  await until('it has what was written meanwhile', async () => {
+  await until('the restarted server has caught up', async () => {
     const status = await cluster.status(down);
     return status?.leaderId !== null && (status?.version ?? 0) >= 2;
   });
@@ -146,7 +146,7 @@ test('a server that only copies serves reads and never votes; one that was down 
   );
 });
 
-test('a machine may get another name, and a place that is changed in config.json is a move', async () => {
+test('a server can change its host name, and changing its port in config.json moves it', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await cluster.leader();
@@ -167,12 +167,12 @@ test('a machine may get another name, and a place that is changed in config.json
   writeFileSync(cluster.configFile, text.replace(String(cluster.address(1).ClientPort), String(port)));
   await cluster.kill('SIGTERM', 1);
   cluster.start(1);
-  await until('all know the new port', async () =>
+  await until('the member list shows the new port', async () =>
     (await listMembers(...config)).some(({ id, at }) => id === 1 && at?.clients[0] === `kvraft:${port}`),
   );
   await cluster.kill('SIGTERM', 0);
   cluster.start(0);
   await cluster.up();
   const [first] = await listMembers(...config);
-  assert.equal(first?.at?.host, 'localhost', 'an old entry of the configuration moves nobody');
+  assert.equal(first?.at?.host, 'localhost', 'an outdated configuration entry does not move a server');
 });

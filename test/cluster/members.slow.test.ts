@@ -7,17 +7,17 @@ import { Command, kvraft, type CommandResult } from '../support/command.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 import { TextClient } from '../support/text-client.ts';
 
-/** The cluster's configuration with the first servers alone. */
+/** Writes a copy of the cluster's configuration with only the first `count` servers. */
 function configOfFirst(cluster: ProcessCluster, count: number): string {
   const file = join(cluster.folder, `first-${count}.json`);
   writeFileSync(file, JSON.stringify({ path: 'data', servers: cluster.servers.slice(0, count) }));
   return file;
 }
 
-/** Runs all servers of a configuration until they have said that they answer. */
+/** Starts all servers of a configuration and waits until they are ready. */
 async function run(config: string): Promise<Command> {
   const command = new Command('cluster', '--config', config);
-  await until('the greeting is printed', async () => command.stdout.includes('Ctrl-C stops all servers'));
+  await until('the startup banner is printed', async () => command.stdout.includes('Ctrl-C stops all servers'));
   return command;
 }
 
@@ -26,7 +26,7 @@ async function stop(command: Command): Promise<void> {
   await command.ended();
 }
 
-test('a server joins once the configuration names it, and is removed dead, leading, and for good', async () => {
+test('a server joins when it is added to the configuration, and dead servers and leaders can be removed permanently', async () => {
   await using cluster = await ProcessCluster.create(4);
   const [three, four] = [configOfFirst(cluster, 3), cluster.configFile];
   const votersOf = async (id: number): Promise<string | undefined> => {
@@ -38,10 +38,10 @@ test('a server joins once the configuration names it, and is removed dead, leadi
   using command = await run(four);
   const kill = async (id: number): Promise<void> => {
     process.kill((await cluster.status(id))?.pid ?? 0, 'SIGKILL');
-    await until('its end is told', async () => command.stderr.includes(`server ${id} exited`));
+    await until("the server's exit is reported", async () => command.stderr.includes(`server ${id} exited`));
   };
   assert.match(command.stdout, /is running 4 servers.*\n\nYou can connect to any server/s);
-  assert.equal(typeof (await cluster.status(3))?.leaderId, 'number', 'the new one, too');
+  assert.equal(typeof (await cluster.status(3))?.leaderId, 'number', 'the new server knows the leader');
   await until('the new server votes', async () => (await votersOf(3)) === '0 1 2 3');
 
   await kill(3);
@@ -63,31 +63,31 @@ test('a server joins once the configuration names it, and is removed dead, leadi
 
   const { term, leaderId } = (await cluster.status(0)) ?? {};
   cluster.start(3);
-  await until('it comes back with its old data, and says that it was removed', async () =>
+  await until('the removed server restarts and logs that it was removed', async () =>
     cluster.logs.get(3)?.includes('this server was removed from the cluster'),
   );
   const after = await cluster.status(0);
-  assert.deepEqual([after?.term, after?.leaderId], [term, leaderId], 'it disturbs nobody');
+  assert.deepEqual([after?.term, after?.leaderId], [term, leaderId], 'the removed server causes no election');
 
   const leader = leaderId ?? 0;
   const others = [0, 1, 2].filter((id) => id !== leader);
   assert.equal((await remove(leader)).code, 0);
   await until('the other two vote', async () => (await votersOf(others[0] ?? 0)) === others.join(' '));
-  await until('it says that it was removed', async () =>
+  await until('the old leader reports that it was removed', async () =>
     /removed/.test((await cluster.status(leader))?.waiting ?? ''),
   );
   const client = await TextClient.connect(cluster.address(leader).ClientPort);
   const sinceMs = performance.now();
   assert.match((await client.send('get k\r\n')).line, /^ERR/);
-  assert.ok(performance.now() - sinceMs < 3_000, 'clients need not wait to be told');
+  assert.ok(performance.now() - sinceMs < 3_000, 'clients get the error promptly');
   client.close();
   await kill(leader);
   cluster.startRebuild(leader);
-  await until('it is a member again', async () => (await votersOf(leader)) === '0 1 2');
+  await until('the rebuilt server is a voter again', async () => (await votersOf(leader)) === '0 1 2');
   await stop(command);
 });
 
-test('under the engine primary-backup nobody is removed, and the command says what to do', async () => {
+test('with primary-backup, remove fails and explains how to remove a server', async () => {
   const monitors = [{ Id: 0, Port: 1 }];
   await using cluster = await ProcessCluster.create(2, { engine: 'primary-backup', monitors });
   const { code, stderr } = await kvraft('remove', '1', '--config', cluster.configFile);
@@ -96,23 +96,23 @@ test('under the engine primary-backup nobody is removed, and the command says wh
 });
 
 test(
-  'new servers that are started before the old one knows them wait for it, and found no cluster',
+  'new servers wait for the existing server to list them instead of bootstrapping a cluster',
   { skip: !full && 'only in the full tests' },
   async () => {
     await using cluster = await ProcessCluster.create(3);
     using old = new Command('server', '0', '--config', configOfFirst(cluster, 1));
-    const { clusterId } = await until('the old one leads', async () => {
+    const { clusterId } = await until('the existing server is the leader', async () => {
       const status = await cluster.status(0);
       return status?.role === 'leader' && status.clusterId !== '' ? status : null;
     });
     cluster.start(1, 2);
-    await until('both wait for it', async () => {
+    await until('both new servers are waiting', async () => {
       const rows = await Promise.all([cluster.status(1), cluster.status(2)]);
       return rows.every((row) => row?.waiting.includes('list this server in their configuration'));
     });
     await stop(old);
     cluster.start(0);
-    await until('all vote in the old cluster', async () => {
+    await until('all servers are voters of the existing cluster', async () => {
       const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
       return rows.every((row) => row?.clusterId === clusterId && row.voters.length === 3);
     });

@@ -8,7 +8,7 @@ import { until } from '../support/processes.ts';
 
 const GENERATION = 65_536;
 
-test('a monitor that lost its log stops, is rebuilt from the others, and counts again', async () => {
+test('a monitor that lost its log exits, and votes again after a rebuild', async () => {
   await using cluster = await PrimaryBackupCluster.create(2, 3);
   const { servers } = cluster;
   await cluster.startAll();
@@ -21,13 +21,13 @@ test('a monitor that lost its log stops, is rebuilt from the others, and counts 
   assert.match(refusal.stderr, /log is missing or empty: .* rebuild/);
 
   cluster.startMonitor(lost, '--rebuild');
-  await until('it votes in the place of its former life', async () =>
+  await until('the rebuilt monitor has replaced its previous incarnation', async () =>
     cluster.logOf(leading).includes('a server has joined'),
   );
   const member = GENERATION + VIEW_SERVER_IDS_FROM + lost;
   assert.ok((await cluster.monitorStatus(leading))?.members.includes(member));
 
-  // It is one of two now that make up the majority of three.
+  // The rebuilt monitor is now needed for a quorum.
   await cluster.killMonitors(third);
   const { primary, backup, view } = await until('a monitor leads', () => cluster.service());
   assert.ok(primary !== null && backup !== null);
@@ -36,14 +36,14 @@ test('a monitor that lost its log stops, is rebuilt from the others, and counts 
     const service = await cluster.service();
     return service?.primary === backup && service.view > view && service.acknowledged;
   });
-  // Its pings reach the new life, too: it may lead.
+  // Pings must also reach the new incarnation, because it can become the leader.
   await cluster.killMonitors(leading);
   cluster.startMonitor(third);
   servers.start(primary);
   await cluster.inSync();
 });
 
-test('the only monitor cannot be rebuilt, which touches nothing', async () => {
+test('rebuilding the only monitor fails and leaves its data intact', async () => {
   await using cluster = await PrimaryBackupCluster.create(2, 1);
   await cluster.startAll();
   const { view } = await cluster.inSync();

@@ -18,7 +18,7 @@ async function ask(port: number, request: string): Promise<string> {
   return line;
 }
 
-/** What a memcached server answers, whole lines, to these requests. */
+/** Sends requests to a memcached port and returns the first `lines` complete reply lines. */
 async function memcached(port: number, requests: string, lines: number): Promise<string> {
   using socket = await RawSocket.connect(port);
   await socket.send(requests);
@@ -29,7 +29,7 @@ async function memcached(port: number, requests: string, lines: number): Promise
   return socket.text;
 }
 
-test('every protocol works on primary, backup and spare: forwarding or redirecting, as it says, over a failover', async () => {
+test('every protocol forwards or redirects on the primary, backup and spare, before and after a failover', async () => {
   const ports = await freePorts(6);
   const [memcachedPorts, redirectPorts] = [ports.slice(0, 3), ports.slice(3)];
   await using cluster = await PrimaryBackupCluster.create(3, 1, (id) => ({
@@ -41,7 +41,7 @@ test('every protocol works on primary, backup and spare: forwarding or redirecti
   const { primary } = await cluster.inSync();
   assert.ok(primary !== null);
   const others = servers.ids.filter((id) => id !== primary);
-  await until('everybody hears the primary', async () => {
+  await until('all servers know the primary', async () => {
     const rows = await Promise.all(servers.ids.map((id) => servers.status(id)));
     return rows.every((row) => row?.leaderId === primary);
   });
@@ -75,7 +75,7 @@ test('every protocol works on primary, backup and spare: forwarding or redirecti
   const config = ['--config', servers.configFile];
   assert.match((await kvraft('put', 'from/shell', 'value', ...config)).stdout, /^OK \d+\n$/);
   assert.equal((await kvraft('get', 'from/shell', ...config)).stdout, 'value');
-  const { next, cas } = await until('another server leads and all know it', async () => {
+  const { next, cas } = await until('all remaining servers know the new primary', async () => {
     const rows = await Promise.all(others.map((id) => servers.status(id)));
     const [leader] = new Set(rows.map((row) => row?.leaderId));
     return leader !== undefined &&
@@ -95,7 +95,7 @@ test('every protocol works on primary, backup and spare: forwarding or redirecti
   );
 });
 
-test('a backup of servers of this engine comes back to a cluster of it, and to one of Raft', async (context) => {
+test('a backup of a primary-backup cluster can be restored on either engine', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, 'all.kvb');
@@ -117,7 +117,7 @@ test('a backup of servers of this engine comes back to a cluster of it, and to o
     assert.equal(restored.code, 0, restored.stderr);
     assert.equal((await kvraft('get', 'b', '--config', configFile)).stdout, 'value of b');
   }
-  // Whoever holds the data answers for it, after a loss, too.
+  // The restored data survives the loss of the primary.
   const { primary } = await same.inSync();
   await same.servers.kill('SIGKILL', primary ?? 0);
   const after = ['--config', same.servers.configFile];

@@ -17,7 +17,7 @@ import { Workload } from '../support/workload.ts';
 
 const KILLS = full ? 20 : 2;
 
-test('a primary is killed and a spare steps in, twice: whoever is asked has the data, rebuilt or not', async () => {
+test('a spare steps in after each of two primary failures, and every server returns the data', async () => {
   await using cluster = await PrimaryBackupCluster.create(3, 1);
   const { servers } = cluster;
   await cluster.startAll();
@@ -66,7 +66,7 @@ test(`no acknowledged write is lost and no read is stale while primary and backu
 });
 
 test(
-  'both copies are killed at once and come back: nothing that was acknowledged is lost',
+  'no acknowledged write is lost when the primary and backup are killed together',
   { skip: !full && 'only in the full tests' },
   async () => {
     await using cluster = await PrimaryBackupCluster.create(2, 1);
@@ -75,19 +75,19 @@ test(
     const client = await servers.client(0);
     for (let i = 0; i < 50; i++) assert.match(await client.set(`k${i}`, `value ${i}`), /^OK/);
     await servers.kill('SIGKILL', 0, 1);
-    await until('the service says what it waits for', async () =>
+    await until('the view service reports what it is waiting for', async () =>
       /restart (it|one of them) with its data/.test((await cluster.service())?.waiting ?? ''),
     );
     servers.startRebuild(0);
     assert.equal(await servers.exitOf(0), 4, 'its data may be the only copy');
     assert.match(servers.logs.get(0) ?? '', /no other server is the primary.* start the monitors/);
-    // Whichever comes back first goes on with what it has, without the other.
+    // Whichever server restarts first must continue from its own data, without the other.
     for (const [first, second] of [
       [1, 0],
       [0, 1],
     ] as const) {
       servers.start(first);
-      await until('it leads', async () => (await servers.status(first))?.role === 'primary');
+      await until('the restarted server is the primary', async () => (await servers.status(first))?.role === 'primary');
       const reader = await servers.client(first);
       for (let i = 0; i < 50; i += 7) assert.equal(await reader.get(`k${i}`), `value ${i}`);
       servers.start(second);
@@ -100,7 +100,7 @@ test(
 );
 
 test(
-  'without the view service clients are served as long as both copies live; then nothing wrong is answered',
+  'without the view service, clients are served until the primary fails, and then get no wrong result',
   { skip: !full && 'only in the full tests' },
   async () => {
     await using cluster = await PrimaryBackupCluster.create(2, 1);
@@ -120,12 +120,12 @@ test(
     cluster.startMonitors(0);
     assert.match(await write, /^OK/);
     assert.match((await read) ?? '', /^(served|later)$/);
-    assert.ok(((await cluster.service())?.view ?? 0) > view, 'the service has not forgotten its views');
+    assert.ok(((await cluster.service())?.view ?? 0) > view, 'the view service remembers its views');
   },
 );
 
 test(
-  'a monitor of three, the leading one, is killed: nobody waits for that',
+  'killing the leader of three monitors does not affect clients',
   { skip: !full && 'only in the full tests' },
   async () => {
     await using cluster = await PrimaryBackupCluster.create(2, 3);
@@ -140,13 +140,13 @@ test(
     });
     const goal = workload.writesAcknowledged + 50;
     await until('writes are acknowledged', async () => workload.writesAcknowledged >= goal);
-    assert.equal(next.view, view, 'no view changed for that');
+    assert.equal(next.view, view, 'the view did not change');
     await workload.stop();
     assert.deepEqual(workload.violations, []);
   },
 );
 
-test('a primary that is cut off from the view service is followed by its backup, and answers nothing old', async () => {
+test('a primary that is cut off from the view service is replaced by its backup, and serves no stale reads', async () => {
   await using cluster = await PrimaryBackupCluster.create(3, 1);
   const { servers } = cluster;
   const proxy = await Proxy.open(cluster.monitors[0]?.Port ?? 0, createPrng(1));
@@ -169,7 +169,7 @@ test('a primary that is cut off from the view service is followed by its backup,
   }
 });
 
-test('kvraft cluster runs the monitors, too, and kvraft status shows both', async () => {
+test('kvraft cluster also runs the monitors, and kvraft status shows servers and monitors', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   try {
     const ports = await freePorts(7);
@@ -180,7 +180,7 @@ test('kvraft cluster runs the monitors, too, and kvraft status shows both', asyn
     writeFileSync(config, JSON.stringify({ engine: 'primary-backup', servers, monitors }));
     using cluster = new Command('cluster', '--config', config);
     await until('the cluster has started', async () => cluster.stdout.includes('(primary)'));
-    await until('there are two copies', async () => {
+    await until('the backup is in sync', async () => {
       const { stdout } = await kvraft('status', '--config', config, '--json');
       const status = JSON.parse(stdout) as { monitors: { inSync: boolean }[] };
       return status.monitors.length === 3 && status.monitors.some(({ inSync }) => inSync);
@@ -195,11 +195,11 @@ test('kvraft cluster runs the monitors, too, and kvraft status shows both', asyn
 });
 
 test(
-  'the example tells of everything that it does',
+  'the primary-backup example runs and prints its steps',
   { skip: !full && 'only in the full tests' },
   async () => {
     const ports = await freePorts(1);
-    // Three ranges of three ports each, from a port on that was free a moment ago.
+    // The example uses three ranges of three ports, starting at a port that was just free.
     const env = { ...process.env, EXAMPLE_PORTS_FROM: String(Math.min(ports[0] ?? 0, 65_000)) };
     const example = join(import.meta.dirname, '..', '..', 'examples', 'primary-backup.js');
     const { stdout } = await promisify(execFile)(process.execPath, [example], { env, timeout: 120_000 });

@@ -7,7 +7,7 @@ import { Workload } from '../support/workload.ts';
 
 const MIB = 1024 * 1024;
 
-test('a server that lost its data is refused, and comes back by --rebuild while the cluster goes on', async () => {
+test('a server that lost its data is refused, and rejoins with --rebuild under load', async () => {
   await using cluster = await ProcessCluster.create(3, { logBytesMax: MIB });
   cluster.startAll();
   const leader = await cluster.leader();
@@ -16,7 +16,7 @@ test('a server that lost its data is refused, and comes back by --rebuild while 
   await cluster.kill('SIGKILL', lost);
   rmSync(join(cluster.folder, 'data', `server-${lost}`), { recursive: true });
   cluster.start(lost);
-  await until('the others have said why they refuse it', async () =>
+  await until('the server logs why it was refused', async () =>
     cluster.logs.get(lost)?.includes('different data directory than the one its cluster knows'),
   );
   await cluster.kill('SIGTERM', lost);
@@ -24,7 +24,7 @@ test('a server that lost its data is refused, and comes back by --rebuild while 
   for (const round of [1, 2]) {
     cluster.startRebuild(lost);
     const member = 65_536 * round + lost;
-    await until('it votes in the place of its former life', async () => {
+    await until('the rebuilt server has replaced its previous incarnation as a voter', async () => {
       const status = await cluster.status(leader);
       const swaps = cluster.logs.get(leader)?.split('a server has joined').length ?? 0;
       return status?.members.includes(member) && swaps > round && status.learners.length === 0;
@@ -35,7 +35,7 @@ test('a server that lost its data is refused, and comes back by --rebuild while 
   await cluster.up();
   await cluster.kill('SIGKILL', leader);
   const goal = workload.writesAcknowledged + 50;
-  await until('the rebuilt server makes up a majority', async () => workload.writesAcknowledged >= goal);
+  await until('the rebuilt server forms a quorum', async () => workload.writesAcknowledged >= goal);
   cluster.start(leader);
   await workload.stop();
   await cluster.up();
@@ -45,7 +45,7 @@ test('a server that lost its data is refused, and comes back by --rebuild while 
   await cluster.converged();
 });
 
-test('a rebuild without the others says what it needs and touches nothing', async () => {
+test('a rebuild fails with an explanation when no other server is running', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startRebuild(0);
   assert.equal(await cluster.exitOf(0), 4);

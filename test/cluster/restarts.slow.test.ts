@@ -4,7 +4,7 @@ import { full } from '../support/full.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 import { Workload } from '../support/workload.ts';
 
-/** A stop takes a second or two; the rest is for a busy machine. */
+/** A shutdown takes a second or two. The rest is headroom for a busy machine. */
 const STOP_MS_MAX = 4_000;
 const PAUSE_MS = 3_000;
 const PAUSES = full ? 5 : 1;
@@ -17,7 +17,7 @@ const progress = (workload: Workload, writes: number): Promise<true> => {
   );
 };
 
-/** Stops a server as an operator does. */
+/** Stops servers with SIGTERM, and checks that they exit cleanly and promptly. */
 async function stopWell(cluster: ProcessCluster, ...ids: number[]): Promise<void> {
   const began = performance.now();
   const codes = await cluster.kill('SIGTERM', ...ids);
@@ -29,7 +29,7 @@ async function stopWell(cluster: ProcessCluster, ...ids: number[]): Promise<void
   assert.ok(stoppedMs < STOP_MS_MAX, `stopped after ${stoppedMs} ms`);
 }
 
-test('a leader that is stopped hands over: clients of other servers see no error', async () => {
+test('a leader that shuts down transfers leadership, so clients of other servers see no error', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   const leader = await cluster.leader();
@@ -48,13 +48,13 @@ test('a leader that is stopped hands over: clients of other servers see no error
   await until('writes are acknowledged', async () => writes > 50);
   await stopWell(cluster, leader);
   const before = writes;
-  await until('writes go on', async () => writes > before + 50);
+  await until('writes continue', async () => writes > before + 50);
   running = false;
   await Promise.all(writers);
   for (const client of clients) client.close();
 });
 
-test(`${SERVERS} servers restarted one after the other under load lose nothing`, async () => {
+test(`a rolling restart of ${SERVERS} servers under load loses no write`, async () => {
   await using cluster = await ProcessCluster.create(SERVERS);
   cluster.startAll();
   await cluster.leader();
@@ -74,7 +74,7 @@ test(`${SERVERS} servers restarted one after the other under load lose nothing`,
 });
 
 test(
-  'all servers stopped at once end well, and start where they were',
+  'all servers shut down cleanly at the same time, and restart with their data',
   { skip: !full && 'only in the full tests' },
   async () => {
     await using cluster = await ProcessCluster.create(3);
@@ -93,7 +93,7 @@ test(
   },
 );
 
-test(`a leader that stands still for ${PAUSE_MS} ms is replaced, and answers nothing stale when it goes on`, async () => {
+test(`a leader that is paused for ${PAUSE_MS} ms is replaced, and serves no stale reads when it resumes`, async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await using workload = new Workload(cluster, { writers: 4, readers: 3 });
@@ -107,9 +107,9 @@ test(`a leader that stands still for ${PAUSE_MS} ms is replaced, and answers not
       const rows = await Promise.all(others.map((id) => cluster.status(id)));
       return rows.some((row) => row?.role === 'leader');
     });
-    await until('the time is over', async () => performance.now() >= resume);
+    await until('the pause is over', async () => performance.now() >= resume);
     cluster.signal('SIGCONT', leader);
-    await until('it follows', async () => (await cluster.status(leader))?.role === 'follower');
+    await until('the old leader is a follower', async () => (await cluster.status(leader))?.role === 'follower');
     await progress(workload, 50);
   }
   await workload.stop();

@@ -1,4 +1,4 @@
-/** The twelve fault scenarios of the Raft service, against real processes: proxies cut the network, SIGKILL ends servers. */
+/** Runs the twelve Raft fault scenarios on real processes, with proxies for network faults and SIGKILL for crashes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { full } from '../support/full.ts';
@@ -16,7 +16,7 @@ interface Scenario {
 interface ClientKind {
   readonly name: string;
   readonly clients: ClientsOf;
-  /** Played in `npm test`; the others need `npm run test:full`. */
+  /** The scenarios that run by default. The others need `npm run test:full`. */
   readonly sample: readonly string[];
 }
 
@@ -58,13 +58,13 @@ async function onePartition(stage: ProcessStage): Promise<void> {
   ]);
   const work = await stage.append({ clients: 3 });
   await work.progress(30);
-  assert.deepEqual(await Promise.all(held), [false, false, false, false], 'a minority confirms nothing');
+  assert.deepEqual(await Promise.all(held), [false, false, false, false], 'a minority acknowledges nothing');
   stage.network.heal();
   for (const id of minority) {
-    await until('a healed server answers what was written before', async () => {
+    await until('a reconnected server returns the earlier write', async () => {
       return (await clients.tryGet(id, 'k')) === 'before;';
     });
-    assert.ok(await clients.tryAppend(id, 'k', ''), 'and takes changes');
+    assert.ok(await clients.tryAppend(id, 'k', ''), 'a reconnected server accepts writes');
   }
 }
 
@@ -74,7 +74,7 @@ interface PersistOptions {
   readonly unreliable?: boolean;
 }
 
-/** All servers are killed at once, again and again, while clients work. */
+/** Repeatedly kills all servers at once while clients are running. */
 async function persist(
   stage: ProcessStage,
   { clients, partitions = false, unreliable = false }: PersistOptions,

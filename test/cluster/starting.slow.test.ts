@@ -12,7 +12,7 @@ import { root } from '../support/root.ts';
 
 const KVRAFT = join(root, 'bin', 'kvraft.js');
 
-/** Configurations as the stores whose programs are to run here print them, ports aside. */
+/** Configurations as documented by the stores that kvraft is compatible with. The tests replace the ports. */
 const withComment = `{
     "path" : "...", // Unused for now
     "servers" : [
@@ -36,7 +36,7 @@ const withTrailingCommas = `{
 }
 `;
 
-/** A folder with a configuration, in which servers are started one by one, as another program would. */
+/** A directory with a configuration, in which servers are started one by one, as an external script would. */
 class Folder {
   readonly path = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   readonly clientPorts: readonly number[];
@@ -70,7 +70,7 @@ class Folder {
     await Promise.all(exits);
   }
 
-  /** A connection to the server, once it takes one. */
+  /** Connects to a server as soon as it listens. */
   client(id: number): Promise<TextClient> {
     return until(`server ${id} listens`, () =>
       TextClient.connect(this.clientPorts[id] ?? 0).catch(() => null),
@@ -83,7 +83,7 @@ class Folder {
   }
 }
 
-test('servers are started by their id in a folder with a config.json, wait quietly for a majority, and may be killed one by one', async () => {
+test('servers start by ID from config.json in the working directory, wait for a quorum, and tolerate kills', async () => {
   await using folder = await Folder.create(withComment);
   const first = folder.start(2);
   const second = folder.start(0);
@@ -98,7 +98,7 @@ test('servers are started by their id in a folder with a config.json, wait quiet
   });
   await folder.client(0).then((more) => more.close());
   assert.equal(answered, false, 'nothing is answered without a majority');
-  assert.deepEqual([first.exitCode, second.exitCode], [null, null], 'and nobody ends');
+  assert.deepEqual([first.exitCode, second.exitCode], [null, null], 'no server exits');
 
   folder.start(4);
   assert.match(await pending, /^OK \d+$/);
@@ -116,12 +116,12 @@ test('servers are started by their id in a folder with a config.json, wait quiet
   for (const each of [client, other, last]) each.close();
 });
 
-test('a configuration with other names and trailing commas works as it stands, in the dialect that is asked for', async () => {
+test('a configuration with different field names and trailing commas works unchanged, in the requested dialect', async () => {
   await using folder = await Folder.create(withTrailingCommas);
   const dialect = ['--dialect', 'raft-golang'];
   const started = [0, 1, 2, 3];
   for (const id of started) folder.start(id, ...dialect);
-  const leader = await until('one of them leads', async () => {
+  const leader = await until('a leader is elected', async () => {
     for (const id of started) {
       const client = await folder.client(id);
       const { line } = await client.send('get nothing\r\n');
@@ -137,7 +137,7 @@ test('a configuration with other names and trailing commas works as it stands, i
   client.close();
   await folder.kill(leader.id);
   const next = started.filter((id) => id !== leader.id);
-  const found = await until('another one leads', async () => {
+  const found = await until('a new leader is elected', async () => {
     for (const id of next) {
       const client = await folder.client(id);
       const { line, value } = await client.send('get k\r\n');

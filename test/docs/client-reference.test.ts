@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { CLIENT_REFERENCE, clientReference } from '../support/client-reference.ts';
 
-test('the page of all calls says what the types say', async () => {
+test('the client reference matches the type declarations', async () => {
   const page = await clientReference();
   assert.equal(readFileSync(CLIENT_REFERENCE, 'utf8'), page, 'run `npm run reference`');
   for (const part of ['## connect', '### deletePrefix', '| `ifAbsent?`', '| `fromVersion?`'])

@@ -12,7 +12,7 @@ interface Row {
   readonly remark: string;
 }
 
-/** The table of methods, by their names. */
+/** The rows of the method table in docs/etcd.md, by method name. */
 const documented = new Map<string, Row>(
   [
     ...readFileSync(join(root, 'docs', 'etcd.md'), 'utf8').matchAll(
@@ -24,7 +24,7 @@ const documented = new Map<string, Row>(
   ]),
 );
 
-test('the page has every method of the API, with all of its options, and marks those that are not implemented', () => {
+test('docs/etcd.md lists every API method with its options, and marks the unsupported ones', () => {
   const answers = etcdAnswers(backendOf(openStore())) as Readonly<Record<string, object | undefined>>;
   const names: string[] = [];
   for (const [service, methods] of Object.entries(services)) {

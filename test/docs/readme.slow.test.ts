@@ -12,7 +12,6 @@ import { TextClient } from '../support/text-client.ts';
 
 const run = promisify(execFile);
 
-/** Where users find examples. */
 const README = 'README.md';
 const typedPages = [README, 'docs/client.md', 'docs/embedding.md', 'docs/testing.md'];
 
@@ -30,7 +29,7 @@ async function startCluster(): Promise<ProcessCluster> {
   return cluster;
 }
 
-/** Names the ports of the cluster that stands for the documents' here. */
+/** Replaces the documented ports with those of the test cluster. */
 function withPorts(text: string, cluster: ProcessCluster): string {
   return text.replaceAll(/\b(localhost:)?([89]00[012])\b/g, (_, host: string | undefined, port: string) => {
     const { ClientPort, LogPort } = cluster.address(Number(port) % 10);
@@ -38,23 +37,23 @@ function withPorts(text: string, cluster: ProcessCluster): string {
   });
 }
 
-test('every program in the documents runs, and prints what it says', async () => {
+test('every program in the documentation runs and prints the documented output', async () => {
   const programs = blocks('js', ...typedPages, 'docs/raft-library.md');
   assert.ok(programs.length >= 7);
   const cluster = await startCluster();
   const ports = await freePorts(3);
   try {
     for (const [at, program] of programs.entries()) {
-      // A program that runs a member itself takes the place of one that runs.
+      // A program that embeds a server replaces one of the running servers.
       if (program.includes('createServer({')) await cluster.kill('SIGTERM', 0);
       const file = join(project, `program-${at}.mjs`);
       const text = withPorts(program, cluster)
         .replaceAll("'./data'", `'${cluster.folder}/data'`)
         .replaceAll(/\b700([012])\b/g, (_, id: string) => String(ports[Number(id)]));
       writeFileSync(file, text);
-      // Else a test runner in it would report to the one that runs this test.
+      // Without this, a test runner in the program would report to the runner of this test.
       const { NODE_TEST_CONTEXT: _, ...env } = process.env;
-      // A server without a configuration begins with a folder of its own.
+      // A server without a configuration needs a fresh working directory.
       const cwd = program.includes('createServer()') ? project : cluster.folder;
       const { stdout } = await run(process.execPath, [file], { cwd, timeout: 60_000, env });
       const printed = [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => `${line}\n`).join('');
@@ -66,7 +65,7 @@ test('every program in the documents runs, and prints what it says', async () =>
   }
 });
 
-test('every program for users of the store is TypeScript, too, however strict', async () => {
+test('every documented client program type-checks as strict TypeScript', async () => {
   const names = blocks('js', ...typedPages, 'docs/recipes.md').map((program, at) => {
     writeFileSync(join(project, `typed-${at}.mts`), program);
     return `typed-${at}.mts`;
@@ -81,7 +80,7 @@ test('every program for users of the store is TypeScript, too, however strict', 
   );
 });
 
-test('the test in the documents comes to its end when it fails', async () => {
+test('the documented test exits instead of hanging when it fails', async () => {
   const [program = ''] = blocks('js', 'docs/testing.md');
   const failing = program.replace("?.string(), 'value'", "?.string(), 'another'");
   assert.notEqual(failing, program);
@@ -91,7 +90,7 @@ test('the test in the documents comes to its end when it fails', async () => {
   await assert.rejects(run(process.execPath, [file], { timeout: 30_000, env }), { code: 1, killed: false });
 });
 
-test('every command in the documents does what stands below it', async () => {
+test('every documented command prints the documented output', async () => {
   const sessions = blocks('console', README, 'docs/command-line.md');
   assert.ok(sessions.length > 1);
   const kvraft = `npx() { shift; ${process.execPath} ${join(root, 'bin', 'kvraft.js')} "$@"; }`;
@@ -112,7 +111,7 @@ test('every command in the documents does what stands below it', async () => {
   }
 });
 
-test('the session in the text protocol goes as it is shown', async () => {
+test('the documented text protocol session gets the documented replies', async () => {
   const [session = ''] = blocks('console', 'docs/text-protocol.md');
   const cluster = await startCluster();
   const client = await TextClient.connect(cluster.address(0).ClientPort);

@@ -11,7 +11,7 @@ import { ProcessCluster, until } from '../support/processes.ts';
 
 const page = readFileSync(join(root, 'docs', 'recipes.md'), 'utf8');
 
-/** What stands below a heading, up to the next one. */
+/** The text from a heading up to the next heading. */
 function section(heading: string): string {
   const text = page.split(/^#+ /m).find((each) => each.startsWith(`${heading}\n`));
   assert.ok(text, heading);
@@ -35,7 +35,7 @@ describe('the recipes', () => {
     rmSync(project, { recursive: true, force: true });
   });
 
-  /** Programs go on without end. */
+  /** The started programs, which run until they are killed. */
   const running: Program[] = [];
   afterEach(() => {
     for (const program of running.splice(0)) program[Symbol.dispose]();
@@ -43,7 +43,7 @@ describe('the recipes', () => {
 
   const servers = (): string => cluster.servers.map(({ ClientPort }) => `localhost:${ClientPort}`).join();
 
-  /** Starts the program below a heading, at the ports that stand for those of the page here. */
+  /** Starts the program under a heading, with the documented ports replaced by those of the test. */
   const start = (heading: string, port = 0, adapt = (program: string): string => program): Program => {
     const program = /^```js\n([\s\S]*?)^```$/m.exec(section(heading))?.[1] ?? '';
     const file = join(project, `${heading}-${port}.mjs`);
@@ -62,13 +62,13 @@ describe('the recipes', () => {
     cluster.start(leader);
   };
 
-  /** Asks a web server, and waits until it listens. */
+  /** Sends a request to a web server, retrying until it listens. */
   const ask = (port: number, path: string, cookie = ''): Promise<Response> =>
     until('the web server answers', () =>
       fetch(`http://127.0.0.1:${port}${path}`, { headers: { cookie } }).catch(() => null),
     );
 
-  test('sessions are shared by all web servers, and outlive a leader', async () => {
+  test('sessions are shared by all web servers, and survive a failover', async () => {
     const [one = 0, other = 0] = await freePorts(2);
     start('Web sessions', one);
     start('Web sessions', other);
@@ -82,8 +82,8 @@ describe('the recipes', () => {
     assert.equal((await ask(one, '/', cookie)).status, 401);
   });
 
-  test('the job is done once a minute, whichever machine or leader dies', async () => {
-    // A minute of a second.
+  test('the job runs once a minute, even when a worker or the leader is killed', async () => {
+    // Shorten the minute to a second.
     const machine = (id: number): Program =>
       start('Scheduled job', id, (text) => text.replaceAll('60_000', '1_000'));
     const minutes = async (): Promise<number[]> =>
@@ -92,7 +92,7 @@ describe('the recipes', () => {
       );
     const more = async (): Promise<void> => {
       const { length } = await minutes();
-      await until('the job was done twice more', async () => (await minutes()).length >= length + 2);
+      await until('the job has run twice more', async () => (await minutes()).length >= length + 2);
     };
     const first = machine(1);
     machine(2);
@@ -106,7 +106,7 @@ describe('the recipes', () => {
     assert.deepEqual(
       done,
       [...new Set(done)].sort((a, b) => a - b),
-      'each minute once, in their order',
+      'the job ran once for each minute, in order',
     );
   });
 
@@ -129,7 +129,7 @@ describe('the recipes', () => {
     await cluster.leader();
   });
 
-  test('services learn of settings, also of those that changed while a leader was replaced', async () => {
+  test('services see changed settings, including changes during a failover', async () => {
     const service = start('Dynamic configuration');
     const shows = (color: string): Promise<unknown> =>
       until(`the color is ${color}`, async () => service.stdout.endsWith(`the color is ${color}\n`));
@@ -142,20 +142,20 @@ describe('the recipes', () => {
     await shows('red');
   });
 
-  test('the counter gives each number once', async () => {
+  test('the counter returns each number once', async () => {
     const [result] = await Promise.all([start('Unique sequence numbers').ended(), replaceLeader()]);
     assert.equal(result.stdout, '10 different numbers\n', result.stderr);
     assert.equal((await db.get('orders/last'))?.string(), '10');
   });
 
-  test('one machine leads, and campaigns again when it has lost the leadership', async () => {
+  test('one worker wins the election, and campaigns again after losing leadership', async () => {
     const heading = 'Leader election';
     const leads = (program: Program, times: number): Promise<unknown> =>
-      until(`it leads ${times} times`, async () => program.stdout.match(/^elected$/gm)?.length === times);
+      until(`the worker has been elected ${times} times`, async () => program.stdout.match(/^elected$/gm)?.length === times);
     const first = start(heading, 1);
     await leads(first, 1);
     await replaceLeader();
-    // Somebody removes the key: the leadership is over.
+    // Deleting the key ends the leadership.
     await db.delete('workers/leader');
     await leads(first, 2);
     assert.match(first.stdout, /^elected\nno longer the leader\nelected\n$/);
@@ -167,7 +167,7 @@ describe('the recipes', () => {
   });
 });
 
-/** What commands in the tables print, where that is the same whenever they run. */
+/** The expected output of those commands in the tables whose output is deterministic. */
 const printed: Readonly<Record<string, string | RegExp>> = {
   'kvraft get greeting': 'hello',
   'kvraft getset greeting hi': 'hello',
@@ -183,7 +183,7 @@ const printed: Readonly<Record<string, string | RegExp>> = {
 };
 
 for (const system of ['Redis', 'etcd', 'Consul'])
-  test(`who comes from ${system} finds commands that work`, async () => {
+  test(`the documented equivalents of ${system} commands work`, async () => {
     const cluster = await ProcessCluster.create(1);
     try {
       cluster.startAll();
@@ -195,7 +195,7 @@ for (const system of ['Redis', 'etcd', 'Consul'])
       assert.ok(commands.length > 10);
       for (const command of commands) {
         const [, ...args] = command.split(' ');
-        // It would go on without end: what it prints of the past is enough here.
+        // A watch would run forever, so print one past change and exit.
         if (args[0] === 'watch') args.push('--count', '1');
         if (args[0] === 'watch' && !args.includes('--from-version')) args.push('--from-version', '1');
         const { code, stdout, stderr } = await kvraftIn({ cwd: cluster.folder }, ...args);

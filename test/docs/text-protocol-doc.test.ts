@@ -14,12 +14,12 @@ interface PrintedServer {
   readonly listen: readonly string[];
 }
 
-test('the sessions of the protocol’s documentation go as they are printed, in every dialect', async () => {
+test('the documented sessions get the documented replies in every dialect', async () => {
   const [text = ''] = blocksOf(document, 'json');
   const printed = (JSON.parse(text) as { servers: PrintedServer[] }).servers;
   const listens = printed.flatMap(({ listen }) => listen);
   const free = await freePorts(listens.length);
-  /** Ports of the document and those that stand for them here. */
+  /** Maps the documented ports to those of the test. */
   const ports = new Map(listens.map((listen, at) => [Number(listen.split(':')[1]), free[at] ?? 0]));
   await using cluster = await ProcessCluster.create(printed.length, {}, (id) => ({
     Hostname: 'localhost',
@@ -30,11 +30,11 @@ test('the sessions of the protocol’s documentation go as they are printed, in 
   for (const { Id, ClientPort } of printed) ports.set(ClientPort, cluster.address(Id).ClientPort);
   cluster.startAll();
   const leader = await cluster.leader();
-  await until('everybody knows the leader', async () => {
+  await until('all servers know the leader', async () => {
     const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
     return rows.every((row) => row?.leaderId === leader);
   });
-  // In the document server 0 leads: it and the one that does here change their places.
+  // Server 0 is the leader in the documentation, so swap it with the actual leader.
   const here = (id: number): number => (id === 0 ? leader : id === leader ? 0 : id);
   const portHere = (port: number): number => ports.get(port - (port % 100) + here(port % 100)) ?? 0;
   const translate = (text: string): string =>
@@ -50,11 +50,11 @@ test('the sessions of the protocol’s documentation go as they are printed, in 
     await play(exchange, connect(portHere(exchange.port), 'localhost'), translate);
   }
   const played = new Set(all.map(({ port }) => Math.floor(port / 100)));
-  assert.equal(played.size, textDialectNames.length, 'a session of each dialect was played');
+  assert.equal(played.size, textDialectNames.length, 'a session was run for each dialect');
   assert.equal(await cluster.leader(), leader);
 });
 
-test('the table of dialects in the documentation names those that there are', () => {
+test('the documented table lists exactly the supported dialects', () => {
   const head = /^\| +\|( `[a-z-]+` +\|){2,}$/m.exec(document)?.[0] ?? '';
   assert.deepEqual(
     [...head.matchAll(/`([a-z-]+)`/g)].map(([, name]) => name),

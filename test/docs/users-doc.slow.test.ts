@@ -9,13 +9,13 @@ import { executableOf, ProcessCluster, until } from '../support/processes.ts';
 
 const run = promisify(execFile);
 
-/** The commands of the page on users, block by block. */
+/** The shell blocks in the "Users" section of docs/security.md. */
 function commands(): string[] {
   const [, users = ''] = readFileSync(join(root, 'docs', 'security.md'), 'utf8').split('\n## Users\n');
   return [...users.matchAll(/^ *```sh\n([\s\S]*?)^ *```$/gm)].map(([, block = '']) => block);
 }
 
-test('the commands in the documents switch users on, and bring back who has lost all administrators', async () => {
+test('the documented commands enable authentication and recover administrator access', async () => {
   const [create = '', watch, switchOn = '', restart, recover = '', ...more] = commands();
   assert.deepEqual(
     [watch, restart, more].map(String).map((text) => text.trim()),
@@ -44,7 +44,7 @@ test('the commands in the documents switch users on, and bring back who has lost
   await cluster.kill('SIGTERM', 0);
   const file = join(folder, 'admin.token');
   cluster.startWith(0, '--admin-token', file);
-  await until('there is a token', async () => existsSync(file) && readFileSync(file, 'utf8') !== '');
+  await until('the token file is written', async () => existsSync(file) && readFileSync(file, 'utf8') !== '');
   await shell(recover, { ADA_PASSWORD: 'a new one' });
   const { stdout } = await shell('kvraft user list', { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'a new one' });
   assert.match(stdout, /^ada .*\nshop /m);

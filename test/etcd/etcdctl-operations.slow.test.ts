@@ -1,4 +1,4 @@
-/** What operators do to servers with `etcdctl`, on servers of kvraft. */
+/** Tests operator tasks with `etcdctl` against kvraft. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ async function ask(port: number, line: string): Promise<string> {
   return stdout;
 }
 
-test('a client shows a certificate, and the name in it is the user', { skip }, async () => {
+test('etcdctl authenticates as the user named in its client certificate', { skip }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   const authority = await Authority.create(folder);
   const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
@@ -57,13 +57,13 @@ test('a client shows a certificate, and the name in it is the user', { skip }, a
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('servers come, move and go', { skip }, async (context) => {
+test('etcdctl adds, moves and removes members', { skip }, async (context) => {
   await using servers = await startKvraft(2);
   const { cluster, ports } = servers;
   const [port = 0] = ports;
   const { LogPort } = cluster.address(0);
   await ask(port, 'put greeting hello');
-  /** The lines of the list, by the addresses that their servers are reached at by others. */
+  /** The lines of `member list`, by peer URL. */
   const listed = async (): Promise<ReadonlyMap<string, string>> =>
     new Map(
       (await ask(port, 'member list'))
@@ -84,15 +84,15 @@ test('servers come, move and go', { skip }, async (context) => {
   await ask(port, `member add kv-2 --peer-urls=${first}`);
   start('first');
   await isHealthy(port, '127.0.0.2');
-  const id = await until('it is listed', async () => (await idAt(first)) || null);
+  const id = await until('the new member is listed', async () => (await idAt(first)) || null);
   assert.match((await etcdctl(port, ['member', 'promote', id])).stderr, /can only promote a learner/);
 
   await ask(port, `member update ${id} --peer-urls=${second}`);
   start('second');
   await isHealthy(port, '127.0.0.3');
-  await until('it has moved', async () => (await idAt(second)) || null);
+  await until('the member has moved', async () => (await idAt(second)) || null);
   await ask(port, `member remove ${id}`);
-  await until('it is gone', async () => (await listed()).size === 2);
+  await until('the member is removed', async () => (await listed()).size === 2);
   assert.equal(await ask(port, 'get greeting'), 'greeting\nhello\n');
 });
 
@@ -110,7 +110,7 @@ test('a snapshot is restored into another cluster', { skip }, async () => {
   await using servers = await startKvraft(1);
   const { code, stderr } = await kvraft('restore', file, '--config', servers.cluster.configFile);
   assert.equal(code, 0, stderr);
-  // The revision of a store that was restored is far ahead of what clients may have seen.
+  // A restored store's revision is far ahead of any that clients may have seen.
   const withoutHeader = (fields: string): string =>
     fields.replace(/^"(?:Cluster|Member|Revision|Raft).*\n/gm, '');
   const found = await ask(servers.ports[0] ?? 0, 'get key/ --prefix -w fields');

@@ -1,4 +1,7 @@
-/** Every command of `etcdctl`, on a real etcd and on kvraft: both say the same, but for what is each one's own. */
+/**
+ * Runs every `etcdctl` command against a real etcd and kvraft, and compares the output except for
+ * server-specific values.
+ */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,11 +19,11 @@ import { full } from '../support/full.ts';
 import { whyWithout } from '../support/programs.ts';
 
 interface Step extends RunOptions {
-  /** `{name}` stands for what an earlier step has kept. */
+  /** `{name}` is replaced with a value that an earlier step captured. */
   readonly args: readonly string[];
-  /** Kept of the output, under these names: what each expression finds first. */
+  /** Values to capture from the output: the first match of each pattern, by name. */
   readonly keeps?: Readonly<Record<string, RegExp>>;
-  /** Only that it succeeds, or not, is the same: what it says is about files or speed. */
+  /** Compare only the exit code, because the output depends on files or speed. */
   readonly isOwn?: true;
 }
 
@@ -29,7 +32,7 @@ const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 const granted = { lease: /lease (\w+) granted/ };
 const listed = { member: /^(\w+),/ };
 
-/** What is done in a row, from an empty store on: users and roles stay. */
+/** Each scenario is a sequence of steps. They share a store that starts empty, so users and roles persist. */
 const scenarios: Readonly<Record<string, readonly Step[]>> = {
   'keys and values': [
     run('put a 1'),
@@ -140,7 +143,7 @@ const scenarios: Readonly<Record<string, readonly Step[]>> = {
     run('endpoint status -w fields'),
     run('endpoint hashkv'),
     { args: ['snapshot', 'save', join(folder, 'snapshot-{peer}')], isOwn: true },
-    // It takes a minute.
+    // This check takes a minute.
     ...(full ? [run('check perf --load=xs', { isOwn: true })] : []),
     run('version'),
   ],
@@ -202,15 +205,15 @@ const scenarios: Readonly<Record<string, readonly Step[]>> = {
   ],
 };
 
-/** Numbers that each server has of its own, as JSON and the format `fields` name them. */
+/** Matches server-specific numbers in the `json` and `fields` output formats. */
 const OWN = /("(?:cluster_?id|member_?id|\w*revision|raft_?\w*|id|lease|leader|\w*size\w*|hash)" ?: ?)\d+/gi;
 
-/** What a command says, without what is each server's own: ids, revisions, sizes, hashes, names, addresses and times. */
+/** A command's output without server-specific IDs, revisions, sizes, hashes, names, addresses and times. */
 const common = ({ code, stdout, stderr }: Ran): string =>
   [`exit ${code}`, stdout, errorOf(stderr)]
     .join('\n')
     .replace(OWN, '$1<n>')
-    // etcd leaves it out where it lists members.
+    // etcd omits the revision from member lists.
     .replaceAll('"revision":<n>,', '')
     .replace(/(compacted revision|AuthRevision:) \d+/g, '$1 <n>')
     .replace(/server-0|default/g, '<name>')
@@ -221,7 +224,7 @@ const common = ({ code, stdout, stderr }: Ran): string =>
     .replace(/remaining\(\d+s\)/g, 'remaining(<n>)')
     .replace(/took = [\d.]+.?s|[\d.]+ ?[kM]?B\b/g, '<n>');
 
-/** The client logs each attempt besides. */
+/** Strips the lines that etcdctl logs for each attempt. */
 const errorOf = (stderr: string): string =>
   stderr
     .split('\n')
@@ -253,7 +256,7 @@ after(async () => {
 });
 
 for (const [name, steps] of Object.entries(scenarios)) {
-  test(`etcdctl says of kvraft what it says of etcd: ${name}`, { skip }, async () => {
+  test(`etcdctl prints the same for kvraft as for etcd: ${name}`, { skip }, async () => {
     const [wanted, found] = await Promise.all([
       sayAll(etcd.port, 'etcd', steps),
       sayAll(kvraft.ports[0] ?? 0, 'kvraft', steps),

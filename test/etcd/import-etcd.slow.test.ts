@@ -12,7 +12,7 @@ import { programFile, whyWithout } from '../support/programs.ts';
 
 const skip = whyWithout('etcd', 'etcdctl');
 
-/** Gives what the command has said. */
+/** Runs `import etcd --once` and returns its stderr. */
 async function copyOnce(
   etcd: EtcdProcess,
   { cluster }: Awaited<ReturnType<typeof startKvraft>>,
@@ -48,7 +48,7 @@ const comes = (port: number, key: string, value: string): Promise<unknown> =>
     async () => (await post(port, 'range', { key: base64(key) })).kvs?.[0]?.value === base64(value),
   );
 
-test('an etcd is copied and followed until its clients have moved', { skip }, async () => {
+test('an import copies etcd and follows its changes until the clients have migrated', { skip }, async () => {
   await using etcd = await EtcdProcess.start();
   await using kvraft = await startKvraft(1);
   const at = async (port: number, line: string): Promise<string> =>
@@ -69,30 +69,30 @@ test('an etcd is copied and followed until its clients have moved', { skip }, as
   });
   let said = '';
   copy.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
-  await until('it follows', () => Promise.resolve(/following etcd/.test(said) || copy.exitCode !== null));
+  await until('the import is following etcd', () => Promise.resolve(/following etcd/.test(said) || copy.exitCode !== null));
   assert.match(said, /copied 21 keys and 1 lease\n.*1 user .*1 role/s);
 
   assert.equal(await at(here, 'get key/ --prefix'), await at(etcd.port, 'get key/ --prefix'));
   assert.equal(await at(here, 'user get ada'), await at(etcd.port, 'user get ada'));
   assert.equal(await at(here, 'role get reader'), await at(etcd.port, 'role get reader'));
 
-  // One client has moved, another one has not.
+  // One client has migrated, and another has not.
   await at(here, 'put key/1 moved');
   await at(etcd.port, 'put key/1 late');
   await at(etcd.port, 'put key/2 changed');
   await at(etcd.port, 'del key/3');
-  await until('the changes are there', async () => (await at(here, 'get key/3')) === '');
+  await until('the changes are copied', async () => (await at(here, 'get key/3')) === '');
   assert.equal(await at(here, 'get key/1 --print-value-only'), 'moved\n');
   assert.equal(await at(here, 'get key/2 --print-value-only'), 'changed\n');
 
-  // The lease lives as long as its client keeps it alive at etcd.
+  // The copied lease lives as long as its client renews it in etcd.
   for (let i = 0; i < 6; i++) {
     await at(etcd.port, `lease keep-alive ${lease} --once`);
     await new Promise((resolve) => setTimeout(resolve, 2_000));
   }
   assert.equal(await at(here, 'get held'), await at(etcd.port, 'get held'));
   await at(etcd.port, `lease revoke ${lease}`);
-  await until('it has ended here, too', async () => (await at(here, 'get held')) === '');
+  await until('the lease is also revoked in kvraft', async () => (await at(here, 'get held')) === '');
 
   const exit = once(copy, 'close');
   copy.kill('SIGINT');
@@ -101,7 +101,7 @@ test('an etcd is copied and followed until its clients have moved', { skip }, as
 });
 
 test(
-  'an import that is begun anew names what etcd has no more, and deletes it where that is asked for',
+  'a repeated import lists keys that etcd no longer has, and deletes them on request',
   { skip },
   async () => {
     await using etcd = await EtcdProcess.start();
@@ -145,7 +145,7 @@ test(
   },
 );
 
-test('an import that is begun anew goes on from the one before', { skip }, async () => {
+test('a repeated import continues from the previous one', { skip }, async () => {
   await using etcd = await EtcdProcess.start();
   await using kvraft = await startKvraft(1);
   const here = kvraft.ports[0] ?? 0;
@@ -156,10 +156,10 @@ test('an import that is begun anew goes on from the one before', { skip }, async
   for (const key of ['k/changed', 'k/deleted', 'k/moved', 'k/renewed'])
     await etcdctl(etcd.port, ['put', key, '1']);
   await copy();
-  // Clients that have moved.
+  // Changes by clients that have migrated.
   for (const key of ['k/deleted', 'k/renewed']) await etcdctl(here, ['del', key]);
   await etcdctl(here, ['put', 'k/moved', 'here']);
-  // Those that have not.
+  // Changes by clients that still use etcd.
   for (const key of ['k/changed', 'k/moved', 'k/new']) await etcdctl(etcd.port, ['put', key, '2']);
   await etcdctl(etcd.port, ['del', 'k/renewed']);
   await etcdctl(etcd.port, ['put', 'k/renewed', '2']);
@@ -174,11 +174,11 @@ test('an import that is begun anew goes on from the one before', { skip }, async
 });
 
 for (const [name, keys] of Object.entries({
-  'has not come as far': ['n1', 'n2'],
-  'is further on': ['n1', 'n2', 'n3', 'n4', 'n5'],
-  'began alike': ['k1', 'n1', 'k2', 'n2'],
+  'has a lower revision': ['n1', 'n2'],
+  'has a higher revision': ['n1', 'n2', 'n3', 'n4', 'n5'],
+  'starts with the same write': ['k1', 'n1', 'k2', 'n2'],
 })) {
-  test(`an etcd that was built anew and ${name} is not taken for the one before`, { skip }, async () => {
+  test(`a rebuilt etcd that ${name} is not mistaken for the previous one`, { skip }, async () => {
     await using first = await EtcdProcess.start();
     await using kvraft = await startKvraft(1);
     for (const key of ['k1', 'k2', 'k3']) await etcdctl(first.port, ['put', key, 'x']);
@@ -195,7 +195,7 @@ for (const [name, keys] of Object.entries({
 }
 
 test(
-  'an import names what it cannot decide, as etcd has compacted since the one before',
+  'an import lists the conflicts that it cannot resolve because etcd has compacted its history',
   { skip },
   async () => {
     await using etcd = await EtcdProcess.start();
@@ -215,9 +215,9 @@ test(
 
 for (const [when, keys] of [
   ['during its first copy', 3_000],
-  ['while it follows', 1],
+  ['while following etcd', 1],
 ] as const) {
-  test(`an import that is killed ${when} knows its own writes again`, { skip }, async () => {
+  test(`an import that is killed ${when} recognizes its own writes afterwards`, { skip }, async () => {
     await using etcd = await EtcdProcess.start();
     await using kvraft = await startKvraft(1);
     const here = kvraft.ports[0] ?? 0;
@@ -232,7 +232,7 @@ for (const [when, keys] of [
     );
     await comes(here, 'a', '1');
     if (keys === 1) {
-      await until('it follows', () => Promise.resolve(first.stderr.includes('following etcd')));
+      await until('the import is following etcd', () => Promise.resolve(first.stderr.includes('following etcd')));
       await etcdctl(etcd.port, ['put', 'a', '2']);
       await comes(here, 'a', '2');
     }
@@ -245,7 +245,7 @@ for (const [when, keys] of [
   });
 }
 
-test('an import goes on with other servers when those are lost that it asks', { skip }, async () => {
+test('an import continues on another server when its server is killed', { skip }, async () => {
   await using etcd = await EtcdProcess.start();
   await using kvraft = await startKvraft(3);
   await fill(etcd.port, 3_000);
@@ -268,7 +268,7 @@ test('an import goes on with other servers when those are lost that it asks', { 
 });
 
 test(
-  'an import keeps leases alive at another server when the one is lost that it had',
+  'an import renews leases on another server when its server is killed',
   { skip },
   async (t) => {
     await using etcd = await EtcdProcess.start();
@@ -290,20 +290,20 @@ test(
       '--config',
       kvraft.cluster.configFile,
     );
-    await until('it follows', () => Promise.resolve(copy.stderr.includes('following etcd')));
+    await until('the import is following etcd', () => Promise.resolve(copy.stderr.includes('following etcd')));
     const here = kvraft.ports[2] ?? 0;
     const leftS = async (): Promise<number> =>
       Number(
         /remaining\((\d+)s/.exec((await etcdctl(here, ['lease', 'timetolive', lease])).stdout)?.[1] ?? -1,
       );
     await kvraft.cluster.kill('SIGKILL', 0);
-    await until('time has passed for it', async () => (await leftS()) < 5);
-    await until('it is kept alive', async () => (await leftS()) >= 5);
+    await until('the TTL of the lease has decreased', async () => (await leftS()) < 5);
+    await until('the lease is renewed', async () => (await leftS()) >= 5);
   },
 );
 
-test('an import says soon why nobody answers', async () => {
-  // What a server that speaks TLS says to others, which is no TLS either.
+test('an import promptly reports why it cannot connect to etcd', async () => {
+  // The plaintext response of a TLS server to a plaintext client.
   const answer = 'HTTP/1.0 400 Bad Request\r\n\r\n';
   const other = createServer((socket) =>
     socket.on('error', () => undefined).once('data', () => socket.end(answer)),
@@ -317,7 +317,7 @@ test('an import says soon why nobody answers', async () => {
     [`http://${at}`, /retrying \(.*if the server uses TLS, specify the endpoint with https/],
   ] as const) {
     using command = new Command('import', 'etcd', endpoint, '--to', at);
-    await until('it says so', () => Promise.resolve(command.stderr.includes('\n')));
+    await until('the reason is printed', () => Promise.resolve(command.stderr.includes('\n')));
     assert.match(command.stderr, reason);
     command.process.kill('SIGINT');
     await command.ended();
@@ -325,7 +325,7 @@ test('an import says soon why nobody answers', async () => {
   other.close();
 });
 
-test('an import says soon that nobody answers', async () => {
+test('an import promptly reports an endpoint that does not respond', async () => {
   const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(
     0,
     '127.0.0.1',
@@ -333,7 +333,7 @@ test('an import says soon that nobody answers', async () => {
   await once(silent, 'listening');
   const at = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
   using command = new Command('import', 'etcd', at, '--to', at);
-  await until('it says so', () => Promise.resolve(command.stderr.includes(`${at} is not responding`)));
+  await until('the warning is printed', () => Promise.resolve(command.stderr.includes(`${at} is not responding`)));
   command.process.kill('SIGINT');
   await command.ended();
   silent.close();

@@ -1,4 +1,4 @@
-/** Kubernetes keeps its state in kvraft, and does not notice that it is not etcd. */
+/** Runs an unmodified Kubernetes with kvraft in place of etcd. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startKvraft } from '../support/etcd.ts';
@@ -33,15 +33,15 @@ const namespace = (name: string): object => ({ apiVersion: 'v1', kind: 'Namespac
 
 const skip = whyWithout('kube-apiserver', 'kube-controller-manager', 'kubectl');
 
-test('Kubernetes runs on three servers, also when the one that leads is killed', { skip }, async () => {
+test('Kubernetes runs on three servers and survives the loss of the leader', { skip }, async () => {
   await using kvraft = await startKvraft(3);
   await using kubernetes = await Kubernetes.start(kvraft.ports);
 
-  // Somebody watches all the time.
+  // Keep a watch open throughout the test.
   const watch = kubernetes.spawnKubectl('get', 'configmaps', '-w', '--output-watch-events');
   let seen = '';
   watch.stdout?.setEncoding('utf8').on('data', (text: string) => (seen += text));
-  await until('the watch has begun', () => Promise.resolve(seen !== '' || watch.exitCode === null));
+  await until('the watch has started', () => Promise.resolve(seen !== '' || watch.exitCode === null));
 
   const names = Array.from({ length: OBJECTS }, (_, at) => `map-${String(at).padStart(5, '0')}`);
   for (let at = 0; at < names.length; at += 500)
@@ -66,13 +66,13 @@ test('Kubernetes runs on three servers, also when the one that leads is killed',
   await kubernetes.create(configMap('written-without-it'));
   await kubernetes.ask('delete', 'configmap', 'map-00000');
   await kubernetes.ask('scale', 'deployment', 'web', '-n', 'shop', '--replicas=3');
-  await until('the deployment has grown', async () => (await pods()) === 3, 60_000);
+  await until('the deployment has scaled up', async () => (await pods()) === 3, 60_000);
   kvraft.cluster.start(leader);
 
   await kubernetes.ask('delete', 'namespace', 'shop', '--timeout=60s');
   assert.match((await kubernetes.kubectl('get', 'namespace', 'shop')).stderr, /not found/);
   assert.equal((await list()).length, OBJECTS - 1);
-  await until('the watch has seen it all', () =>
+  await until('the watch has seen all changes', () =>
     Promise.resolve(/ADDED.*written-without-it[^]*DELETED.*map-00000/.test(seen)),
   );
   watch.kill();

@@ -1,4 +1,4 @@
-/** Patroni, which speaks the JSON of etcd, keeps a PostgreSQL server leading through the loss of kvraft's leader. */
+/** Patroni, which uses etcd's JSON gateway, must keep its PostgreSQL primary through a kvraft failover. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,7 +17,7 @@ const asUser = (command: string[]): string[] =>
   isRoot ? ['runuser', '-u', 'postgres', '--', ...command] : command;
 
 test(
-  'a PostgreSQL server leads by a key in kvraft, and goes on when its leader is killed',
+  'Patroni holds its leader lock in kvraft, and keeps it when the kvraft leader is killed',
   {
     skip: whyWithout('patroni', 'initdb', 'pg_ctl'),
   },
@@ -63,12 +63,12 @@ test(
       return response?.status === 200;
     };
     try {
-      await until('PostgreSQL leads', leads, 60_000).catch((error: unknown) => {
+      await until('PostgreSQL is the primary', leads, 60_000).catch((error: unknown) => {
         throw new Error(`${String(error)}\n${logs.slice(-5_000)}`);
       });
       await kvraft.cluster.kill('SIGKILL', await kvraft.cluster.leader());
       const before = logs.length;
-      await until('it has renewed its lock', () =>
+      await until('Patroni has renewed its lock', () =>
         Promise.resolve(logs.slice(before).split('I am (one), the leader with the lock').length > 12),
       );
       assert.equal(await leads(), true);

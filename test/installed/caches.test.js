@@ -12,14 +12,14 @@ afterAll(() => cluster.close());
 
 const stores = () => [new Keyv({ store: new KeyvKvraft(client), namespace: 'cache' })];
 
-/** What a cache of NestJS gives to the parts of an application. */
+/** The cache that NestJS injects into an application. */
 async function nestCache() {
   const module = CacheModule.registerAsync({ useFactory: () => ({ stores: stores() }) });
   const app = await NestFactory.createApplicationContext(module, { logger: false });
   return app.get(CACHE_MANAGER, { strict: false });
 }
 
-it('cache-manager and NestJS share what they keep, also when a leader is lost', async () => {
+it('cache-manager and NestJS share cached entries, also after a failover', async () => {
   const [plain, nest] = [createCache({ stores: stores() }), await nestCache()];
   await plain.set('page', { title: 'Home' }, 60_000);
   const leader = await cluster.leader();

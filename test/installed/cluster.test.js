@@ -7,7 +7,7 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.close());
 
-it('what a program wrote is there after any one server is lost', async () => {
+it('writes survive the loss of any one server', async () => {
   const db = await cluster.client();
   await db.put('greeting', 'hello');
   const leader = await cluster.leader();
@@ -30,7 +30,7 @@ it('a program with fake timers still reaches its cluster', async () => {
   }
 });
 
-it('a client that only knows a minority gets no answer until the partition is healed', async () => {
+it('a client that reaches only a minority times out until the partition is healed', async () => {
   cluster.partition([0], [1, 2]);
   const db = await cluster.client({ servers: [0] });
   await expect(db.put('k', 'v', { timeout: 500 })).rejects.toMatchObject({ code: 'TIMEOUT' });

@@ -11,7 +11,7 @@ vitest.afterAll(() => cluster.close());
 
 const store = () => new KeyvKvraft(client);
 
-// Keyv's own tests of what a store must do. Its tests of iteration are not for stores that Keyv does not know by name.
+// Keyv's compliance tests. Its iterator tests are omitted, because they only support stores that Keyv knows by name.
 keyvApiTests(vitest, Keyv, store);
 keyvNamespaceTest(vitest, Keyv, store);
 keyvValueTests(vitest, Keyv, store);
@@ -19,7 +19,7 @@ keyvValueTests(vitest, Keyv, store);
 vitest.it.each([
   ['5', Keyv],
   ['6', Keyv6],
-])('Keyv %s keeps namespaces apart, and clears one of them', async (version, Keyv) => {
+])('Keyv %s isolates namespaces, and clears only one of them', async (version, Keyv) => {
   const { expect } = vitest;
   const [users, others] = ['users', 'others'].map(
     (name) => new Keyv({ store: store(), namespace: `${name}-${version}` }),
@@ -65,11 +65,11 @@ vitest.it('a store iterates over the keys of one namespace', async ({ expect }) 
   ]);
 });
 
-vitest.it('a key expires, and a cleared store leaves what is not its own', async ({ expect }) => {
+vitest.it('a key expires, and clearing a store leaves unrelated keys alone', async ({ expect }) => {
   const keyv = new Keyv({ store: store(), namespace: 'brief' });
   const { version } = await client.put('mine', 'stays');
   await keyv.set('soon', 'gone', 30);
-  // From before it was set on: it may be gone already.
+  // Watch from before the key was set, because it may already have expired.
   const watch = client.watch({ prefix: 'keyv:brief:', fromVersion: version + 1 });
   for await (const { type } of watch) if (type === 'expire') break;
   expect(await keyv.get('soon')).toBeUndefined();
@@ -77,7 +77,7 @@ vitest.it('a key expires, and a cleared store leaves what is not its own', async
   expect((await client.get('mine')).string()).toBe('stays');
 });
 
-vitest.it('Keyv 6 hears of each of many keys whether it was deleted', async ({ expect }) => {
+vitest.it('Keyv 6 deleteMany reports for each key whether it was deleted', async ({ expect }) => {
   const keyv = new Keyv6({ store: store(), namespace: 'each' });
   await keyv.set('a', 1);
   expect(await keyv.deleteMany(['a', 'none'])).toEqual([true, false]);

@@ -13,7 +13,7 @@ afterAll(async () => {
 });
 beforeEach(() => storage.clear());
 
-it('keeps items of every kind', async () => {
+it('stores items of every type', async () => {
   const items = { text: 'plain', number: 0, no: false, object: { a: [1, null] } };
   for (const [key, value] of Object.entries(items)) await storage.setItem(key, value);
   for (const [key, value] of Object.entries(items)) {
@@ -26,7 +26,7 @@ it('keeps items of every kind', async () => {
   expect(await storage.getItem('text')).toBe(null);
 });
 
-it('keeps raw bytes as they are', async () => {
+it('stores raw bytes unchanged', async () => {
   const bytes = Uint8Array.of(0, 255, 10, 13);
   await storage.setItemRaw('raw:bin', bytes);
   expect(new Uint8Array(await storage.getItemRaw('raw:bin'))).toEqual(bytes);
@@ -35,7 +35,7 @@ it('keeps raw bytes as they are', async () => {
   });
 });
 
-it('reads and writes many at once', async () => {
+it('reads and writes several items at once', async () => {
   await storage.setItems([
     { key: 'm:1', value: 'one' },
     { key: 'm:2', value: { two: 2 } },
@@ -47,13 +47,13 @@ it('reads and writes many at once', async () => {
   ]);
 });
 
-it('lists keys below a base and to a depth, and clears only there', async () => {
+it('lists keys by base and depth, and clears only its own keys', async () => {
   for (const key of ['a', 'a:b', 'a:b:c', 'ab', 'd:e']) await storage.setItem(key, key);
   expect((await storage.getKeys()).sort()).toEqual(['a', 'a:b', 'a:b:c', 'ab', 'd:e']);
   expect((await storage.getKeys('a')).sort()).toEqual(['a:b', 'a:b:c']);
   expect((await storage.getKeys('', { maxDepth: 0 })).sort()).toEqual(['a', 'ab']);
   await client.put('other', 'not of this storage');
-  // The storage itself clears whole drivers only.
+  // The storage API only clears whole drivers, so call the driver directly.
   await storage.getMount().driver.clear('a:');
   expect((await storage.getKeys()).sort()).toEqual(['a', 'ab', 'd:e']);
   await storage.clear();
@@ -69,7 +69,7 @@ it('survives a snapshot and a restore, and works below a prefix', async () => {
   expect(await storage.getItem('users:ada')).toEqual({ born: 1815 });
 });
 
-it('lets items expire, and tells when', async () => {
+it('supports a TTL and reports it in the metadata', async () => {
   await storage.setItem('brief', 'x', { ttl: 100 });
   const meta = await storage.getMeta('brief');
   expect(meta.ttl).toBeGreaterThan(90);
@@ -77,7 +77,7 @@ it('lets items expire, and tells when', async () => {
   expect((await storage.getMeta('none')).ttl).toBeUndefined();
 });
 
-it('tells who watches of changes, whoever makes them', async () => {
+it('notifies watchers of changes made by any client', async () => {
   const seen = [];
   let done;
   const complete = new Promise((resolve) => (done = resolve));

@@ -3,7 +3,7 @@ import { ProcessCluster } from '../support/processes.ts';
 import { ReferenceServer } from './reference.ts';
 import type { Ports } from './compare.ts';
 
-/** Runs with a memcached and so many kvraft servers; the port of kvraft is that of a server that does not lead. */
+/** Runs `run` with a memcached and `size` kvraft servers. In a cluster, the kvraft port is that of a follower. */
 export async function withBoth(size: number, run: (ports: Ports) => Promise<void>): Promise<void> {
   await using reference = await ReferenceServer.start();
   const ports = await freePorts(size);

@@ -8,7 +8,7 @@ const [requests = 20_000, seed = Math.trunc(performance.timeOrigin)] = process.a
 
 function report(what: string, { requests, mismatches }: Comparison): void {
   console.log(
-    `${what}: ${requests} requests, ${mismatches.length === 0 ? 'all answered alike' : 'DIFFERENT'}`,
+    `${what}: ${requests} requests, ${mismatches.length === 0 ? 'all replies match' : 'DIFFERENT'}`,
   );
   for (const { script, memcached, kvraft } of mismatches) {
     process.exitCode = 1;

@@ -5,7 +5,7 @@ import { handmade } from './handmade.ts';
 import { NormalForm } from './normal-form.ts';
 
 export interface Mismatch {
-  /** Everything that was sent on the connection, the request that was answered differently last. */
+  /** All requests sent on the connection. The last one got different replies. */
   readonly script: readonly string[];
   readonly memcached: string;
   readonly kvraft: string;
@@ -13,14 +13,14 @@ export interface Mismatch {
 
 export interface Comparison {
   readonly requests: number;
-  /** Of each script the first, and no more than a few. */
+  /** The first mismatch of each script, up to a small limit. */
   readonly mismatches: readonly Mismatch[];
 }
 
 const scriptLength = 40;
 const mismatchesMax = 8;
 
-/** A connection to one of the two servers, and what its versions are. */
+/** A connection to one of the two servers, with the key versions that it has returned. */
 class Side {
   readonly #exchange: Exchange;
   readonly #form = new NormalForm();
@@ -32,7 +32,7 @@ class Side {
 
   async ask(request: string): Promise<string> {
     let reply = '';
-    // Line by line where versions are named: what is answered to the first lines stands in the others.
+    // Send the request in parts if it has version placeholders, because they depend on the reply to `gets`.
     for (const part of request.includes('{') ? request.split(/(?<=^gets [^\n]*\n)/) : [request]) {
       const raw = await this.#exchange.ask(
         part.replace(/\{([^}]*)\}/g, (_, key) => this.#versions.get(key) ?? '1'),
@@ -73,10 +73,10 @@ export interface Ports {
   readonly kvraft: number;
 }
 
-/** The script that was written by hand: it says what is expected of flush_all, too, which random ones leave alone. */
+/** Compares the handwritten script, which also covers flush_all. Random scripts do not. */
 export const compareHandmade = (ports: Ports): Promise<Comparison> => compareScript(ports, handmade);
 
-/** So many random requests, on so many connections at a time. */
+/** Compares `requests` random requests on `connections` concurrent connections. */
 export async function compareRandom(
   ports: Ports,
   seed: number,

@@ -1,8 +1,8 @@
-/** A request that memcached and kvraft answer differently, on purpose, and what each of them answers. */
+/** A request to which memcached and kvraft intentionally reply differently, with both replies. */
 export interface Difference {
-  /** As the documentation names it. */
+  /** The name of the difference in the documentation. */
   readonly name: string;
-  /** Sent before, to both; what is answered is not looked at. */
+  /** A setup request for both servers. Its reply is ignored. */
   readonly before?: string;
   readonly request: string;
   readonly memcached: string;
@@ -11,7 +11,7 @@ export interface Difference {
 
 const long = 'k'.repeat(251);
 
-/** Every row of the table in docs/memcached-protocol.md that shows in a reply. */
+/** Every difference in docs/memcached-protocol.md that is visible in a reply. */
 export const differences: readonly Difference[] = [
   {
     name: 'rejected values',

@@ -1,11 +1,10 @@
 import { connect, type Socket } from 'node:net';
 
-/** Behind a reply, where the server has closed the connection. */
+/** Appended to a reply if the server closed the connection. */
 export const closedMark = '<closed>';
 
 /**
- * A connection that sends bytes as they are, and tells replies apart by a question with an answer of its own behind
- * each request.
+ * A connection that sends raw bytes. It finds the end of each reply by appending a marker request with a unique reply.
  */
 export class Exchange {
   readonly #socket: Socket;
@@ -37,12 +36,12 @@ export class Exchange {
     });
   }
 
-  /** The server has closed it. */
+  /** Whether the server has closed the connection. */
   get closed(): boolean {
     return this.#closed;
   }
 
-  /** What the server answers to these bytes, one per character. */
+  /** Sends a request and returns the reply. Both have one byte per character. */
   async ask(request: string): Promise<string> {
     const opaque = `Oend${this.#count++}.${Math.trunc(performance.now())}`;
     const end = `EN ${opaque}\r\n`;

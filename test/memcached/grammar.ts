@@ -3,7 +3,7 @@ import type { Prng } from '#dist/base/prng.js';
 const pick = <T>(prng: Prng, choices: readonly T[]): T => choices[prng.below(choices.length)] as T;
 const repeat = <T>(count: number, make: () => T): T[] => Array.from({ length: count }, make);
 
-/** Keys that are numbers are not appended to: what memcached leaves behind a shorter number would show. */
+/** Numeric keys are never appended to, because that would expose memcached's padding after a shortened number. */
 interface Names {
   readonly texts: readonly string[];
   readonly numbers: readonly string[];
@@ -17,8 +17,8 @@ const badNumbers = ['x', '-', '1x', '', '1.5', '99999999999999999999999', '0x10'
 const deltas = ['0', '1', '5', '18446744073709551615', '9223372036854775808'];
 
 /**
- * A random script about keys that begin with `prefix`: requests as bytes, one per character, in which `{key}` stands for
- * the version of that key that `gets` answered last. It leaves out where the two are known to differ.
+ * Generates random requests for keys with `prefix`, one byte per character. `{key}` is a placeholder for the
+ * key's version from the last `gets`. The known differences between the servers are avoided.
  */
 export function randomScript(prng: Prng, prefix: string, length: number): string[] {
   const names: Names = {
@@ -45,7 +45,7 @@ const store: Maker = (prng, names) => {
   return `${command} ${key} ${pick(prng, flags)} ${pick(prng, exptimes)} ${valueFor(prng, isText, noreply(prng))}`;
 };
 
-/** The length, more of the line, and the value. */
+/** The end of a storage request: the length, the rest of the line, and the value. */
 function valueFor(prng: Prng, isText: boolean, more = ''): string {
   const value = pick(prng, isText ? values : numbers);
   return `${value.length}${more}\r\n${value}\r\n`;
@@ -83,7 +83,7 @@ const count: Maker = (prng, names) =>
 const touch: Maker = (prng, names) =>
   `touch ${anyKey(prng, names)} ${pick(prng, exptimes)}${noreply(prng)}\r\n`;
 
-/** Some of the flags, each once, in any order. */
+/** A random subset of the flags, in random order. */
 const some = (prng: Prng, flags: readonly string[]): string =>
   flags
     .filter(() => prng.float() < 0.3)
@@ -95,7 +95,7 @@ const metaGet: Maker = (prng, names) => {
   const key = anyKey(prng, names);
   const size = names.texts.includes(key) ? ['s'] : [];
   const asked = some(prng, ['v', 't', ...size, 'c', 'f', 'k', 'q', 'u', 'Oop', 'Pp', 'Lp']);
-  // Together, their order counts in memcached.
+  // Do not combine these flags, because their order matters in memcached.
   const changes = pick(prng, [
     some(prng, [pick(prng, ['N100', 'N0', 'N-1']), pick(prng, ['R50', 'R500', 'R0'])]),
     pick(prng, ['', ' T1000', ' T0', ' T-1']),
@@ -115,7 +115,7 @@ const metaSet: Maker = (prng, names) => {
 
 const metaDelete: Maker = (prng, names) => {
   const key = anyKey(prng, names);
-  // Counting may keep the mark in memcached.
+  // memcached may keep the stale mark across arithmetic, so only text keys get it.
   const stale = names.texts.includes(key) ? ['I'] : [];
   const asked = some(prng, ['k', 'q', 'Oz', ...stale, pick(prng, ['T100', 'T0'])]);
   return `gets ${key}\r\nmd ${key}${pick(prng, ['', '', ` C{${key}}`, ' C1'])}${asked}\r\n`;
@@ -125,7 +125,8 @@ const metaCount: Maker = (prng, names) => {
   const key = pick(prng, [...names.numbers, ...names.numbers, ...names.texts]);
   const asked = some(prng, ['v', 'c', 'k', 'Oz', 'J13', `D${pick(prng, deltas)}`]);
   const isNumber = names.numbers.includes(key);
-  // Never `q` with `N`: an answer to a key that was made is not left out by memcached. Nor `T`: their order counts.
+  // Never combine `N` with `q`, because memcached still replies for a created key, or with `T`, because their
+  // order matters.
   const more = pick(prng, [
     '',
     '',
@@ -135,11 +136,11 @@ const metaCount: Maker = (prng, names) => {
     ...(isNumber ? [' N100', ' N0', ` C{${key}}`, ' C1'] : []),
   ]);
   const request = `ma ${key}${more}${asked}${pick(prng, ['', ' MD', ' MI', ' M+', ' M-'])}\r\n`;
-  // memcached loses the time of a key that it still has to send.
+  // memcached loses the new TTL of a key whose value it has yet to send.
   return more.startsWith(' T') ? request : `gets ${key}\r\n${request}`;
 };
 
-/** The key stands there in base64, and so it is answered. */
+/** Meta commands with a base64 key, which the reply also encodes. */
 const metaBinary: Maker = (prng, names) => {
   const key = Buffer.from(`${anyKey(prng, names)}\0\xff`, 'latin1').toString('base64');
   return pick(prng, [

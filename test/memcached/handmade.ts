@@ -1,7 +1,7 @@
 const longKey = 'k'.repeat(250);
 const large = 'v'.repeat(1_000_000);
 
-/** What protocol.txt says of each command, in requests. Both servers are empty before. */
+/** Requests that cover each command in memcached's protocol.txt. Both servers must start empty. */
 export const handmade: readonly string[] = [
   // Storage commands.
   'set a 5 0 3\r\nabc\r\n',
@@ -34,7 +34,7 @@ export const handmade: readonly string[] = [
   'cas a 0 0 x 1\r\n',
   'gets a b\r\n',
   'touch a 0\r\ngets a\r\n',
-  // Times.
+  // Expiration.
   'set a 0 -1 1\r\nx\r\n',
   'get a\r\n',
   'set a 0 1 1\r\nx\r\nset a 0 0 1\r\ny\r\n',
@@ -92,7 +92,7 @@ export const handmade: readonly string[] = [
   'ma m N0\r\nms m 1\r\nx\r\nma m\r\nma c C1\r\n',
   'ms Zm9vAA== 1 b k\r\nx\r\nmg Zm9vAA== b k v\r\nmd Zm9vAA== b k\r\nmg Zm9vAA== b k\r\n',
   'me nothing\r\n',
-  // All keys.
+  // flush_all.
   'set a 0 0 1\r\nx\r\nflush_all\r\nget a b n\r\n',
   'set a 0 0 1\r\nx\r\nflush_all 0\r\nget a\r\n',
   'set a 0 0 1\r\nx\r\nflush_all -1\r\nget a\r\n',

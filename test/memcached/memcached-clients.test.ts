@@ -21,7 +21,7 @@ const session = join(root, 'test', 'memcached', 'pymemcache-session.py');
 
 const silent = { log: () => undefined };
 
-/** Runs a program to its end. */
+/** Runs a program to completion. */
 async function runProgram(
   command: string,
   ...args: string[]
@@ -36,7 +36,7 @@ async function runProgram(
 
 interface Served {
   readonly cluster: ProcessCluster;
-  /** Of the memcached listeners; the last one's server does not lead. */
+  /** The memcached port of a follower, or of the only server. */
   readonly port: number;
 }
 
@@ -49,7 +49,7 @@ async function serve(size: number): Promise<Served> {
   return { cluster, port: ports[(leader + 1) % size] ?? 0 };
 }
 
-test('clients of other makers work with a server that does not lead', async (t) => {
+test('third-party memcached clients work, also through a follower', async (t) => {
   const { cluster, port } = await serve(full ? 3 : 1);
   await using _ = cluster;
 
@@ -76,7 +76,7 @@ test('clients of other makers work with a server that does not lead', async (t) 
     assert.deepEqual([version?.['major'], version?.['minor']], ['1', '6']);
     const [stats] = (await call((done) => client.stats(done))) as PerServer;
     assert.equal(stats?.['implementation'], 'kvraft');
-    // As its documentation lists keys: class by class.
+    // List the keys by slab class, as the client's documentation does.
     const [items] = (await call((done) => client.items(done))) as PerServer;
     const keyClass = Object.keys(items ?? {}).find((name) => name !== 'server');
     const listing = await call<object>((done) =>
@@ -84,7 +84,7 @@ test('clients of other makers work with a server that does not lead', async (t) 
     );
     const { s, ...listed } = listing as { readonly s: number };
     assert.deepEqual(listed, { key: 'js:a', b: 11 });
-    assert(s > Date.now() / 1_000, 'the time at which it goes');
+    assert(s > Date.now() / 1_000, 'the expiration time is in the future');
     client.end();
   });
 
@@ -208,7 +208,7 @@ test(
   },
 );
 
-test('a key set by one protocol is read by every other', async () => {
+test('a key written with one protocol can be read with every other', async () => {
   const { cluster, port } = await serve(1);
   await using _ = cluster;
   const memcached = await Exchange.connect(port);
@@ -235,7 +235,7 @@ test('a key set by one protocol is read by every other', async () => {
   assert.equal(await text.get('shared'), '42');
   assert.equal(await memcached.ask('get shared\r\n'), 'VALUE shared 3 2\r\n42\r\nEND\r\n');
   await client.append('shared', '!');
-  assert.equal(await memcached.ask('get shared\r\n'), 'VALUE shared 3 3\r\n42!\r\nEND\r\n', 'flags stay');
+  assert.equal(await memcached.ask('get shared\r\n'), 'VALUE shared 3 3\r\n42!\r\nEND\r\n', 'the flags are preserved');
 
   assert.equal(await memcached.ask('touch shared -1\r\n'), 'TOUCHED\r\n');
   assert.deepEqual([await text.get('shared'), await client.get('shared')], [null, null]);

@@ -16,14 +16,14 @@ const requests = process.env['KVRAFT_TEST_FULL'] === undefined ? 2_000 : 50_000;
 
 const alike = ({ mismatches }: Comparison): void => assert.deepEqual(mismatches, []);
 
-test('memcached and kvraft give the same answers', { skip }, () =>
+test('memcached and kvraft send the same replies', { skip }, () =>
   withBoth(1, async (ports) => {
     alike(await compareHandmade(ports));
     alike(await compareRandom(ports, 20_261, requests));
   }),
 );
 
-test('where they differ, they differ as documented', { skip: skip || version !== '1.6.18' }, () =>
+test('memcached and kvraft differ as documented', { skip: skip || version !== '1.6.18' }, () =>
   withBoth(1, async (ports) => {
     for (const { name, before, request, memcached, kvraft } of differences) {
       for (const side of ['memcached', 'kvraft'] as const) {
@@ -38,12 +38,12 @@ test('where they differ, they differ as documented', { skip: skip || version !==
 
 const document = readDocument('memcached-protocol.md');
 
-test('every difference is a row of the documentation', () => {
+test('every known difference is documented', () => {
   const rows = new Set([...document.matchAll(/^\| `?([A-Za-z][^|`]*?)`? +\|/gm)].map(([, name]) => name));
   for (const { name } of differences) assert(rows.has(name), name);
 });
 
-test('the session of the documentation goes as it is printed', async () => {
+test('the documented session gets the documented replies', async () => {
   const [port = 0] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ MemcachedPort: port }));
   cluster.startAll();

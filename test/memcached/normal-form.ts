@@ -1,10 +1,9 @@
 /**
- * Replies in a form in which those of memcached and of kvraft are equal, where what differs says nothing: which numbers
- * versions are, whether a second has just passed, and the blanks behind a number that memcached leaves when it gets
- * shorter.
+ * Normalizes replies so that irrelevant differences between memcached and kvraft disappear: actual version
+ * numbers, TTL rounding, and the spaces with which memcached pads a shortened number.
  */
 export class NormalForm {
-  /** Versions in the order in which they were met: that they change, and when, is compared. */
+  /** Numbers the versions in order of appearance, so that only their changes are compared. */
   readonly #names = new Map<string, string>();
 
   of(reply: string): string {
@@ -53,15 +52,15 @@ export class NormalForm {
 }
 
 /**
- * A second may have passed on one side, and clocks are read differently for absolute times. Of a key that is over
- * memcached gives a negative number, as an unsigned one.
+ * Rounds a TTL, because a second may have passed on one side and absolute times depend on the clock. For an
+ * expired key, memcached returns a negative number as unsigned.
  */
 function timeLeft(seconds: number): number | string {
   if (seconds > 2 ** 31) return 0;
   return seconds > 2_592_000 ? 'absolute' : Math.ceil(seconds / 10) * 10;
 }
 
-/** The length of the value behind the line, −1 if none is. */
+/** The length of the value that follows the line, or −1 if there is none. */
 function valueBytesOf(line: string): number {
   const length = /^(?:VALUE \S+ \d+|VA) (\d+)(?: |$)/.exec(line)?.[1];
   return length === undefined ? -1 : Number(length);

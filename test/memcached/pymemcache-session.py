@@ -1,4 +1,4 @@
-"""What an ordinary program does with pymemcache. Arguments: host, port. Prints OK, or fails."""
+"""A typical pymemcache session. Arguments: host, port. Prints OK, or fails."""
 
 import sys
 import time
@@ -28,7 +28,7 @@ assert client.incr("py:b", 41, noreply=False) == 42 and client.decr("py:b", 100,
 assert client.incr("py:none", 1, noreply=False) is None
 try:
     client.incr("py:a", 1, noreply=False)
-    raise SystemExit("a word is no number")
+    raise SystemExit("incr accepted a non-numeric value")
 except MemcacheClientError:
     pass
 assert client.touch("py:b", 1000, noreply=False) and not client.touch("py:none", 1, noreply=False)
@@ -45,7 +45,7 @@ client.quit()
 
 pooled = PooledClient((host, port), serde=serde.pickle_serde, max_pool_size=4)
 pooled.set("py:object", {"a": [1, 2, 3]}, noreply=False)
-assert pooled.get("py:object") == {"a": [1, 2, 3]}, "flags say how the value is packed"
+assert pooled.get("py:object") == {"a": [1, 2, 3]}, "the flags record how the value is serialized"
 assert pooled.flush_all(noreply=False)
 assert pooled.get("py:object") is None
 pooled.close()

@@ -10,7 +10,7 @@ export function installedMemcached(): string | null {
   return status === 0 ? (/\d+\.\d+\.\d+/.exec(stdout)?.[0] ?? null) : null;
 }
 
-/** A memcached of its own, to compare with. */
+/** A memcached process to compare with. */
 export class ReferenceServer {
   readonly port: number;
   readonly #child: ChildProcess;

@@ -1,14 +1,14 @@
 import type { Invocation, OperationKind, OperationResult } from '#dist/verification/linearizability/index.js';
 
-/** How clients of one protocol do what a history knows. A caller does one call after the other. */
+/** Performs the operations of a history over one protocol, one call at a time. */
 export interface Caller {
-  /** What clients of this protocol can ask for, as often as it stands here. */
+  /** The operations that the protocol supports. Repeating one increases its weight. */
   readonly kinds: readonly OperationKind[];
-  /** Resolves when there is somebody to ask. */
+  /** Resolves when the caller is connected to a server. */
   ready(): Promise<void>;
-  /** Whether it goes on by itself until it has an answer: then every failure is a fault. */
+  /** Whether the caller retries until it gets a result, in which case any failure is a bug. */
   readonly isPatient: boolean;
-  /** Rejects when there is no answer: then it may have happened, or may still happen. */
+  /** Rejects if there is no result. The operation may then have been applied, or may be applied later. */
   call(invocation: Invocation): Promise<OperationResult>;
   close(): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** What is to find faults of two versions in one cluster finds them. */
+/** Verifies that the checks of the mixed-version tests detect faults. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Entry, Range, Watch, WatchEvent } from '#dist/client/index.js';
@@ -12,7 +12,7 @@ const put = (version: number, key: string, value = `${version}`): WatchEvent & E
   json: () => JSON.parse(value),
 });
 
-/** A store whose watches tell these changes, all or those of a prefix, and whose range shows these entries. */
+/** A fake store with the given events for a full watch and a prefix watch, and the given range entries. */
 function store(
   all: readonly WatchEvent[],
   ofPrefix: readonly WatchEvent[],
@@ -50,19 +50,19 @@ const faultsOf = async (...given: Parameters<typeof store>): Promise<string> =>
 
 const [one, two, three] = [put(1, 'a'), put(2, 'b'), put(3, 'a')];
 
-test('a watch that misses, repeats or makes up a change is found out', async () => {
+test('a watch that misses, repeats or invents a change is detected', async () => {
   assert.equal(await faultsOf([one, two, three], [one, three], [three]), '');
-  assert.match(await faultsOf([one, three], [one, three], [three]), /told change 3 after 1/);
-  assert.match(await faultsOf([one, two, two, three], [one, three], [three]), /told change 2 after 2/);
-  assert.match(await faultsOf([one, two, three], [three], [three]), /the watch of a told something else/);
+  assert.match(await faultsOf([one, three], [one, three], [three]), /reported change 3 after 1/);
+  assert.match(await faultsOf([one, two, two, three], [one, three], [three]), /reported change 2 after 2/);
+  assert.match(await faultsOf([one, two, three], [three], [three]), /the watch of a reported different changes/);
   assert.match(
     await faultsOf([one, two, three], [one, three], [put(3, 'a', 'other')]),
-    /told a as 3 3, .* is 3 other/,
+    /reported a as 3 3, .* is 3 other/,
   );
-  assert.match(await faultsOf([one, two, three], [one, three], []), /told a as 3 3, and it is undefined/);
+  assert.match(await faultsOf([one, two, three], [one, three], []), /reported a as 3 3, but it is undefined/);
 });
 
-test('a lock that two clients held at once, or an older token, is found out', () => {
+test('overlapping lock holders and decreasing fencing tokens are detected', () => {
   const hold = (token: number, fromMs: number, toMs: number) => ({ lock: 'l', token, fromMs, toMs });
   assert.deepEqual(faultsOfHolds([hold(5, 3, 4), hold(4, 1, 2), { ...hold(1, 1, 9), lock: 'other' }]), []);
   assert.match(faultsOfHolds([hold(4, 1, 3), hold(5, 2, 4)]).join(), /held l at the same time/);

@@ -1,4 +1,4 @@
-/** A process of clients: the typed client is that of the build that the job names. `ClientProcess` starts it. */
+/** The client process that `ClientProcess` starts. It loads the typed client from the job's build. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { createPrng } from '#dist/base/prng.js';
@@ -12,7 +12,7 @@ import { PLAYED, Player } from './player.ts';
 import { TypedCaller } from './typed-caller.ts';
 
 const PROGRESS_MS = 50;
-/** Longer than any outage that the tests make. */
+/** Longer than any outage that the tests cause. */
 const TIMEOUT_MS = 60_000;
 
 const job = JSON.parse(process.argv[2] ?? '') as ClientJob;

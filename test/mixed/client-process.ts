@@ -6,12 +6,12 @@ import type { Hold } from './lockers.ts';
 
 export interface ClientJob {
   readonly name: string;
-  /** The folder of the build whose typed client is used. */
+  /** The directory of the build whose typed client is used. */
   readonly build: string;
   readonly clientPorts: readonly number[];
   readonly memcachedPorts: readonly number[];
   readonly seed: number;
-  /** How many clients of each protocol play. */
+  /** The number of clients for each protocol. */
   readonly typed: number;
   readonly text: number;
   readonly memcached: number;
@@ -21,21 +21,21 @@ export interface ClientJob {
   readonly holdMsMax: number;
 }
 
-/** `stop`: write nothing more. `finish`, when no process writes any more: compare what the watches told, and end. */
+/** `stop` stops writing. `finish`, sent once all processes have stopped, verifies the watches and exits. */
 export type ClientRequest = 'stop' | 'finish';
 
-/** What the process says: how many calls each of its players has had answered, and what it is asked for in the end. */
+/** A message from the process: the lowest number of completed calls among its players, or the result of a request. */
 export interface ClientReport {
   readonly answered?: number;
   readonly holds?: readonly Hold[];
   readonly faults?: readonly string[];
 }
 
-/** Longer than a call of theirs may take. */
+/** Longer than the clients' call timeout. */
 const PATIENCE_MS = 90_000;
 const MAIN = join(import.meta.dirname, 'client-main.js');
 
-/** Clients in a process of their own. */
+/** Runs clients in a child process. */
 export class ClientProcess {
   readonly #child: ChildProcess;
   readonly #name: string;
@@ -49,21 +49,21 @@ export class ClientProcess {
     });
   }
 
-  /** Waits until each of its players has had so many more answers. */
+  /** Waits until each player has completed `calls` more calls. */
   async progress(calls: number): Promise<void> {
     await this.#until('begin', () => this.#report.answered !== undefined);
     const goal = (this.#report.answered ?? 0) + calls;
     await this.#until(`get ${calls} more answers each`, () => (this.#report.answered ?? 0) >= goal);
   }
 
-  /** Ends all that write; gives who held which lock. */
+  /** Stops all writers and returns the periods in which they held locks. */
   async stop(): Promise<readonly Hold[]> {
     this.#ask('stop');
     await this.#until('stop', () => this.#report.holds !== undefined);
     return this.#report.holds ?? [];
   }
 
-  /** Once no process writes any more. Fails if the watches have missed, repeated or made up anything. */
+  /** Fails if a watch missed, repeated or invented a change. Call it after all processes have stopped writing. */
   async finish(): Promise<void> {
     this.#ask('finish');
     await this.#until('finish', () => this.#report.faults !== undefined);
@@ -78,7 +78,7 @@ export class ClientProcess {
       const { faults = [] } = this.#report;
       if (faults.length > 0) throw new Error(faults.join('\n'));
       if (isSo()) return true;
-      if (this.#child.exitCode !== null) throw new Error(`the clients of ${this.#name} have ended`);
+      if (this.#child.exitCode !== null) throw new Error(`the clients of ${this.#name} have exited`);
       return false;
     };
     await until(`the clients of ${this.#name} ${what}`, probe, PATIENCE_MS);

@@ -5,7 +5,7 @@ import type { Caller } from './caller.ts';
 
 const RETRY_MS = 20;
 
-/** A client that goes to another server when its connection breaks, and asks nothing twice by itself. */
+/** A client that reconnects to a random server when its connection breaks, and never retries a request. */
 abstract class LineCaller implements Caller {
   abstract readonly kinds: readonly OperationKind[];
   readonly isPatient = false;
@@ -27,7 +27,7 @@ abstract class LineCaller implements Caller {
   }
 
   async call(invocation: Invocation): Promise<OperationResult> {
-    if (this.#connection === null) throw new Error('there is no connection');
+    if (this.#connection === null) throw new Error('not connected');
     try {
       const reply = await this.#connection.send(this.encode(invocation));
       const result = this.resultOf(invocation, reply);
@@ -45,13 +45,13 @@ abstract class LineCaller implements Caller {
   }
 
   protected abstract encode(invocation: Invocation): string;
-  /** Null for an answer that leaves open what happened. */
+  /** Returns null if the reply leaves the outcome unknown. */
   protected abstract resultOf(invocation: Invocation, reply: TextReply): OperationResult | null;
 }
 
 const seconds = (ms: number): number => Math.ceil(ms / 1_000);
 
-/** The text protocol. */
+/** A caller for the text protocol. */
 export class TextCaller extends LineCaller {
   readonly kinds = ['getm', 'getm', 'set', 'cas', 'delete'] as const;
 
@@ -78,7 +78,7 @@ export class TextCaller extends LineCaller {
   }
 }
 
-/** The meta commands of memcached, which tell versions. */
+/** A caller for memcached's meta commands, which return versions. */
 export class MemcachedCaller extends LineCaller {
   readonly kinds = ['getm', 'getm', 'set', 'cas', 'append', 'increment', 'delete'] as const;
 
@@ -99,7 +99,7 @@ export class MemcachedCaller extends LineCaller {
       case 'delete':
         return `md ${key}\r\n`;
       default:
-        throw new Error(`memcached has no ${kind}`);
+        throw new Error(`the memcached caller does not support ${kind}`);
     }
   }
 

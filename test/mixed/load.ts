@@ -15,7 +15,7 @@ import { faultsOfHolds } from './lockers.ts';
 import { nowMs } from './player.ts';
 import { TypedCaller } from './typed-caller.ts';
 
-/** What all clients use, and the folder where they write down what they saw. */
+/** The ports that all clients use, and the directory for their histories. */
 export type LoadOptions = Pick<ClientJob, 'clientPorts' | 'memcachedPorts'> & { readonly folder: string };
 
 export type LoadJob = Omit<ClientJob, 'clientPorts' | 'memcachedPorts' | 'historyFile'>;
@@ -34,12 +34,12 @@ export class Load {
     );
   }
 
-  /** Waits until every client has had so many more answers. */
+  /** Waits until every client has completed `calls` more calls. */
   async progress(calls: number): Promise<void> {
     await Promise.all(this.#processes.map((process) => process.progress(calls)));
   }
 
-  /** Ends the clients, and fails if what they saw together cannot be. Gives all that they did. */
+  /** Stops the clients, fails if their combined history is inconsistent, and returns its operations. */
   async check(): Promise<readonly Operation[]> {
     const holds = await Promise.all(this.#processes.map((process) => process.stop()));
     const faults = faultsOfHolds(holds.flat());
@@ -56,7 +56,7 @@ export class Load {
     await Promise.all(this.#processes.map((process) => process[Symbol.asyncDispose]()));
   }
 
-  /** What is left of every key, as each server tells it. */
+  /** Reads the final value of every key from each server. */
   async #readAll(operations: readonly Operation[]): Promise<readonly Operation[]> {
     const recorder = new HistoryRecorder(nowMs);
     const keys = new Set(operations.map(({ key }) => key));
@@ -80,6 +80,6 @@ function checkOperations(operations: readonly Operation[]): void {
   const file = join(tmpdir(), `kvraft-history-${process.pid}.jsonl`);
   writeFileSync(file, [...formatHistory(history)].join(''));
   const what =
-    verdict === 'illegal' ? 'what clients saw cannot be' : 'whether what clients saw can be was not decided';
+    verdict === 'illegal' ? 'the history is not linearizable' : 'the linearizability check was inconclusive';
   throw new Error(`${what}: see "kvraft check ${file} --html page.html"`);
 }

@@ -4,7 +4,7 @@ import type { Client } from '#dist/client/index.js';
 import type { Prng } from '#dist/base/prng.js';
 import { nowMs } from './player.ts';
 
-/** The time during which a client held a lock for sure. */
+/** A period during which a client definitely held a lock. */
 export interface Hold {
   readonly lock: string;
   readonly token: number;
@@ -18,7 +18,7 @@ export interface LockersOptions {
   readonly prng: Prng;
 }
 
-/** Takes some locks that others want, too, again and again, and writes under their fences. */
+/** Repeatedly acquires contended locks and makes fenced writes while holding them. */
 export class Lockers {
   readonly #client: Client;
   readonly #options: LockersOptions;
@@ -34,7 +34,7 @@ export class Lockers {
     this.ended = Promise.all(Array.from({ length: options.locks }, (_, at) => this.#run(`lock-${at}`)));
   }
 
-  /** Gives the locks back. */
+  /** Releases the locks and returns the periods in which they were held. */
   async stop(): Promise<readonly Hold[]> {
     this.#ending.abort();
     await this.ended;
@@ -60,7 +60,7 @@ export class Lockers {
   }
 }
 
-/** What is wrong with who held which lock when, according to all clients. */
+/** Checks the holds of all clients for overlaps and for tokens that do not increase. */
 export function faultsOfHolds(holds: readonly Hold[]): string[] {
   const faults: string[] = [];
   const last = new Map<string, Hold>();

@@ -1,4 +1,4 @@
-/** The records of the released version are migrated while servers are killed. */
+/** Kills servers while the records of release 1 are being migrated. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
@@ -17,10 +17,10 @@ const skip = full ? whyNotBuildable(RELEASE_1) : 'only in the full tests';
 const today = root;
 const KEYS = Number(process.env['KVRAFT_TEST_KEYS'] ?? 200_000);
 const KILLS = 20;
-/** What one entry of the log migrates at most. */
+/** The maximum number of records that one log entry migrates. */
 const PIECE = 1_000;
 
-/** Of all keys with their values, versions, flags and leases, in their order. */
+/** A hash of all filled keys with their values, versions and flags, in key order. */
 async function digest(client: Client): Promise<string> {
   const hash = createHash('sha256');
   for await (const { key, value, version, flags } of client.range({ prefix: 'filled/' }))
@@ -50,9 +50,9 @@ test(
     for (let kill = 0; kill < KILLS; kill++) {
       const from = await applied();
       const at = from + prng.below(2 * pieces + 1);
-      await until('the migration goes on', async () => (await applied()) >= at || !(await isMigrating()));
+      await until('the migration makes progress', async () => (await applied()) >= at || !(await isMigrating()));
       if (await isMigrating()) interrupted++;
-      // All of them, or one.
+      // Kill either all servers or one.
       const lost = prng.chance(0.4) ? servers.ids : [prng.below(servers.ids.length)];
       await servers.kill('SIGKILL', ...lost);
       servers.start(...lost);
@@ -60,7 +60,7 @@ test(
     async function isMigrating(): Promise<boolean> {
       return (await servers.status(await servers.leader()))?.migrating !== false;
     }
-    assert(interrupted >= KILLS / 2, `only ${interrupted} kills came before the end`);
+    assert(interrupted >= KILLS / 2, `only ${interrupted} kills happened during the migration`);
     await until('the migration is done', async () => !(await isMigrating()), 600_000);
 
     await checkFilled(client, KEYS);

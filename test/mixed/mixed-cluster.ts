@@ -8,13 +8,13 @@ export type Engine = (typeof engines)[number];
 
 const SERVERS = 3;
 const MIB = 1024 * 1024;
-/** For `start`: little of the log is kept, so that a server that was down for a while needs a snapshot. */
+/** A configuration for `start` that retains little log, so that a server that was down needs a snapshot. */
 export const SHORT_LOG = { logBytesMax: MIB };
 const TOOK_SNAPSHOT = /installed a snapshot|took over the state of the primary/;
 
 /**
- * Three servers, each of a build of its own at any time; with the engine primary-backup three monitors, too, each of the same build as
- * the server with its number.
+ * Three servers, each of which can run a different build. With primary-backup there are also three monitors,
+ * each running the build of the server with the same ID.
  */
 export class MixedCluster {
   readonly servers: ProcessCluster;
@@ -31,7 +31,7 @@ export class MixedCluster {
     this.#monitors = monitors;
   }
 
-  /** Starts a cluster of one build. `config` holds further fields of its configuration. */
+  /** Starts a cluster of one build. `config` has additional configuration fields. */
   static async start(engine: Engine, build: string, config: object = {}): Promise<MixedCluster> {
     const ports = await freePorts(SERVERS);
     const extraOf = (id: number): object => ({ MemcachedPort: ports[id] });
@@ -58,14 +58,14 @@ export class MixedCluster {
     return this.servers.builds.get(id);
   }
 
-  /** The server that leads; the primary is called so, too. */
+  /** The ID of the leader or primary. */
   async leader(): Promise<number> {
     if (this.#monitors === null) return this.servers.leader();
     const { primary } = await this.#monitors.inSync();
     return primary ?? 0;
   }
 
-  /** Waits until any server can be lost: all answer, and all that counts has as many copies as it is to have. */
+  /** Waits until all servers respond and have caught up, so that any one of them can fail. */
   async whole(): Promise<void> {
     await this.servers.up();
     const leader = await this.leader();
@@ -76,7 +76,7 @@ export class MixedCluster {
     });
   }
 
-  /** Stops a server as an operator does, and starts another build of it. */
+  /** Stops a server gracefully and restarts it with another build. */
   async change(id: number, build: string): Promise<void> {
     await this.servers.kill('SIGTERM', id);
     this.servers.builds.set(id, build);
@@ -89,12 +89,12 @@ export class MixedCluster {
     await this.whole();
   }
 
-  /** Has the server lead: the only other one that could is down while the leader goes. */
+  /** Makes a server the leader, by stopping the leader while the only other candidate is down. */
   async lead(id: number): Promise<void> {
     for (let leader = await this.leader(); leader !== id; leader = await this.leader()) {
       const third = this.servers.ids.find((other) => other !== id && other !== leader) ?? 0;
       await this.servers.kill('SIGTERM', third);
-      // Only who has all data can take over.
+      // Only a backup that is in sync can take over.
       await this.#monitors?.inSync(({ backup }) => backup === id);
       await this.servers.kill('SIGTERM', leader);
       this.servers.start(third, leader);
@@ -110,7 +110,7 @@ export class MixedCluster {
     await this.whole();
   }
 
-  /** Has the leader send its state to a server that was down for too long. Needs a short log. */
+  /** Makes the leader send a snapshot to a server, by keeping that server down. Requires `SHORT_LOG`. */
   async sendSnapshot(to: number): Promise<void> {
     const { logs } = this.servers;
     const from = await this.leader();
@@ -118,7 +118,7 @@ export class MixedCluster {
       await writePastTheLog(this.servers, from, 0);
       logs.delete(to);
     });
-    await until('the server has taken over a snapshot', async () => TOOK_SNAPSHOT.test(logs.get(to) ?? ''));
+    await until('the server has installed a snapshot', async () => TOOK_SNAPSHOT.test(logs.get(to) ?? ''));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

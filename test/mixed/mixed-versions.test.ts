@@ -11,7 +11,7 @@ import { releasedBuild, releasedVersions, whyNotBuildable } from '../support/rel
 import { root } from '../support/root.ts';
 
 const today = root;
-/** How many answers each client is to have before the next thing happens. */
+/** The number of calls that each client completes between steps. */
 const CALLS = 20;
 
 const play = (cluster: MixedCluster, released: string): Load => {
@@ -24,7 +24,7 @@ const play = (cluster: MixedCluster, released: string): Load => {
   ]);
 };
 
-/** Kills a follower, of the other version if there is one, and then the leader. The clients go on meanwhile. */
+/** Under load, kills a follower (of the other version if possible) and then the leader. */
 async function loseServers(cluster: MixedCluster, load: Load): Promise<void> {
   const leader = await cluster.leader();
   const others = cluster.servers.ids.filter((id) => id !== leader);
@@ -35,7 +35,7 @@ async function loseServers(cluster: MixedCluster, load: Load): Promise<void> {
   }
 }
 
-/** What `kvraft status` of the build says of the servers' states. */
+/** The servers' state hashes, as reported by the given build's `kvraft status`. */
 async function stateHashes(build: string, cluster: MixedCluster): Promise<string[]> {
   const args = ['status', '--json', '--config', cluster.servers.configFile];
   const { stdout } = await new Program(executableOf(build), args).ended();
@@ -50,7 +50,7 @@ for (const { from, engine } of releasedVersions.flatMap((from) =>
   const skip = full ? whyNotBuildable(from.commit) : 'only in the full tests';
   const pair = `${engine}, from release ${from.release}`;
   test(
-    `${pair}: servers are upgraded one by one, go back, and forward again, whoever leads and is lost`,
+    `${pair}: servers are upgraded, rolled back and upgraded again one by one, with crashes at each step`,
     { skip },
     async () => {
       const released = await releasedBuild(from.commit);
@@ -75,12 +75,12 @@ for (const { from, engine } of releasedVersions.flatMap((from) =>
       await cluster.servers.converged();
       for (const build of [released, today]) {
         const hashes = await stateHashes(build, cluster);
-        assert.deepEqual(hashes, Array(3).fill(hashes[0]), `as ${build} tells it`);
+        assert.deepEqual(hashes, Array(3).fill(hashes[0]), `as reported by ${build}`);
       }
     },
   );
 
-  test(`${pair}: a server takes over the state of a leader of the other version`, { skip }, async () => {
+  test(`${pair}: a server installs a snapshot from a leader of the other version`, { skip }, async () => {
     const released = await releasedBuild(from.commit);
     await using cluster = await MixedCluster.start(engine, released, SHORT_LOG);
     await using load = play(cluster, released);
@@ -92,7 +92,7 @@ for (const { from, engine } of releasedVersions.flatMap((from) =>
       await cluster.lead(from);
       await load.progress(CALLS);
       await cluster.sendSnapshot(to);
-      // It has what it was sent, and answers from it.
+      // Make the server lead, so that it serves from the snapshot that it received.
       await cluster.lead(to);
       await load.progress(CALLS);
     }
@@ -106,7 +106,7 @@ for (const { from, engine } of releasedVersions.flatMap((from) =>
     async (t) => {
       const upgrade = { engine, from, keys: 10_000, plan: fullPlan };
       for (const { name, longestPauseMs } of await rollingUpgrade(upgrade, (line) => t.diagnostic(line)))
-        t.diagnostic(`${name}: a writer waited for ${Math.round(longestPauseMs)} ms at most`);
+        t.diagnostic(`${name}: the slowest write took ${Math.round(longestPauseMs)} ms`);
     },
   );
 }

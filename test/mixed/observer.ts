@@ -2,11 +2,11 @@ import { createHash, type Hash } from 'node:crypto';
 import type { Client, Entry, WatchEvent } from '#dist/client/index.js';
 import { until } from '../support/processes.ts';
 
-/** Changes that one watch has told, as a checksum of them all. */
+/** A checksum of the changes that one watch has reported. */
 class Told {
   readonly prefix: string;
   readonly #hash: Hash = createHash('sha1');
-  /** Of the last change. */
+  /** The version of the last change. */
   version = 0;
 
   constructor(prefix: string) {
@@ -23,21 +23,21 @@ class Told {
   }
 }
 
-/** What an observer needs of a client. */
+/** The client methods that an observer uses. */
 export type Watching = Pick<Client, 'watch' | 'range'>;
 
 /**
- * Watches the whole store, and each of some prefixes besides. Every version of the store is one change, so the first watch
- * shows by itself what it misses or repeats; the others must tell their part of the same.
+ * Watches the whole store and some prefixes. Every version is exactly one change, so gaps and repeats in the
+ * full watch are evident. Each prefix watch must report its subset of the same changes.
  */
 export class Observer {
   readonly #client: Watching;
   readonly #ending = new AbortController();
   readonly #tasks: Promise<void>[] = [];
   readonly #faults = new Set<string>();
-  /** Of each prefix: what its own watch told, and what the watch of everything did. */
+  /** For each prefix, the changes from its own watch and from the full watch. */
   readonly #parts: readonly { readonly own: Told; readonly expected: Told }[];
-  /** Of the keys of the first prefix: the last change. */
+  /** The last change of each key with the first prefix. */
   readonly #latest = new Map<string, WatchEvent>();
   #version = 0;
 
@@ -58,14 +58,14 @@ export class Observer {
     return observer;
   }
 
-  /** Ends the watches once they have told everything; says what was wrong. To be called when nobody writes any more. */
+  /** Waits for the watches to catch up, closes them and returns the faults. Call it after all writes have stopped. */
   async finish(): Promise<string[]> {
-    await until('watches have told the state that a range shows', () => this.#hasCaughtUp());
+    await until('the watches have caught up with a range read', () => this.#hasCaughtUp());
     this.#ending.abort();
     await Promise.all(this.#tasks);
     for (const { own, expected } of this.#parts)
       if (own.sum !== expected.sum)
-        this.#faults.add(`the watch of ${own.prefix} told something else than that of all`);
+        this.#faults.add(`the watch of ${own.prefix} reported different changes than the full watch`);
     return [...this.#faults];
   }
 
@@ -83,7 +83,7 @@ export class Observer {
   #take(event: WatchEvent): void {
     const { version, key = '' } = event;
     if (version !== this.#version + 1)
-      this.#faults.add(`a watch told change ${version} after ${this.#version}`);
+      this.#faults.add(`a watch reported change ${version} after ${this.#version}`);
     this.#version = version;
     for (const [at, { expected }] of this.#parts.entries()) {
       if (!key.startsWith(expected.prefix)) continue;
@@ -92,7 +92,7 @@ export class Observer {
     }
   }
 
-  /** Compares once everything was told up to the state of a range. */
+  /** Compares the watches with a range read, once they have reached its version. */
   async #hasCaughtUp(): Promise<boolean> {
     if (this.#faults.size > 0) return true;
     const range = this.#client.range({ prefix: this.#parts[0]?.own.prefix ?? '' });
@@ -102,12 +102,12 @@ export class Observer {
     if (this.#version !== version) return false;
     if (this.#parts.some(({ own, expected }) => own.version !== expected.version)) return false;
     for (const [key, event] of this.#latest) {
-      // The change that says that a key has expired may follow late.
+      // The expiry event of a key can arrive late.
       if (event.type === 'put' && event.ttl !== null && !entries.has(key)) continue;
       const told = event.type === 'put' ? `${event.version} ${event.string()}` : undefined;
       const entry = entries.get(key);
       const found = entry && `${entry.version} ${entry.string()}`;
-      if (told !== found) this.#faults.add(`a watch told ${key} as ${told}, and it is ${found}`);
+      if (told !== found) this.#faults.add(`a watch reported ${key} as ${told}, but it is ${found}`);
     }
     return true;
   }

@@ -3,18 +3,18 @@ import type { Prng } from '#dist/base/prng.js';
 import { formatHistory, HistoryRecorder, type Invocation } from '#dist/verification/linearizability/index.js';
 import type { Caller } from './caller.ts';
 
-/** Begins the names of all keys that players use. */
+/** The prefix of all keys that players use. */
 export const PLAYED = 'played/';
-/** All players turn to new keys together, by the clock that they share: so no key's history grows long. */
+/** All players switch to new keys at this interval of their shared clock, which keeps each key's history short. */
 const EPOCH_MS = 2_000;
-/** How often they go back to some earlier ones, which other versions may have written. */
+/** The probability of using an earlier key, which another version may have written. */
 const RETURN_CHANCE = 0.1;
 const KEYS = 3;
 const TTL_MS = 1_000;
-/** Calls that are kept before they are written down. */
+/** The number of calls that are buffered before they are written to the history file. */
 const RECORDED_MAX = 200;
 
-/** Of the machine, so that all its processes agree. */
+/** The machine's monotonic clock, which all processes share. */
 export const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
 const epochNow = (): number => Math.floor(nowMs() / EPOCH_MS);
@@ -23,22 +23,22 @@ export interface PlayerOptions {
   readonly name: string;
   readonly caller: Caller;
   readonly prng: Prng;
-  /** Between two calls, at most. */
+  /** The maximum pause between calls. */
   readonly pauseMsMax: number;
-  /** Where it writes down what it saw. */
+  /** The file to which the player appends its history. */
   readonly historyFile: string;
 }
 
-/** One client: a call after the other, on keys that all players share. */
+/** A client that makes sequential calls on keys that all players share. */
 export class Player {
   readonly #options: PlayerOptions;
-  /** Rejects if a call failed that must not. */
+  /** Rejects if a call fails unexpectedly. */
   readonly ended: Promise<void>;
   #working = true;
   readonly #firstEpoch = epochNow();
-  /** That it saw keys with last. */
+  /** The last version seen for each key. */
   readonly #versions = new Map<string, number>();
-  /** Calls that were answered. */
+  /** The number of completed calls. */
   answered = 0;
 
   constructor(options: PlayerOptions) {
@@ -46,7 +46,7 @@ export class Player {
     this.ended = this.#play();
   }
 
-  /** Waits for the last answer. */
+  /** Stops the player after its current call. */
   async stop(): Promise<void> {
     this.#working = false;
     await this.ended;
@@ -89,7 +89,7 @@ export class Player {
     const now = epochNow();
     const epoch = prng.chance(RETURN_CHANCE) ? now - prng.below(now - this.#firstEpoch + 1) : now;
     const kind = caller.kinds[prng.below(caller.kinds.length)] ?? 'getm';
-    // Numbers have a key of their own: to any other value nothing can be added.
+    // Counters have their own key, because other values cannot be incremented.
     const isCount = kind === 'increment' || ((kind === 'getm' || kind === 'delete') && prng.chance(0.2));
     const key = `${PLAYED}${epoch}/${isCount ? 'number' : prng.below(KEYS)}`;
     const value = `${name}.${number};`;

@@ -1,11 +1,14 @@
-/** `node scripts/rolling-upgrade.mjs`: upgrades servers of the released version under load, and tells what their clients felt. */
+/**
+ * `node scripts/rolling-upgrade.mjs`: upgrades servers from a released version under load, and reports client
+ * latencies.
+ */
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { releasedVersions, whyNotBuildable } from '../support/released.ts';
 import { engines } from './mixed-cluster.ts';
 import { fullPlan, rollingUpgrade } from './rolling-upgrade.ts';
 
-/** The goal for whoever waits for an answer while one server after the other is upgraded. */
+/** The target for the highest client latency during a rolling upgrade. */
 const PAUSE_MS_MAX = 1_000;
 
 const { values } = parseArgs({
@@ -17,8 +20,8 @@ const { values } = parseArgs({
 });
 const keys = Number(values.keys);
 const engine = engines.find((each) => each === values.engine);
-if (engine === undefined) throw new Error(`--engine is one of ${engines.join(', ')}`);
-if (!Number.isSafeInteger(keys) || keys < 1) throw new Error('--keys is a number of keys');
+if (engine === undefined) throw new Error(`--engine must be one of ${engines.join(', ')}`);
+if (!Number.isSafeInteger(keys) || keys < 1) throw new Error('--keys must be a positive integer');
 const from = releasedVersions.find(({ release }) => release === Number(values.from));
 if (from === undefined) throw new Error(`--from must be a release from 1 to ${releasedVersions.length}`);
 const missing = whyNotBuildable(from.commit);
@@ -42,7 +45,7 @@ console.log(
     .map((load) => load.toFixed(1))
     .join(' ')}`,
 );
-console.log('no acknowledged write was lost, no read was stale, no change was missed or told twice');
+console.log('no acknowledged write was lost, no read was stale, no change was missed or reported twice');
 const late = steps.filter(({ isOutage, longestPauseMs }) => !isOutage && longestPauseMs > PAUSE_MS_MAX);
 for (const { name } of late) console.log(`a writer waited for more than ${PAUSE_MS_MAX} ms: ${name}`);
 process.exitCode = late.length > 0 ? 1 : 0;

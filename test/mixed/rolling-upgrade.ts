@@ -30,7 +30,7 @@ interface Stage {
 interface Step {
   readonly name: string;
   readonly play: (stage: Stage) => Promise<void>;
-  /** Whether nobody can be answered for a while. */
+  /** Whether the cluster is unavailable during part of the step. */
   readonly isOutage?: true;
 }
 
@@ -41,7 +41,7 @@ interface Plan {
 }
 
 const change = (id: number, to: 'today' | 'released'): Step => ({
-  name: `server ${id} ${to === 'today' ? 'is upgraded' : 'goes back'}`,
+  name: `server ${id} ${to === 'today' ? 'is upgraded' : 'is rolled back'}`,
   play: ({ cluster, released }) => cluster.change(id, to === 'today' ? today : released),
 });
 
@@ -49,7 +49,7 @@ const start: Step = { name: 'the released version', play: assertNotFinished };
 
 const lastSteps: readonly Step[] = [
   { name: 'the upgrade is finished', play: finish },
-  { name: 'server 1 cannot go back any more', play: (stage) => refuse(stage, 1) },
+  { name: 'server 1 can no longer be rolled back', play: (stage) => refuse(stage, 1) },
 ];
 
 /** Upgrades all servers, rolls all of them back, and upgrades them again. */
@@ -62,7 +62,7 @@ export const fullPlan: Plan = {
     ...[1, 2, 0].map((id) => change(id, 'today')),
     ...lastSteps,
     {
-      name: 'all are killed at once, and started',
+      name: 'all servers are killed and restarted',
       isOutage: true,
       play: async ({ cluster: { servers } }) => {
         await servers.kill('SIGKILL', ...servers.ids);
@@ -163,17 +163,17 @@ export interface StepReport {
   readonly name: string;
   readonly isOutage: boolean;
   readonly seconds: number;
-  /** Of all writers. */
+  /** The number of calls by all writers. */
   readonly calls: number;
-  /** The longest that a writer waited for an answer. */
+  /** The highest latency that a writer saw. */
   readonly longestPauseMs: number;
-  /** The longest that this machine kept a process waiting that had next to nothing to do. */
+  /** The longest event-loop delay of an almost idle process, as a measure of machine stalls. */
   readonly machinePauseMs: number;
 }
 
 /**
- * Upgrades three real servers of the released version with so many keys, one by one, while six writers, half of them clients of that version,
- * use them, hold locks and watch. Fails if a client saw anything wrong.
+ * Upgrades three real servers from a released version, one by one. Six writers, half of them clients of that
+ * version, write, hold locks and watch meanwhile. Fails if a client saw an inconsistency.
  */
 export async function rollingUpgrade(
   { engine, from: { release, commit }, keys, plan: { steps, calls } }: Upgrade,
@@ -224,7 +224,7 @@ export async function rollingUpgrade(
   }));
 }
 
-/** What was answered in a span of time. */
+/** The number and the highest latency of the calls that completed in a time span. */
 function answersBetween(operations: readonly Operation[], fromMs: number, toMs: number) {
   const waits = operations.flatMap(({ callMs, returnMs }) =>
     returnMs !== null && returnMs >= fromMs && returnMs < toMs ? [returnMs - callMs] : [],

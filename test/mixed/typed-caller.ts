@@ -2,13 +2,13 @@ import type { Client } from '#dist/client/index.js';
 import type { Invocation, KeyInvocation, OperationResult } from '#dist/verification/linearizability/index.js';
 import type { Caller } from './caller.ts';
 
-/** Of a call with a condition that did not hold. Codes, not classes: the client may be that of another build. */
+/** The statuses for failed conditions, by error code. The error classes differ between builds. */
 const refusals: Readonly<Record<string, OperationResult['status']>> = {
   VERSION_MISMATCH: 'version-mismatch',
   NOT_FOUND: 'not-found',
 };
 
-/** The typed client. Its calls go on until they are answered, so every error is a fault. */
+/** A caller for the typed client. It retries until it has a result, so any other error is a bug. */
 export class TypedCaller implements Caller {
   readonly kinds = [
     'getm',
@@ -84,7 +84,7 @@ export class TypedCaller implements Caller {
         return { status: 'ok', results };
       }
       default:
-        throw new Error(`the typed client has no ${kind}`);
+        throw new Error(`the typed caller does not support ${kind}`);
     }
   }
 }
@@ -92,5 +92,5 @@ export class TypedCaller implements Caller {
 function batchStep(key: string, { kind, value = '', version = 0 }: KeyInvocation) {
   if (kind === 'append') return { op: 'append', key, value: value } as const;
   if (kind === 'check') return { op: 'check', key, version } as const;
-  throw new Error(`no batch has a ${kind}`);
+  throw new Error(`${kind} is not supported in a batch`);
 }

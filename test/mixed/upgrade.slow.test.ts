@@ -4,7 +4,7 @@ import { releasedVersions, whyNotBuildable } from '../support/released.ts';
 import { engines } from './mixed-cluster.ts';
 import { rollingUpgrade, shortPlan } from './rolling-upgrade.ts';
 
-/** More than one log entry migrates. */
+/** Enough keys that the migration takes several log entries. */
 const KEYS = 2_500;
 
 for (const from of releasedVersions) {

@@ -20,7 +20,7 @@ import { root } from '../support/root.ts';
 const read = (name: string): string => readFileSync(join(root, 'deploy', name), 'utf8');
 
 const dockerfile = read('Dockerfile');
-/** What the image sets. */
+/** The environment variables that the image sets. */
 const environment = Object.fromEntries(
   [...dockerfile.matchAll(/\b(KVRAFT_\w+)=(\S+)/g)].map(([, name = '', value = '']) => [name, value]),
 );
@@ -30,13 +30,13 @@ const exposed = /^EXPOSE (.*)$/m.exec(dockerfile)?.[1]?.split(' ').map(Number);
 function configOf(json: string): ClusterConfig {
   const { KVRAFT_CONFIG = '', ...variables } = environment;
   const config = parseConfig(json, KVRAFT_CONFIG, { environment });
-  assert.deepEqual(config.variables, Object.keys(variables), 'the image sets what servers read');
+  assert.deepEqual(config.variables, Object.keys(variables), 'servers read every variable that the image sets');
   for (const { listeners, logPort } of config.servers)
     assert.deepEqual([...listeners.map(({ port }) => port), logPort], exposed);
   return config;
 }
 
-/** Which server each machine runs. */
+/** The server ID that each host name resolves to. */
 const idsOf = ({ servers }: ClusterConfig, machines: readonly string[]): number[] =>
   machines.map((machine) => ownId('server', servers, {}, machine));
 
@@ -71,7 +71,7 @@ interface Manifest {
   };
 }
 
-test('every pod of Kubernetes finds its configuration, its Id, its folder and its ports', () => {
+test('every Kubernetes pod finds its configuration, ID, data directory and ports', () => {
   const manifests = parseAllDocuments(read('kubernetes.yaml')).map((each) => {
     assert.deepEqual(each.errors, []);
     return each.toJS() as Manifest;
@@ -109,7 +109,7 @@ test('every pod of Kubernetes finds its configuration, its Id, its folder and it
   assert.deepEqual(mounted, [join(environment['KVRAFT_CONFIG'] ?? '', '..'), environment['KVRAFT_PATH']]);
 });
 
-test('health checks call a command that there is', async () => {
+test('the health checks run a valid command', async () => {
   const [, healthcheck = '[]'] = /^HEALTHCHECK .* CMD (.*)$/m.exec(dockerfile) ?? [];
   const manifest = parseAllDocuments(read('kubernetes.yaml')).at(-1)?.toJS() as Manifest;
   const [container] = manifest.spec.template.spec.containers;
@@ -127,7 +127,7 @@ test('health checks call a command that there is', async () => {
   }
 });
 
-test('what makes backups regularly calls a command that there is, with options that it has', async () => {
+test('the scheduled backups run a valid command with valid options', async () => {
   const [, start = ''] = /^ExecStart=\/usr\/bin\/env kvraft (.*)$/m.exec(read('kvraft-backup.service')) ?? [];
   const deployment = parseAllDocuments(read('kubernetes-backup.yaml')).at(-1)?.toJS() as Manifest;
   for (const [name = '', ...args] of [
@@ -149,7 +149,7 @@ interface Container {
   readonly environment: Record<string, string>;
 }
 
-test('every container of Docker Compose finds its Id and its folder', () => {
+test('every Docker Compose container finds its ID and data directory', () => {
   const { services, configs } = parse(read('compose.yaml'), { merge: true }) as {
     readonly services: Record<string, Container>;
     readonly configs: { readonly config: { readonly content: string } };
@@ -172,7 +172,7 @@ test('every container of Docker Compose finds its Id and its folder', () => {
   );
 });
 
-test('servers have every metric of the dashboard and of the alerts', async (context) => {
+test('servers export every metric that the dashboard and the alerts use', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   context.after(() => rmSync(folder, { recursive: true }));
   const tls = await (await Authority.create(folder)).issue('server', { hosts: ['localhost'] });

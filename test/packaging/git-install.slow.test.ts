@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { assertRuns, install, installClient, pack } from '../support/installed.ts';
 import { root } from '../support/root.ts';
 
-test('npm builds it where it is installed from git, and it runs there', async (context) => {
+test('the package builds and runs when it is installed from git', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const { client } = await pack(folder);

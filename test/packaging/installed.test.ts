@@ -15,7 +15,7 @@ function run(folder: string, command: string, ...args: string[]): string {
   }
 }
 
-/** What users do with the package as it is published, in projects of their own. Installs from the registry. */
+/** Tests the packed package in a separate project, as users use it. Installs dependencies from the registry. */
 describe('the published package', { skip: full ? false : 'only in the full tests' }, () => {
   let folder: string;
   let tarball: string;

@@ -23,7 +23,7 @@ const entries = Object.values(manifest.exports).flatMap((entry) =>
   typeof entry === 'string' ? [] : [entry],
 );
 
-test('what is published is whole: every module that an entry point loads, and nothing of the tests', () => {
+test('the package contains every module that an entry point loads, and no tests', () => {
   const output = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
     cwd: root,
     stdio: ['ignore', 'pipe', 'ignore'],
@@ -37,19 +37,19 @@ test('what is published is whole: every module that an entry point loads, and no
     for (const name of names) {
       const [scope = '', rest = ''] = name.split('/');
       const dependency = scope.startsWith('@') ? `${scope}/${rest}` : scope;
-      // A store for a library is loaded where that library is.
+      // An adapter is only loaded where its library is installed.
       const isPartner = dependency in manifest.peerDependencies && entry.endsWith(`/${dependency}.js`);
       const isKnown = name.startsWith('node:') || dependency in manifest.dependencies || isPartner;
       assert.ok(isKnown, `${entry} needs ${name}, which is not installed with it`);
-      assert.ok(!builtinModules.includes(name), `${name} of Node's is named without node:`);
+      assert.ok(!builtinModules.includes(name), `the built-in module ${name} is imported without node:`);
     }
   }
-  // What no entry point loads is whole all the same: somebody's tools may look at every file.
+  // Modules that no entry point loads also need their imports, because tools may analyze every file.
   const modules = [...paths].filter((path) => path.endsWith('.js')).map((path) => join(root, path));
   for (const file of graphOf(...modules).files) used.add(relative(root, file));
   for (const file of used) assert.ok(paths.has(file), `${file} is not packed`);
   for (const { types } of entries) assert.ok(paths.has(types.replace('./', '')), `${types} is not packed`);
-  // No module loads what browsers get.
+  // Browser assets are not imported by any module, so check them separately.
   const page = readdirSync(join(root, 'dist', 'console')).map((name) => `dist/console/${name}`);
   assert.ok(page.includes('dist/web/console/index.html'));
   for (const file of page) assert.ok(paths.has(file), `${file} is not packed`);
@@ -57,8 +57,8 @@ test('what is published is whole: every module that an entry point loads, and no
   assert.deepEqual(ofTests, []);
 });
 
-test('a clone that nothing was installed in is built before it is packed', () => {
-  // `prepare` installs nothing: npm has done that where it packs what somebody installs from git.
+test('a fresh clone is built before it is packed', () => {
+  // `prepare` installs nothing, because npm has already done so for an install from git.
   assert.equal(manifest.scripts['prepack'], manifest.scripts['build']);
 });
 
@@ -70,7 +70,7 @@ test('TypeScript that does not read `exports` finds the same types', () => {
   assert.deepEqual([['.', [manifest.types]], ...others], named);
 });
 
-test('the library below the state is the one that was tested, as its documentation does not name all that is used', () => {
+test('lmdb is pinned to the tested version, because the store uses undocumented parts of it', () => {
   assert.match(manifest.dependencies['lmdb'] ?? '', /^\d+\.\d+\.\d+$/);
 });
 
@@ -81,12 +81,12 @@ test('CommonJS programs can require every entry point', () => {
 });
 
 test('npm can start the command on every system', () => {
-  // On Windows it reads in the first line what to start.
+  // On Windows, npm reads the interpreter from the shebang line.
   for (const file of [...Object.values(manifest.bin), 'dist/kvraft-client/bin/kvraft.js'])
     assert.match(readFileSync(join(root, file), 'utf8'), /^#!\/usr\/bin\/env node\n/);
 });
 
-test('the package of the client is whole by itself, and has all of the client and of its stores', () => {
+test('the client package is self-contained, and includes the client and all adapters', () => {
   const folder = join(root, 'dist', 'kvraft-client');
   const client = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
   assert.equal(client.dependencies, undefined);

@@ -21,12 +21,12 @@ before(async () => {
   application = await installClient(folder, client);
 });
 
-test('the client alone brings no other package', () => {
+test('the client package installs no dependencies', () => {
   const names = readdirSync(join(application, 'node_modules')).filter((name) => !name.startsWith('.'));
   assert.deepEqual(names, ['kvraft-client']);
 });
 
-test('programs in TypeScript find the types of the package, and run', async () => {
+test("a TypeScript program compiles against the package's types and runs", async () => {
   cpSync(join(root, 'test', 'installed', 'consumer'), project, { recursive: true });
   await run(project, process.execPath, [join(root, 'node_modules', 'typescript', 'bin', 'tsc'), '-p', '.']);
   assert.equal(await run(project, process.execPath, ['dist/main.js']), 'hello from a program\n');

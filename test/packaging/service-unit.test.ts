@@ -11,14 +11,14 @@ const unit = readFileSync(file, 'utf8');
 
 const setting = (name: string): string | undefined => new RegExp(`^${name}=(.*)$`, 'm').exec(unit)?.[1];
 
-test('the unit of systemd starts a server again for as long as what ended it may mend itself', () => {
+test('the systemd unit restarts a server after any failure that may be transient', () => {
   assert.equal(setting('Restart'), 'always');
-  assert.equal(setting('StartLimitIntervalSec'), '0', 'else five quick failures are the end');
+  assert.equal(setting('StartLimitIntervalSec'), '0', 'otherwise systemd gives up after five quick failures');
   assert.equal(setting('RestartPreventExitStatus'), `${exitCodes.usage} ${exitCodes.damaged}`);
-  assert.equal(setting('Wants'), setting('After'), 'what is only waited for may never be started');
+  assert.equal(setting('Wants'), setting('After'), 'After without Wants does not start a dependency');
 });
 
-test('so does the unit of backups', () => {
+test('the backup unit restarts after any failure that may be transient', () => {
   const backups = readFileSync(join(file, '..', 'kvraft-backup.service'), 'utf8');
   for (const line of [
     'Restart=always',
@@ -30,7 +30,7 @@ test('so does the unit of backups', () => {
 
 const isInstalled = spawnSync('systemd-analyze', ['--version']).status === 0;
 
-test('systemd understands all of it', { skip: !isInstalled && 'systemd is not installed' }, () => {
+test('systemd accepts the unit file', { skip: !isInstalled && 'systemd is not installed' }, () => {
   const { stdout, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
   assert.doesNotMatch(stdout + stderr, /kvraft\.service:.*(Unknown|Failed|Invalid|ignoring)/i);
 });

@@ -1,4 +1,4 @@
-// What an application does with a cluster, on any runtime: says what went wrong, or `done`.
+// Exercises the client on any runtime. Prints `done`, or fails.
 import assert from 'node:assert/strict';
 import { connect, KvraftError } from 'kvraft-client';
 
@@ -15,7 +15,7 @@ await assert.rejects(db.cas('user:1', version + 1, 'x'), (error) => {
 });
 assert.equal(await db.get('none'), null);
 
-// Longer than what a socket takes at once.
+// Larger than a socket's send buffer.
 const long = new Uint8Array(900_000).map((_, at) => at % 251);
 await Promise.all(Array.from({ length: 20 }, (_, at) => db.put(`long:${at}`, long)));
 assert.deepEqual(new Uint8Array((await db.get('long:7')).value), long);

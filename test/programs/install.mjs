@@ -1,8 +1,8 @@
-// Gets the programs that the longer tests run beside kvraft, for all checkouts of this user:
+// Installs the external programs that the slow tests need, shared by all of this user's checkouts:
 //
-//     node test/programs/install.mjs [program…]      without a name: all of them
+//     node test/programs/install.mjs [program…]      default: all programs
 //
-// What is there already stays. Debian's packages that have to be installed need root.
+// Programs that are already installed are kept. Installing Debian packages requires root.
 import { execFileSync } from 'node:child_process';
 import {
   existsSync,
@@ -18,10 +18,10 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'kvraft', 'programs');
-/** All programs stand here by their names: `test/support/programs.ts` looks for them here first. */
+/** Has a link to each program. `test/support/programs.ts` looks here first. */
 const bin = join(cache, 'bin');
 
-/** Has an etcd that is still given fixes, and is not on every machine. */
+/** A Debian release with a maintained etcd, which the machine's own release may lack. */
 const SUITE = 'trixie';
 
 const packages = [
@@ -35,7 +35,7 @@ const packages = [
   { name: 'postgresql', get: aptInstall, programs: ['postgres', 'initdb', 'pg_ctl', 'psql'] },
 ];
 
-/** Unpacks packages of a newer Debian than this one. Nothing is installed, so no root is needed. */
+/** Unpacks packages from a newer Debian release. Nothing is installed, so root is not needed. */
 function unpack(names) {
   const folder = join(cache, 'debian');
   mkdirSync(cache, { recursive: true });
@@ -43,12 +43,12 @@ function unpack(names) {
   try {
     for (const part of ['lists', 'archives']) mkdirSync(join(work, part, 'partial'), { recursive: true });
     const sources = join(work, 'sources.list');
-    // From where this machine has its packages.
+    // Use the mirror that this machine is configured with.
     const archives = run('apt-get', ['indextargets', '--format', '$(REPO_URI)', 'ORIGIN: Debian']).split(
       '\n',
     );
     const archive = archives.find((address) => address.endsWith('/debian/'));
-    if (archive === undefined) throw new Error('apt-get knows no archive of Debian');
+    if (archive === undefined) throw new Error('apt-get has no Debian archive configured');
     const keys = '/usr/share/keyrings/debian-archive-keyring.gpg';
     writeFileSync(sources, `deb [signed-by=${keys}] ${archive} ${SUITE} main\n`);
     const settings = {
@@ -82,7 +82,7 @@ function aptInstall(names) {
   return systemFolders();
 }
 
-/** Debian keeps PostgreSQL's programs for servers apart, by version. */
+/** Debian installs PostgreSQL's server programs in a directory per version. */
 function systemFolders() {
   const versions = '/usr/lib/postgresql';
   const newest = existsSync(versions) ? readdirSync(versions).sort((a, b) => Number(b) - Number(a)) : [];
@@ -100,7 +100,7 @@ function run(command, args, cwd) {
   });
 }
 
-/** Gives the program its place by its name; false if none of the folders has it. */
+/** Links a program into `bin`. Returns false if none of the directories has it. */
 function link(program, folders) {
   const place = join(bin, program);
   if (existsSync(place)) return true;
@@ -116,7 +116,7 @@ const wanted = process.argv.slice(2);
 const known = packages.flatMap(({ programs }) => programs);
 const unknown = wanted.find((program) => !known.includes(program));
 if (unknown !== undefined) {
-  console.error(`${unknown} is none of ${known.join(', ')}`);
+  console.error(`unknown program ${unknown}; expected one of ${known.join(', ')}`);
   process.exit(2);
 }
 let hasFailed = false;
@@ -130,16 +130,16 @@ for (const get of [unpack, fromConda, aptInstall]) {
   try {
     const folders = get(names);
     for (const program of missing.flatMap(({ programs }) => programs))
-      if (!link(program, folders)) throw new Error(`${program} was not among what was installed`);
+      if (!link(program, folders)) throw new Error(`the installed packages do not contain ${program}`);
     console.log(`installed ${names.join(', ')}`);
   } catch (error) {
-    console.error(`could not get ${names.join(', ')}: ${error.message}`);
+    console.error(`could not install ${names.join(', ')}: ${error.message}`);
     hasFailed = true;
   }
 }
 process.exit(hasFailed ? 1 : 0);
 
-/** Only what is to be installed on the whole machine may be there already. */
+/** Only programs that apt installs may be taken from the system directories. */
 function systemFoldersFor(get) {
   return get === aptInstall ? systemFolders() : [];
 }

@@ -23,7 +23,7 @@ const authority = await Authority.create(folder);
 const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
 const ca = readFileSync(files.ca);
 
-/** Versions of Node.js differ in how threads listen at one port. */
+/** Node.js versions differ in how threads share a listening port. */
 const counts = [
   { clientThreads: 1, name: process.version, node: process.execPath, skip: false },
   { clientThreads: 3, name: process.version, node: process.execPath, skip: false },
@@ -32,7 +32,7 @@ const counts = [
     .map(({ name, file }) => ({ clientThreads: 2, name, node: file, skip: skipWithout(file) })),
 ];
 
-/** One server with a thread for clients. */
+/** Starts one server with one client thread. */
 async function startWithThread(): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.create(1, { clientThreads: 1 });
   cluster.startAll();
@@ -42,7 +42,7 @@ async function startWithThread(): Promise<ProcessCluster> {
 
 for (const { clientThreads, name, node, skip } of counts) {
   test(
-    `all protocols by TLS, through ${clientThreads} threads for clients of ${name}`,
+    `all protocols work over TLS with ${clientThreads} client threads on ${name}`,
     { skip },
     async () => {
       const [RpcPort = 0, MemcachedPort = 0, HttpPort = 0, EtcdPort = 0] = await freePorts(4);
@@ -100,7 +100,7 @@ for (const { clientThreads, name, node, skip } of counts) {
   );
 }
 
-test('a server that stops under load answers what it was asked, and nobody is reset', async () => {
+test('a server that shuts down under load answers its pending requests and resets no connection', async () => {
   await using cluster = await startWithThread();
   const clients = await Promise.all(
     Array.from({ length: 100 }, () => RawSocket.connect(cluster.address(0).ClientPort)),
@@ -116,26 +116,26 @@ test('a server that stops under load answers what it was asked, and nobody is re
     client.socket.on('end', () => client.socket.end());
     write(client);
   }
-  await until('there is a load', async () => sent > 2_000);
+  await until('the load is running', async () => sent > 2_000);
   const exit = cluster.kill('SIGTERM', 0);
   await Promise.all(clients.map(({ closed }) => closed));
   assert.deepEqual(await exit, [0]);
-  // Whoever still wrote when the server had closed its port was told so by the system.
+  // Clients that kept writing after the server closed its port got an error from the OS, not a reply.
   for (const client of clients) assert.match(client.text, /^(OK \d+\r\n)+$/);
   const acknowledged = clients.reduce((sum, client) => sum + client.text.split('\r\n').length - 1, 0);
   cluster.startAll();
   await cluster.leader();
   const keys = (await cluster.status(0))?.keys ?? 0;
-  assert.ok(keys >= acknowledged, `${acknowledged} were acknowledged, ${keys} are there`);
+  assert.ok(keys >= acknowledged, `${acknowledged} writes were acknowledged, but ${keys} keys exist`);
 });
 
-test('clients who do not read keep nobody else waiting, and get everything when they do', async () => {
+test('clients that do not read delay no other client, and get all replies when they resume', async () => {
   await using cluster = await startWithThread();
   const { ClientPort } = cluster.address(0);
   using writer = await RawSocket.connect(ClientPort);
   const value = 'v'.repeat(1_000_000);
   await writer.send(`set long 0 ${value.length}\r\n${value}\r\n`);
-  await until('it is stored', async () => writer.text.startsWith('OK'));
+  await until('the value is stored', async () => writer.text.startsWith('OK'));
   const reply = `VALUE ${value.length}\r\n${value}\r\n`;
   const answers = 20;
   const slow = Array.from({ length: 10 }, () => connectSocket({ port: ClientPort, host: '127.0.0.1' }));
@@ -143,19 +143,19 @@ test('clients who do not read keep nobody else waiting, and get everything when 
   for (let i = 0; i < 10; i++) {
     const before = writer.text.length;
     await writer.send('get short\r\n');
-    await until('others are served', async () => writer.text.length > before);
+    await until('another client is served', async () => writer.text.length > before);
   }
   const rss = (await cluster.status(0))?.rssBytes ?? 0;
-  assert.ok(rss < slow.length * answers * value.length, `${rss} bytes are held for them`);
+  assert.ok(rss < slow.length * answers * value.length, `the server uses ${rss} bytes`);
   for (const socket of slow) {
     let bytes = 0;
     socket.on('data', (chunk) => (bytes += chunk.length)).resume();
-    await until('the answers are there', async () => bytes === answers * reply.length);
+    await until('all replies have arrived', async () => bytes === answers * reply.length);
     socket.destroy();
   }
 });
 
-test('values by HTTP are stored in whole while a thread has more than the serving thread takes', async () => {
+test('HTTP values are stored intact while the main thread applies backpressure to a client thread', async () => {
   const [HttpPort = 0] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1, { clientThreads: 1 }, () => ({ HttpPort }));
   cluster.startAll();
@@ -172,7 +172,7 @@ test('values by HTTP are stored in whole while a thread has more than the servin
   await Promise.all(writers);
 });
 
-test('an embedded server has them, too', async () => {
+test('an embedded server supports client threads', async () => {
   const [clientPort = 0, logPort = 0, httpPort = 0] = await freePorts(3);
   const config = { servers: [{ id: 0, clientPort, logPort, httpPort }], clientThreads: 1 };
   await using _ = await createServer({ id: 0, config, dataDir: join(folder, 'embedded') });

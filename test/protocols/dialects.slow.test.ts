@@ -6,7 +6,7 @@ import { TextClient } from '../support/text-client.ts';
 
 describe('a cluster whose servers speak several dialects', () => {
   let cluster: ProcessCluster;
-  /** By server: where it speaks `redirect`; the last one does not. */
+  /** The `redirect` dialect's port, by server. The last server has none. */
   let redirectPorts: number[];
   let leader: number;
 
@@ -29,7 +29,7 @@ describe('a cluster whose servers speak several dialects', () => {
     return line;
   }
 
-  /** Servers 0 and 1 speak all that is tested: one of them is made to lead. */
+  /** Kills leaders until the given server is the leader. */
   async function leadBy(id: number): Promise<void> {
     while (leader !== id) {
       await cluster.kill('SIGKILL', leader);
@@ -38,13 +38,13 @@ describe('a cluster whose servers speak several dialects', () => {
       cluster.start(before);
       await cluster.up();
     }
-    await until('everybody knows the leader', async () => {
+    await until('all servers know the leader', async () => {
       const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
       return rows.every((row) => row?.leaderId === id);
     });
   }
 
-  test('servers that do not lead name the one that does, in the dialect of the port', async () => {
+  test('followers redirect to the leader in the dialect of the port', async () => {
     await leadBy(0);
     for (const request of [
       'get k\r\n',
@@ -56,12 +56,12 @@ describe('a cluster whose servers speak several dialects', () => {
       assert.equal(await ask(clientPort(1), request), 'REDIRECT 0');
       assert.equal(await ask(redirectPorts[1] ?? 0, request), `ERR_REDIRECT 127.0.0.1 ${redirectPorts[0]}`);
     }
-    assert.equal(await ask(clientPort(2), 'get k\r\n'), 'ERR_NOT_FOUND', 'its own dialect forwards');
+    assert.equal(await ask(clientPort(2), 'get k\r\n'), 'ERR_NOT_FOUND', 'the kvraft dialect forwards');
     assert.equal(await ask(clientPort(0), 'get k\r\n'), 'ERR_NOT_FOUND');
     assert.equal(await ask(redirectPorts[0] ?? 0, 'get k\r\n'), 'ERR_NOT_FOUND');
   });
 
-  test('set creates only where the dialect says so, whoever else wrote the key', async () => {
+  test('set is create-only in the raft-golang dialect, regardless of which dialect wrote the key', async () => {
     await leadBy(0);
     assert.match(await ask(clientPort(0), 'set only 0 1\r\na\r\n'), /^OK /);
     assert.equal(await ask(clientPort(0), 'set only 0 1\r\nb\r\n'), 'ERR_VERSION');
@@ -73,26 +73,26 @@ describe('a cluster whose servers speak several dialects', () => {
     assert.equal(await ask(clientPort(0), 'set only 0 1\r\nf\r\n'), 'ERR_VERSION');
   });
 
-  test('noreply asked of a server that redirects is forwarded', async () => {
+  test('a redirecting server forwards noreply requests', async () => {
     await leadBy(0);
     const follower = await TextClient.connect(redirectPorts[1] ?? 0);
     follower.write('set quiet 0 1 noreply\r\nq\r\n');
     assert.match((await follower.send('get quiet\r\n')).line, /^ERR_REDIRECT/);
     follower.close();
-    await until('it is done', async () => (await ask(clientPort(0), 'get quiet\r\n')) === 'VALUE 1');
+    await until('the write is applied', async () => (await ask(clientPort(0), 'get quiet\r\n')) === 'VALUE 1');
   });
 
-  test('a leader without the dialect is named by its ClientPort', async () => {
+  test('a redirect names the ClientPort of a leader that does not have the dialect', async () => {
     await leadBy(2);
     assert.equal(await ask(redirectPorts[1] ?? 0, 'get k\r\n'), `ERR_REDIRECT 127.0.0.1 ${clientPort(2)}`);
     assert.equal(await ask(clientPort(0), 'get k\r\n'), 'REDIRECT 2');
   });
 
-  test('with the leader gone and no other to come, requests wait', async () => {
+  test('requests wait while no leader can be elected', async () => {
     await leadBy(0);
     const client = await TextClient.connect(clientPort(1));
     await cluster.kill('SIGKILL', 0, 2);
-    await until('nobody is known to lead', async () => (await cluster.status(1))?.leaderId === null);
+    await until('the server knows no leader', async () => (await cluster.status(1))?.leaderId === null);
     let answered = false;
     const pending = client.send('get only\r\n').finally(() => {
       answered = true;

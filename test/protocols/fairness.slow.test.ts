@@ -13,21 +13,21 @@ const MIB = 1024 * 1024;
 const LOAD_MS = full ? 60_000 : 8_000;
 const LONG_KEYS = 20;
 
-/** What somebody may have to wait who asks for little, whatever others do. Other tests take their part of the machine, but for the full ones. */
+/** Latency limits for small requests under any other load. They are looser when other tests share the machine. */
 const MEDIAN_MS_MAX = full ? 100 : 500;
 const WORST_MS_MAX = full ? 500 : 4_000;
 
 type Waits = Awaited<ReturnType<Bystander['end']>>;
 
 function assertServed(t: TestContext, who: string, { count, medianMs, maxMs }: Waits): void {
-  t.diagnostic(`${who}: ${count} answers, half of them within ${medianMs} ms, the slowest after ${maxMs} ms`);
+  t.diagnostic(`${who}: ${count} replies, median ${medianMs} ms, maximum ${maxMs} ms`);
   assert.ok(medianMs < MEDIAN_MS_MAX, `${who}: the median is ${medianMs} ms`);
   assert.ok(maxMs < WORST_MS_MAX, `${who}: the slowest took ${maxMs} ms`);
 }
 
 const read = async (client: TextClient): Promise<void> => assert.equal(await client.get('short'), 'v');
 
-test('600 clients that ask for long values and hardly read them hold up nobody else', async (t) => {
+test('600 clients that request large values and read slowly do not delay other clients', async (t) => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   const leader = await cluster.leader();
@@ -56,16 +56,16 @@ test('600 clients that ask for long values and hardly read them hold up nobody e
     const [atLeader, atFollower] = await Promise.all(bystanders.map((each) => each.end()));
     const after = await cluster.status(leader);
     t.diagnostic(`the leader holds ${Math.round((after?.rssBytes ?? 0) / MIB)} MiB`);
-    assert.deepEqual([after?.term, after?.role], [before.term, 'leader'], 'the leader stays');
+    assert.deepEqual([after?.term, after?.role], [before.term, 'leader'], 'the leader is unchanged');
     assertServed(t, 'at the leader', atLeader as Waits);
     assertServed(t, 'at a follower', atFollower as Waits);
-    assertServed(t, 'who came later', await newcomer.end());
+    assertServed(t, 'a client that connected later', await newcomer.end());
   } finally {
     load.kill('SIGKILL');
   }
 });
 
-test('short writes do not queue behind long ones', async (t) => {
+test('small writes do not queue behind large ones', async (t) => {
   await using cluster = await ProcessCluster.create(3, { valueBytesMax: 16 * MIB });
   cluster.startAll();
   const leader = await cluster.leader();
@@ -87,8 +87,8 @@ test('short writes do not queue behind long ones', async (t) => {
   });
   const long = (await Promise.all(writers)).flat();
   const short = await bystander.end();
-  // How long a disk takes for eight megabytes, nine times over, is up to the machine.
+  // Compare with the large writes, because their duration depends on the machine's disk.
   const meanMs = long.reduce((sum, ms) => sum + ms, 0) / long.length;
-  t.diagnostic(`${long.length} long writes, ${Math.round(meanMs)} ms each; ${JSON.stringify(short)}`);
-  assert.ok(short.medianMs < meanMs / 16, `a short write took ${short.medianMs} ms`);
+  t.diagnostic(`${long.length} large writes, ${Math.round(meanMs)} ms each; ${JSON.stringify(short)}`);
+  assert.ok(short.medianMs < meanMs / 16, `a small write took ${short.medianMs} ms`);
 });

@@ -33,12 +33,12 @@ const logged: object[] = [];
 let server: RunningServer;
 
 let isArmed = false;
-/** The first call that is not in here throws. */
+/** Methods that do not throw. The first call to any other method does. */
 let spared = new Set<string>();
 let thrownIn: string | null = null;
 let thrown = 0;
 
-/** These do not handle requests: they accept connections and account for them. */
+/** These classes and methods handle no requests: they accept connections and account for them. */
 const unhandled = /^(HttpListener|HttpConnection|GrpcCounts|RpcService)\.|\.(pressureChanged|shed)$/;
 
 async function plantEverywhere(): Promise<void> {

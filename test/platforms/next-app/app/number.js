@@ -1,6 +1,6 @@
 import { cacheLife, cacheTag } from 'next/cache';
 
-/** Another number each time that it is asked for, which is to be seldom. */
+/** Renders a new number on every cache miss. */
 export async function Numbered({ tag }) {
   'use cache';
   cacheLife('days');

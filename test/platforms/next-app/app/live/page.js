@@ -2,7 +2,7 @@ import { connection } from 'next/server';
 import { Suspense } from 'react';
 import { Numbered } from '../number.js';
 
-/** Made for each request, with a part that is kept. */
+/** Rendered for each request, with a cached part. */
 async function Live() {
   await connection();
   return <Numbered tag="live" />;

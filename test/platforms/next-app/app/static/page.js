@@ -1,6 +1,6 @@
 import { Numbered } from '../number.js';
 
-/** Made as a whole, and kept so. */
+/** Rendered and cached as a whole page. */
 export default function Page() {
   return <Numbered tag="static" />;
 }

@@ -1,5 +1,5 @@
-/** A stretch of time, in milliseconds since 1970. */
-export interface Stretch {
+/** A time span, in milliseconds since the Unix epoch. */
+export interface TimeSpan {
   readonly fromMs: number;
   readonly toMs: number;
 }
@@ -7,17 +7,17 @@ export interface Stretch {
 export const epochMs = (): number => performance.timeOrigin + performance.now();
 
 /**
- * The highest `maxMs` of the intervals in which nothing stood still, nor in the one before: what had to wait is still being
- * answered then. `startMs` is when the first one began.
+ * The highest `maxMs` of the intervals without a stall. The interval after a stall is also excluded, because
+ * it still drains the backlog. `startMs` is the start of the first interval.
  */
 export function calmMaxMs(
   intervals: readonly { readonly atMs: number; readonly maxMs: number }[],
   startMs: number,
   widthMs: number,
-  still: readonly Stretch[],
+  stalls: readonly TimeSpan[],
 ): number {
   const isCalm = (fromMs: number): boolean =>
-    still.every((stretch) => stretch.toMs < fromMs - widthMs || stretch.fromMs > fromMs + widthMs);
+    stalls.every((span) => span.toMs < fromMs - widthMs || span.fromMs > fromMs + widthMs);
   return intervals.reduce(
     (max, interval) => (isCalm(startMs + interval.atMs) ? Math.max(max, interval.maxMs) : max),
     0,

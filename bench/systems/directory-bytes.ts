@@ -3,8 +3,8 @@ import { join } from 'node:path';
 
 const BLOCK_BYTES = 512;
 
-/** Bytes that a folder's files occupy on the disk. Files that go away meanwhile do not count. */
-export function folderBytes(folder: string): number {
+/** The disk usage of a directory in bytes. Files that are deleted during the scan are ignored. */
+export function directoryBytes(folder: string): number {
   let bytes = 0;
   for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {
     if (!entry.isFile()) continue;
