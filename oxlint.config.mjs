@@ -146,7 +146,8 @@ function imports(path) {
   const allowed = (uses[folder] ?? folders).filter((name) => !name.startsWith('('));
   const types = (uses[folder] ?? []).filter((name) => name.startsWith('(')).map((name) => name.slice(1, -1));
   const self = folder.replace('/*/wire', '');
-  const isWithin = (name, places) => places.some((place) => name === place || name.startsWith(`${place}/`));
+  const isWithin = (name, parents) =>
+    parents.some((parent) => name === parent || name.startsWith(`${parent}/`));
   const refused = folders.filter((name) => !isWithin(name, [self, ...allowed, ...types]));
   const group = [
     ...refused.map((name) => `**/${name}/**`),

@@ -33,7 +33,8 @@ export async function compareBuilds(
   { folder, effort, say, withUsers }: BuildsOptions,
 ): Promise<string> {
   const loads = rows.filter((row) => isLoad(row) && row.systems.includes('kvraft'));
-  if (loads.length === 0) throw new Error('builds can only be compared on load rows, such as write-50 and read-50x16');
+  if (loads.length === 0)
+    throw new Error('builds can only be compared on load rows, such as write-50 and read-50x16');
   const other = resolve(checkout);
   if (!existsSync(join(other, 'dist', 'bundle', 'main.js'))) {
     throw new Error(`${other} holds no build of kvraft: run "npm run build" there`);

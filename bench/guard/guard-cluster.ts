@@ -204,7 +204,12 @@ export class GuardCluster {
     const service = this.#servers.find((server) => server !== this.#leader)?.service;
     if (service == null) throw new Error('no follower is running');
     let notifiedMs: number | null = null;
-    service.watch.onNextChange(service.self, rangeOf('watched'), 0, () => (notifiedMs = this.#scheduler.nowMs));
+    service.watch.onNextChange(
+      service.self,
+      rangeOf('watched'),
+      0,
+      () => (notifiedMs = this.#scheduler.nowMs),
+    );
     this.seed(['watched'], Buffer.of(1));
     const doneMs = this.#scheduler.nowMs;
     this.#scheduler.runUntil(() => notifiedMs !== null, doneMs + ELECTION_MS_MAX);

@@ -19,7 +19,9 @@ export class LoadGenerator {
     const aborter = new AbortController();
     const { signal } = aborter;
     const answered = once(this.#child, 'message', { signal }) as Promise<[LoadAnswer]>;
-    const ended = once(this.#child, 'exit', { signal }).then((): [LoadAnswer] => [{ error: 'the process exited' }]);
+    const ended = once(this.#child, 'exit', { signal }).then((): [LoadAnswer] => [
+      { error: 'the process exited' },
+    ]);
     this.#child.send(job);
     const [answer] = await Promise.race([answered, ended]);
     aborter.abort();

@@ -103,7 +103,9 @@ function line(series: Series, x: Scale, y: Scale): string {
   const dots =
     positions.length > 40
       ? []
-      : positions.map((position) => `<circle cx="${position.x}" cy="${position.y}" r="2.5" fill="${color}"/>`);
+      : positions.map(
+          (position) => `<circle cx="${position.x}" cy="${position.y}" r="2.5" fill="${color}"/>`,
+        );
   return `<path class="line" d="${path}" ${strokeOf(series)}/>${dots.join('')}`;
 }
 

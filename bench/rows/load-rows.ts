@@ -41,7 +41,8 @@ export async function measureLoad(system: System, shape: LoadShape, effort: Effo
     warmUpMs: effort.warmUpMs,
     measureMs: effort.measureMs,
   });
-  if (result.missing > 0) throw new Error(`${system.name} is missing ${result.missing} keys that were written`);
+  if (result.missing > 0)
+    throw new Error(`${system.name} is missing ${result.missing} keys that were written`);
   return {
     values: { ...loadValues(result, leader), ...(hasFixedThreads(system) && threadValues(result, leader)) },
   };

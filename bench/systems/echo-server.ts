@@ -10,7 +10,10 @@ const ignoreEvents = {
   failed: () => undefined,
   say: () => undefined,
 };
-const requestBytes = textWire({ work: 'write', valueBytes: standard.valueBytes }, ignoreEvents).requestBytesMax;
+const requestBytes = textWire(
+  { work: 'write', valueBytes: standard.valueBytes },
+  ignoreEvents,
+).requestBytesMax;
 const reply = 'OK 123456\r\n';
 
 createServer({ noDelay: true }, (socket) => {

@@ -118,8 +118,7 @@ async function roll(t: TestContext, builds: readonly string[]): Promise<void> {
   await cluster.converged();
 }
 
-test('a cluster secret can be added, required and rotated under write load', (t) =>
-  roll(t, []));
+test('a cluster secret can be added, required and rotated under write load', (t) => roll(t, []));
 
 test(
   'a cluster secret can be added during an upgrade from a released version',

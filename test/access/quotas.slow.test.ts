@@ -4,7 +4,7 @@ import { connect, type Client, type QuotaInfo } from '#dist/client/index.js';
 import { kvraftIn } from '../support/command.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
-const placesOf = ({ servers }: ProcessCluster): string[] =>
+const addressesOf = ({ servers }: ProcessCluster): string[] =>
   servers.map(({ Hostname, ClientPort }) => `${Hostname}:${ClientPort}`);
 
 const counted = (client: Client): Promise<QuotaInfo[]> =>
@@ -17,7 +17,7 @@ test('a quota counts existing keys, is enforced on every server, and survives re
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await cluster.leader();
-  const servers = placesOf(cluster);
+  const servers = addressesOf(cluster);
   const run = async (...words: readonly string[]): Promise<string> => {
     const { code, stdout, stderr } = await kvraftIn({ env: { KVRAFT_SERVERS: servers.join() } }, ...words);
     assert.equal(code, 0, `${words.join(' ')}: ${stderr}`);

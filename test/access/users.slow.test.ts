@@ -18,7 +18,7 @@ const ada = { user: 'ada', password: 'a secret: with ünïque letters' };
 const bob = { user: 'bob', password: 'word' };
 const CALL_MS_MAX = 1_000;
 
-const placesOf = ({ servers }: ProcessCluster): string[] =>
+const addressesOf = ({ servers }: ProcessCluster): string[] =>
   servers.map(({ Hostname, ClientPort }) => `${Hostname}:${ClientPort}`);
 
 async function started(size: number): Promise<ProcessCluster> {
@@ -48,7 +48,7 @@ async function failureOf(call: Promise<unknown>): Promise<KvraftError> {
 test('CLI commands create users, enable authentication and enforce permissions', async () => {
   await using cluster = await started(1);
   const { folder } = cluster;
-  const common = { KVRAFT_SERVERS: placesOf(cluster).join(), HOME: folder, USERPROFILE: folder };
+  const common = { KVRAFT_SERVERS: addressesOf(cluster).join(), HOME: folder, USERPROFILE: folder };
   const run = (env: Surroundings['env'], words: string, input?: string): Promise<CommandResult> =>
     kvraftIn({ env: { ...common, ...env }, ...(input !== undefined && { input }) }, ...words.split(' '));
   const asAda = { KVRAFT_USER: ada.user, KVRAFT_PASSWORD: ada.password };
@@ -93,7 +93,7 @@ test('CLI commands create users, enable authentication and enforce permissions',
 
   // The credentials file in the home directory must not be readable by other users.
   const file = join(folder, '.kvraft_credentials');
-  writeFileSync(file, `# who I am\n${placesOf(cluster)[0]} ada ${ada.password}\n`, { mode: 0o644 });
+  writeFileSync(file, `# who I am\n${addressesOf(cluster)[0]} ada ${ada.password}\n`, { mode: 0o644 });
   chmodSync(file, 0o644);
   if (process.platform !== 'win32')
     await refused({}, 'get app/1', /is accessible to other users: run chmod 600/);
@@ -115,7 +115,7 @@ test('CLI commands create users, enable authentication and enforce permissions',
 
 test('auth watch reports anonymous clients before authentication is enabled', async () => {
   await using cluster = await started(3);
-  const servers = placesOf(cluster);
+  const servers = addressesOf(cluster);
   await using admin = await connect({ servers });
   await makeUsers(admin);
   using watch = commandIn(
@@ -143,7 +143,7 @@ test('auth watch reports anonymous clients before authentication is enabled', as
 
 test('revoking a permission affects open watches and writes in flight', async () => {
   await using cluster = await started(1);
-  const servers = placesOf(cluster);
+  const servers = addressesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
   await admin.access.enable();
   await using db = await connect({ servers, ...bob });
@@ -195,7 +195,7 @@ test('revoking a permission affects open watches and writes in flight', async ()
 
 test("watches and live maps fail or reload when their user's read scope changes", async () => {
   await using cluster = await started(3);
-  const servers = placesOf(cluster);
+  const servers = addressesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
   await admin.access.enable();
   const mayRead = (...read: string[]): Promise<unknown> => admin.access.setRole('app', { read });
@@ -228,7 +228,7 @@ test("watches and live maps fail or reload when their user's read scope changes"
 
 test('a watch or backup without read permission is denied immediately', async () => {
   await using cluster = await started(3);
-  const servers = placesOf(cluster);
+  const servers = addressesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
   await admin.access.enable();
   const env = { KVRAFT_SERVERS: servers.join(), KVRAFT_USER: bob.user, KVRAFT_PASSWORD: bob.password };
@@ -254,7 +254,7 @@ async function usersOf(servers: readonly string[]): Promise<Partial<ConnectOptio
 
 test('an expired or removed token is rejected, even on an open connection', async () => {
   await using cluster = await started(1);
-  const servers = placesOf(cluster);
+  const servers = addressesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
   await admin.access.enable();
   const removed = await admin.access.createToken(bob.user);
@@ -276,7 +276,7 @@ test('an expired or removed token is rejected, even on an open connection', asyn
 
 test('clients with credentials are unaffected by enabling authentication, and can pick up a new password', async () => {
   await using cluster = await started(3);
-  const servers = placesOf(cluster);
+  const servers = addressesOf(cluster);
   const admin = await connect({ servers, ...(await usersOf(servers)) });
   let { password } = bob;
   const clients = await Promise.all(
@@ -321,7 +321,7 @@ test('clients with credentials are unaffected by enabling authentication, and ca
 
 test('--admin-token recovers access when all administrator passwords are lost', async () => {
   await using cluster = await started(3);
-  const servers = placesOf(cluster);
+  const servers = addressesOf(cluster);
   await using first = await connect({ servers });
   await first.access.setUser('lost', { password: 'forgotten', roles: ['admin'] });
   await using lost = await connect({ servers, user: 'lost', password: 'forgotten' });

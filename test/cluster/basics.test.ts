@@ -43,23 +43,20 @@ describe('every server of a running cluster', () => {
     client.close();
   });
 
-  onEachServer(
-    'answers pipelined requests in order, and reads see earlier writes',
-    async (id) => {
-      const client = await cluster.client(id);
-      const requests: string[] = [];
-      for (let i = 0; i < 50; i++)
-        requests.push(`set pipe 0 2\r\n${String(i).padStart(2, '0')}\r\n`, 'get pipe\r\n');
-      const replies = [client.send(requests.join(''))];
-      for (let i = 1; i < requests.length; i++) replies.push(client.send(''));
-      const all = await Promise.all(replies);
-      for (let i = 0; i < 50; i++) {
-        assert.match(all[2 * i]?.line ?? '', /^OK \d+$/);
-        assert.equal(all[2 * i + 1]?.value?.toString(), String(i).padStart(2, '0'));
-      }
-      client.close();
-    },
-  );
+  onEachServer('answers pipelined requests in order, and reads see earlier writes', async (id) => {
+    const client = await cluster.client(id);
+    const requests: string[] = [];
+    for (let i = 0; i < 50; i++)
+      requests.push(`set pipe 0 2\r\n${String(i).padStart(2, '0')}\r\n`, 'get pipe\r\n');
+    const replies = [client.send(requests.join(''))];
+    for (let i = 1; i < requests.length; i++) replies.push(client.send(''));
+    const all = await Promise.all(replies);
+    for (let i = 0; i < 50; i++) {
+      assert.match(all[2 * i]?.line ?? '', /^OK \d+$/);
+      assert.equal(all[2 * i + 1]?.value?.toString(), String(i).padStart(2, '0'));
+    }
+    client.close();
+  });
 
   onEachServer('keeps the connection usable after an error', async (id) => {
     const client = await cluster.client(id);

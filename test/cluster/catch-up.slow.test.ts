@@ -23,7 +23,10 @@ test('a follower that was down during log compaction catches up from a snapshot 
       cluster.logs.get(follower)?.includes('installed a snapshot'),
     );
     const goal = (await cluster.status(leader))?.commitIndex ?? 0;
-    await until('the follower has caught up', async () => ((await cluster.status(follower))?.lastApplied ?? 0) >= goal);
+    await until(
+      'the follower has caught up',
+      async () => ((await cluster.status(follower))?.lastApplied ?? 0) >= goal,
+    );
   }
   await workload.stop();
   await workload.verify(follower);

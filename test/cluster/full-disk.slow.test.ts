@@ -62,7 +62,10 @@ async function writeUntilRefused(cluster: ProcessCluster, server: number): Promi
       assert.ok(cluster.ids.length > 1, 'every change is refused');
       continue;
     }
-    assert.ok(performance.now() - began < settings.requestTimeoutMs / 2, 'a write that was definitely not applied is refused immediately');
+    assert.ok(
+      performance.now() - began < settings.requestTimeoutMs / 2,
+      'a write that was definitely not applied is refused immediately',
+    );
     client.close();
     return i;
   }
@@ -123,7 +126,9 @@ test(
     await assertAllThere(cluster, 0, written);
     disk.free();
     await takesWrites(cluster, 0);
-    await until('the recovery is logged', async () => cluster.logs.get(0)?.includes('accepting writes again'));
+    await until('the recovery is logged', async () =>
+      cluster.logs.get(0)?.includes('accepting writes again'),
+    );
     await assertAllThere(cluster, 0, written);
     assert.equal((await cluster.status(0))?.keys, written + 1, 'refused writes were not applied');
 
@@ -166,60 +171,52 @@ test(
   },
 );
 
-test(
-  'a leader whose disk is full steps down, and catches up once space is freed',
-  { skip },
-  async () => {
-    await using cluster = await ProcessCluster.create(3, settings);
-    using disk = mountFor(cluster, 0);
-    cluster.startAll();
-    await cluster.leader();
-    const client = await cluster.client(1);
-    await fill(cluster, 0, disk);
-    let written = 0;
-    const write = async (count: number): Promise<void> => {
-      for (const end = written + count; written < end;) {
-        // Writes are refused only while the server with the full disk is the leader.
-        if ((await client.set(`key-${written}`, value)).startsWith('OK ')) written++;
-      }
-    };
-    await write(100);
-    await until('the server with the full disk is not the leader', async () => (await cluster.leader()) !== 0);
-    await write(100);
-    await until('the full disk is logged', async () => saysFull(cluster));
-    disk.free();
-    await takesWrites(cluster, 0);
-    await assertAllThere(cluster, 0, written);
-    assert.equal(cluster.running.length, 3, 'no server exited');
-    client.close();
-    await cluster.converged();
-  },
-);
+test('a leader whose disk is full steps down, and catches up once space is freed', { skip }, async () => {
+  await using cluster = await ProcessCluster.create(3, settings);
+  using disk = mountFor(cluster, 0);
+  cluster.startAll();
+  await cluster.leader();
+  const client = await cluster.client(1);
+  await fill(cluster, 0, disk);
+  let written = 0;
+  const write = async (count: number): Promise<void> => {
+    for (const end = written + count; written < end;) {
+      // Writes are refused only while the server with the full disk is the leader.
+      if ((await client.set(`key-${written}`, value)).startsWith('OK ')) written++;
+    }
+  };
+  await write(100);
+  await until('the server with the full disk is not the leader', async () => (await cluster.leader()) !== 0);
+  await write(100);
+  await until('the full disk is logged', async () => saysFull(cluster));
+  disk.free();
+  await takesWrites(cluster, 0);
+  await assertAllThere(cluster, 0, written);
+  assert.equal(cluster.running.length, 3, 'no server exited');
+  client.close();
+  await cluster.converged();
+});
 
-test(
-  'a snapshot that does not fit on the disk is logged and retried',
-  { skip: skipLong },
-  async () => {
-    await using cluster = await ProcessCluster.create(3, settings);
-    using disk = mountFor(cluster, 2);
-    disk.remount('size=80m');
-    cluster.startAll();
-    await cluster.up();
-    await cluster.kill('SIGKILL', 2);
-    const client = await cluster.client(await cluster.leader());
-    const keys = Array.from({ length: 400 }, (_, i) => `key-${i}`);
-    for (const reply of await Promise.all(keys.map((key) => client.set(key, value))))
-      assert.match(reply, /^OK /);
-    client.close();
-    cluster.start(2);
-    await until('the aborted snapshot is logged', async () =>
-      /the disk is full.*aborted an incoming snapshot/.test(cluster.logs.get(2) ?? ''),
-    );
-    disk.remount(`size=${2 * DISK_MIB}m`);
-    await until('the snapshot is installed', async () => cluster.logs.get(2)?.includes('installed a snapshot'));
-    assert.equal((await cluster.converged()).keys, keys.length);
-  },
-);
+test('a snapshot that does not fit on the disk is logged and retried', { skip: skipLong }, async () => {
+  await using cluster = await ProcessCluster.create(3, settings);
+  using disk = mountFor(cluster, 2);
+  disk.remount('size=80m');
+  cluster.startAll();
+  await cluster.up();
+  await cluster.kill('SIGKILL', 2);
+  const client = await cluster.client(await cluster.leader());
+  const keys = Array.from({ length: 400 }, (_, i) => `key-${i}`);
+  for (const reply of await Promise.all(keys.map((key) => client.set(key, value))))
+    assert.match(reply, /^OK /);
+  client.close();
+  cluster.start(2);
+  await until('the aborted snapshot is logged', async () =>
+    /the disk is full.*aborted an incoming snapshot/.test(cluster.logs.get(2) ?? ''),
+  );
+  disk.remount(`size=${2 * DISK_MIB}m`);
+  await until('the snapshot is installed', async () => cluster.logs.get(2)?.includes('installed a snapshot'));
+  assert.equal((await cluster.converged()).keys, keys.length);
+});
 
 test('a read-only data directory is reported as not writable', { skip }, async () => {
   await using cluster = await ProcessCluster.create(1);
@@ -230,15 +227,19 @@ test('a read-only data directory is reported as not writable', { skip }, async (
   assert.match(cluster.logs.get(0) ?? '', /the data directory is not writable: EROFS: read-only file system/);
 });
 
-test('servers keep running when their log output cannot be written', { skip: !existsSync('/dev/full') }, async () => {
-  await using cluster = await ProcessCluster.create(3, settings);
-  cluster.stderr = openSync('/dev/full', 'w');
-  cluster.startAll();
-  closeSync(cluster.stderr);
-  // A failover makes the other servers log more.
-  await cluster.kill('SIGKILL', await cluster.leader());
-  const [one = 0, other = 0] = cluster.running;
-  await cluster.leader();
-  await takesWrites(cluster, one);
-  assert.deepEqual(await cluster.kill('SIGTERM', one, other), [0, 0]);
-});
+test(
+  'servers keep running when their log output cannot be written',
+  { skip: !existsSync('/dev/full') },
+  async () => {
+    await using cluster = await ProcessCluster.create(3, settings);
+    cluster.stderr = openSync('/dev/full', 'w');
+    cluster.startAll();
+    closeSync(cluster.stderr);
+    // A failover makes the other servers log more.
+    await cluster.kill('SIGKILL', await cluster.leader());
+    const [one = 0, other = 0] = cluster.running;
+    await cluster.leader();
+    await takesWrites(cluster, one);
+    assert.deepEqual(await cluster.kill('SIGTERM', one, other), [0, 0]);
+  },
+);

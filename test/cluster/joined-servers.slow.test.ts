@@ -28,8 +28,8 @@ test("joining servers get the cluster's settings, and can start when authenticat
   const expect = async (id: number): Promise<void> => {
     mkdirSync(folderOf(id));
     const ports = `--client-port ${ClientPort} --http-port ${httpPort}`;
-    const told = await done(`member add ${id} 127.0.0.${id + 1} ${ports} --copy`);
-    assert.ok(told.includes(`kvraft server ${id} --join ${atLogPort}`), told);
+    const output = await done(`member add ${id} 127.0.0.${id + 1} ${ports} --copy`);
+    assert.ok(output.includes(`kvraft server ${id} --join ${atLogPort}`), output);
   };
   /** Starts a server with a home directory that has no credentials file. */
   const start = (id: number, target: string | null, env: Readonly<Record<string, string>> = {}): Program => {
@@ -64,7 +64,10 @@ test("joining servers get the cluster's settings, and can start when authenticat
     return response.ok;
   });
   const log = join(folderOf(1), 'audit.log');
-  await until('the write is in the audit log', async () => existsSync(log) && readFileSync(log, 'utf8') !== '');
+  await until(
+    'the write is in the audit log',
+    async () => existsSync(log) && readFileSync(log, 'utf8') !== '',
+  );
   assert.match(readFileSync(log, 'utf8'), /"target":"secrets\/a"/);
 
   await done('auth on');

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
 import { kvraft } from '../support/command.ts';
-import { done, listMembers, runAsTold } from '../support/members.ts';
+import { done, listMembers, runPrintedCommand } from '../support/members.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 
@@ -64,15 +64,15 @@ test('a cluster moves to other hosts under load, without failing a request or de
   let config = ['--config', cluster.configFile];
   for (const id of cluster.ids) {
     const host = `127.0.0.${id + 2}`;
-    const told = await done('member', 'move', String(id), host, ...config);
+    const output = await done('member', 'move', String(id), host, ...config);
     assert.match(
-      told,
+      output,
       /^throughout the move, the cluster has 3 voters and tolerates 1 failure\nserver \d is expected at 127/,
     );
-    runAsTold(context, cluster, told, `moved-${id}`);
+    runPrintedCommand(context, cluster, output, `moved-${id}`);
     await until(`server ${id} has moved`, async () => {
-      const places = await listMembers(...config);
-      return places.some((place) => place.id === id && place.at?.host === host && place.votes);
+      const members = await listMembers(...config);
+      return members.some((member) => member.id === id && member.at?.host === host && member.votes);
     });
     const { ClientPort } = cluster.address(id);
     await until('the old server logs that it has moved', async () =>
@@ -101,7 +101,7 @@ test('a read replica serves reads and never votes, and a server that was down fi
   await done('put', 'k', 'v', ...config);
 
   const { ClientPort } = cluster.address(0);
-  const told = await done(
+  const output = await done(
     'member',
     'add',
     '7',
@@ -112,12 +112,15 @@ test('a read replica serves reads and never votes, and a server that was down fi
     ...config,
   );
   assert.match(
-    told,
+    output,
     /server 7 will be a read replica. As before, the cluster has 3 voters and tolerates 1 failure/,
   );
-  runAsTold(context, cluster, told, 'copy');
+  runPrintedCommand(context, cluster, output, 'copy');
   const at = ['--servers', `127.0.0.7:${ClientPort}`];
-  await until('the read replica has all data', async () => (await kvraft('get', 'k', ...at)).stdout.trim() === 'v');
+  await until(
+    'the read replica has all data',
+    async () => (await kvraft('get', 'k', ...at)).stdout.trim() === 'v',
+  );
   await until('the read replica is listed', async () =>
     (await listMembers(...config)).some(({ id, at }) => id === 7 && at !== null),
   );
@@ -127,7 +130,7 @@ test('a read replica serves reads and never votes, and a server that was down fi
   await cluster.kill('SIGTERM', down);
   for (const id of cluster.ids.filter((each) => each !== down)) {
     const move = await done('member', 'move', String(id), `127.0.0.${id + 2}`, ...at);
-    runAsTold(context, cluster, move, `moved-${id}`);
+    runPrintedCommand(context, cluster, move, `moved-${id}`);
     await until(`the old server ${id} is told to stop`, async () =>
       cluster.logs.get(id)?.includes('this server has moved'),
     );

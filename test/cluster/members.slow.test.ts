@@ -17,7 +17,9 @@ function configOfFirst(cluster: ProcessCluster, count: number): string {
 /** Starts all servers of a configuration and waits until they are ready. */
 async function run(config: string): Promise<Command> {
   const command = new Command('cluster', '--config', config);
-  await until('the startup banner is printed', async () => command.stdout.includes('Ctrl-C stops all servers'));
+  await until('the startup banner is printed', async () =>
+    command.stdout.includes('Ctrl-C stops all servers'),
+  );
   return command;
 }
 

@@ -87,7 +87,10 @@ test(
       [0, 1],
     ] as const) {
       servers.start(first);
-      await until('the restarted server is the primary', async () => (await servers.status(first))?.role === 'primary');
+      await until(
+        'the restarted server is the primary',
+        async () => (await servers.status(first))?.role === 'primary',
+      );
       const reader = await servers.client(first);
       for (let i = 0; i < 50; i += 7) assert.equal(await reader.get(`k${i}`), `value ${i}`);
       servers.start(second);

@@ -109,7 +109,10 @@ test(`a leader that is paused for ${PAUSE_MS} ms is replaced, and serves no stal
     });
     await until('the pause is over', async () => performance.now() >= resume);
     cluster.signal('SIGCONT', leader);
-    await until('the old leader is a follower', async () => (await cluster.status(leader))?.role === 'follower');
+    await until(
+      'the old leader is a follower',
+      async () => (await cluster.status(leader))?.role === 'follower',
+    );
     await progress(workload, 50);
   }
   await workload.stop();

@@ -79,7 +79,7 @@ async function persist(
   stage: ProcessStage,
   { clients, partitions = false, unreliable = false }: PersistOptions,
 ): Promise<void> {
-  if (unreliable) stage.network.setWeather(UNRELIABLE);
+  if (unreliable) stage.network.setFaults(UNRELIABLE);
   const work = await stage.append({ clients });
   for (let crash = 0; crash < (full ? 3 : 1); crash++) {
     await work.progress(10);
@@ -98,7 +98,7 @@ const scenarios: readonly Scenario[] = [
   {
     name: 'TestUnreliable',
     play: (stage) => {
-      stage.network.setWeather(UNRELIABLE);
+      stage.network.setFaults(UNRELIABLE);
       return concurrent(stage, 40);
     },
   },
@@ -106,7 +106,7 @@ const scenarios: readonly Scenario[] = [
     name: 'TestUnreliableOneKey',
     servers: 3,
     play: async (stage) => {
-      stage.network.setWeather(UNRELIABLE);
+      stage.network.setFaults(UNRELIABLE);
       await (await stage.append({ clients: 5, key: 'shared' })).progress(40);
     },
   },

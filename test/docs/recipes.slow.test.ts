@@ -151,7 +151,10 @@ describe('the recipes', () => {
   test('one worker wins the election, and campaigns again after losing leadership', async () => {
     const heading = 'Leader election';
     const leads = (program: Program, times: number): Promise<unknown> =>
-      until(`the worker has been elected ${times} times`, async () => program.stdout.match(/^elected$/gm)?.length === times);
+      until(
+        `the worker has been elected ${times} times`,
+        async () => program.stdout.match(/^elected$/gm)?.length === times,
+      );
     const first = start(heading, 1);
     await leads(first, 1);
     await replaceLeader();

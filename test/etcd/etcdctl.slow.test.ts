@@ -231,16 +231,16 @@ const errorOf = (stderr: string): string =>
     .filter((line) => !line.startsWith('{"level"'))
     .join('\n');
 
-async function sayAll(port: number, peer: string, steps: readonly Step[]): Promise<string[]> {
+async function runAll(port: number, peer: string, steps: readonly Step[]): Promise<string[]> {
   const kept: Record<string, string> = { peer };
-  const said: string[] = [];
+  const output: string[] = [];
   for (const { args, keeps = {}, isOwn, ...options } of steps) {
     const known = args.map((each) => each.replace(/\{(\w+)\}/g, (_all, name: string) => kept[name] ?? ''));
     const ran = await etcdctl(port, known, options);
     for (const [name, pattern] of Object.entries(keeps)) kept[name] = pattern.exec(ran.stdout)?.[1] ?? '';
-    said.push(`${args.join(' ')}\n${isOwn === true ? `exit ${ran.code}` : common(ran)}`);
+    output.push(`${args.join(' ')}\n${isOwn === true ? `exit ${ran.code}` : common(ran)}`);
   }
-  return said;
+  return output;
 }
 
 const skip = whyWithout('etcd', 'etcdctl');
@@ -258,8 +258,8 @@ after(async () => {
 for (const [name, steps] of Object.entries(scenarios)) {
   test(`etcdctl prints the same for kvraft as for etcd: ${name}`, { skip }, async () => {
     const [wanted, found] = await Promise.all([
-      sayAll(etcd.port, 'etcd', steps),
-      sayAll(kvraft.ports[0] ?? 0, 'kvraft', steps),
+      runAll(etcd.port, 'etcd', steps),
+      runAll(kvraft.ports[0] ?? 0, 'kvraft', steps),
     ]);
     assert.deepEqual(found, wanted);
   });

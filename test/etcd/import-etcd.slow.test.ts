@@ -67,10 +67,12 @@ test('an import copies etcd and follows its changes until the clients have migra
   const copy = spawn(process.execPath, [executableOf(root), ...args], {
     stdio: ['ignore', 'ignore', 'pipe'],
   });
-  let said = '';
-  copy.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
-  await until('the import is following etcd', () => Promise.resolve(/following etcd/.test(said) || copy.exitCode !== null));
-  assert.match(said, /copied 21 keys and 1 lease\n.*1 user .*1 role/s);
+  let output = '';
+  copy.stderr.setEncoding('utf8').on('data', (text: string) => (output += text));
+  await until('the import is following etcd', () =>
+    Promise.resolve(/following etcd/.test(output) || copy.exitCode !== null),
+  );
+  assert.match(output, /copied 21 keys and 1 lease\n.*1 user .*1 role/s);
 
   assert.equal(await at(here, 'get key/ --prefix'), await at(etcd.port, 'get key/ --prefix'));
   assert.equal(await at(here, 'user get ada'), await at(etcd.port, 'user get ada'));
@@ -97,7 +99,7 @@ test('an import copies etcd and follows its changes until the clients have migra
   const exit = once(copy, 'close');
   copy.kill('SIGINT');
   assert.deepEqual(await exit, [0, null]);
-  assert.match(said, /changes? copied, last change in etcd \d+ s ago, 1 change skipped because .*\n$/);
+  assert.match(output, /changes? copied, last change in etcd \d+ s ago, 1 change skipped because .*\n$/);
 });
 
 test(
@@ -164,9 +166,9 @@ test('a repeated import continues from the previous one', { skip }, async () => 
   await etcdctl(etcd.port, ['del', 'k/renewed']);
   await etcdctl(etcd.port, ['put', 'k/renewed', '2']);
 
-  const said = await copy('--prefix', 'k/');
-  assert.match(said, /^copied 3 keys and 0 leases; 1 key kept a different existing value\n/);
-  assert.match(said, /skipped 1 key deleted in kvraft since the previous import: k\/deleted; /);
+  const output = await copy('--prefix', 'k/');
+  assert.match(output, /^copied 3 keys and 0 leases; 1 key kept a different existing value\n/);
+  assert.match(output, /skipped 1 key deleted in kvraft since the previous import: k\/deleted; /);
   assert.equal(await values(here), 'k/changed 2 k/moved here k/new 2 k/renewed 2');
   assert.match(await copy('--existing', 'replace'), /restored 1 key deleted .*: k\/deleted\n/);
   assert.equal(await values(here), await values(etcd.port));
@@ -183,7 +185,7 @@ for (const [name, keys] of Object.entries({
     await using kvraft = await startKvraft(1);
     for (const key of ['k1', 'k2', 'k3']) await etcdctl(first.port, ['put', key, 'x']);
     await copyOnce(first, kvraft);
-    await using second = await first.builtAnew();
+    await using second = await first.replaceWithEmpty();
     for (const key of keys) await etcdctl(second.port, ['put', key, 'x']);
     assert.match(
       await copyOnce(second, kvraft),
@@ -232,7 +234,9 @@ for (const [when, keys] of [
     );
     await comes(here, 'a', '1');
     if (keys === 1) {
-      await until('the import is following etcd', () => Promise.resolve(first.stderr.includes('following etcd')));
+      await until('the import is following etcd', () =>
+        Promise.resolve(first.stderr.includes('following etcd')),
+      );
       await etcdctl(etcd.port, ['put', 'a', '2']);
       await comes(here, 'a', '2');
     }
@@ -267,40 +271,28 @@ test('an import continues on another server when its server is killed', { skip }
   assert.equal((await etcdctl(here, all)).stdout, (await etcdctl(etcd.port, all)).stdout);
 });
 
-test(
-  'an import renews leases on another server when its server is killed',
-  { skip },
-  async (t) => {
-    await using etcd = await EtcdProcess.start();
-    await using kvraft = await startKvraft(3);
-    const lease =
-      /lease (\w+) granted/.exec((await etcdctl(etcd.port, ['lease', 'grant', '6'])).stdout)?.[1] ?? '';
-    const keeper = spawn(programFile('etcdctl'), [
-      '--endpoints',
-      `127.0.0.1:${etcd.port}`,
-      'lease',
-      'keep-alive',
-      lease,
-    ]);
-    t.after(() => keeper.kill());
-    using copy = new Command(
-      'import',
-      'etcd',
-      `127.0.0.1:${etcd.port}`,
-      '--config',
-      kvraft.cluster.configFile,
-    );
-    await until('the import is following etcd', () => Promise.resolve(copy.stderr.includes('following etcd')));
-    const here = kvraft.ports[2] ?? 0;
-    const leftS = async (): Promise<number> =>
-      Number(
-        /remaining\((\d+)s/.exec((await etcdctl(here, ['lease', 'timetolive', lease])).stdout)?.[1] ?? -1,
-      );
-    await kvraft.cluster.kill('SIGKILL', 0);
-    await until('the TTL of the lease has decreased', async () => (await leftS()) < 5);
-    await until('the lease is renewed', async () => (await leftS()) >= 5);
-  },
-);
+test('an import renews leases on another server when its server is killed', { skip }, async (t) => {
+  await using etcd = await EtcdProcess.start();
+  await using kvraft = await startKvraft(3);
+  const lease =
+    /lease (\w+) granted/.exec((await etcdctl(etcd.port, ['lease', 'grant', '6'])).stdout)?.[1] ?? '';
+  const keeper = spawn(programFile('etcdctl'), [
+    '--endpoints',
+    `127.0.0.1:${etcd.port}`,
+    'lease',
+    'keep-alive',
+    lease,
+  ]);
+  t.after(() => keeper.kill());
+  using copy = new Command('import', 'etcd', `127.0.0.1:${etcd.port}`, '--config', kvraft.cluster.configFile);
+  await until('the import is following etcd', () => Promise.resolve(copy.stderr.includes('following etcd')));
+  const here = kvraft.ports[2] ?? 0;
+  const leftS = async (): Promise<number> =>
+    Number(/remaining\((\d+)s/.exec((await etcdctl(here, ['lease', 'timetolive', lease])).stdout)?.[1] ?? -1);
+  await kvraft.cluster.kill('SIGKILL', 0);
+  await until('the TTL of the lease has decreased', async () => (await leftS()) < 5);
+  await until('the lease is renewed', async () => (await leftS()) >= 5);
+});
 
 test('an import promptly reports why it cannot connect to etcd', async () => {
   // The plaintext response of a TLS server to a plaintext client.
@@ -333,7 +325,9 @@ test('an import promptly reports an endpoint that does not respond', async () =>
   await once(silent, 'listening');
   const at = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
   using command = new Command('import', 'etcd', at, '--to', at);
-  await until('the warning is printed', () => Promise.resolve(command.stderr.includes(`${at} is not responding`)));
+  await until('the warning is printed', () =>
+    Promise.resolve(command.stderr.includes(`${at} is not responding`)),
+  );
   command.process.kill('SIGINT');
   await command.ended();
   silent.close();

@@ -235,7 +235,11 @@ test('a key written with one protocol can be read with every other', async () =>
   assert.equal(await text.get('shared'), '42');
   assert.equal(await memcached.ask('get shared\r\n'), 'VALUE shared 3 2\r\n42\r\nEND\r\n');
   await client.append('shared', '!');
-  assert.equal(await memcached.ask('get shared\r\n'), 'VALUE shared 3 3\r\n42!\r\nEND\r\n', 'the flags are preserved');
+  assert.equal(
+    await memcached.ask('get shared\r\n'),
+    'VALUE shared 3 3\r\n42!\r\nEND\r\n',
+    'the flags are preserved',
+  );
 
   assert.equal(await memcached.ask('touch shared -1\r\n'), 'TOUCHED\r\n');
   assert.deepEqual([await text.get('shared'), await client.get('shared')], [null, null]);

@@ -7,7 +7,7 @@ export interface Caller {
   /** Resolves when the caller is connected to a server. */
   ready(): Promise<void>;
   /** Whether the caller retries until it gets a result, in which case any failure is a bug. */
-  readonly isPatient: boolean;
+  readonly retries: boolean;
   /** Rejects if there is no result. The operation may then have been applied, or may be applied later. */
   call(invocation: Invocation): Promise<OperationResult>;
   close(): Promise<void>;

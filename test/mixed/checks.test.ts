@@ -54,7 +54,10 @@ test('a watch that misses, repeats or invents a change is detected', async () =>
   assert.equal(await faultsOf([one, two, three], [one, three], [three]), '');
   assert.match(await faultsOf([one, three], [one, three], [three]), /reported change 3 after 1/);
   assert.match(await faultsOf([one, two, two, three], [one, three], [three]), /reported change 2 after 2/);
-  assert.match(await faultsOf([one, two, three], [three], [three]), /the watch of a reported different changes/);
+  assert.match(
+    await faultsOf([one, two, three], [three], [three]),
+    /the watch of a reported different changes/,
+  );
   assert.match(
     await faultsOf([one, two, three], [one, three], [put(3, 'a', 'other')]),
     /reported a as 3 3, .* is 3 other/,

@@ -47,23 +47,23 @@ const players = callers.map(
     }),
 );
 
-const tell = (report: ClientReport): void => void process.send?.(report);
+const sendReport = (report: ClientReport): void => void process.send?.(report);
 const fail = (error: unknown): void => {
-  tell({ faults: [`${job.name}: ${error instanceof Error ? error.stack : String(error)}`] });
+  sendReport({ faults: [`${job.name}: ${error instanceof Error ? error.stack : String(error)}`] });
 };
 for (const { ended } of [...players, lockers]) ended.catch(fail);
 const progress = setInterval(() => {
-  tell({ answered: Math.min(...players.map(({ answered }) => answered)) });
+  sendReport({ answered: Math.min(...players.map(({ answered }) => answered)) });
 }, PROGRESS_MS);
 
 const requests: Record<ClientRequest, () => Promise<void>> = {
   stop: async () => {
     clearInterval(progress);
     await Promise.all(players.map((player) => player.stop()));
-    tell({ holds: await lockers.stop() });
+    sendReport({ holds: await lockers.stop() });
   },
   finish: async () => {
-    tell({ faults: await observer.finish() });
+    sendReport({ faults: await observer.finish() });
     await other.close();
     process.disconnect();
   },

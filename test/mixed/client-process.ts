@@ -32,7 +32,7 @@ export interface ClientReport {
 }
 
 /** Longer than the clients' call timeout. */
-const PATIENCE_MS = 90_000;
+const TIMEOUT_MS = 90_000;
 const MAIN = join(import.meta.dirname, 'client-main.js');
 
 /** Runs clients in a child process. */
@@ -81,7 +81,7 @@ export class ClientProcess {
       if (this.#child.exitCode !== null) throw new Error(`the clients of ${this.#name} have exited`);
       return false;
     };
-    await until(`the clients of ${this.#name} ${what}`, probe, PATIENCE_MS);
+    await until(`the clients of ${this.#name} ${what}`, probe, TIMEOUT_MS);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -8,7 +8,7 @@ const RETRY_MS = 20;
 /** A client that reconnects to a random server when its connection breaks, and never retries a request. */
 abstract class LineCaller implements Caller {
   abstract readonly kinds: readonly OperationKind[];
-  readonly isPatient = false;
+  readonly retries = false;
   readonly #ports: readonly number[];
   readonly #prng: Prng;
   #connection: TextClient | null = null;

@@ -18,7 +18,7 @@ const today = root;
 const KEYS = Number(process.env['KVRAFT_TEST_KEYS'] ?? 200_000);
 const KILLS = 20;
 /** The maximum number of records that one log entry migrates. */
-const PIECE = 1_000;
+const RECORDS_PER_ENTRY = 1_000;
 
 /** A hash of all filled keys with their values, versions and flags, in key order. */
 async function digest(client: Client): Promise<string> {
@@ -45,12 +45,15 @@ test(
     assert.equal(finished.code, 0, finished.stderr);
     const applied = async (): Promise<number> =>
       (await servers.status(await servers.leader()))?.lastApplied ?? 0;
-    const pieces = Math.floor(KEYS / PIECE / KILLS);
+    const entriesPerKill = Math.floor(KEYS / RECORDS_PER_ENTRY / KILLS);
     let interrupted = 0;
     for (let kill = 0; kill < KILLS; kill++) {
       const from = await applied();
-      const at = from + prng.below(2 * pieces + 1);
-      await until('the migration makes progress', async () => (await applied()) >= at || !(await isMigrating()));
+      const at = from + prng.below(2 * entriesPerKill + 1);
+      await until(
+        'the migration makes progress',
+        async () => (await applied()) >= at || !(await isMigrating()),
+      );
       if (await isMigrating()) interrupted++;
       // Kill either all servers or one.
       const lost = prng.chance(0.4) ? servers.ids : [prng.below(servers.ids.length)];

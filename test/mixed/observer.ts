@@ -3,7 +3,7 @@ import type { Client, Entry, WatchEvent } from '#dist/client/index.js';
 import { until } from '../support/processes.ts';
 
 /** A checksum of the changes that one watch has reported. */
-class Told {
+class Checksum {
   readonly prefix: string;
   readonly #hash: Hash = createHash('sha1');
   /** The version of the last change. */
@@ -36,14 +36,14 @@ export class Observer {
   readonly #tasks: Promise<void>[] = [];
   readonly #faults = new Set<string>();
   /** For each prefix, the changes from its own watch and from the full watch. */
-  readonly #parts: readonly { readonly own: Told; readonly expected: Told }[];
+  readonly #parts: readonly { readonly own: Checksum; readonly expected: Checksum }[];
   /** The last change of each key with the first prefix. */
   readonly #latest = new Map<string, WatchEvent>();
   #version = 0;
 
   private constructor(client: Watching, prefixes: readonly string[]) {
     this.#client = client;
-    this.#parts = prefixes.map((prefix) => ({ own: new Told(prefix), expected: new Told(prefix) }));
+    this.#parts = prefixes.map((prefix) => ({ own: new Checksum(prefix), expected: new Checksum(prefix) }));
   }
 
   static async start(client: Watching, prefixes: readonly [string, ...string[]]): Promise<Observer> {
@@ -104,10 +104,10 @@ export class Observer {
     for (const [key, event] of this.#latest) {
       // The expiry event of a key can arrive late.
       if (event.type === 'put' && event.ttl !== null && !entries.has(key)) continue;
-      const told = event.type === 'put' ? `${event.version} ${event.string()}` : undefined;
+      const reported = event.type === 'put' ? `${event.version} ${event.string()}` : undefined;
       const entry = entries.get(key);
       const found = entry && `${entry.version} ${entry.string()}`;
-      if (told !== found) this.#faults.add(`a watch reported ${key} as ${told}, but it is ${found}`);
+      if (reported !== found) this.#faults.add(`a watch reported ${key} as ${reported}, but it is ${found}`);
     }
     return true;
   }

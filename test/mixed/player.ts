@@ -80,7 +80,7 @@ export class Player {
       this.answered++;
     } catch (error) {
       recorded.unknown();
-      if (caller.isPatient) throw error;
+      if (caller.retries) throw error;
     }
   }
 

@@ -22,7 +22,7 @@ export class TypedCaller implements Caller {
     'put-hash',
     'batch',
   ] as const;
-  readonly isPatient = true;
+  readonly retries = true;
   readonly #client: Client;
 
   constructor(client: Client) {

@@ -30,7 +30,11 @@ const exposed = /^EXPOSE (.*)$/m.exec(dockerfile)?.[1]?.split(' ').map(Number);
 function configOf(json: string): ClusterConfig {
   const { KVRAFT_CONFIG = '', ...variables } = environment;
   const config = parseConfig(json, KVRAFT_CONFIG, { environment });
-  assert.deepEqual(config.variables, Object.keys(variables), 'servers read every variable that the image sets');
+  assert.deepEqual(
+    config.variables,
+    Object.keys(variables),
+    'servers read every variable that the image sets',
+  );
   for (const { listeners, logPort } of config.servers)
     assert.deepEqual([...listeners.map(({ port }) => port), logPort], exposed);
   return config;
@@ -181,7 +185,7 @@ test('servers export every metric that the dashboard and the alerts use', async 
   await using _ = await createServer({ id: 0, config, dataDir: join(folder, 'data') });
   const request = get({ host: 'localhost', port: httpPort, path: '/metrics', ca: readFileSync(tls.ca) });
   const [response] = (await once(request, 'response')) as [IncomingMessage];
-  const told = new Set(
+  const reported = new Set(
     [...(await text(response)).matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name, type]) =>
       type === 'histogram' ? `${name}_bucket` : name,
     ),
@@ -197,6 +201,6 @@ test('servers export every metric that the dashboard and the alerts use', async 
   for (const { expr } of asked) {
     const names = [...expr.matchAll(/\b(\w+)\{/g)].map(([, name = '']) => name);
     assert.ok(names.length > 0, expr);
-    for (const name of names) assert.ok(name === 'up' || told.has(name), `${name} in ${expr}`);
+    for (const name of names) assert.ok(name === 'up' || reported.has(name), `${name} in ${expr}`);
   }
 });

@@ -102,13 +102,13 @@ function run(command, args, cwd) {
 
 /** Links a program into `bin`. Returns false if none of the directories has it. */
 function link(program, folders) {
-  const place = join(bin, program);
-  if (existsSync(place)) return true;
+  const path = join(bin, program);
+  if (existsSync(path)) return true;
   const file = folders.map((folder) => join(folder, program)).find(existsSync);
   if (file === undefined) return false;
   mkdirSync(bin, { recursive: true });
-  rmSync(place, { force: true });
-  symlinkSync(realpathSync(file), place);
+  rmSync(path, { force: true });
+  symlinkSync(realpathSync(file), path);
   return true;
 }
 

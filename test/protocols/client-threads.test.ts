@@ -41,63 +41,59 @@ async function startWithThread(): Promise<ProcessCluster> {
 }
 
 for (const { clientThreads, name, node, skip } of counts) {
-  test(
-    `all protocols work over TLS with ${clientThreads} client threads on ${name}`,
-    { skip },
-    async () => {
-      const [RpcPort = 0, MemcachedPort = 0, HttpPort = 0, EtcdPort = 0] = await freePorts(4);
-      const ports = { RpcPort, MemcachedPort, HttpPort, EtcdPort };
-      await using cluster = await ProcessCluster.create(1, { clientThreads, tls: files }, () => ports);
-      cluster.node = node;
-      const tls = await openTls(files);
-      cluster.tls = tls;
-      cluster.startAll();
-      await cluster.leader();
-      const long = 'v'.repeat(1_000_000);
+  test(`all protocols work over TLS with ${clientThreads} client threads on ${name}`, { skip }, async () => {
+    const [RpcPort = 0, MemcachedPort = 0, HttpPort = 0, EtcdPort = 0] = await freePorts(4);
+    const ports = { RpcPort, MemcachedPort, HttpPort, EtcdPort };
+    await using cluster = await ProcessCluster.create(1, { clientThreads, tls: files }, () => ports);
+    cluster.node = node;
+    const tls = await openTls(files);
+    cluster.tls = tls;
+    cluster.startAll();
+    await cluster.leader();
+    const long = 'v'.repeat(1_000_000);
 
-      await using db = await connect({ servers: `127.0.0.1:${RpcPort}`, tls: { ca: files.ca } });
-      await db.put('rpc', long);
-      assert.equal((await db.get('rpc'))?.string(), long);
+    await using db = await connect({ servers: `127.0.0.1:${RpcPort}`, tls: { ca: files.ca } });
+    await db.put('rpc', long);
+    assert.equal((await db.get('rpc'))?.string(), long);
 
-      const ask = async (port: number, asked: string): Promise<string> => {
-        const socket = tls.connect({ port, host: '127.0.0.1' });
-        socket.end(asked);
-        return text(socket);
-      };
-      assert.equal(await ask(cluster.address(0).ClientPort, 'get rpc\r\n'), `VALUE 1000000\r\n${long}\r\n`);
-      assert.equal(
-        await ask(MemcachedPort, 'set m 0 0 1\r\nx\r\nget m\r\n'),
-        'STORED\r\nVALUE m 0 1\r\nx\r\nEND\r\n',
-      );
+    const ask = async (port: number, asked: string): Promise<string> => {
+      const socket = tls.connect({ port, host: '127.0.0.1' });
+      socket.end(asked);
+      return text(socket);
+    };
+    assert.equal(await ask(cluster.address(0).ClientPort, 'get rpc\r\n'), `VALUE 1000000\r\n${long}\r\n`);
+    assert.equal(
+      await ask(MemcachedPort, 'set m 0 0 1\r\nx\r\nget m\r\n'),
+      'STORED\r\nVALUE m 0 1\r\nx\r\nEND\r\n',
+    );
 
-      const agent = new Agent({ ca, keepAlive: true, maxSockets: 1 });
-      const fetched = async (port: number, method: string, path: string, body = ''): Promise<string> => {
-        const asked = request({ host: '127.0.0.1', port, method, path, agent });
-        asked.end(body);
-        const [response] = (await once(asked, 'response')) as [IncomingMessage];
-        return text(response);
-      };
-      await fetched(HttpPort, 'PUT', '/v1/keys/http', long);
-      assert.equal(await fetched(HttpPort, 'GET', '/v1/keys/http'), long);
-      const key = Buffer.from('m').toString('base64');
-      const range = await fetched(EtcdPort, 'POST', '/v3/kv/range', JSON.stringify({ key }));
-      assert.equal((JSON.parse(range) as { count: string }).count, '1');
-      agent.destroy();
+    const agent = new Agent({ ca, keepAlive: true, maxSockets: 1 });
+    const fetched = async (port: number, method: string, path: string, body = ''): Promise<string> => {
+      const asked = request({ host: '127.0.0.1', port, method, path, agent });
+      asked.end(body);
+      const [response] = (await once(asked, 'response')) as [IncomingMessage];
+      return text(response);
+    };
+    await fetched(HttpPort, 'PUT', '/v1/keys/http', long);
+    assert.equal(await fetched(HttpPort, 'GET', '/v1/keys/http'), long);
+    const key = Buffer.from('m').toString('base64');
+    const range = await fetched(EtcdPort, 'POST', '/v3/kv/range', JSON.stringify({ key }));
+    assert.equal((JSON.parse(range) as { count: string }).count, '1');
+    agent.destroy();
 
-      const session = connectHttp2(`https://127.0.0.1:${EtcdPort}`, { ca });
-      const call = session.request({
-        ':method': 'POST',
-        ':path': '/etcdserverpb.Maintenance/Status',
-        'content-type': 'application/grpc',
-      });
-      call.end(Buffer.alloc(5));
-      const trailers = once(call, 'trailers') as Promise<[IncomingHttpHeaders]>;
-      call.resume();
-      assert.equal((await trailers)[0]['grpc-status'], '0');
-      session.close();
-      assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
-    },
-  );
+    const session = connectHttp2(`https://127.0.0.1:${EtcdPort}`, { ca });
+    const call = session.request({
+      ':method': 'POST',
+      ':path': '/etcdserverpb.Maintenance/Status',
+      'content-type': 'application/grpc',
+    });
+    call.end(Buffer.alloc(5));
+    const trailers = once(call, 'trailers') as Promise<[IncomingHttpHeaders]>;
+    call.resume();
+    assert.equal((await trailers)[0]['grpc-status'], '0');
+    session.close();
+    assert.deepEqual(await cluster.kill('SIGTERM', 0), [0]);
+  });
 }
 
 test('a server that shuts down under load answers its pending requests and resets no connection', async () => {

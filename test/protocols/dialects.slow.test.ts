@@ -79,7 +79,10 @@ describe('a cluster whose servers speak several dialects', () => {
     follower.write('set quiet 0 1 noreply\r\nq\r\n');
     assert.match((await follower.send('get quiet\r\n')).line, /^ERR_REDIRECT/);
     follower.close();
-    await until('the write is applied', async () => (await ask(clientPort(0), 'get quiet\r\n')) === 'VALUE 1');
+    await until(
+      'the write is applied',
+      async () => (await ask(clientPort(0), 'get quiet\r\n')) === 'VALUE 1',
+    );
   });
 
   test('a redirect names the ClientPort of a leader that does not have the dialect', async () => {

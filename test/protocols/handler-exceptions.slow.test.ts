@@ -77,7 +77,7 @@ const planted = (name: string, method: (...args: unknown[]) => unknown) =>
     return method.apply(this, args);
   };
 
-/** The outermost function of the server on the stack. */
+/** The outermost server function on the stack. */
 function origin(): string {
   const frames = (new Error('origin').stack ?? '').split('\n');
   return frames.findLast((frame) => /[/\\](src|dist)[/\\](?!test|base)/.test(frame))?.trim() ?? '';
@@ -114,7 +114,7 @@ const binaryDelete = Buffer.concat([
 ]);
 const STATUS = /grpc-status.0/;
 
-/** A request, and what shows that its response is complete. */
+/** Each scenario is a port, a request, and a pattern that marks the end of the response. */
 const scenarios: Readonly<Record<string, readonly [port: number, request: string | Buffer, end: RegExp]>> = {
   text: [clientPort, 'set other 0 1\r\nx\r\nget key\r\n', /stored/],
   'text with large values': [clientPort, `${'get large\r\n'.repeat(12)}get key\r\n`, /stored/],
@@ -212,7 +212,7 @@ for (const [name, scenario] of Object.entries(scenarios)) {
         }
         spared.add(thrownIn);
       }
-      assert.ok(spared.size > 0, 'exceptions were planted');
+      assert.ok(spared.size > 0, 'exceptions were injected');
       assert.equal(await metric('kvraft_handler_exceptions_total'), thrown);
       assert.match(JSON.stringify(logged[0]), /"stack":"TypeError: planted in/);
       await until('no bytes count as in flight', async () => (await metric('kvraft_client_bytes')) === 0);
@@ -220,7 +220,7 @@ for (const [name, scenario] of Object.entries(scenarios)) {
   );
 }
 
-test('damaged data passes through a guard', () => {
+test('a guard rethrows data corruption errors', () => {
   const guard = new Guard(
     () => assert.fail('reported'),
     () => assert.fail('closed'),

@@ -9,13 +9,13 @@ import type { TextClient } from '../support/text-client.ts';
 const MIB = 1024 * 1024;
 const IDLE_CONNECTIONS = full ? 10_000 : 2_000;
 const RECONNECTS = full ? 5_000 : 500;
-/** What a server may grow by, whatever its clients do; its heap is not swept at once. */
+/** The limit on a server's memory growth under any client behavior. It allows for garbage that is not yet collected. */
 const GROWTH_BYTES_MAX = 150 * MIB;
 
 const TLS_HELLO = Buffer.from('16030100a5010000a10303' + '5a'.repeat(160), 'hex');
 const HTTP = 'GET / HTTP/1.1\r\nHost: localhost\r\nUser-Agent: curl/8.0\r\nAccept: */*\r\n\r\n';
 
-describe('clients that do not keep to the protocol', () => {
+describe('misbehaving clients', () => {
   let cluster: ProcessCluster;
   let leader: number;
   let other: TextClient;
@@ -31,16 +31,16 @@ describe('clients that do not keep to the protocol', () => {
 
   const rssBytes = async (): Promise<number> => (await cluster.status(leader))?.rssBytes ?? 0;
 
-  /** The server answers others as before. */
+  /** Asserts that the server still serves other clients. */
   const assertUnharmed = async (): Promise<void> => {
     assert.match(await other.set('k', 'sound'), /^OK/);
     assert.equal(await other.get('k'), 'sound');
-    assert.equal(cluster.running.length, 3, 'no server ended');
+    assert.equal(cluster.running.length, 3, 'no server exited');
   };
 
   const onClientPort = (): Promise<RawSocket> => RawSocket.connect(cluster.address(leader).ClientPort);
 
-  test('an HTTP request, a TLS hello and noise on the port of clients are errors, nothing else', async () => {
+  test('an HTTP request, a TLS hello and random bytes on the client port cause only errors', async () => {
     for (const bytes of [HTTP, TLS_HELLO, randomBytes(100_000)]) {
       using raw = await onClientPort();
       await raw.send(bytes);
@@ -50,10 +50,10 @@ describe('clients that do not keep to the protocol', () => {
       assert.doesNotMatch(raw.text, /^OK/m);
       await assertUnharmed();
     }
-    assert.equal((await cluster.converged()).keys, 1, 'nothing of it was taken for a write');
+    assert.equal((await cluster.converged()).keys, 1, 'none of the input was applied as a write');
   });
 
-  test('the same on the port of servers is cut off', async () => {
+  test('invalid input on the peer port only closes the connection', async () => {
     const length = Buffer.alloc(8);
     length.writeUInt32LE(2 ** 31, 0);
     for (const bytes of [
@@ -70,10 +70,10 @@ describe('clients that do not keep to the protocol', () => {
       await raw.closed;
       await assertUnharmed();
     }
-    assert.equal(await cluster.leader(), leader, 'the leader went on');
+    assert.equal(await cluster.leader(), leader, 'the leader is unchanged');
   });
 
-  test('numbers that are too large, and keys that are too long, get an error and are read no further', async () => {
+  test('oversized numbers and keys are rejected with an error', async () => {
     const refused: [string, RegExp][] = [
       ['set huge 0 2147483648\r\n', /^ERR_CMD_ERR\r\n/],
       ['set huge 0 99999999999999999999\r\n', /^ERR_CMD_ERR\r\n/],
@@ -92,7 +92,7 @@ describe('clients that do not keep to the protocol', () => {
     assert.equal((await cluster.converged()).keys, 1);
   });
 
-  test('a line that never ends, and a value that never comes, take no memory', async () => {
+  test('an endless line and an incomplete value use bounded memory', async () => {
     const before = await rssBytes();
     using line = await onClientPort();
     using peer = await RawSocket.connect(cluster.address(leader).LogPort);
@@ -106,7 +106,7 @@ describe('clients that do not keep to the protocol', () => {
     assert.equal(await other.get('half'), null);
   });
 
-  test('a client that asks and never reads is held to its limit', async () => {
+  test('a client that sends requests but never reads uses bounded memory', async () => {
     const blob = Buffer.alloc(MIB, 'b');
     assert.match(await other.set('blob', blob), /^OK/);
     const before = await rssBytes();
@@ -116,11 +116,11 @@ describe('clients that do not keep to the protocol', () => {
     for (let i = 0; i < 20; i++) raw.socket.write(wish);
     for (let i = 0; i < 20; i++) await assertUnharmed();
     const grown = (await rssBytes()) - before;
-    assert.ok(grown < GROWTH_BYTES_MAX, `grew by ${grown} bytes, was asked for 20 GB`);
+    assert.ok(grown < GROWTH_BYTES_MAX, `grew by ${grown} bytes for 20 GB of requested data`);
     assert.equal(await other.delete('blob'), 'DELETED');
   });
 
-  test('clients that vanish in the middle of a write leave it whole or undone', async () => {
+  test('a write whose client disconnects midway is applied completely or not at all', async () => {
     const value = 'v'.repeat(100_000);
     for (let i = 0; i < 50; i++) {
       using raw = await onClientPort();
@@ -133,11 +133,11 @@ describe('clients that do not keep to the protocol', () => {
       const read = await other.get(`vanish-${i}`);
       assert.ok(read === null || read === value, `vanish-${i}`);
     }
-    assert.equal(await other.get('vanish-10'), null, 'its value was never sent in whole');
+    assert.equal(await other.get('vanish-10'), null, 'an incomplete value is not stored');
     await assertUnharmed();
   });
 
-  test(`${RECONNECTS} connections that come and go, some with a request in flight, leave nothing behind`, async () => {
+  test(`${RECONNECTS} short-lived connections, some with a request in flight, are all cleaned up`, async () => {
     for (let i = 0; i < RECONNECTS; i += 50) {
       const sockets = await Promise.all(Array.from({ length: 50 }, onClientPort));
       for (const [at, raw] of sockets.entries()) {
@@ -150,21 +150,24 @@ describe('clients that do not keep to the protocol', () => {
     await assertUnharmed();
   });
 
-  test(`${IDLE_CONNECTIONS} idle connections cost little, and others are served as before`, async () => {
+  test(`${IDLE_CONNECTIONS} idle connections use little memory and do not affect other clients`, async () => {
     const before = await rssBytes();
     const idle: RawSocket[] = [];
     for (let i = 0; i < IDLE_CONNECTIONS; i += 100) {
       idle.push(...(await Promise.all(Array.from({ length: 100 }, onClientPort))));
     }
     await until(
-      'all are connected',
+      'all clients are connected',
       async () => (await cluster.status(leader))?.connections === IDLE_CONNECTIONS + 1,
     );
     for (let i = 0; i < 20; i++) await assertUnharmed();
     const bytes = ((await rssBytes()) - before) / IDLE_CONNECTIONS;
-    assert.ok(bytes < 32 * 1024, `${bytes} bytes a connection`);
+    assert.ok(bytes < 32 * 1024, `${bytes} bytes per connection`);
     for (const raw of idle) raw.socket.destroy();
-    await until('they are gone', async () => (await cluster.status(leader))?.connections === 1);
+    await until(
+      'the idle connections are closed',
+      async () => (await cluster.status(leader))?.connections === 1,
+    );
     await cluster.converged();
   });
 });

@@ -28,7 +28,7 @@ interface Description {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
 }
 
-/** What makes something comes first, and what removes it last. */
+/** Methods that create resources come first, and those that remove them last. */
 const ORDER = ['post', 'put', 'get', 'patch', 'delete'];
 
 /** Each operation with its path and method, in an order in which all can be called. */
@@ -45,10 +45,13 @@ const operationsOf = ({ paths }: Description): [path: string, method: string, op
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value));
 
-/** Routes of the same things stand below one path. */
+/** Routes for the same kind of resource share this path prefix. */
 const collectionOf = (path: string): string => path.replace(/\/\{.*$/, '');
 
-/** Asks as the examples say; what earlier answers have told of the same things takes the place of an example of that name. */
+/**
+ * Builds a request from the examples. A value from an earlier response of the same collection replaces the
+ * example of that name.
+ */
 function requestFor(
   path: string,
   { parameters = [], requestBody }: Operation,
@@ -58,9 +61,9 @@ function requestFor(
   const valueOf = (name: string, example: unknown): unknown =>
     known[`${collectionOf(path)} ${name}`] ?? example;
   let target = path;
-  for (const { name, in: place, required, example } of parameters) {
+  for (const { name, in: location, required, example } of parameters) {
     if (example === undefined) assert.notEqual(required, true, `${name} of ${path} has an example`);
-    else if (place === 'query') query.set(name, textOf(valueOf(name, example)));
+    else if (location === 'query') query.set(name, textOf(valueOf(name, example)));
     else target = target.replace(`{${name}}`, textOf(valueOf(name, example)));
   }
   const [type, { example }] = Object.entries(requestBody?.content ?? {})[0] ?? ['', { example: undefined }];
@@ -70,7 +73,7 @@ function requestFor(
   };
 }
 
-test('the description is OpenAPI, and every route answers as it says', async () => {
+test('the OpenAPI document is valid, and every route responds as it describes', async () => {
   const [port = 0] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ HttpPort: port }));
   cluster.startAll();
@@ -78,7 +81,7 @@ test('the description is OpenAPI, and every route answers as it says', async () 
   const url = `http://127.0.0.1:${port}`;
   await until('the server is ready', async () => (await fetch(`${url}/readyz`)).ok);
 
-  // There are users, and nobody is asked who he is.
+  // Create a user for the login route, but leave authentication disabled.
   await using db = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
   await db.access.setUser('ada', { password: 'secret', roles: ['admin'] });
 

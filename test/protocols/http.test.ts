@@ -8,7 +8,7 @@ import { ProcessCluster, until } from '../support/processes.ts';
 
 interface Served {
   readonly cluster: ProcessCluster;
-  /** Of the HTTP listeners, by server. */
+  /** The HTTP port of each server. */
   readonly ports: readonly number[];
   readonly ask: (id: number, path: string, init?: RequestInit) => Promise<Response>;
 }
@@ -30,7 +30,7 @@ const isReady = (ask: Served['ask'], id: number): Promise<boolean> =>
     () => false,
   );
 
-/** The values of a page in Prometheus' text format; fails where it is none. */
+/** Parses the Prometheus text format, and fails on an invalid line. */
 function metricsIn(text: string): Map<string, number> {
   const values = new Map<string, number>();
   let family = '';
@@ -46,7 +46,7 @@ function metricsIn(text: string): Map<string, number> {
   return values;
 }
 
-test('every server serves the keys, also after the leader was killed, and says when it cannot', async () => {
+test('every server serves keys over HTTP, also after a failover, and reports a lost quorum', async () => {
   const { cluster, ask } = await serve({ requestTimeoutMs: 5_000 });
   await using _ = cluster;
   const leader = await cluster.leader();
@@ -58,11 +58,14 @@ test('every server serves the keys, also after the leader was killed, and says w
   await cluster.kill('SIGKILL', leader);
   const headers = { 'If-Match': written.headers.get('etag') ?? '' };
   const swapped = await ask(first, '/v1/keys/k', { method: 'PUT', body: 'swapped', headers });
-  assert.equal(swapped.status, 204, 'it waits for the next leader, and is executed once');
+  assert.equal(swapped.status, 204, 'the write waits for the next leader, and is applied once');
   assert.equal(await (await ask(last, '/v1/keys/k')).text(), 'swapped');
 
   await cluster.kill('SIGKILL', last);
-  await until('the majority is missed', async () => (await ask(first, '/readyz')).status === 503);
+  await until(
+    'the server reports that it is not ready',
+    async () => (await ask(first, '/readyz')).status === 503,
+  );
   assert.equal((await ask(first, '/livez')).status, 200);
   const [read, lost] = await Promise.all([
     ask(first, '/v1/keys/k'),
@@ -79,7 +82,7 @@ test('every server serves the keys, also after the leader was killed, and says w
 const outcomeOf = async (response: Response): Promise<string> =>
   ((await response.json()) as { outcome: string }).outcome;
 
-test('a server tells how it is: to Prometheus, and as kvraft status does', async () => {
+test('a server exposes Prometheus metrics, and the same status as kvraft status', async () => {
   const { cluster, ask } = await serve();
   await using _ = cluster;
   const leader = await cluster.leader();
@@ -100,7 +103,7 @@ test('a server tells how it is: to Prometheus, and as kvraft status does', async
     names.map((name) => metrics.get(`kvraft_${name}`)),
     [0, 1, 1, keys],
   );
-  // The two, and the session that the server writes under.
+  // The two writes, and the registration of the server's own session.
   assert.ok((metrics.get('kvraft_proposal_duration_seconds_count') ?? 0) >= 3);
   assert.ok((metrics.get('kvraft_applied_index') ?? 0) >= lastApplied);
   for (const name of ['kvraft_log_sync_duration_seconds_sum', 'kvraft_store_disk_bytes']) {
@@ -111,7 +114,7 @@ test('a server tells how it is: to Prometheus, and as kvraft status does', async
   assert.equal(leading.get(`kvraft_follower_lag_entries{server="${follower}"}`), 0);
 });
 
-test('primary and backup serve HTTP, too', async () => {
+test('the primary and the backup both serve HTTP', async () => {
   const ports = await freePorts(2);
   await using cluster = await PrimaryBackupCluster.create(2, 1, (id) => ({ HttpPort: ports[id] }));
   await cluster.startAll();
@@ -126,7 +129,7 @@ test('primary and backup serve HTTP, too', async () => {
   }
 });
 
-test('the commands in the documentation do what stands below them', async () => {
+test('the commands in docs/http.md print the documented output', async () => {
   const { cluster, ports } = await serve();
   await using _ = cluster;
   const page = readDocument('http.md');
@@ -134,7 +137,7 @@ test('the commands in the documentation do what stands below them', async () => 
   for (const block of blocksOf(page, 'stream')) await runStream(block, ports);
 });
 
-/** Runs a command that does not end until it has printed what stands below it. */
+/** Runs a streaming command until it has printed the documented output. */
 async function runStream(block: string, [port = 0]: readonly number[]): Promise<void> {
   const [command = ''] = block.split('\n');
   const expected = block.slice(command.length + 1);

@@ -8,7 +8,7 @@ import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
 import { TextClient } from '../support/text-client.ts';
 
-test('a server serves clients on every port that it is told to, and status shows them all', async () => {
+test('a server serves clients on every configured port, and status lists all of them', async () => {
   const [configured = 0, given = 0, redirecting = 0] = await freePorts(3);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ listen: [`kvraft:${configured}`] }));
   cluster.startWith(0, '--listen', `kvraft:${given}`, '--listen', `redirect:${redirecting}`);
@@ -21,7 +21,10 @@ test('a server serves clients on every port that it is told to, and status shows
     ),
   );
   const warning = `redirect clients to port ${ClientPort}, because redirect:${redirecting} is not in the configuration`;
-  assert.ok(cluster.logs.get(0)?.includes(warning), 'what the others do not know is said');
+  assert.ok(
+    cluster.logs.get(0)?.includes(warning),
+    'the server warns about a port that its peers do not know',
+  );
   for (const port of [ClientPort, configured, given, redirecting]) {
     const client = await TextClient.connect(port);
     assert.match(await client.set('k', `by way of ${port}`), /^OK/);
@@ -43,7 +46,7 @@ test('a server serves clients on every port that it is told to, and status shows
   );
 });
 
-test('a listener that cannot be had ends the server before it serves, with one line that names it', async () => {
+test('a listener that cannot be opened stops the server at startup with a one-line error', async () => {
   const [port = 0] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1);
   const server = ['server', '0', '--config', cluster.configFile, '--log-level', 'warn'];
@@ -56,7 +59,7 @@ test('a listener that cannot be had ends the server before it serves, with one l
   {
     await using taken = createServer();
     await new Promise<void>((resolve) => taken.listen(port, resolve));
-    // It may be free again later: a service that ends so is to be started again.
+    // The port may become free later, so the exit code lets a service manager restart the server.
     await refused(`kvraft:${port}`, 1, new RegExp(`cannot listen for clients on port ${port}: .*EADDRINUSE`));
   }
   const { LogPort } = cluster.address(0);
@@ -68,13 +71,13 @@ test('a listener that cannot be had ends the server before it serves, with one l
   await refused('gopher:70', 2, /expected one of kvraft, .*, got "gopher"/);
 });
 
-/** An address at which other machines reach this one. */
+/** A non-loopback address of this machine. */
 const outerAddress = Object.values(networkInterfaces())
   .flatMap((all) => all ?? [])
   .find(({ internal, family }) => !internal && family === 'IPv4')?.address;
 
 test(
-  'servers that are written to be on this machine are open to its programs alone, unless bind says otherwise',
+  'servers with a loopback host name accept only local connections, unless bind is set',
   { skip: outerAddress === undefined && 'this machine has no network' },
   async () => {
     const host = outerAddress ?? '';
@@ -110,17 +113,17 @@ test(
   },
 );
 
-test('a server of which nothing says who may reach it says who can', async () => {
+test('a server without a host name or bind setting warns that it is open to the network', async () => {
   await using cluster = await ProcessCluster.create(1, {}, () => ({ Hostname: undefined }));
   cluster.startAll();
   const log = await until(
-    'it listens',
+    'the server is listening',
     async () => /^.*"listening".*$/ms.exec(cluster.logs.get(0) ?? '')?.[0],
   );
   assert.match(log, /any client that can reach this machine can read and write all keys: set /);
 });
 
-test('a web page that posts to a port of clients writes nothing', async () => {
+test('a cross-site POST to a client port writes nothing', async () => {
   const [MemcachedPort = 0] = await freePorts(1);
   await using cluster = await ProcessCluster.create(1, {}, () => ({ MemcachedPort }));
   cluster.startAll();

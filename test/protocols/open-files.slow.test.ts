@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ProcessCluster, until } from '../support/processes.ts';
 import { RawSocket } from '../support/raw-socket.ts';
 
-/** Keys of a checkpoint that writes a file for itself. */
+/** Enough keys that a checkpoint opens a file of its own. */
 const MANY_KEYS = 1_500;
 
 /** Writes many keys under a prefix, and waits until all of them are acknowledged. */
@@ -12,7 +12,7 @@ async function writeMany(raw: RawSocket, prefix: string): Promise<void> {
   const before = raw.text.length;
   const sets = Array.from({ length: MANY_KEYS }, (_, i) => `set ${prefix}${i} 0 1\r\nx\r\n`);
   await raw.send(sets.join(''));
-  await until('they are acknowledged', async () => {
+  await until('the writes are acknowledged', async () => {
     return raw.text.slice(before).match(/^OK \d+\r\n/gm)?.length === MANY_KEYS;
   });
 }
@@ -24,13 +24,13 @@ const stateStored = (cluster: ProcessCluster): Promise<true> =>
   });
 
 const allSay = (cluster: ProcessCluster, text: RegExp): Promise<boolean> =>
-  until(`all servers say ${String(text)}`, async () =>
+  until(`all servers log ${String(text)}`, async () =>
     cluster.ids.every((id) => text.test(cluster.logs.get(id) ?? '')),
   );
 
 for (const clientThreads of [0, 1]) {
-  const how = clientThreads === 0 ? '' : ', also where another thread holds them';
-  test(`silent connections leave a server the files that it needs${how}`, () =>
+  const how = clientThreads === 0 ? '' : ', with a client thread';
+  test(`idle connections cannot exhaust a server's file descriptors${how}`, () =>
     fillWithSilence(clientThreads));
 }
 
@@ -45,10 +45,10 @@ async function fillWithSilence(clientThreads: number): Promise<void> {
   );
   await writeMany(client, 'a');
   await stateStored(cluster);
-  assert.equal(cluster.running.length, 3, 'no server ended');
+  assert.equal(cluster.running.length, 3, 'no server exited');
   await allSay(cluster, /refusing new clients: .* open-file limit of this process is 330/);
   for (const socket of silent) socket[Symbol.dispose]();
-  await until('there is room again', async () => {
+  await until('the server accepts clients again', async () => {
     const next = await cluster.client(0);
     const reply = await next.get('a1').catch(() => null);
     next.close();
@@ -57,7 +57,7 @@ async function fillWithSilence(clientThreads: number): Promise<void> {
 }
 
 test(
-  'servers that can open nothing for a while refuse changes with that reason, and go on by themselves',
+  'servers that temporarily run out of file descriptors refuse writes with that reason, and recover',
   { skip: spawnSync('prlimit', ['--version']).status !== 0 && 'needs prlimit' },
   async () => {
     await using cluster = await ProcessCluster.create(3);
@@ -77,6 +77,6 @@ test(
     await writeMany(client, 'c');
     await stateStored(cluster);
     assert.equal((await cluster.converged()).keys, 3 * MANY_KEYS);
-    assert.equal(cluster.running.length, 3, 'no server ended');
+    assert.equal(cluster.running.length, 3, 'no server exited');
   },
 );

@@ -26,8 +26,8 @@ function assertNone(faults: readonly string[], users: string): void {
 }
 
 for (const release of releases) {
-  describe(`what was written for release ${release} works`, () => {
-    test('types', () => assertNone(incompatibleTypes(release), 'programs in TypeScript'));
+  describe(`programs written for release ${release} still work`, () => {
+    test('types', () => assertNone(incompatibleTypes(release), 'TypeScript programs'));
 
     const recorded = readdirSync(recordOf(release)).flatMap((file) => /^(.*)\.json$/.exec(file)?.[1] ?? []);
     // Replay in the order of the recording: some metrics exist only after earlier requests.

@@ -53,7 +53,7 @@ async function checkExport(folder: string, entries: object): Promise<void> {
   assert.deepEqual(await describeEntries(client), entries);
 }
 
-/** Once to read them, and once for servers to go on with them: either changes the folders. */
+/** Unpacks the archive twice, to read it and to run servers on it, because either modifies the directories. */
 async function checkFolders(unpacked: () => string, saved: SavedFolders): Promise<void> {
   const { about: _, config, ...expected } = saved;
   const { contents, keys } = await readFolders(unpacked(), config.engine ?? 'raft');
@@ -62,7 +62,7 @@ async function checkFolders(unpacked: () => string, saved: SavedFolders): Promis
   else await checkServers(unpacked(), saved, keys);
 }
 
-/** Servers show clients what was there, and go on: they take writes, and have them after a restart. */
+/** Servers must serve the stored data, accept new writes, and keep them across a restart. */
 async function checkServers(root: string, { config, folders }: SavedFolders, keys: KeyState): Promise<void> {
   const ids = Object.keys(folders).flatMap((name) => /^server-(\d+)$/.exec(name)?.[1] ?? []);
   await using cluster = await ServedFolders.start(root, config, ids.map(Number));

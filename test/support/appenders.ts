@@ -2,17 +2,17 @@ import type { Client } from '#dist/client/index.js';
 
 const SHARED_KEY = 'shared';
 
-/** Appends tokens, one after the other, to a key of its own and to one that all share. */
+/** Appends tokens sequentially to its own key and to a shared key. */
 interface Writer {
   readonly client: Client;
   readonly name: string;
-  /** Tokens that were acknowledged. */
+  /** The number of acknowledged tokens. */
   count: number;
 }
 
 /**
- * Writers that append tokens that never come twice. However often a call was sent, each token must be there once, in
- * the order of its writer's awaited calls.
+ * Writers that append unique tokens. However often a call was retried, each token must be stored once, in its
+ * writer's order.
  */
 export class Appenders {
   readonly #writers: Writer[];
@@ -30,13 +30,13 @@ export class Appenders {
     return this.#writers.reduce((sum, { count }) => sum + count, 0);
   }
 
-  /** Stops and waits until every writer has ended; rejects if any of their calls was. */
+  /** Stops the writers and waits for them. Rejects if any of their calls failed. */
   async stop(): Promise<void> {
     this.#running = false;
     await Promise.all(this.#tasks);
   }
 
-  /** What is wrong with what is stored. */
+  /** Lists the differences between the stored and the acknowledged tokens. */
   async faults(client: Client): Promise<string[]> {
     const faults: string[] = [];
     const tokens = async (key: string): Promise<string[]> =>
@@ -68,6 +68,6 @@ export class Appenders {
 
 function firstDifference(expected: readonly string[], found: readonly string[]): string {
   const at = expected.findIndex((token, i) => token !== found[i]);
-  const place = at === -1 ? expected.length : at;
-  return `${found.length}, at ${place} ${String(found[place])} in place of ${String(expected[place])}`;
+  const index = at === -1 ? expected.length : at;
+  return `${found.length}, with ${String(found[index])} instead of ${String(expected[index])} at index ${index}`;
 }

@@ -1,4 +1,4 @@
-// `kvraft` with a fault: the first argument says which, the rest is the command line.
+// Runs `kvraft` with an injected bug. The first argument names the bug, and the rest is the command line.
 import { main } from '#dist/cli/main.js';
 import { Service } from '#dist/service/service.js';
 import type { WriteOp } from '#dist/service/kv-service.js';
@@ -45,6 +45,6 @@ const faults: Record<string, () => void> = {
 
 const [node = '', script = '', fault = '', ...rest] = process.argv;
 const breakIt = faults[fault];
-if (breakIt === undefined) throw new Error(`no fault is called ${fault}`);
+if (breakIt === undefined) throw new Error(`unknown fault: ${fault}`);
 breakIt();
 await main([node, script, ...rest]);

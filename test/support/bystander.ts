@@ -1,8 +1,8 @@
 import { TextClient } from './text-client.ts';
 
-const REST_MS = 10;
+const PAUSE_MS = 10;
 
-/** Somebody who asks for little, one thing after the other, while others ask for much: milliseconds that each answer took. */
+/** A client that sends small sequential requests while others cause heavy load, and records their latencies. */
 export class Bystander {
   readonly #client: TextClient;
   readonly #ask: (client: TextClient) => Promise<unknown>;
@@ -20,7 +20,7 @@ export class Bystander {
     return new Bystander(await TextClient.connect(port), ask);
   }
 
-  /** What he had to wait for: most of the time, and at worst. */
+  /** Stops the client and returns its median and maximum latency. */
   async end(): Promise<{ readonly count: number; readonly medianMs: number; readonly maxMs: number }> {
     this.#isOver = true;
     await this.#done;
@@ -36,7 +36,7 @@ export class Bystander {
       const beganMs = performance.now();
       await this.#ask(this.#client);
       this.#waitsMs.push(performance.now() - beganMs);
-      await new Promise((resolve) => setTimeout(resolve, REST_MS));
+      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
   }
 }

@@ -1,4 +1,7 @@
-/** Logs as a server does, once it is told to, then makes a file that says so, and lives on until its input ends. */
+/**
+ * On its first input, logs many lines with the server's logger and then creates a marker file. Exits when its
+ * input ends.
+ */
 import { writeFileSync } from 'node:fs';
 import { createLogger } from '#dist/cli/logger.js';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 
 const KVRAFT = join(import.meta.dirname, '..', '..', '..', 'bin', 'kvraft.js');
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 export interface CommandResult {
   readonly code: number | null;
@@ -12,18 +12,18 @@ export interface CommandResult {
   readonly stderr: string;
 }
 
-/** Where a program runs, if not as this one does. */
+/** Overrides for a child process's environment. */
 export interface Surroundings {
   readonly cwd?: string;
-  /** Variables beside those of this process. */
+  /** Variables to add to those of this process. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Another Node.js than this one. */
+  /** The path of a different Node.js executable. */
   readonly runtime?: string;
-  /** What stands on its standard input. */
+  /** The content of standard input. */
   readonly input?: string;
 }
 
-/** A program of Node's that runs on, with what it has printed so far. */
+/** A running Node.js program and its output so far. */
 export class Program {
   readonly process: ChildProcess;
   readonly #exit: Promise<unknown[]>;
@@ -46,11 +46,11 @@ export class Program {
     this.process.stderr?.on('data', (chunk: Buffer) => (this.stderr += chunk.toString()));
   }
 
-  async ended(patienceMs = PATIENCE_MS): Promise<CommandResult> {
-    // A command that never ends fails its test with a signal, instead of holding it up.
-    const patience = setTimeout(() => this.process.kill('SIGKILL'), patienceMs);
+  async ended(timeoutMs = TIMEOUT_MS): Promise<CommandResult> {
+    // Kill a command that hangs, so that its test fails instead of blocking.
+    const timeout = setTimeout(() => this.process.kill('SIGKILL'), timeoutMs);
     const [code, signal] = (await this.#exit) as [number | null, NodeJS.Signals | null];
-    clearTimeout(patience);
+    clearTimeout(timeout);
     return { code, signal, stdout: this.stdout, stderr: this.stderr };
   }
 
@@ -59,20 +59,20 @@ export class Program {
   }
 }
 
-/** `kvraft` with these arguments. */
+/** A running `kvraft` command. */
 export class Command extends Program {
   constructor(...args: string[]) {
     super(KVRAFT, args);
   }
 }
 
-/** Runs `kvraft` with these arguments to its end. */
+/** Runs a `kvraft` command to completion. */
 export const kvraft = (...args: string[]): Promise<CommandResult> => new Command(...args).ended();
 
-/** `kvraft` somewhere else, running on. */
+/** Starts a `kvraft` command in the given environment. */
 export const commandIn = (surroundings: Surroundings, ...args: string[]): Program =>
   new Program(KVRAFT, args, surroundings);
 
-/** The same to its end. */
+/** Runs a `kvraft` command to completion in the given environment. */
 export const kvraftIn = (surroundings: Surroundings, ...args: string[]): Promise<CommandResult> =>
   commandIn(surroundings, ...args).ended();

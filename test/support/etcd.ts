@@ -1,4 +1,4 @@
-/** A real etcd, and its command line, which asks kvraft the same. */
+/** Runs a real etcd, and `etcdctl` against etcd or kvraft. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { freePorts } from './ports.ts';
 import { ProcessCluster, until } from './processes.ts';
 import { programFile } from './programs.ts';
 
-/** One server of etcd in a temporary folder. */
+/** One etcd server in a temporary directory. */
 export class EtcdProcess {
   readonly port: number;
   readonly #peerPort: number;
@@ -40,8 +40,8 @@ export class EtcdProcess {
     return etcd;
   }
 
-  /** An empty one takes the place of this one, and with its addresses the id of its cluster. */
-  async builtAnew(): Promise<EtcdProcess> {
+  /** Replaces this etcd with an empty one on the same addresses, which gives it the same cluster ID. */
+  async replaceWithEmpty(): Promise<EtcdProcess> {
     await this[Symbol.asyncDispose]();
     return EtcdProcess.start([this.port, this.#peerPort]);
   }
@@ -53,7 +53,7 @@ export class EtcdProcess {
   }
 }
 
-/** Whoever listens there for clients of etcd serves them. */
+/** Waits until the etcd API on a port reports that it is healthy. */
 export async function isHealthy(port: number, host = '127.0.0.1'): Promise<void> {
   await until(`port ${port} of ${host} is healthy`, async () => {
     const response = await fetch(`http://${host}:${port}/health`).catch(() => null);
@@ -62,13 +62,13 @@ export async function isHealthy(port: number, host = '127.0.0.1'): Promise<void>
   });
 }
 
-/** Servers of kvraft that speak etcd's protocol, and where. */
+/** A kvraft cluster and its etcd API ports. */
 export interface EtcdCluster extends AsyncDisposable {
   readonly cluster: ProcessCluster;
   readonly ports: readonly number[];
 }
 
-/** `program`: what is to run them, if not this Node.js. */
+/** Starts a cluster with the etcd API. `program` is the executable that runs the servers. */
 export async function startKvraft(
   size: number,
   extra: object = {},
@@ -91,15 +91,15 @@ export interface Ran {
 
 export interface RunOptions {
   readonly input?: string;
-  /** The program goes on by itself: it is ended once it has written this. */
+  /** Interrupts a long-running command once its output matches. */
   readonly endsAt?: RegExp;
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** A busy machine may take its time to check a password. */
+/** Generous timeouts, because checking a password is slow on a busy machine. */
 const TIMEOUTS = ['--dial-timeout=30s', '--command-timeout=60s'];
-/** After this long, whatever was to be said is not said. */
-const PATIENCE_MS = 90_000;
+/** A command that runs for longer than this is killed. */
+const TIMEOUT_MS = 90_000;
 
 /** Runs `etcdctl` against a port. */
 export async function etcdctl(
@@ -118,8 +118,8 @@ export async function etcdctl(
   });
   child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text));
   child.stdin.end(input);
-  const patience = setTimeout(() => child.kill('SIGKILL'), PATIENCE_MS);
+  const timeout = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);
   const [code] = (await once(child, 'close')) as [number | null];
-  clearTimeout(patience);
+  clearTimeout(timeout);
   return { code, stdout, stderr };
 }

@@ -10,7 +10,7 @@ import { ProcessCluster, until } from './processes.ts';
 
 const execute = promisify(execFile);
 
-/** Runs a program to its end and gives what it prints; where it fails, the error has all of that. */
+/** Runs a program to completion and returns its stdout. If it fails, the error includes its output. */
 export async function run(
   cwd: string,
   file: string,
@@ -25,7 +25,7 @@ export async function run(
   }
 }
 
-/** Makes a project in the folder in which npm installs these; gives its path. */
+/** Creates a project in the directory, installs the packages with npm, and returns its path. */
 export async function install(folder: string, name: string, ...packages: string[]): Promise<string> {
   const project = join(folder, name);
   mkdirSync(project);
@@ -34,7 +34,7 @@ export async function install(folder: string, name: string, ...packages: string[
   return project;
 }
 
-/** Packs what is published into the folder: the whole, and the client alone. */
+/** Packs the full package and the client package into the directory. */
 export async function pack(folder: string): Promise<{ readonly whole: string; readonly client: string }> {
   const options = ['--silent', '--ignore-scripts', '--pack-destination', folder];
   await run(root, 'npm', ['pack', ...options, '.', './dist/kvraft-client']);
@@ -44,26 +44,28 @@ export async function pack(folder: string): Promise<{ readonly whole: string; re
   return { whole: find(false), client: find(true) };
 }
 
-/** A project that has the client alone, and a program that uses it: `client.mjs`. */
+/** Creates a project with only the client package, and a program `client.mjs` that uses it. */
 export async function installClient(folder: string, client: string): Promise<string> {
   const project = await install(folder, 'client', client);
   copyFileSync(join(platforms, 'client.mjs'), join(project, 'client.mjs'));
   return project;
 }
 
-/** Has the command of a project run a cluster on a Node.js, and an application and further commands use that. */
+/**
+ * Starts a cluster with a project's `kvraft` on the given Node.js, and runs an application and CLI commands against it.
+ */
 export async function assertRuns(project: string, application: string, node: string): Promise<void> {
   await using cluster = await ProcessCluster.create(3);
   const kvraft = join(project, 'node_modules', '.bin', 'kvraft');
   const config = ['--config', cluster.configFile];
   using servers = new Program(kvraft, ['cluster', ...config], { runtime: node });
   await until(
-    'it greets, or has ended',
+    'the cluster has started or exited',
     async () => servers.stdout.includes('Ctrl-C') || servers.process.exitCode !== null,
   );
   const environment = { SERVERS: `127.0.0.1:${cluster.address(0).ClientPort}` };
   assert.equal(await run(application, node, ['client.mjs'], environment), 'done\n', servers.stderr);
-  // As a shell calls it.
+  // Run the executable through its shebang line, as a shell does.
   const path = { PATH: [dirname(node), process.env['PATH']].join(delimiter) };
   assert.match(await run(project, kvraft, ['put', 'key', 'value', ...config], path), /^OK \d+\n$/);
   assert.equal(await run(project, kvraft, ['get', 'key', ...config], path), 'value');

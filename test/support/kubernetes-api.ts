@@ -5,14 +5,14 @@ import { text } from 'node:stream/consumers';
 
 type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE';
 
-/** As far as these tests look at one. */
+/** The fields of a Kubernetes object that these tests use. */
 export interface KubernetesObject {
   readonly kind: string;
   readonly metadata: {
     readonly name: string;
     readonly resourceVersion: string;
     readonly creationTimestamp: string;
-    /** Of a page of a list: where the next one begins. */
+    /** In a page of a list, the token for the next page. */
     readonly continue?: string;
   };
   readonly items?: readonly KubernetesObject[];
@@ -39,13 +39,13 @@ export class KubernetesApi {
     this.token = token;
   }
 
-  /** Rejects only if there is no answer. */
+  /** Sends a request. Rejects only if there is no response. */
   async ask(method: Method, path: string, body?: object): Promise<KubernetesAnswer> {
     const response = await this.#send(method, path, body);
     return { status: response.statusCode ?? 0, text: await text(response) };
   }
 
-  /** What is there now, in all pages of a list together. Throws if that cannot be read. */
+  /** Reads all pages of a list. Throws if a page cannot be read. */
   async list(path: string, pageSize = 500): Promise<KubernetesObject & { readonly pages: number }> {
     const items: KubernetesObject[] = [];
     let next = '';
@@ -59,7 +59,10 @@ export class KubernetesApi {
     }
   }
 
-  /** Changes after a resource version, until the server ends that. Throws if it cannot be watched, and when the connection breaks. */
+  /**
+   * Yields the changes after a resource version until the server ends the watch. Throws if the watch is
+   * refused or the connection breaks.
+   */
   async *watch(path: string, resourceVersion: string): AsyncGenerator<KubernetesEvent, undefined> {
     const query = `?watch=true&allowWatchBookmarks=true&resourceVersion=${resourceVersion}`;
     const response = await this.#send('GET', path + query);
@@ -74,7 +77,7 @@ export class KubernetesApi {
     return undefined;
   }
 
-  /** Ends all connections. */
+  /** Closes all connections. */
   close(): void {
     this.#agent.destroy();
   }
@@ -87,7 +90,7 @@ export class KubernetesApi {
     });
     sent.end(body === undefined ? undefined : JSON.stringify(body));
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
-    // What breaks from now on is the response's to tell.
+    // Later errors are reported through the response.
     sent.on('error', () => undefined);
     return response;
   }

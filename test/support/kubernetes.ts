@@ -1,4 +1,4 @@
-/** The part of Kubernetes that keeps its state in etcd, without any machines. */
+/** A Kubernetes control plane without nodes. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ import { until } from './processes.ts';
 import { programFile } from './programs.ts';
 
 export class Kubernetes {
-  /** For those who ask more often than `kubectl` can be started. */
+  /** Direct API access, for callers for which starting `kubectl` is too slow. */
   readonly api: KubernetesApi;
   readonly #folder = mkdtempSync(join(tmpdir(), 'kvraft-kubernetes-'));
   readonly #config = join(this.#folder, 'config');
@@ -22,7 +22,7 @@ export class Kubernetes {
     this.api = new KubernetesApi(port, randomBytes(16).toString('hex'));
   }
 
-  /** Resolves when it is ready; `etcdPorts`: where its state is to be. `options`: more of those of `kube-apiserver`. */
+  /** Starts `kube-apiserver` on the given etcd ports, with additional `options`, and waits until it is ready. */
   static async start(
     etcdPorts: readonly number[],
     options: Readonly<Record<string, string>> = {},
@@ -30,7 +30,7 @@ export class Kubernetes {
     const [port = 0] = await freePorts(1);
     const kubernetes = new Kubernetes(port);
     kubernetes.#run('kube-apiserver', { ...kubernetes.#apiOptions(etcdPorts), ...options });
-    await until('the API of Kubernetes is ready', () => kubernetes.isReady(), 120_000).catch(
+    await until('the Kubernetes API is ready', () => kubernetes.isReady(), 120_000).catch(
       (error: unknown) => {
         throw new Error(`${String(error)}\n${kubernetes.#logs}`);
       },
@@ -38,7 +38,7 @@ export class Kubernetes {
     return kubernetes;
   }
 
-  /** Of the processes that run. */
+  /** The IDs of the running processes. */
   get pids(): number[] {
     return this.#children.flatMap(({ pid, exitCode }) =>
       pid === undefined || exitCode !== null ? [] : [pid],
@@ -50,7 +50,7 @@ export class Kubernetes {
     return answer?.status === 200;
   }
 
-  /** Deployments get pods and namespaces go only while this runs. */
+  /** Starts the controller manager, which creates the pods of deployments and deletes namespaces. */
   startControllers(): void {
     this.#run('kube-controller-manager', {
       kubeconfig: this.#config,
@@ -71,14 +71,14 @@ export class Kubernetes {
     return { code, stdout, stderr };
   }
 
-  /** The output of a command that succeeds. */
+  /** Runs a `kubectl` command that must succeed, and returns its output. */
   async ask(...args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = await this.kubectl(...args);
     if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: ${stderr}`);
     return stdout;
   }
 
-  /** Makes what the objects say. */
+  /** Creates the given objects. */
   async create(...items: readonly object[]): Promise<void> {
     const file = join(this.#folder, `${randomBytes(8).toString('hex')}.json`);
     writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));

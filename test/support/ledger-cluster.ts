@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import type { LedgerCalls, Request, Response } from './ledger-replica.ts';
 import { freePorts } from './ports.ts';
 
-/** Nobody answers for a process that is gone. */
+/** The error for calls to a process that has exited. */
 const KILLED = { message: 'the process is gone', outcome: 'unknown' };
 const PROGRAM = join(import.meta.dirname, 'ledger-replica.js');
 
-/** One replica in a process of its own. Its calls fail when the process ends. */
+/** One replica in a child process. Its calls fail when the process exits. */
 export class LedgerProcess {
   readonly exit: Promise<number | null>;
   readonly #child: ChildProcess;
@@ -58,7 +58,9 @@ export class LedgerProcess {
   }
 }
 
-/** Replicas of a ledger in processes of their own, in a temporary folder: three at first, and a place for a fourth. */
+/**
+ * Ledger replicas in child processes and a temporary directory. Three are started, and a port is reserved for a fourth.
+ */
 export class LedgerCluster implements AsyncDisposable {
   readonly #folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   readonly servers: readonly { readonly id: number; readonly port: number }[];
@@ -90,7 +92,7 @@ export class LedgerCluster implements AsyncDisposable {
     return running;
   }
 
-  /** What these replicas hold, which must be the same. */
+  /** The lines of the given replicas. Throws if they differ. */
   async lines(ids = [0, 1, 2]): Promise<string[]> {
     const all = await Promise.all(ids.map((id) => this.replica(id).call('lines')));
     const [first = []] = all;

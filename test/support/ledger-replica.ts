@@ -1,20 +1,20 @@
-// A replica that writes down every line that it is given, told what to do by the process that started it.
+// A replica process that appends every command to a list of lines. Its parent controls it over IPC.
 import { openReplica, type OpenReplicaOptions } from 'kvraft/raft';
 
-/** What it can be asked for. */
+/** The calls that the parent process can make. */
 export interface LedgerCalls {
-  /** Resolves with the place of the line. */
+  /** Appends a line and resolves with its index. */
   propose(line: string): Promise<number>;
-  /** All lines, as a linearizable read has them. */
+  /** Returns all lines with a linearizable read. */
   lines(): Promise<string[]>;
-  /** How often the state was restored since the start. */
+  /** The number of snapshot restores since the process started. */
   restores(): Promise<number>;
   leader(): Promise<number | null>;
   voters(): Promise<readonly number[]>;
   waiting(): Promise<string>;
-  /** Takes the replica of this id out of the group. */
+  /** Removes the replica with this ID from the group. */
   remove(id: string): Promise<void>;
-  /** Closes the replica: the process must then end by itself. */
+  /** Closes the replica. The process must then exit by itself. */
   close(): Promise<void>;
 }
 

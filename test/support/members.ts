@@ -4,7 +4,7 @@ import type { TestContext } from 'node:test';
 import { commandIn, kvraft, type Program } from './command.ts';
 import type { ProcessCluster } from './processes.ts';
 
-/** A server as `kvraft member list --json` has it. */
+/** A server in the output of `kvraft member list --json`. */
 export interface Listed {
   readonly id: number;
   readonly at: { readonly host: string; readonly clients: readonly string[] } | null;
@@ -12,7 +12,7 @@ export interface Listed {
   readonly votes: boolean;
 }
 
-/** What a command says that does what is asked for. */
+/** Runs a command that must succeed, and returns its output. */
 export async function done(...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await kvraft(...args);
   assert.equal(code, 0, `kvraft ${args.join(' ')}: ${stderr}`);
@@ -23,14 +23,14 @@ export async function listMembers(...cluster: string[]): Promise<Listed[]> {
   return JSON.parse(await done('member', 'list', '--json', ...cluster)) as Listed[];
 }
 
-/** Starts a server as a command has said, with a data folder of its own. */
-export function runAsTold(
+/** Starts a server with the command line that `kvraft member` printed, in its own data directory. */
+export function runPrintedCommand(
   context: TestContext,
   { folder }: Pick<ProcessCluster, 'folder'>,
-  told: string,
+  output: string,
   path: string,
 ): Program {
-  const [, line = ''] = /^ {2}kvraft (.*)$/m.exec(told) ?? [];
+  const [, line = ''] = /^ {2}kvraft (.*)$/m.exec(output) ?? [];
   const program = commandIn({ cwd: folder, env: { KVRAFT_PATH: join(folder, path) } }, ...line.split(' '));
   context.after(() => program[Symbol.dispose]());
   return program;

@@ -7,7 +7,7 @@ const IMPORTS = [
   /new URL\(['"]([^'"/]+\.js)['"], import\.meta\.url\)/g,
 ];
 
-/** What a compiled module names, as it names it: other modules, and the threads that it starts. */
+/** The specifiers of the modules that a compiled module imports or starts as threads. */
 export function importsOf(file: string): string[] {
   const text = readFileSync(file, 'utf8');
   const [modules = [], dynamic = [], threads = []] = IMPORTS.map((pattern) =>
@@ -16,7 +16,7 @@ export function importsOf(file: string): string[] {
   return [...modules, ...dynamic, ...threads.map((name) => `./${name}`)];
 }
 
-/** All modules of this package that these load, and by name all others. */
+/** The transitive imports of the entries: this package's files by path, and other modules by name. */
 export function graphOf(...entries: readonly string[]): {
   readonly files: Set<string>;
   readonly names: Set<string>;

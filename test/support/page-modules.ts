@@ -2,7 +2,7 @@ import { build } from 'esbuild';
 import { join } from 'node:path';
 import { root } from './root.ts';
 
-/** Loads a module of the pages for browsers that needs no browser. */
+/** Bundles and loads a module of a web page. The module must not need a browser. */
 export async function loadPageModule<Module>(file: string): Promise<Module> {
   const { outputFiles } = await build({
     entryPoints: [join(root, 'src', file)],

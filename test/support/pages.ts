@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root } from './root.ts';
 
-/** What stands in documents between fences of one language. */
+/** The fenced code blocks of one language in the given documents. */
 export function blocks(language: string, ...documents: string[]): string[] {
   return documents.flatMap((document) =>
     [...readFileSync(join(root, document), 'utf8').matchAll(/^```(\w+)\n([\s\S]*?)^```$/gm)]
@@ -12,7 +12,7 @@ export function blocks(language: string, ...documents: string[]): string[] {
   );
 }
 
-/** Makes a project in which kvraft is installed; gives its folder. */
+/** Creates a project that links to this checkout as `kvraft`, and returns its directory. */
 export function createProject(): string {
   const project = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   mkdirSync(join(project, 'node_modules'));

@@ -4,8 +4,8 @@ import type { ProcessCluster } from './processes.ts';
 const value = Buffer.alloc(16 * 1024, 'v');
 
 /**
- * Writes until the leader has cut its log behind everything that a server that is down now could need. The cluster is one with
- * a `logBytesMax` of 1 MiB.
+ * Writes until the leader has compacted every entry that a stopped server would need. Requires a
+ * `logBytesMax` of 1 MiB.
  */
 export async function writePastTheLog(cluster: ProcessCluster, leader: number, round: number): Promise<void> {
   const client = await cluster.client(leader);

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './root.ts';
 
-/** Where `npm ci --prefix test/platforms` puts the programs that kvraft is to run on. */
+/** The directory in which `npm ci --prefix test/platforms` installs the runtimes to test on. */
 export const platforms = join(root, 'test', 'platforms');
 const modules = join(platforms, 'node_modules');
 
@@ -16,7 +16,7 @@ export const otherRuntimes = [
   { name: 'Deno', file: join(modules, '@deno', 'linux-x64-glibc', 'deno'), args: ['run', '--allow-all'] },
 ];
 
-/** Why a test cannot run without this file; false if it can. */
+/** The reason to skip a test if this file is missing, or false. */
 export const skipWithout = (file: string): string | false =>
   existsSync(file) ? false : `npm ci --prefix test/platforms installs ${file.slice(modules.length + 1)}`;
 

@@ -1,15 +1,15 @@
 import { createServer, type Server } from 'node:net';
 
-/** Below the ports that the system gives to outgoing connections: one of those could take a port before its server does. */
+/** Stay below the ephemeral range, where an outgoing connection could take a port before its server binds it. */
 const FIRST = 10_000;
-/** Each process has blocks of its own: what it was given stays its own, also while the servers there are down. */
+/** Each process claims whole blocks of ports, so that a port stays reserved while its server is down. */
 const BLOCK = 200;
 const BLOCKS = 110;
 
 let next = 0;
 let end = 0;
 
-/** Ports of this machine that nobody listens at now, and that no other test is given. */
+/** Returns free local ports that no other test process receives. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
@@ -23,7 +23,7 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Whoever listens at the first port of a block has it, until its process ends. */
+/** Claims a block by listening on its first port until the process exits. */
 async function claimBlock(): Promise<void> {
   for (let block = process.pid % BLOCKS; ; block = (block + 1) % BLOCKS) {
     const first = FIRST + block * BLOCK;
@@ -36,7 +36,7 @@ async function claimBlock(): Promise<void> {
   }
 }
 
-/** At every address of the machine, as a server listens; null where somebody does already. */
+/** Listens on all addresses, as a server does. Returns null if the port is in use. */
 function listen(port: number): Promise<Server | null> {
   const server = createServer();
   return new Promise((resolve) => {

@@ -12,11 +12,11 @@ interface MonitorAddress {
   readonly Port: number;
 }
 
-/** Real processes of the engine primary-backup: servers, and the monitors of their view service. */
+/** A primary-backup cluster of real processes: servers, and the monitors of their view service. */
 export class PrimaryBackupCluster {
   readonly servers: ProcessCluster;
   readonly monitors: readonly MonitorAddress[];
-  /** Folders of the builds that monitors are started from, where it is not this one. */
+  /** The build directory of each monitor that does not run the current build. */
   readonly builds = new Map<number, string>();
   readonly #running = new Map<number, Program>();
 
@@ -25,7 +25,7 @@ export class PrimaryBackupCluster {
     this.monitors = monitors;
   }
 
-  /** Lays the configuration out; nothing runs yet. */
+  /** Writes the configuration without starting anything. */
   static async create(
     servers: number,
     monitors: number,
@@ -34,7 +34,7 @@ export class PrimaryBackupCluster {
   ): Promise<PrimaryBackupCluster> {
     const ports = await freePorts(monitors);
     const addresses = ports.map((Port, Id) => ({ Id, Hostname: '127.0.0.1', Port }));
-    // Patient, so that no view changes because this machine is busy: that a process is gone is seen at once all the same.
+    // A long ping timeout prevents view changes on a busy machine. A process that exits is still detected immediately.
     const extra = {
       engine: 'primary-backup',
       monitors: addresses,
@@ -45,7 +45,7 @@ export class PrimaryBackupCluster {
     return new PrimaryBackupCluster(await ProcessCluster.create(servers, extra, extraOf), addresses);
   }
 
-  /** Starts everything, and waits until there are two copies. */
+  /** Starts all processes and waits until the backup is in sync. */
   async startAll(): Promise<void> {
     this.startMonitors(...this.monitors.map(({ Id }) => Id));
     this.servers.startAll();
@@ -56,7 +56,7 @@ export class PrimaryBackupCluster {
     for (const id of ids) this.startMonitor(id);
   }
 
-  /** Starts a monitor with further arguments. */
+  /** Starts a monitor with additional arguments. */
   startMonitor(id: number, ...more: readonly string[]): Program {
     const args = ['monitor', String(id), '--config', this.servers.configFile, ...more];
     const build = this.builds.get(id);
@@ -65,7 +65,7 @@ export class PrimaryBackupCluster {
     return command;
   }
 
-  /** What the monitor has told since its start. */
+  /** The monitor's log since it started. */
   logOf(id: number): string {
     return this.#running.get(id)?.stderr ?? '';
   }
@@ -81,7 +81,7 @@ export class PrimaryBackupCluster {
     );
   }
 
-  /** Has one server reach the monitors at another port from now on: that of a proxy. Gives its configuration file. */
+  /** Writes a configuration that reaches the monitors through a proxy's port, and returns its path. */
   configThrough(port: number): string {
     const config = JSON.parse(readFileSync(this.servers.configFile, 'utf8')) as {
       monitors: MonitorAddress[];
@@ -102,13 +102,13 @@ export class PrimaryBackupCluster {
     }
   }
 
-  /** What the leading monitor says. */
+  /** The status of the leading monitor. */
   async service(): Promise<MonitorStatus | null> {
     const rows = await Promise.all(this.monitors.map(({ Id }) => this.monitorStatus(Id)));
     return rows.find((row) => row?.role === 'leader') ?? null;
   }
 
-  /** Waits until the view service says that there are two copies; gives the view. */
+  /** Waits until the view service reports that the backup is in sync, and returns its status. */
   inSync(more: (status: MonitorStatus) => boolean = () => true): Promise<MonitorStatus> {
     return until('primary and backup are in sync', async () => {
       const status = await this.service();

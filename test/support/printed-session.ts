@@ -1,4 +1,4 @@
-/** Sessions as documents print them, to be played against servers. */
+/** Parses the sessions in the documentation and runs them against servers. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,17 +7,17 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
-/** A page of `docs/`. */
+/** Reads a page from `docs/`. */
 export const readDocument = (name: string): string =>
   readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', name), 'utf8');
 
-/** The blocks of a page in a language. */
+/** The fenced code blocks of one language in a page. */
 export const blocksOf = (document: string, language: string): string[] =>
   [...document.matchAll(new RegExp(`^\`\`\`${language}\n([^]*?)^\`\`\`$`, 'gm'))].map(
     ([, text = '']) => text,
   );
 
-/** One connection of a session: where to, then what each side says, line by line. */
+/** One connection of a documented session: its port, and the lines that the client and the server send. */
 export interface PrintedExchange {
   readonly port: number;
   readonly lines: readonly { readonly who: 'C' | 'S'; readonly text: string }[];
@@ -42,7 +42,7 @@ export function exchangesOf(document: string, language = 'session'): PrintedExch
   );
 }
 
-/** Plays one connection: sends every line, and waits for each that is to come. */
+/** Runs one connection: sends each client line and checks each server line. */
 export async function play(
   { lines }: PrintedExchange,
   socket: Socket,
@@ -53,7 +53,7 @@ export async function play(
   await once(socket, 'connect');
   for (const { who, text } of lines) {
     if (who === 'C') {
-      assert.equal(received, '', `nothing else is said before "${text}"`);
+      assert.equal(received, '', `the server sends nothing else before "${text}"`);
       socket.write(`${text}\r\n`);
       continue;
     }
@@ -67,7 +67,9 @@ export async function play(
   assert.equal(received, '');
 }
 
-/** Runs the commands of the blocks, and compares what they print. `ports` stand in the place of 8100 and those behind it. */
+/**
+ * Runs the commands in the blocks and checks their output. `ports` replace the documented ports 8100, 8101 and so on.
+ */
 export async function runCommands(
   blocks: readonly string[],
   ports: readonly number[],

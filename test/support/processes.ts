@@ -10,10 +10,10 @@ import type { ServerStatus } from '#dist/server/status.js';
 import { freePorts } from './ports.ts';
 import { TextClient } from './text-client.ts';
 
-/** The build that is tested. */
+/** The build under test. */
 const THIS = join(import.meta.dirname, '..', '..', '..');
 const POLL_MS = 50;
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 export interface ServerAddress {
   readonly Id: number;
@@ -22,25 +22,28 @@ export interface ServerAddress {
   readonly LogPort: number;
 }
 
-/** Polls until `probe` gives something; fails with `what` after a long while. The only place that waits by time. */
+/**
+ * Polls until `probe` returns a value other than null, undefined or false. On timeout, the error names the
+ * condition `what`.
+ */
 export async function until<T>(
   what: string,
   probe: () => Promise<T | null | undefined | false>,
-  patienceMs = PATIENCE_MS,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<T> {
-  const end = performance.now() + patienceMs;
+  const end = performance.now() + timeoutMs;
   for (;;) {
     const value = await probe();
     if (value !== null && value !== undefined && value !== false) return value;
-    if (performance.now() > end) throw new Error(`waited in vain until ${what}`);
+    if (performance.now() > end) throw new Error(`timed out waiting until ${what}`);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }
 
-/** The command line of a build. */
+/** The path of a build's `kvraft` executable. */
 export const executableOf = (build: string): string => join(build, 'bin', 'kvraft.js');
 
-/** Whether there is such a process. */
+/** Whether a process with this ID exists. */
 export function isAlive(pid: number): boolean {
   try {
     return process.kill(pid, 0);
@@ -49,27 +52,27 @@ export function isAlive(pid: number): boolean {
   }
 }
 
-/** A cluster of real server processes in a temporary folder. */
+/** A cluster of real server processes in a temporary directory. */
 export class ProcessCluster {
   readonly folder: string;
   readonly configFile: string;
   readonly servers: readonly ServerAddress[];
   readonly #children = new Map<number, ChildProcess>();
-  /** Servers that have a configuration of their own. */
+  /** The configuration files of servers that do not use the shared one. */
   readonly #configFiles = new Map<number, string>();
-  /** Folders of the builds that servers are started from, where it is not this one. */
+  /** The build directory of each server that does not run the current build. */
   readonly builds = new Map<number, string>();
-  /** The Node.js that servers are started with. */
+  /** The Node.js executable for newly started servers. */
   node: string = process.execPath;
-  /** Where servers that are started log to: here, or to an open file. */
+  /** Where newly started servers log: to `logs`, or to a file descriptor. */
   stderr: 'pipe' | number = 'pipe';
-  /** How many files and sockets servers that are started may open; as many as this process when it is left out. */
+  /** The open-file limit for newly started servers. If null, they inherit that of this process. */
   openFilesMax: number | null = null;
-  /** What it takes to ask servers that speak TLS. */
+  /** The TLS credentials for status requests, if the servers use TLS. */
   tls: Tls | null = null;
-  /** The same for those that want to be shown the secret of the cluster. */
+  /** The cluster secret for status requests, if the servers require one. */
   secret: ClusterSecret | null = null;
-  /** What each server wrote to standard error, the end of it. */
+  /** The tail of each server's standard error. */
   readonly logs = new Map<number, string>();
 
   private constructor(folder: string, servers: readonly ServerAddress[], extra: object) {
@@ -80,8 +83,8 @@ export class ProcessCluster {
   }
 
   /**
-   * Lays the configuration out; nothing runs yet. `extra` holds further fields of the configuration, `extraOf` those
-   * of each server.
+   * Writes the configuration without starting anything. `extra` has additional top-level settings, and
+   * `extraOf` returns those of each server.
    */
   static async create(
     size: number,
@@ -99,7 +102,7 @@ export class ProcessCluster {
     return new ProcessCluster(mkdtempSync(join(tmpdir(), 'kvraft-test-')), servers, extra);
   }
 
-  /** Has each server reach the others at other ports from now on: those of proxies. */
+  /** Makes servers reach their peers through proxy ports, from their next start. */
   routePeers(portOf: (from: number, to: number) => number): void {
     const config = JSON.parse(readFileSync(this.configFile, 'utf8')) as { servers: ServerAddress[] };
     for (const from of this.ids) {
@@ -112,7 +115,7 @@ export class ProcessCluster {
     }
   }
 
-  /** Has a server start with further fields in its configuration from now on. */
+  /** Adds settings to one server's configuration, from its next start. */
   configure(id: number, fields: object): void {
     const file = join(this.folder, `config-${id}.json`);
     const config = JSON.parse(readFileSync(this.configFile, 'utf8')) as object;
@@ -128,7 +131,7 @@ export class ProcessCluster {
     return [...this.#children.keys()];
   }
 
-  /** Of a server that runs. */
+  /** The process ID of a running server. */
   pid(id: number): number | undefined {
     return this.#children.get(id)?.pid;
   }
@@ -141,7 +144,7 @@ export class ProcessCluster {
     this.startWith(id, '--rebuild');
   }
 
-  /** Starts a server with further arguments. */
+  /** Starts a server with additional arguments. */
   startWith(id: number, ...more: string[]): void {
     this.#spawn(id, ...more);
   }
@@ -167,12 +170,12 @@ export class ProcessCluster {
     this.start(...this.ids);
   }
 
-  /** Ends servers and waits until they are gone. Gives back their exit codes, null where a signal ended them. */
+  /** Signals servers and waits for them to exit. Returns their exit codes, or null for those killed by the signal. */
   async kill(signal: NodeJS.Signals, ...ids: number[]): Promise<(number | null)[]> {
     return Promise.all(
       ids.map(async (id) => {
         const child = this.#children.get(id);
-        if (child === undefined) throw new Error(`server ${id} does not run`);
+        if (child === undefined) throw new Error(`server ${id} is not running`);
         const exit = once(child, 'exit');
         child.kill(signal);
         const [code] = (await exit) as [number | null];
@@ -181,10 +184,10 @@ export class ProcessCluster {
     );
   }
 
-  /** Waits until the server has ended by itself. */
+  /** Waits until the server exits by itself, and returns its exit code. */
   async exitOf(id: number): Promise<number | null> {
     const child = this.#children.get(id);
-    if (child === undefined) throw new Error(`server ${id} does not run`);
+    if (child === undefined) throw new Error(`server ${id} is not running`);
     return ((await once(child, 'exit')) as [number | null])[0];
   }
 
@@ -214,15 +217,15 @@ export class ProcessCluster {
     }
   }
 
-  /** Waits until every server that was started answers. */
+  /** Waits until every running server responds. */
   async up(): Promise<void> {
-    await until('all servers answer', async () => {
+    await until('all servers respond', async () => {
       const rows = await Promise.all(this.running.map((id) => this.status(id)));
       return rows.every((row) => row !== null);
     });
   }
 
-  /** Waits until one of the running servers leads and has been heard by a majority of all; gives its id. */
+  /** Waits until a majority of all servers agree on a leader, and returns its ID. */
   leader(): Promise<number> {
     return until('a leader is known', async () => {
       const rows = await Promise.all(this.running.map((id) => this.status(id)));
@@ -239,9 +242,9 @@ export class ProcessCluster {
     );
   }
 
-  /** Waits until all running servers stand at the same index, then checks that their states are equal. */
+  /** Waits until all running servers have applied the same index, then checks that their states are equal. */
   async converged(): Promise<ServerStatus> {
-    const rows = await until('all servers have applied the same', async () => {
+    const rows = await until('all servers have applied the same index', async () => {
       const all = await Promise.all(this.running.map((id) => this.status(id)));
       const first = all[0];
       const same = all.every(
@@ -251,7 +254,7 @@ export class ProcessCluster {
       return same ? all : null;
     });
     const [first] = rows;
-    if (first === null || first === undefined) throw new Error('no server runs');
+    if (first === null || first === undefined) throw new Error('no server is running');
     for (const row of rows) {
       if (row?.stateHash !== first.stateHash || row.keys !== first.keys) {
         throw new Error(`states differ: ${JSON.stringify(rows)}`);

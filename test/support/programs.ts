@@ -1,9 +1,9 @@
-/** Programs of others that tests run beside kvraft. */
+/** Locates the external programs that tests run. */
 import { existsSync, realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 
-/** What `test/programs/install.mjs` gets. */
+/** The programs that `test/programs/install.mjs` installs. */
 export const programNames = [
   ...['etcd', 'etcdctl'],
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl'],
@@ -22,19 +22,18 @@ const find = (name: ProgramName): string | undefined =>
   folders.map((folder) => join(folder, name)).find(existsSync);
 
 /**
- * Why a test that runs these programs is skipped, or false: it runs. Where changes are decided on (`CI=true`) no test is skipped, and one
- * that lacks a program fails.
+ * The reason to skip a test that needs these programs, or false. With `CI=true` no test is skipped, so a
+ * missing program fails the test.
  */
 export function whyWithout(...names: readonly ProgramName[]): string | false {
   const missing = names.filter((name) => find(name) === undefined);
   if (missing.length === 0 || process.env['CI'] === 'true') return false;
-  return `needs ${missing.join(', ')}: node test/programs/install.mjs ${missing.join(' ')} gets it`;
+  return `needs ${missing.join(', ')}: run node test/programs/install.mjs ${missing.join(' ')}`;
 }
 
-/** The file of a program, without links: others of its package may stand beside it. */
+/** The real path of a program, so that other programs of its package can be found next to it. */
 export function programFile(name: ProgramName): string {
   const file = find(name);
-  if (file === undefined)
-    throw new Error(`${name} is missing: node test/programs/install.mjs ${name} gets it`);
+  if (file === undefined) throw new Error(`${name} is missing: run node test/programs/install.mjs ${name}`);
   return realpathSync(file);
 }

@@ -1,25 +1,25 @@
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { Prng } from '#dist/base/prng.js';
 
-/** How a proxy treats what passes it. Chances are per piece of data that was read. */
-export interface Weather {
+/** The faults that a proxy injects. They apply to each chunk that it reads. */
+export interface Faults {
   readonly delayMsMax: number;
-  /** How often the connection breaks instead, which loses what was under way. */
+  /** The probability of resetting the connection, which loses the data in flight. */
   readonly resetChance: number;
 }
 
-export const FAIR: Weather = { delayMsMax: 0, resetChance: 0 };
-/** A bad network, as far as TCP shows one: everything late, connections that break in the middle of a message. */
-export const UNRELIABLE: Weather = { delayMsMax: 15, resetChance: 0.01 };
+export const RELIABLE: Faults = { delayMsMax: 0, resetChance: 0 };
+/** A bad network as seen through TCP: delays, and connections that break in the middle of a message. */
+export const UNRELIABLE: Faults = { delayMsMax: 15, resetChance: 0.01 };
 
-/** A TCP proxy in front of one port, whose connections can be held up and broken. */
+/** A TCP proxy for one port, which can stall and reset connections. */
 export class Proxy {
   readonly #targetPort: number;
   readonly #prng: Prng;
   readonly #server: Server;
   readonly #pairs = new Set<Pair>();
   #isCut = false;
-  weather: Weather = FAIR;
+  faults: Faults = RELIABLE;
 
   private constructor(targetPort: number, prng: Prng) {
     this.#targetPort = targetPort;
@@ -39,13 +39,13 @@ export class Proxy {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** From now on nothing passes, in either direction; connections stay open, as over a cable that was pulled. */
+  /** Blocks both directions but keeps connections open, like an unplugged cable. */
   cut(): void {
     this.#isCut = true;
     for (const pair of this.#pairs) pair.hold();
   }
 
-  /** What was held up goes on its way. */
+  /** Unblocks the proxy and forwards the held data. */
   join(): void {
     this.#isCut = false;
     for (const pair of this.#pairs) pair.release();
@@ -58,58 +58,58 @@ export class Proxy {
 
   #accept(client: Socket): void {
     const target = connect({ port: this.#targetPort, host: '127.0.0.1', allowHalfOpen: true });
-    const pair = new Pair(client, target, this.#prng, () => this.weather);
+    const pair = new Pair(client, target, this.#prng, () => this.faults);
     this.#pairs.add(pair);
     client.once('close', () => this.#pairs.delete(pair));
     if (this.#isCut) pair.hold();
   }
 }
 
-/** The two ways of one connection. */
+/** Both directions of a connection. */
 class Pair {
-  readonly #ways: readonly [Way, Way];
+  readonly #links: readonly [Link, Link];
 
-  constructor(client: Socket, target: Socket, prng: Prng, weather: () => Weather) {
+  constructor(client: Socket, target: Socket, prng: Prng, faults: () => Faults) {
     const destroy = (): void => {
       client.destroy();
       target.destroy();
     };
-    const conditions = { prng, weather, destroy };
-    this.#ways = [new Way(client, target, conditions), new Way(target, client, conditions)];
+    const conditions = { prng, faults, destroy };
+    this.#links = [new Link(client, target, conditions), new Link(target, client, conditions)];
   }
 
   hold(): void {
-    for (const way of this.#ways) way.hold();
+    for (const link of this.#links) link.hold();
   }
 
   release(): void {
-    for (const way of this.#ways) way.release();
+    for (const link of this.#links) link.release();
   }
 
   destroy(): void {
-    this.#ways[0].destroy();
+    this.#links[0].destroy();
   }
 }
 
 interface Conditions {
   readonly prng: Prng;
-  readonly weather: () => Weather;
-  /** Breaks the connection, both ways of it. */
+  readonly faults: () => Faults;
+  /** Closes both directions of the connection. */
   readonly destroy: () => void;
 }
 
 /**
- * One way of a connection. A piece is passed on before the next one is read: so the order is kept, and a receiver that
- * does not read is felt by the sender.
+ * One direction of a connection. Each chunk is forwarded before the next is read, which preserves order and
+ * backpressure.
  */
-class Way {
+class Link {
   readonly #from: Socket;
   readonly #to: Socket;
   readonly #conditions: Conditions;
   #isHeld = false;
-  /** What came out of the delay while the way was held. */
+  /** A chunk whose delay ended while the connection was blocked. */
   #waiting: Buffer | null = null;
-  /** A piece is delayed or being written. */
+  /** Whether a chunk is being delayed or written. */
   #isBusy = false;
 
   constructor(from: Socket, to: Socket, conditions: Conditions) {
@@ -120,7 +120,7 @@ class Way {
     from.on('error', conditions.destroy);
     from.on('close', conditions.destroy);
     from.on('end', () => to.end());
-    from.on('data', (piece) => this.#take(piece));
+    from.on('data', (chunk) => this.#take(chunk));
   }
 
   hold(): void {
@@ -130,9 +130,9 @@ class Way {
 
   release(): void {
     this.#isHeld = false;
-    const piece = this.#waiting;
+    const chunk = this.#waiting;
     this.#waiting = null;
-    if (piece !== null) this.#pass(piece);
+    if (chunk !== null) this.#pass(chunk);
     else if (!this.#isBusy) this.#from.resume();
   }
 
@@ -140,22 +140,22 @@ class Way {
     this.#conditions.destroy();
   }
 
-  #take(piece: Buffer): void {
-    const { prng, weather, destroy } = this.#conditions;
-    const { delayMsMax, resetChance } = weather();
+  #take(chunk: Buffer): void {
+    const { prng, faults, destroy } = this.#conditions;
+    const { delayMsMax, resetChance } = faults();
     if (prng.chance(resetChance)) return destroy();
     this.#isBusy = true;
     this.#from.pause();
-    if (delayMsMax === 0) this.#pass(piece);
-    else setTimeout(() => this.#pass(piece), prng.float() * delayMsMax);
+    if (delayMsMax === 0) this.#pass(chunk);
+    else setTimeout(() => this.#pass(chunk), prng.float() * delayMsMax);
   }
 
-  #pass(piece: Buffer): void {
+  #pass(chunk: Buffer): void {
     if (this.#isHeld) {
-      this.#waiting = piece;
+      this.#waiting = chunk;
       return;
     }
-    this.#to.write(piece, () => {
+    this.#to.write(chunk, () => {
       this.#isBusy = false;
       if (!this.#isHeld) this.#from.resume();
     });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { connect, type Client } from '#dist/client/index.js';
 import type { ServerAddress } from './processes.ts';
 
-/** Few enough that no two of the hashes are equal by chance. */
+/** Few enough that a hash collision is unlikely. */
 const CALLS_PER_KEY = 200;
 
 /** The decimal text of the 32-bit FNV-1a hash. */
@@ -13,13 +13,13 @@ function fnv1a(text: string): string {
 }
 
 /**
- * Typed clients that hash values into one key, and then into the next. Each reply is the value before, so the replies form one chain from the
- * empty value to the last: a call that was lost or executed twice breaks it.
+ * Typed clients that call `putHash` on one key after another. Each reply is the previous value, so the
+ * replies form a chain from the empty value to the final one. A lost or duplicated call breaks the chain.
  */
 export class PutHashChain {
   readonly #clients: readonly Client[];
   readonly #work: Promise<unknown>;
-  /** Of each key, by the value that a call found: the one that it put. */
+  /** For each key, a map from the previous value that a call returned to the value that it put. */
   readonly #chains: Map<string, string>[] = [];
   #begun = 0;
   #working = true;
@@ -27,7 +27,7 @@ export class PutHashChain {
   private constructor(clients: readonly Client[]) {
     this.#clients = clients;
     this.#work = Promise.all(clients.map((client, at) => this.#call(client, at)));
-    // Awaited by `check`; until then nobody is surprised by what fails.
+    // `check` awaits this promise. Avoid an unhandled rejection until then.
     this.#work.catch(() => undefined);
   }
 
@@ -39,7 +39,7 @@ export class PutHashChain {
     return new PutHashChain(await Promise.all(Array.from({ length: clients }, () => connect(options))));
   }
 
-  /** Ends the calls; then the last value must be the one that the replies add up to. */
+  /** Stops the calls and checks that the chain of replies leads to the stored value. */
   async check(): Promise<void> {
     this.#working = false;
     await this.#work;
@@ -51,7 +51,7 @@ export class PutHashChain {
         const put = puts.get(value);
         assert.ok(
           put !== undefined,
-          `nobody was told ${value}: the chain breaks after ${i} of ${count} calls`,
+          `no call returned ${value}: the chain breaks after ${i} of ${count} calls`,
         );
         value = fnv1a(value + put);
       }

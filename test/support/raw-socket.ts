@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 
-/** A connection that knows no protocol: it sends what it is told and keeps what comes. */
+/** A connection without a protocol: it sends raw bytes and collects everything that it receives. */
 export class RawSocket {
   readonly socket: Socket;
   received = Buffer.alloc(0);
@@ -30,7 +30,7 @@ export class RawSocket {
     return this.received.toString('latin1');
   }
 
-  /** Resolves once the bytes have left, or the connection broke. */
+  /** Resolves once the bytes are written or the connection has failed. */
   send(bytes: string | Buffer): Promise<void> {
     return new Promise((resolve) => this.socket.write(bytes, () => resolve()));
   }

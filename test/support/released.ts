@@ -1,4 +1,4 @@
-/** Builds of commits that were released, for tests of two versions in one cluster. */
+/** Builds released commits, for mixed-version tests. */
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -26,12 +26,12 @@ export const releasedVersions: readonly Released[] = [
 ];
 
 const run = promisify(execFile);
-/** Outside of the sources, and kept: it is made once for all checkouts of this user. */
+/** Builds are cached outside the checkout and shared by all of this user's checkouts. */
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'kvraft', 'releases');
-/** An installation and a build, of somebody else on a busy machine. */
-const PATIENCE_MS = 15 * 60_000;
+/** How long to wait for another process to install and build, on a busy machine. */
+const TIMEOUT_MS = 15 * 60_000;
 
-/** Why the commit cannot be built here, or false: what a test says when it is skipped. */
+/** The reason to skip a test because the commit cannot be built here, or false. */
 export function whyNotBuildable(commit: string): string | false {
   if (existsSync(buildFolder(commit))) return false;
   const { status, error } = spawnSync('git', ['-C', root, 'cat-file', '-e', `${commit}^{commit}`]);
@@ -39,15 +39,19 @@ export function whyNotBuildable(commit: string): string | false {
   const version = commit.slice(0, 7);
   return status === 0
     ? false
-    : `needs the history of the repository with ${version}, the released version: not a shallow clone or an archive`;
+    : `needs the released commit ${version}: use a full clone, not a shallow clone or an archive`;
 }
 
-/** Gives the folder of a build of the commit. The first call takes a minute or two: it installs and compiles. */
+/** Returns the directory of a commit's build. The first call takes a minute or two to install and compile. */
 export async function releasedBuild(commit: string): Promise<string> {
   const folder = buildFolder(commit);
-  // Whoever is first makes it; the others wait, and look again.
+  // The process that gets the lock builds. The others wait and check again.
   while (!existsSync(folder)) {
-    const lock = await until(`the build of ${commit} is free`, () => tryLock(cacheOf(commit)), PATIENCE_MS);
+    const lock = await until(
+      `the build lock of ${commit} is free`,
+      () => tryLock(cacheOf(commit)),
+      TIMEOUT_MS,
+    );
     try {
       if (!existsSync(folder)) await make(commit, folder);
     } finally {
@@ -60,7 +64,7 @@ export async function releasedBuild(commit: string): Promise<string> {
 const cacheOf = (commit: string): string => join(cache, commit);
 const buildFolder = (commit: string): string => join(cacheOf(commit), 'build');
 
-/** Null while another process holds the folder. */
+/** Returns null while another process holds the lock. */
 async function tryLock(folder: string): Promise<DirectoryLock | null> {
   try {
     return await lockDirectory(folder);
@@ -70,7 +74,7 @@ async function tryLock(folder: string): Promise<DirectoryLock | null> {
   }
 }
 
-/** The folder gets its name when it is whole. */
+/** Builds in a temporary directory, and renames it when the build is complete. */
 async function make(commit: string, folder: string): Promise<void> {
   const unfinished = `${folder}.unfinished`;
   const archive = `${folder}.tar`;

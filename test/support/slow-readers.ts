@@ -1,14 +1,14 @@
 /**
- * Clients that ask a port for long values and read the answers slowly, or never: `<port> <clients> <keys>`. Who is cut off comes back. Ends
- * with the process that started it.
+ * Clients that request large values and read the replies slowly or never. Arguments: `<port> <clients>
+ * <keys>`. A disconnected client reconnects. The process exits with its parent.
  */
 import { connect, type Socket } from 'node:net';
 
 const [, , port = '', clients = '', keys = ''] = process.argv;
-const PIECE_BYTES = 64 * 1024;
-const PIECE_EVERY_MS = 500;
+const CHUNK_BYTES = 64 * 1024;
+const CHUNK_EVERY_MS = 500;
 const BACK_AFTER_MS = 200;
-/** Every so many clients, one never reads. */
+/** One in this many clients never reads. */
 const ONE_NEVER_READS_OF = 3;
 
 const reading = new Map<Socket, number>();
@@ -20,7 +20,7 @@ function open(client: number): void {
     ask();
     if (client % ONE_NEVER_READS_OF > 0) reading.set(socket, 0);
   });
-  // Nothing is read before it is asked for.
+  // Keep the socket paused, so that data is only consumed by `read`.
   socket.on('readable', () => undefined);
   socket.on('error', () => undefined);
   socket.once('close', () => {
@@ -29,15 +29,15 @@ function open(client: number): void {
   });
 }
 
-/** A value, and then the next one. */
+/** Reads a chunk on each socket, and requests the next value when one is complete. */
 setInterval(() => {
   for (const [socket, before] of reading) {
-    const piece = (socket.read(Math.min(PIECE_BYTES, socket.readableLength)) ?? '') as Buffer | string;
+    const piece = (socket.read(Math.min(CHUNK_BYTES, socket.readableLength)) ?? '') as Buffer | string;
     const bytes = before + piece.length;
     reading.set(socket, bytes % 2 ** 20);
     if (bytes >= 2 ** 20) socket.write(`get long-0\r\n`);
   }
-}, PIECE_EVERY_MS);
+}, CHUNK_EVERY_MS);
 
 for (let client = 0; client < Number(clients); client++) open(client);
 process.on('disconnect', () => process.exit());

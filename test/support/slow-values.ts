@@ -1,4 +1,5 @@
-// Loaded before a server: a value that names its process, or all, takes a millisecond to store, as if what it replaces came from a cold disk.
+// Preloaded into a server. A value that names this process, or `all`, takes a millisecond to store, as if the
+// old value had to be read from a cold disk.
 import { syncBuiltinESMExports } from 'node:module';
 import zlib from 'node:zlib';
 

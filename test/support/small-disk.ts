@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 const MIB = 1024 * 1024;
 
-/** A file system of its own, small enough to be filled. Mounting one takes rights that not everybody has. */
+/** A tmpfs that is small enough to fill. Mounting it requires privileges. */
 export class SmallDisk {
   readonly folder: string;
 
@@ -12,7 +12,7 @@ export class SmallDisk {
     this.folder = folder;
   }
 
-  /** Mounts a file system of that size at a folder; throws where this process may not. */
+  /** Mounts a file system of the given size on a directory. Throws if this process lacks the permission. */
   static mount(folder: string, mebibytes: number): SmallDisk {
     mkdirSync(folder, { recursive: true });
     execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${1024 * mebibytes}k`, 'kvraft-test', folder], {
@@ -26,7 +26,7 @@ export class SmallDisk {
     return bavail * bsize;
   }
 
-  /** Leaves not one byte. */
+  /** Fills all free space. */
   fill(): void {
     const file = openSync(join(this.folder, 'ballast'), 'w');
     const chunk = Buffer.alloc(MIB);
@@ -39,17 +39,17 @@ export class SmallDisk {
     }
   }
 
-  /** Gives back what `fill` took. */
+  /** Frees the space that `fill` used. */
   free(): void {
     rmSync(join(this.folder, 'ballast'), { force: true });
   }
 
-  /** Changes how it is mounted: `ro` while nobody has a file open in it, or `size=…m`. */
+  /** Changes a mount option: `size=…m`, or `ro` while no file is open. */
   remount(option: string): void {
     execFileSync('mount', ['-o', `remount,${option}`, this.folder]);
   }
 
-  /** Unmounts, though a server that is about to end may have files open. */
+  /** Unmounts lazily, because an exiting server may still have files open. */
   [Symbol.dispose](): void {
     execFileSync('umount', ['-l', this.folder]);
   }

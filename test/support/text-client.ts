@@ -1,12 +1,12 @@
 import { connect, type Socket } from 'node:net';
 
-/** A reply of the text protocol, or to a meta command of memcached: its first line, and the value that may follow. */
+/** A text protocol or memcached meta reply: its first line and an optional value. */
 export interface TextReply {
   readonly line: string;
   readonly value: Buffer | null;
 }
 
-/** A plain client of the text protocol: one connection, requests in order, replies by promise. */
+/** A minimal text protocol client with one connection and pipelined requests. */
 export class TextClient {
   readonly #socket: Socket;
   #received: Buffer = Buffer.alloc(0);
@@ -29,7 +29,7 @@ export class TextClient {
     });
   }
 
-  /** Sends bytes as they are and takes the next reply. */
+  /** Sends raw bytes and resolves with the next reply. */
   send(bytes: string | Buffer): Promise<TextReply> {
     return new Promise((resolve, reject) => {
       if (this.#error !== null) return reject(this.#error);
@@ -38,7 +38,7 @@ export class TextClient {
     });
   }
 
-  /** Sends bytes as they are and awaits nothing. */
+  /** Sends raw bytes without expecting a reply. */
   write(bytes: string | Buffer): void {
     this.#socket.write(bytes);
   }
@@ -92,7 +92,7 @@ export class TextClient {
   }
 }
 
-/** Null for a line that no value follows. */
+/** The length of the value that follows a line, or null if none does. */
 function valueLength(line: string): number | null {
   const words = line.split(' ');
   if (words[0] === 'VALUE') return Number(words.at(-1));

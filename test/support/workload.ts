@@ -3,10 +3,10 @@ import type { ProcessCluster } from './processes.ts';
 import type { TextClient } from './text-client.ts';
 
 const RETRY_MS = 20;
-/** Between two requests of a client: without a pause all of them take the processor from the servers. */
+/** The pause between a client's requests. Without it, the clients would starve the servers of CPU. */
 const PAUSE_MS = 4;
 
-/** A counter that one writer raises: what it last asked for, and the last that was acknowledged. */
+/** A counter that one writer increments, with the last value sent and the last value acknowledged. */
 interface Counter {
   readonly key: string;
   asked: number;
@@ -14,9 +14,9 @@ interface Counter {
 }
 
 /**
- * Constant load: each writer raises a counter of its own, reading it back in between; each reader looks at other
- * writers' counters. A read must never show less than what was acknowledged before it was asked, nor more than what
- * was ever asked for. Connections that break are made anew, to another server.
+ * A constant load. Each writer increments its own counter and occasionally reads it back, and readers read
+ * all counters. A read must return at least the value acknowledged before it started, and at most the highest
+ * value sent. A client whose connection breaks reconnects to another server.
  */
 export class Workload {
   readonly #cluster: ProcessCluster;
@@ -24,7 +24,7 @@ export class Workload {
   readonly #tasks: Promise<void>[];
   readonly #clients = new Set<TextClient>();
   #running = true;
-  /** What was seen that must not be. */
+  /** The consistency violations seen so far. */
   readonly violations: string[] = [];
   writesAcknowledged = 0;
   readsAnswered = 0;
@@ -42,20 +42,20 @@ export class Workload {
     ];
   }
 
-  /** Stops and waits until every client has ended. */
+  /** Stops the clients after their current requests. */
   async stop(): Promise<void> {
     this.#running = false;
     await Promise.all(this.#tasks);
   }
 
-  /** The same at once, whatever is in flight: for a test that failed. */
+  /** Stops immediately and abandons requests in flight, for a test that has failed. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#running = false;
     for (const client of this.#clients) client.close();
     await Promise.all(this.#tasks);
   }
 
-  /** Reads every counter from the given server and adds to `violations` what was lost or made up. */
+  /** Reads every counter from the given server, and adds lost or invented values to `violations`. */
   async verify(server: number): Promise<void> {
     const client = await this.#cluster.client(server);
     for (const counter of this.#counters) await this.#check(client, counter, counter.acknowledged);
@@ -103,6 +103,6 @@ export class Workload {
     if (seen < atLeast)
       this.violations.push(`${counter.key}: read ${seen} after ${atLeast} was acknowledged`);
     if (seen > counter.asked)
-      this.violations.push(`${counter.key}: read ${seen}, only ${counter.asked} asked for`);
+      this.violations.push(`${counter.key}: read ${seen}, but only ${counter.asked} was written`);
   }
 }

@@ -3,7 +3,7 @@ import { shapeOf, type Interface } from './interface.ts';
 
 const TIMEOUT_MS = 5_000;
 
-/** What the command line asks servers on their LogPorts. */
+/** The requests that the CLI sends to the peer port (LogPort). */
 export const administration: Interface<object> = {
   name: 'administration',
   users: '`kvraft status` and `kvraft remove` of another version',

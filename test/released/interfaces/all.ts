@@ -19,7 +19,7 @@ import { textProtocol } from './text-protocol.ts';
 import { typedClient } from './typed-client.ts';
 import { users } from './users.ts';
 
-/** All that others rely on, but for types. */
+/** Every public interface except the TypeScript types. */
 export const interfaces = [
   exportedNames,
   commandLine,

@@ -2,13 +2,13 @@ import { Command, type Option } from 'commander';
 import type * as Commands from '#dist/cli/commands.js';
 import { moduleOf, setOf, type Interface } from './interface.ts';
 
-/** Commands take far fewer arguments, but for those that take any number. */
+/** The cap for variadic commands. All other commands take fewer arguments. */
 const ARGUMENTS_MAX = 5;
 
-/** What a command takes, as its definition says. */
+/** The arguments and options of each command, from its definition. */
 export const commandLine: Interface<string> = {
   name: 'command-line',
-  users: 'scripts and services that call it',
+  users: 'scripts and services that call the CLI',
   requests: async ({ build }) => [...(await commandsOf(build)).keys()],
   open: async ({ build }) => {
     const commands = await commandsOf(build);
@@ -25,7 +25,7 @@ export const commandLine: Interface<string> = {
   },
 };
 
-/** All commands by the words that call them, as `wal dump`. */
+/** All commands by their full name, such as `wal dump`. */
 async function commandsOf(build: string): Promise<Map<string, Command>> {
   const { loadCommands } = await moduleOf<typeof Commands>(build, 'cli/commands.js');
   const program = new Command();
@@ -40,7 +40,7 @@ async function commandsOf(build: string): Promise<Map<string, Command>> {
   return new Map(named(program, ''));
 }
 
-/** How many arguments the command may be called with when no option is given. */
+/** The argument counts that the command accepts without options. */
 function argumentCounts({ registeredArguments, options }: Command): number[] {
   if (options.some(({ mandatory }) => mandatory)) return [];
   const least = registeredArguments.filter(({ required }) => required).length;
@@ -50,7 +50,7 @@ function argumentCounts({ registeredArguments, options }: Command): number[] {
   return Array.from({ length: most - least + 1 }, (_, more) => least + more);
 }
 
-/** Under both of its names. */
+/** Describes an option under both its short and its long name. */
 function optionOf({
   short,
   long,

@@ -9,7 +9,7 @@ import { roundTime, Versions } from './versions.ts';
 
 export interface Call {
   readonly arguments: readonly string[];
-  /** What stands on standard input, and in the file `input`. */
+  /** The content of standard input, and of the file `input`. */
   readonly input?: string;
   readonly environment?: Readonly<Record<string, string>>;
   /**
@@ -19,7 +19,7 @@ export interface Call {
   readonly compare?: 'json' | 'fields' | 'code';
 }
 
-/** The shell has the commands of clients, and needs one process for all of them. */
+/** The shell runs all client commands in a single process. */
 const script = `
 put user Ada --if-version #1 --ttl 5m
 get user
@@ -49,7 +49,7 @@ exit
 get none
 `;
 
-/** Each takes a third of a second, most of it to start. */
+/** Each call takes about a third of a second, mostly for startup. */
 const calls: readonly Call[] = [
   { arguments: ['put', 'user', '-'], input: 'any bytes\n' },
   { arguments: ['get', 'none'] },
@@ -88,7 +88,7 @@ const calls: readonly Call[] = [
 
 export const commands: Interface<Call> = {
   name: 'commands',
-  users: 'scripts that read what they print',
+  users: 'scripts that parse command output',
   requests: () => calls,
   open(subject) {
     const versions = new Versions();

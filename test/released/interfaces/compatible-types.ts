@@ -1,4 +1,4 @@
-/** Compiles what programs that were written for a release do, with the types of today. */
+/** Checks that programs written against a release's types still compile with the current types. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { compile } from './compile.ts';
@@ -7,9 +7,10 @@ import { DECLARATIONS, flatDeclarations, moduleOf } from './flat-declarations.ts
 import { answersOf, recordOf, THIS_BUILD } from './releases.ts';
 
 /**
- * How a type may change. `made-by-kvraft`: programs pass its values on as they got them, so it may grow. `choice`: one of some
- * texts, of which there may be more. `plain`: it may grow where programs read it; where they make it, and give it to kvraft, it
- * may get nothing that has to be there.
+ * How a type may change:
+ * - `made-by-kvraft`: programs only pass its values on, so it may gain members.
+ * - `choice`: a union of strings, which may gain alternatives.
+ * - `plain`: it may gain members if programs read it, but no required members if programs construct it.
  */
 type Kind = 'made-by-kvraft' | 'choice' | 'plain';
 
@@ -21,18 +22,18 @@ function kindOf(name: string, node: Node | undefined): Kind {
   const isUnion = (type?.['types'] as readonly Node[] | undefined)?.every(
     (each) => each.type === 'TSLiteralType',
   );
-  // The others are `(typeof names)[number]` and `keyof typeof names`.
+  // The other forms of a choice are `(typeof names)[number]` and `keyof typeof names`.
   const isChoice = isUnion || type?.type === 'TSIndexedAccessType' || type?.['operator'] === 'keyof';
   return isChoice ? 'choice' : 'plain';
 }
 
-/** What a program does with an export. It goes on working if one of the lines compiles. */
+/** A program's use of an export. It remains valid if any of the lines compiles. */
 interface Use {
   readonly of: string;
   readonly lines: readonly string[];
 }
 
-/** What no longer compiles, by the reasons that the compiler gives. */
+/** The exports that no longer compile, grouped by compiler error. */
 export function incompatibleTypes(release: string): string[] {
   const types = new ReleasedTypes(release);
   const today = flatDeclarations(THIS_BUILD);
@@ -53,10 +54,10 @@ const importOf = (entry: string): string =>
     .map((when) => `import type * as ${when}_${moduleOf(entry)} from './${when}/${moduleOf(entry)}.js';`)
     .join(' ');
 
-/** Compiles if a value of the one type may stand where the other one is wanted. */
+/** A statement that compiles if `given` is assignable to `wanted`. */
 const fits = (given: string, wanted: string): string => `(null! as ${given}) satisfies ${wanted};`;
 
-/** The types that a release exported, in the files that the recorder has made of them. */
+/** The types that a release exported, read from its recorded declaration files. */
 class ReleasedTypes {
   readonly entries: readonly string[];
   readonly uses: readonly Use[];
@@ -71,8 +72,8 @@ class ReleasedTypes {
   }
 
   /**
-   * The text of each module. Choices have what has come to them since, and so has what programs only pass on: that is what
-   * they get today.
+   * The source of each module. Choices and types that programs only pass on are extended with their current
+   * members, because that is what programs receive now.
    */
   texts(today: string): Map<string, string> {
     const { text, declarations } = this.#files.file(this.#path(DECLARATIONS));
@@ -93,7 +94,7 @@ class ReleasedTypes {
     return join(this.#folder, `${module}.d.ts`);
   }
 
-  /** `values` are there at run time. */
+  /** `values` are the names that the entry point exports at run time. */
   #usesOf(entry: string, values: readonly string[]): Use[] {
     const module = moduleOf(entry);
     return [...this.#files.exportsOf(this.#path(module))].flatMap(([name, declared]) => {
@@ -114,6 +115,6 @@ function typeLines(today: string, released: string, node: Node, kind: Kind): str
   const any = params.length === 0 ? '' : `<${params.map(() => 'any').join()}>`;
   const hasAll = fits(`${today}${any}`, `${released}${any}`);
   const takesAll = fits(`${released}${any}`, `${today}${any}`);
-  // Which of them a plain type needs, the functions that have to do with it tell.
+  // A plain type needs either direction. The functions that use it determine which.
   return { 'made-by-kvraft': [hasAll], choice: [takesAll], plain: [hasAll, takesAll] }[kind];
 }

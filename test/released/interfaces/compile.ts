@@ -17,18 +17,18 @@ const compilerOptions = {
   noEmit: true,
 };
 
-/** Compiles a program, with modules in folders beside it. Gives the reasons of the errors by the lines that have them. */
+/** Compiles a program together with directories of modules. Returns the error reasons by source line. */
 export function compile(
   folders: ReadonlyMap<string, ReadonlyMap<string, string>>,
   lines: readonly string[],
 ): Map<string, string> {
   const root = mkdtempSync(join(tmpdir(), 'kvraft-types-'));
   try {
-    // Some types are made of those of other libraries.
+    // Some types depend on those of other packages.
     symlinkSync(join(THIS_BUILD, 'node_modules'), join(root, 'node_modules'));
     for (const [folder, modules] of folders) {
       mkdirSync(join(root, folder));
-      // As sources: the compiler keeps to itself what is wrong with declaration files.
+      // Write them as .ts files, because the compiler does not report errors in declaration files.
       for (const [module, text] of modules) writeFileSync(join(root, folder, `${module}.ts`), text);
     }
     writeFileSync(join(root, PROGRAM), lines.join('\n'));
@@ -45,16 +45,19 @@ export function compile(
   }
 }
 
-/** What an error says last is its reason, and where it first speaks of that is the place. */
+/**
+ * Extracts an error's source line and its reason: the last line of the message, preceded by the member that
+ * it concerns.
+ */
 function errorOf(error: string, lines: readonly string[]): [line: string, reason: string] {
   const [, file, number, text = ''] = /^(.*)\((\d+),\d+\): error TS\d+: ([^]*)$/.exec(error) ?? [];
   const line = lines[Number(number) - 1];
-  // In the modules there may be none: a type that is not known would fit everything.
+  // An error in a module is fatal, because an unresolved type would be assignable to everything.
   if (file !== PROGRAM || line === undefined) throw new Error(`the types cannot be compared: ${error}`);
   const said = text
     .trimEnd()
     .split('\n')
     .map((each) => each.trim().replaceAll(/import\("[^"]*"\)\./g, ''));
-  const place = said.findLast((each) => /^The? types? (of|returned)|^Types of/.test(each));
-  return [line, [...(place === undefined || place === said.at(-1) ? [] : [place]), said.at(-1)].join(' ')];
+  const member = said.findLast((each) => /^The? types? (of|returned)|^Types of/.test(each));
+  return [line, [...(member === undefined || member === said.at(-1) ? [] : [member]), said.at(-1)].join(' ')];
 }

@@ -4,10 +4,10 @@ import type { ConfigInput } from '#dist/server/config-input.js';
 import { DeclarationFiles } from './declaration-files.ts';
 import { moduleOf, type Interface } from './interface.ts';
 
-/** Where the file is said to lie: relative paths in it begin there. */
+/** The pretended location of the file. Relative paths are resolved against it. */
 const FILE = '/etc/kvraft/config.json';
 
-/** A value for every name. */
+/** A configuration that sets every option. */
 const everyName = {
   path: 'state',
   servers: [
@@ -63,7 +63,7 @@ const everyName = {
   auditLog: { file: 'audit.log', reads: ['secrets/'], writes: ['config/'] },
 } satisfies ConfigInput;
 
-/** Settings that exclude one of the above, and durations as text. */
+/** Settings that conflict with those in `everyName`, and durations as strings. */
 const alternatives = {
   servers: [{ id: 0, clientPort: 8000, logPort: 9000 }],
   clusterSecret: '0123456789abcdef0123456789abcdef',
@@ -71,7 +71,7 @@ const alternatives = {
   historyMsMax: '2h',
 };
 
-/** As people write it: only what has to be there, and with what JSON does not allow. */
+/** A handwritten style: only the required settings, with comments and trailing commas. */
 const byHand = `// Servers of a test.
 {
   "Servers": [
@@ -80,7 +80,7 @@ const byHand = `// Servers of a test.
   ],
 }`;
 
-/** The names of which the build knows more than there are values for here: the record of a release has them all. */
+/** The settings that the build supports but this file does not set. A release's record must cover all of them. */
 function missingNames(build: string): string[] {
   const [server, monitor] = [everyName.servers[0], everyName.monitors[0]];
   const objects = {
@@ -98,12 +98,12 @@ function missingNames(build: string): string[] {
 }
 
 /**
- * What a configuration file means, with all that it leaves to defaults. What the code calls otherwise than this release did
- * is translated here.
+ * The effective settings of a configuration file, including defaults. Internal names that have changed since
+ * a release are translated here.
  */
 export const configuration: Interface<string | object> = {
   name: 'configuration',
-  users: 'clusters whose config.json says so',
+  users: 'clusters with this configuration',
   requests({ build }) {
     const missing = missingNames(build);
     if (missing.length > 0) throw new Error(`give these a value in \`everyName\`: ${missing.join(', ')}`);

@@ -1,9 +1,9 @@
-/** What the declaration files of a build declare, import and export. */
+/** Reads the declarations, imports and exports of a build's declaration files. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parsers } from 'prettier/plugins/typescript';
 
-/** A node of the syntax tree: an ESTree with TypeScript. */
+/** A node of a TypeScript ESTree. */
 export interface Node {
   readonly type: string;
   readonly range: readonly [start: number, end: number];
@@ -14,7 +14,7 @@ interface Named extends Node {
   readonly name: string;
 }
 
-/** A name that a file declares, or one of a package's that was not looked into. */
+/** A name that is declared in a file, or in a package that is not inspected. */
 export interface Declared {
   readonly file: string;
   readonly name: string;
@@ -23,25 +23,25 @@ export interface Declared {
 interface DeclarationFile {
   readonly text: string;
   readonly comments: readonly Node[];
-  /** Several of one name are overloads. */
+  /** Several declarations of one name are overloads. */
   readonly declarations: ReadonlyMap<string, readonly Node[]>;
   readonly imports: ReadonlyMap<string, Declared>;
   readonly exports: ReadonlyMap<string, Declared>;
-  /** Files of which everything is exported. */
+  /** The targets of `export *`. */
   readonly passedOn: readonly string[];
 }
 
-/** Files are named by their paths, packages by their names. */
+/** Files are identified by absolute path, and packages by name. */
 const isFile = (name: string): boolean => name.startsWith('/');
 
-/** The nodes right below one. */
+/** The direct children of a node. */
 export const childrenOf = (node: Node): Node[] =>
   Object.entries(node)
     .filter(([field]) => field !== 'loc')
     .flatMap(([, value]) => value)
     .filter((value): value is Node => typeof value === 'object' && value !== null && 'range' in value);
 
-/** Declaration files, each read once. */
+/** A cache of parsed declaration files. */
 export class DeclarationFiles {
   readonly #files = new Map<string, DeclarationFile>();
   readonly #exports = new Map<string, ReadonlyMap<string, Declared>>();
@@ -52,7 +52,7 @@ export class DeclarationFiles {
     return known;
   }
 
-  /** The statements that declare a name; none of a package's. */
+  /** The statements that declare a name. Empty for a name from a package. */
   nodesOf({ file, name }: Declared): readonly Node[] {
     return isFile(file) ? (this.file(file).declarations.get(name) ?? []) : [];
   }
@@ -64,7 +64,7 @@ export class DeclarationFiles {
     return body.map(({ key }) => key.name);
   }
 
-  /** Where a name that stands in a file is declared; null for type parameters and what every program knows. */
+  /** Finds the declaration of a name that a file uses. Returns null for type parameters and globals. */
   resolve(path: string, name: string): Declared | null {
     const { declarations, imports } = this.file(path);
     if (declarations.has(name)) return { file: path, name };
@@ -72,7 +72,7 @@ export class DeclarationFiles {
     return imported === undefined ? null : this.#exported(imported);
   }
 
-  /** What a file exports, in the order of its text. */
+  /** The exports of a file, in source order. */
   exportsOf(path: string): ReadonlyMap<string, Declared> {
     const known = this.#exports.get(path);
     if (known !== undefined) return known;

@@ -10,10 +10,10 @@ type Environment = Readonly<Record<string, string>>;
 
 const server = '{ "Id": 0, "ClientPort": 8000, "LogPort": 9000 }';
 
-/** What the command line makes of variables of its environment. */
+/** How the CLI interprets environment variables. */
 export const environment: Interface<Environment> = {
   name: 'environment',
-  users: 'scripts and services that set them',
+  users: 'scripts and services that set environment variables',
   requests: () => [
     { KVRAFT_SERVERS: 'a:1,b:2' },
     { KVRAFT_HISTORY: 'history' },

@@ -31,7 +31,7 @@ const [one, two] = ['one', 'two'].map(base64);
 const all = { key: a, range_end: z };
 const fields = { compare: 'fields' } as const;
 const LEASE = 1_000;
-/** The key by which that lease holds a lock or leads an election: the name, a slash and the lease id in hexadecimal. */
+/** The key with which `LEASE` holds a lock or leads an election: the name, a slash and the lease ID in hexadecimal. */
 const ownerKey = (name: string): string => base64(`${name}/${LEASE.toString(16)}`);
 const leader = { name: base64('vote'), key: ownerKey('vote'), rev: '$rev', lease: LEASE };
 
@@ -100,7 +100,7 @@ export const etcdGateway: Interface<GatewayCall> = {
   requests: () => calls,
   open(subject) {
     const revisions = new Versions();
-    /** What the server sent last. */
+    /** The values from the server's most recent responses. */
     const last = { rev: '', token: '' };
     return {
       async answer(request) {

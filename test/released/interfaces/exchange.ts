@@ -1,6 +1,9 @@
 import { connect } from 'node:net';
 
-/** Sends bytes on a connection of their own, and no more; gives all that comes back. Both as one character a byte. */
+/**
+ * Sends bytes on a new connection, half-closes it, and returns the whole response. Both strings have one byte
+ * per character.
+ */
 export function exchange(port: number, sent: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];

@@ -2,13 +2,13 @@ import type * as Errors from '#dist/base/errors.js';
 import type * as ExitCodes from '#dist/cli/exit-codes.js';
 import { moduleOf, type Interface } from './interface.ts';
 
-/** It only says that something failed: a later version may say more. */
+/** The generic failure code. It is not recorded, because a later version may use a more specific one. */
 const FAILED = 1;
 
-/** With what a command ends that fails with an error. */
+/** The exit code for each error code. */
 export const exitCodes: Interface<Errors.ErrorCode> = {
   name: 'exit-codes',
-  users: 'scripts and services that look at them',
+  users: 'scripts and services that check exit codes',
   requests: async ({ build }) => (await moduleOf<typeof Errors>(build, 'base/errors.js')).errorCodes,
   async open({ build }) {
     const { KvraftError } = await moduleOf<typeof Errors>(build, 'base/errors.js');

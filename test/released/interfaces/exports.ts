@@ -1,10 +1,10 @@
 import { entriesOf } from './flat-declarations.ts';
 import type { Interface } from './interface.ts';
 
-/** The names that an entry point exports at run time, and what they are. */
+/** The run-time exports of each entry point, with their `typeof`. */
 export const exportedNames: Interface<string> = {
   name: 'exports',
-  users: 'programs that import it',
+  users: 'programs that import the package',
   requests: ({ build }) => [...entriesOf(build).keys()],
   open: ({ build }) => ({
     async answer(entry) {

@@ -1,9 +1,10 @@
 /**
- * The types of a build's entry points, written so that those of two builds can be compared: all declarations that an
- * export leads to stand in one file under names of their own, and each entry point is a file that exports some of them.
+ * Rewrites the types of a build's entry points so that two builds can be compared. All declarations that the
+ * exports reach go into one file under unique names, and each entry point re-exports some of them.
  *
- * - A class becomes an interface and the constant that makes it, as one with `#private` members fits that of no other build.
- * - Methods become properties: only of these does TypeScript compare the parameters strictly.
+ * - A class becomes an interface and a constructor constant, because classes with `#private` members are
+ *   never compatible between builds.
+ * - Methods become properties, because TypeScript checks parameters strictly only for properties.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,16 +13,16 @@ import { childrenOf, DeclarationFiles, type Declared, type Node } from './declar
 /** The module that holds all declarations. */
 export const DECLARATIONS = 'declarations';
 
-/** The module of an entry point, as `kvraft/client`, or of the package itself. */
+/** The module name for an entry point such as `kvraft/client`, or `index` for the package root. */
 export const moduleOf = (entry: string): string => entry.split('/')[1] ?? 'index';
 
 interface Entry {
-  /** Files: the declarations, and the module itself. */
+  /** The path of the declarations. `default` is the path of the module. */
   readonly types: string;
   readonly default: string;
 }
 
-/** The entry points that the package.json of a build names. */
+/** The entry points in a build's package.json. */
 export function entriesOf(build: string): Map<string, Entry> {
   const manifest = JSON.parse(readFileSync(join(build, 'package.json'), 'utf8')) as {
     exports: Record<string, string | Entry>;
@@ -36,7 +37,7 @@ export function entriesOf(build: string): Map<string, Entry> {
   return new Map(entries.map(([name, entry]) => [name.replace('.', 'kvraft'), pathsOf(entry)]));
 }
 
-/** The text of each module, by its name. */
+/** The source of each flattened module, by name. */
 export function flatDeclarations(build: string): Map<string, string> {
   const flat = new Flat();
   const texts = new Map<string, string>();
@@ -50,16 +51,16 @@ export function flatDeclarations(build: string): Map<string, string> {
   return texts;
 }
 
-/** What stands in an import or an export. */
+/** An import or export specifier. */
 const renamed = (from: string, to: string): string => (from === to ? from : `${from} as ${to}`);
 
 class Flat {
   readonly files = new DeclarationFiles();
   readonly #names = new Map<string, string>();
-  /** By the name that they have here, in the order in which they were met. */
+  /** Declarations by their unique name, in order of discovery. */
   readonly #declared = new Map<string, Declared>();
 
-  /** What a declaration is called here; it will stand in the text. */
+  /** Returns the unique name of a declaration, and schedules it for output. */
   nameOf(declared: Declared): string {
     const key = `${declared.file} ${declared.name}`;
     let name = this.#names.get(key) ?? declared.name;
@@ -71,7 +72,7 @@ class Flat {
 
   text(): string {
     const lines: string[] = [];
-    // More are met as these are written.
+    // The map grows during the loop as further declarations are discovered.
     for (const [name, declared] of this.#declared) {
       const nodes = this.files.nodesOf(declared);
       if (nodes.length === 0)
@@ -91,7 +92,7 @@ class Flat {
     return `export ${edits.text(node.range)}`;
   }
 
-  /** Gives everything that is mentioned the name that it has here, and makes properties of methods. */
+  /** Replaces references with their unique names, and converts methods to properties. */
   #prepare(file: string, node: Node, edits: Edits): void {
     if (isHidden(node)) return;
     const mentioned = MENTIONS[node.type];
@@ -105,7 +106,7 @@ class Flat {
   }
 }
 
-/** Which field of a node mentions a declaration. */
+/** For each node type, the field that references a declaration. */
 const MENTIONS: Readonly<Record<string, string>> = {
   TSTypeReference: 'typeName',
   TSTypeQuery: 'exprName',
@@ -113,7 +114,7 @@ const MENTIONS: Readonly<Record<string, string>> = {
   ClassDeclaration: 'superClass',
 };
 
-/** Of `a.b.c` the first name. */
+/** The leftmost name of `a.b.c`. */
 function firstOf(name: Node): Node {
   const before = (name['left'] ?? name['object']) as Node | undefined;
   return before === undefined ? name : firstOf(before);
@@ -123,7 +124,7 @@ const isHidden = (member: Node): boolean =>
   (member['key'] as Node | undefined)?.type === 'PrivateIdentifier' ||
   ['private', 'protected'].includes(member['accessibility'] as string);
 
-/** Of an interface, a class or an object type: their bodies have them. */
+/** The members of an interface body, a class body or an object type. */
 const membersOf = (body: Node): readonly Node[] =>
   ['TSInterfaceBody', 'ClassBody'].includes(body.type)
     ? (body['body'] as Node[])
@@ -145,7 +146,7 @@ function toProperty(member: Node, edits: Edits): void {
     edits.replace([keyEnd, result.range[0]], '');
     return;
   }
-  // Behind a bracket or a question mark.
+  // The parameters can follow a closing bracket or a question mark.
   const start = edits.source.slice(keyEnd).search(/[(<]/) + keyEnd;
   edits.replace([start, start], ': ');
   edits.replace([result.range[0], result.range[0] + 1], ' =>');
@@ -173,7 +174,7 @@ function classText(name: string, node: Node, edits: Edits): string {
     export declare const ${name}: { ${shared.join('\n')} };`;
 }
 
-/** The type parameters of a class, as they stand where it is used. */
+/** The type parameters of a class, formatted as type arguments. */
 function argumentsOf(node: Node): string {
   const { params = [] } = (node['typeParameters'] ?? {}) as {
     params?: readonly { name: { name: string } }[];
@@ -181,27 +182,29 @@ function argumentsOf(node: Node): string {
   return params.length === 0 ? '' : `<${params.map(({ name }) => name.name).join(', ')}>`;
 }
 
-/** A text of which pieces are replaced. */
+/** A source text with pending replacements. */
 class Edits {
   readonly source: string;
-  readonly #pieces: { readonly start: number; readonly end: number; readonly text: string }[] = [];
+  readonly #replacements: { readonly start: number; readonly end: number; readonly text: string }[] = [];
 
   constructor(source: string) {
     this.source = source;
   }
 
   replace([start, end]: readonly [number, number], text: string): void {
-    this.#pieces.push({ start, end, text });
+    this.#replacements.push({ start, end, text });
   }
 
-  /** A part of the text as it is now. */
+  /** A range of the text with the replacements applied. */
   text([start, end]: readonly [number, number]): string {
-    const pieces = this.#pieces.filter((piece) => piece.start >= start && piece.end <= end);
+    const replacements = this.#replacements.filter(
+      (replacement) => replacement.start >= start && replacement.end <= end,
+    );
     let at = start;
     let text = '';
-    for (const piece of pieces.toSorted((a, b) => a.start - b.start)) {
-      text += this.source.slice(at, piece.start) + piece.text;
-      at = piece.end;
+    for (const replacement of replacements.toSorted((a, b) => a.start - b.start)) {
+      text += this.source.slice(at, replacement.start) + replacement.text;
+      at = replacement.end;
     }
     return text + this.source.slice(at, end);
   }

@@ -44,10 +44,10 @@ const histories = [
   ),
 ];
 
-/** What is found out about a history. */
+/** The checker's verdict on a history file. */
 export const checkedHistories: Interface<string> = {
   name: 'histories',
-  users: 'whoever has histories checked',
+  users: 'users of the history checker',
   requests: () => histories,
   async open({ build }) {
     // Releases 1 and 2 have the checker in `proof/`.

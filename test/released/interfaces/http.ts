@@ -20,7 +20,7 @@ interface Reply {
   readonly body: string;
 }
 
-/** Of HTTP itself, and different from reply to reply. */
+/** Transport headers, which vary between responses. */
 const PLAIN_HEADERS = ['date', 'connection', 'keep-alive', 'content-length', 'transfer-encoding'];
 
 /** Browser policies, which may become stricter. Programs do not read them. */
@@ -151,11 +151,11 @@ const requests: readonly Asked[] = [
 
 export const http: Interface<Asked> = {
   name: 'http',
-  users: 'programs, load balancers and Prometheus, which ask over HTTP',
+  users: 'programs, load balancers and Prometheus that use HTTP',
   requests: () => requests,
   open(subject) {
     const names = { versions: new Versions(), leases: new Versions('@') };
-    /** What the server sent last, for requests that contain `$token` or `$cookie`. */
+    /** The values from the server's most recent responses, for requests that contain `$token` or `$cookie`. */
     const last = { token: '', cookie: '' };
     return {
       async answer(asked) {
@@ -171,7 +171,7 @@ export const http: Interface<Asked> = {
           ([name]) => !PLAIN_HEADERS.includes(name) && !POLICY_HEADERS.includes(name),
         );
         return {
-          // That a key is new may be said, too.
+          // Treat 201 and 204 alike: a server may also report that a key is new.
           status: status === 201 ? 204 : status,
           headers: Object.fromEntries(
             named.map(([name, value]) => [name, headerOf(name, value, names.versions)]),

@@ -2,17 +2,17 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Subject } from './subject.ts';
 
-/** Something of kvraft that others have been written against: it answers requests, and goes on to answer them so. */
+/** A public interface of kvraft, whose responses must stay compatible with those of every release. */
 export interface Interface<Request> {
-  /** Also that of the file with what a release answered. */
+  /** Also the name of the file with a release's recorded responses. */
   readonly name: string;
-  /** Who is in trouble when an answer is another one. */
+  /** Who is affected if a response changes. */
   readonly users: string;
-  /** What the next release will be asked, in this order. Earlier ones have requests of their own on record. */
+  /** The requests to record for the next release, in order. Earlier releases replay their own recorded requests. */
   requests(subject: Subject): readonly Request[] | Promise<readonly Request[]>;
   /**
-   * Gives what answers the requests. What differs from run to run (versions, times, ids) is left out of its answers, which
-   * are plain JSON; what may grow stands in objects and lists, in which more is no fault.
+   * Returns the object that executes requests. Its responses are plain JSON without run-dependent values
+   * (versions, times, IDs). Anything that may grow must be in an object or list, where additions are allowed.
    */
   open(subject: Subject): Answering<Request> | Promise<Answering<Request>>;
 }
@@ -22,22 +22,22 @@ export interface Answering<Request> {
   close?(): Promise<void> | void;
 }
 
-/** A module of a build, which is taken to have the types of today's. */
+/** Imports a module of a build, assuming that it has the current types. */
 export const moduleOf = <Module>(build: string, path: string): Promise<Module> =>
   import(pathToFileURL(join(build, 'dist', path)).href) as Promise<Module>;
 
-/** What kind of value stands where, for what differs from run to run. */
+/** Replaces values with their types, for values that differ between runs. */
 export function shapeOf(value: unknown): unknown {
   if (Array.isArray(value)) {
     const shapes = value.map(shapeOf);
-    // Of a list the first item tells all.
+    // If all items have the same shape, keep only the first.
     return new Set(shapes.map((shape) => JSON.stringify(shape))).size === 1 ? shapes.slice(0, 1) : shapes;
   }
   if (typeof value !== 'object' || value === null) return value === null ? 'null' : typeof value;
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, shapeOf(field)]));
 }
 
-/** Names of which there may be more later. */
+/** Represents names as object keys, so that later releases can add more. */
 export const setOf = (names: readonly unknown[]): object =>
   Object.fromEntries(names.map((name) => [String(name), true]));
 
@@ -54,7 +54,10 @@ export function fieldsOf(value: unknown): object {
   return setOf(pathsIn(value, ''));
 }
 
-/** Asks a running build one request after the other, with an empty store. An error stands for the answer that failed. */
+/**
+ * Sends requests sequentially to a running build with an empty store. A failed request yields its error as
+ * the response.
+ */
 export async function answersTo<Request>(
   asked: Interface<Request>,
   requests: readonly Request[],

@@ -5,15 +5,15 @@ import { exchange } from './exchange.ts';
 import { shapeOf, type Interface } from './interface.ts';
 import { auditLog, type Subject } from './subject.ts';
 
-/** The fields of a log: those that all of its lines have. */
+/** The fields that all lines of a log have. */
 export const log: Interface<'server' | 'audit'> = {
   name: 'log',
-  users: 'whoever collects the logs of servers',
+  users: 'log collectors',
   requests: () => ['server', 'audit'],
   open: (subject) => ({
     answer(name) {
       if (name === 'audit') return auditEntry(subject);
-      // The first line may be cut off, and the last one be under way.
+      // The first line may be truncated, and the last may be incomplete.
       const lines = (subject.cluster.logs.get(0) ?? '').match(/^\{.*\}$/gm) ?? [];
       const [first = {}, ...others] = lines.map((line) => JSON.parse(line) as object);
       const common = Object.entries(first).filter(([name]) => others.every((other) => name in other));

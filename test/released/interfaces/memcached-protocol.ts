@@ -42,7 +42,7 @@ const texts = [
   'quit\r\nget k\r\n',
 ];
 
-/** Each text is sent on a connection of its own. */
+/** Each request is sent on a new connection. */
 export const memcachedProtocol: Interface<string> = {
   name: 'memcached-protocol',
   users: 'memcached clients',

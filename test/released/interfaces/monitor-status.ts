@@ -2,7 +2,10 @@ import { join } from 'node:path';
 import { DeclarationFiles } from './declaration-files.ts';
 import { setOf, type Interface } from './interface.ts';
 
-/** What `kvraft status --json` tells of a monitor, as its declaration says: the servers here have none. */
+/**
+ * The monitor fields of `kvraft status --json`. They come from the type declaration, because this cluster has
+ * no monitors.
+ */
 export const monitorStatus: Interface<string> = {
   name: 'monitor-status',
   users: 'scripts that read the status of monitors',

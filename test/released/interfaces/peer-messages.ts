@@ -5,11 +5,11 @@ import { messageOfType, messageTypes } from '#dist/net/peer-messages.test-suppor
 import type { PeerIdentity } from '#dist/net/transport.js';
 import { moduleOf, type Interface } from './interface.ts';
 
-/** In hexadecimal, with its header. */
+/** A frame in hexadecimal, including its header. */
 type Frame = { readonly hello: string } | { readonly answer: string } | { readonly message: string };
 
 const HEADER_BYTES = 8;
-/** Enough for values in every field. */
+/** Large enough for a message with a value in every field. */
 const BYTES_MAX = 120;
 const identity: PeerIdentity = {
   clusterId: '00112233445566778899aabbccddeeff',
@@ -21,10 +21,10 @@ const identity: PeerIdentity = {
 const place = { host: 'a.example', logPort: 9000, clients: ['kvraft:8000', 'http:8100'], isReplicated: true };
 const offer = { keys: ['00112233445566aa'], nonce: Buffer.alloc(32, 7) };
 
-/** What a frame between servers is read as, and what is sent for that: the same. */
+/** Decodes each frame between servers and encodes it again, which must give the same bytes. */
 export const peerMessages: Interface<Frame> = {
   name: 'peer-messages',
-  users: 'clusters that are upgraded a server at a time',
+  users: 'rolling upgrades',
   async requests({ build }) {
     const { encodeHello, encodeWelcome, encodeRefusal } = await moduleOf<typeof Handshake>(
       build,
@@ -87,7 +87,7 @@ export const peerMessages: Interface<Frame> = {
 
 const hex = (...parts: readonly Buffer[]): string => Buffer.concat(parts).toString('hex');
 
-/** What would be sent for something that was received. */
+/** Compares the re-encoded frame with the received one, and returns it if they differ. */
 function sentAs(received: string, ...parts: readonly Buffer[]): string {
   const sent = hex(...parts);
   return sent === received ? 'the same' : sent;

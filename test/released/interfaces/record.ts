@@ -1,6 +1,6 @@
 /**
- * Puts the interfaces of a build on record:
- * `node dist/test/released/interfaces/record.js <folder of the build> <release> [name …]`, with names only these.
+ * Records the interfaces of a build, or only the named ones:
+ * `node dist/test/released/interfaces/record.js <build directory> <release> [name …]`
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -5,7 +5,10 @@ import { Packr } from 'msgpackr';
 
 const HEADER_BYTES = 8;
 
-/** A connection of RPC, as the description of the protocol has it: nothing here is of the code that is to be checked. */
+/**
+ * An RPC connection written from the protocol description, so that it shares no code with the implementation
+ * under test.
+ */
 export class RpcConnection {
   readonly #socket: Socket;
   readonly #packr = new Packr({ useRecords: false });
@@ -15,7 +18,7 @@ export class RpcConnection {
     this.#socket.write(Buffer.of(0xff, 0x4b, 0x56, 0x43));
   }
 
-  /** Sends a message, and gives the next one that comes. */
+  /** Sends a message and returns the next message received. */
   async ask(message: readonly unknown[]): Promise<readonly unknown[]> {
     this.send(message);
     const length = (await this.#read(HEADER_BYTES)).readUInt32LE();
@@ -34,7 +37,7 @@ export class RpcConnection {
     for (;;) {
       const read = this.#socket.read(bytes) as Buffer | null;
       if (read !== null) return read;
-      // At the end it is readable for the last time.
+      // The socket emits a final `readable` event when it ends.
       if (this.#socket.readableEnded) throw new Error('the server has closed the connection');
       await once(this.#socket, 'readable');
     }

@@ -5,9 +5,9 @@ import { roundTime, Versions } from './versions.ts';
 type Row = readonly unknown[];
 
 /**
- * The type and the fields of a request, without its id. Texts stand for byte strings, but in a `hello`, which begins another
- * connection; `$session`, `$lease`, `$range` and `$next` for the numbers that the server gave last. A
- * `{ text }` is sent as a string.
+ * The type and fields of a request, without its ID. Strings are sent as byte strings, except in `{ text }`
+ * and in a `hello`, which opens a new connection. `$session`, `$lease`, `$range` and `$next` are placeholders
+ * for the numbers that the server returned last.
  */
 export type Message = readonly [type: number | 'hello', ...fields: Row];
 
@@ -29,7 +29,7 @@ const batch = (number: number, ops: readonly Row[], atomic = false, fence: Row |
   fence,
 ];
 
-/** `set` as most have it. */
+/** A `set` operation with default options. */
 const set = (key: string): Row => [1, key, 'x', 0, 0, 0];
 
 const requests: readonly Message[] = [
@@ -79,7 +79,7 @@ const requests: readonly Message[] = [
   batch(8, [[9, 'a', null], set('b')], true),
   batch(9, [[9, 'none', null], set('b'), [3, 'none']], true),
   batch(10, [set('c')], false, ['none', 1]),
-  // Sent again, given up, and of a session that is none.
+  // A retried batch, an abandoned batch, and a batch of an unknown session.
   batch(10, [set('c')]),
   batch(9, [set('c')]),
   [BATCH, 999_999, 1, 1, true, [set('b')], null],
@@ -92,7 +92,7 @@ const requests: readonly Message[] = [
   [7, '$range', 1],
   [9, 'a', '#1'],
   [9, 'a', 0],
-  // Of a watch that waits.
+  // Cancel a waiting watch.
   [CANCEL, 9, 'a', '$next'],
   batch(11, [
     [3, 'a', 1],
@@ -131,7 +131,7 @@ const requests: readonly Message[] = [
 
 export const rpc: Interface<Message> = {
   name: 'rpc',
-  users: 'typed clients, and all others that speak RPC',
+  users: 'typed clients and other RPC clients',
   requests: () => requests,
   async open(subject) {
     const port = subject.port('rpc');
@@ -156,7 +156,7 @@ export const rpc: Interface<Message> = {
         const all = fields.map(filled);
         if (type === CANCEL) connection.send([all[0], id, ...all.slice(1)]);
         const [kind, , ...reply] = await connection.ask([type, id, ...(type === CANCEL ? [] : all)]);
-        // An error: behind its code stands a text for people, at the end who leads.
+        // Of an error, omit the message after the code and the leader hint at the end.
         if (kind === 1) return { code: reply[0], mayHaveHappened: reply[2], retryable: reply[3] };
         return maskReply(type, reply, versions, given);
       },
@@ -165,11 +165,11 @@ export const rpc: Interface<Message> = {
   },
 };
 
-/** A welcome, or a refusal without its text for people. */
+/** A welcome, or a refusal without its message. */
 const greeting = ([kind, version, ...fields]: Row): unknown =>
   kind === 2 ? [kind, version, ...fields.map(shapeOf)] : [kind, version, fields[0], fields[2]];
 
-/** The fields of a reply by the type of its request, with names for versions, and for numbers that are told to the client. */
+/** A reply's fields, by request type, with placeholders for versions and server-assigned numbers. */
 function maskReply(type: number, fields: Row, versions: Versions, given: Map<unknown, unknown>): unknown {
   const named = (version: unknown): unknown => (version === 0 ? 0 : versions.nameOf(version as number));
   const record = ([version, ttl, ...others]: Row): Row => [
@@ -238,7 +238,7 @@ function maskReply(type: number, fields: Row, versions: Versions, given: Map<unk
   }
 }
 
-/** Byte strings as texts. */
+/** Converts byte strings to strings. */
 function texts(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(texts);
   return value instanceof Uint8Array ? Buffer.from(value).toString('latin1') : value;

@@ -3,13 +3,13 @@ import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { exchange } from './exchange.ts';
 
-/** What servers serve clients with, beside their ClientPorts. */
+/** The listeners that each server has in addition to its ClientPort. */
 const LISTENERS = ['raft-golang', 'redirect', 'redirect-legacy', 'rpc', 'memcached', 'http', 'etcd'];
 
 /** Both servers append to this audit log, in the directory of the cluster. */
 export const auditLog = { file: 'audit.log', writes: ['audited/'] };
 
-/** A build of kvraft, and two servers of it that run: one leads, the other one does not. */
+/** A build of kvraft with two running servers: a leader and a follower. */
 export class Subject implements AsyncDisposable {
   readonly build: string;
   readonly cluster: ProcessCluster;
@@ -22,7 +22,7 @@ export class Subject implements AsyncDisposable {
 
   static async start(build: string): Promise<Subject> {
     const ports = await freePorts(2 * LISTENERS.length);
-    // None of them is to lose its leadership while the machine has more to do.
+    // A long election timeout keeps the leader stable on a busy machine.
     const cluster = await ProcessCluster.create(2, { electionTimeoutMs: 1_000, auditLog }, () => ({
       listen: LISTENERS.map((name) => `${name}:${ports.pop()}`),
     }));
@@ -32,9 +32,9 @@ export class Subject implements AsyncDisposable {
     return new Subject(build, cluster);
   }
 
-  /** Removes all keys, and looks who leads. */
+  /** Removes all keys and determines the current leader. */
   async reset(): Promise<void> {
-    this.#servers = await until('a server leads, and the other one knows it', async () => {
+    this.#servers = await until('both servers agree on the leader', async () => {
       const all = await Promise.all(this.cluster.ids.map((id) => this.cluster.status(id)));
       const rows = all.filter((row) => row !== null);
       const leader = rows.find(({ role }) => role === 'leader');
@@ -43,7 +43,7 @@ export class Subject implements AsyncDisposable {
     await exchange(this.port('memcached'), 'flush_all\r\n');
   }
 
-  /** Where a server speaks a protocol, by the name that `listen` has for it: the one that leads, or the other one. */
+  /** The port of a listener, by its name in `listen`, on the leader or the follower. */
   port(listener: string, of: 'leader' | 'follower' = 'leader'): number {
     const server = this.#servers.find(({ role }) => (role === 'leader') === (of === 'leader'));
     const port = server?.listeners.find(({ name }) => name === listener)?.port;

@@ -2,7 +2,7 @@ import { exchange } from './exchange.ts';
 import type { Interface } from './interface.ts';
 import { roundTime, Versions } from './versions.ts';
 
-/** What a client says to a port that speaks a dialect: one of the leader, or of a server that does not lead. */
+/** A request in a dialect, sent to the leader or the follower. */
 export interface Said {
   readonly dialect: string;
   readonly to: 'leader' | 'follower';
@@ -20,7 +20,7 @@ const texts = [
   'cas none 0 #1 1\r\nx\r\n',
   'delete greeting\r\n',
   'delete greeting\r\n',
-  // One behind the other, some without a reply, and with the line ends of people.
+  // Pipelined requests, some with noreply, and with bare line feeds.
   'set a 0 3 noreply\r\nabc\r\nget a\r\ncas a 0 1 1 noreply\r\nx\r\ndelete a noreply\r\nget a\r\n',
   '\r\n set  a 0 4\n\0\xff\r\n\n get a \ndelete a\n',
   'set greeting\r\nget greeting\r\n',
@@ -40,7 +40,7 @@ export const textProtocol: Interface<Said> = {
     ...DIALECTS.flatMap((dialect) => [
       ...said(dialect, 'leader', `set ${dialect} 0 1\r\na\r\n`, `set ${dialect} 0 1\r\nb\r\n`),
       ...said(dialect, 'leader', 'get none\r\n', `cas ${dialect} 0 1 1\r\nc\r\n`, 'fetch\r\n'),
-      // What wants no reply is done, wherever it is asked for.
+      // A noreply request is executed even if it is sent to a follower.
       ...said(dialect, 'follower', 'get none\r\n', 'set quiet 0 1 noreply\r\nd\r\nget none\r\n'),
       ...said(dialect, 'leader', 'delete quiet\r\n'),
     ]),

@@ -2,9 +2,9 @@ import type * as Library from 'kvraft/client';
 import { moduleOf, shapeOf, type Interface } from './interface.ts';
 import { Versions } from './versions.ts';
 
-/** What a program calls, and with what. Of ranges and watches it takes so many items. */
+/** A client call and its arguments. `take` is the number of items to read from a range or watch. */
 export interface Call {
-  /** A method, or one of a property: `access.setUser`. */
+  /** The method's path, such as `put` or `access.setUser`. */
   readonly call: string;
   readonly with?: readonly unknown[];
   readonly take?: number;
@@ -79,7 +79,7 @@ const calls: readonly Call[] = [
   { call: 'status' },
   { call: 'close' },
   { call: 'get', with: ['user'] },
-  // Another client, which finds no cluster that it would take.
+  // A second client, which expects a different cluster ID.
   { call: 'connect', with: [{ clusterId: '0'.repeat(32) }] },
 ];
 
@@ -112,7 +112,7 @@ export const typedClient: Interface<Call> = {
   },
 };
 
-/** With values of whatever types: some calls are wrong on purpose. */
+/** Calls a method without type checking, because some calls are intentionally invalid. */
 function callOf(target: unknown, path: string, values: readonly unknown[]): unknown {
   const [name = '', ...rest] = path.split('.');
   const member = (target as Record<string, unknown>)[name];

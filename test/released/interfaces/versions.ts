@@ -1,12 +1,9 @@
-/**
- * Versions of a store under names, `#1`, `#2` and so on in the order in which they are met: the numbers differ from run
- * to run.
- */
+/** Maps store versions, which differ between runs, to the placeholders `#1`, `#2` and so on, in order of appearance. */
 export class Versions {
   readonly #numbers: number[] = [];
   readonly #sign: string;
 
-  /** Numbers of another kind, such as lease ids, use another sign than `#`. */
+  /** Other kinds of numbers, such as lease IDs, use a different sign than `#`. */
   constructor(sign = '#') {
     this.#sign = sign;
   }
@@ -16,7 +13,7 @@ export class Versions {
     return `${this.#sign}${at < 0 ? this.#numbers.push(version) : at + 1}`;
   }
 
-  /** A request with the numbers in place of the names. */
+  /** Replaces the placeholders in a request with their numbers. */
   fill<T>(request: T): T {
     const filled = JSON.stringify(request).replaceAll(
       new RegExp(`"${this.#sign}(\\d+)"|${this.#sign}(\\d+)`, 'g'),
@@ -25,7 +22,7 @@ export class Versions {
     return JSON.parse(filled) as T;
   }
 
-  /** An answer as plain JSON, in which versions have their names, times are round, and what is for people is left out. */
+  /** Converts a response to plain JSON, with placeholders for versions, rounded times and no messages. */
   mask(answer: unknown): unknown {
     if (answer instanceof Uint8Array) return Buffer.from(answer).toString('latin1');
     if (typeof answer === 'bigint') return `${answer}n`;
@@ -48,5 +45,5 @@ export class Versions {
   }
 }
 
-/** What is left of a time to live that has begun, as if it had not: it must be a multiple of the unit. */
+/** Rounds a remaining TTL up to its original value, which must be a multiple of `unit`. */
 export const roundTime = (left: number, unit: number): number => Math.ceil(left / unit) * unit;

@@ -1,4 +1,4 @@
-/** Today's state machine beside that of a released build: both get the same commands, and must agree after each. */
+/** Runs the current state machine and that of a released build side by side. They must agree after each command. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -95,7 +95,7 @@ export class Twins {
     assert.equal(this.machine.nextDeadlineMs(), this.#old.machine.nextDeadlineMs());
   }
 
-  /** Notes the statuses, and checks that the result object of each transaction says what its encoding says. */
+  /** Records the statuses, and checks that each transaction's result object matches its encoding. */
   #inspect(command: Uint8Array, { results }: Extract<Reply, { status: 'ok' }>): void {
     const batch = decodeCommand(command);
     assert(batch?.command === 'batch');

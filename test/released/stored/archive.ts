@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
 
 /*
- * Data folders in one file: an archive of tar, in which the zeroes of preallocated files take no room, compressed by
- * Node itself. So all it takes to unpack one is `tar`.
+ * Stores data directories as a sparse tar archive, so that the zeros of preallocated files take no space.
+ * Node.js does the compression, so unpacking needs only `tar`.
  */
 
-/** Puts everything in `root` into a file, but for sockets, which are the locks of processes. Wants the tools of GNU. */
+/** Archives everything in `root` except sockets, which are process locks. Requires GNU tar and cp. */
 export function pack(root: string, file: string): void {
   const sparse = mkdtempSync(join(tmpdir(), 'kvraft-pack-'));
   try {

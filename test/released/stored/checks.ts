@@ -3,10 +3,10 @@ import type { Client, Entry } from 'kvraft';
 import { describeResult, type KeyState } from './keys.ts';
 import { NumberedBatches } from './rpc.ts';
 
-/** A cluster's time stands still while it is down: so little of it has passed since a folder was written. */
+/** Log time stops while a cluster is down, so at most this much has passed since the data was written. */
 const PASSED_MS_MAX = 60_000;
 
-/** Clients find all keys as they were. */
+/** Checks that a client sees all keys as they were stored. */
 export async function checkKeys(client: Client, state: KeyState): Promise<void> {
   const expected = state.records.filter(({ isGone }) => !isGone);
   const found: Entry[] = [];
@@ -20,13 +20,13 @@ export async function checkKeys(client: Client, state: KeyState): Promise<void> 
     const leftMs = Math.min(expiresAtMs || Infinity, leaseEndsAtMs || Infinity) - state.timeMs;
     const ttl = found[at]?.ttl ?? Infinity;
     const isRight = ttl === leftMs || (ttl <= leftMs + 1 && ttl > leftMs - PASSED_MS_MAX);
-    assert.ok(isRight, `${key} had ${leftMs} ms to live, and has ${ttl}`);
+    assert.ok(isRight, `${key} had a TTL of ${leftMs} ms, and now has ${ttl}`);
   }
 }
 
 const bytesOf = (key: string): Uint8Array => new Uint8Array(Buffer.from(key, 'latin1'));
 
-/** A watch that was interrupted goes on from any change that was kept. */
+/** Checks that a watch can resume from the oldest retained change. */
 export async function checkWatch(client: Client, { changes }: KeyState): Promise<void> {
   const [first] = changes;
   if (first === undefined) return;
@@ -42,13 +42,13 @@ export async function checkWatch(client: Client, { changes }: KeyState): Promise
   }
 }
 
-/** Clients that had no answer yet send their batches again, and are told what became of them then. */
+/** Checks that a retried batch returns its original results instead of being applied again. */
 export async function checkSessions(port: number, { sessions }: KeyState): Promise<void> {
   using batches = await NumberedBatches.connect(port);
   for (const { id, lowest, replies } of sessions) {
     for (const [number, results] of replies) {
-      const place = { session: id, number, lowest };
-      const again = await batches.execute(place, [{ op: 'delete', key: 'executed twice', version: 0 }]);
+      const position = { session: id, number, lowest };
+      const again = await batches.execute(position, [{ op: 'delete', key: 'executed twice', version: 0 }]);
       assert.deepEqual(
         again.map((result) => result && describeResult(result)),
         results.map(describeResult),
@@ -57,7 +57,7 @@ export async function checkSessions(port: number, { sessions }: KeyState): Promi
   }
 }
 
-/** Whoever held a lock still does, and may write under its fence. A lock is the key of a lease. */
+/** Checks that each lock is still held and accepts fenced writes. A lock is a key with a lease. */
 export async function checkLocks(client: Client, { records, leases }: KeyState): Promise<void> {
   for (const { id } of leases) {
     const held = records.find(({ lease, isGone }) => lease === id && !isGone);

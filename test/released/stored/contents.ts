@@ -23,28 +23,28 @@ import { describeKeys, keyState, type KeyState } from './keys.ts';
 import { Ledger } from './ledger.ts';
 import { sha256 } from './shown.ts';
 
-/** A data folder, and what wrote it. */
+/** A data directory and the kind of process that wrote it. */
 export interface DataFolder {
   readonly path: string;
-  /** As it is named among all machines that talk with one another. */
+  /** The ID among all peers, including monitors. */
   readonly serverId: number;
   readonly kind: 'server' | 'monitor' | 'library';
   readonly engine: EngineName;
 }
 
-/** What a data folder holds, in words that outlive its format. */
+/** The contents of a data directory, independent of its format. */
 export interface FolderContents {
-  /** Who it is, and what it has promised to others. */
+  /** The server's own state: its identity, term, vote and log. */
   readonly own: object;
-  /** What is replicated: the state that all entries of the log lead to. */
+  /** The replicated state after applying the whole log. */
   readonly replicated: object;
-  /** The keys of a key-value store; null where there are none. */
+  /** The state of the key-value store, or null for other state machines. */
   readonly keys: KeyState | null;
 }
 
 /**
- * Opens a folder as a server does, executes what the log has behind the state on disk, and tells everything that is
- * there. The folder is the reader's own: to open it changes it.
+ * Opens a data directory as a server does, applies the log entries after the checkpoint, and returns the
+ * contents. Opening modifies the directory, so pass a copy.
  */
 export async function readFolder(folder: DataFolder): Promise<FolderContents> {
   const ledger = new Ledger();
@@ -73,7 +73,7 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
     const sliced = new SlicedCommands(store);
     for (const entry of entries.slice(appliedIndex - baseIndex)) execute(entry, machine, membership, sliced);
     machine.save(Infinity);
-    // The history is written in the background, and the check of the state reads it from disk.
+    // The history is written in the background, and the state check reads it from disk.
     const { files } = store;
     if (files instanceof VfsFiles) await promisify(files.settle.bind(files))();
     const timeMs = entries.at(-1)?.stampMs ?? appliedStampMs;
@@ -102,7 +102,7 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
   }
 }
 
-/** Where the monitors keep the views. */
+/** The key under which monitors store the views. */
 const VIEWS_KEY = `${namespaces.machine}views`;
 
 function machineOf({ kind }: DataFolder, storage: StateStorage, ledger: Ledger): StateMachine {
@@ -116,7 +116,7 @@ function machineOf({ kind }: DataFolder, storage: StateStorage, ledger: Ledger):
   }
 }
 
-/** As a replica does with an entry that is committed. */
+/** Applies a committed entry, as a replica does. */
 function execute(entry: Entry, machine: StateMachine, membership: Membership, sliced: SlicedCommands): void {
   if (entry.type === 'conf-change') {
     const change = decodeConfEntry(entry.data);
@@ -137,7 +137,7 @@ function execute(entry: Entry, machine: StateMachine, membership: Membership, sl
     membership.saveConf(foundingConf(record.servers));
 }
 
-/** Of the primary/backup engine nothing is replicated here: the monitors know the members. */
+/** Describes the membership. It is empty for primary-backup, where the monitors track the members. */
 const describeCluster = (membership: Membership): object => ({
   clusterId: membership.clusterId,
   founders: membership.foundingServers,

@@ -1,6 +1,7 @@
 /**
- * Checks data that uses the features of release 2: users, roles, tokens, quotas, leases, history and values that went through
- * the log in slices. The expected values are what the released servers told their own client.
+ * Checks data that uses the features of release 2: users, roles, tokens, quotas, leases, history and values
+ * that went through the log in slices. The expected values are those that the released servers returned to
+ * their own client.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';

@@ -3,18 +3,18 @@ import type { Client } from 'kvraft';
 import { checkHistory, parseHistory } from '#dist/verification/linearizability/index.js';
 import { listed, shown } from './shown.ts';
 
-/** What an export keeps of all keys. Times to live go on. */
+/** The properties of all keys that an export preserves. TTLs keep running, so they are reduced to a flag. */
 export async function describeEntries(client: Client): Promise<object> {
   const entries: object[] = [];
   for await (const { key, keyBytes, value, flags, ttl } of client.range()) {
-    // How far a load has come.
+    // Skip the keys that record the progress of `kvraft load`.
     if (key.startsWith('.kvraft/')) continue;
     entries.push({ key: shown(keyBytes), value: shown(value), flags, expires: ttl !== null });
   }
   return listed(entries, (entry) => entry);
 }
 
-/** What `kvraft check` says of each history in a folder. */
+/** The verdict of `kvraft check` for each history in a directory. */
 export function describeHistories(folder: string): object {
   return Object.fromEntries(
     readdirSync(folder).map((name) => {

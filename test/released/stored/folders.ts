@@ -5,24 +5,24 @@ import { monitorNode } from '#dist/server/config-monitors.js';
 import { readFolder, type DataFolder } from './contents.ts';
 import type { KeyState } from './keys.ts';
 
-/** A replicated state, and which folders have it. */
+/** A replicated state and the directories that have it. */
 interface Replicated {
   readonly in: readonly string[];
-  /** Of a state machine that writes lines down. */
+  /** The lines of a `Ledger` state machine. */
   readonly lines?: readonly string[];
 }
 
-/** What the data folders of a cluster hold. */
+/** The contents of a cluster's data directories. */
 export interface ClusterContents {
-  /** What is each folder's own, by its name. */
+  /** Each directory's own state, by directory name. */
   readonly folders: Readonly<Record<string, object>>;
-  /** One item where all folders have the same. */
+  /** The distinct replicated states: one if all directories agree. */
   readonly replicated: readonly Replicated[];
 }
 
 const NAME = /^(server|monitor|library)-(\d+)$/;
 
-/** Reads all data folders in `root`. Also gives the keys of the server whose log goes furthest. */
+/** Reads all data directories in `root`. Also returns the keys of the most up-to-date server. */
 export async function readFolders(
   root: string,
   engine: EngineName,

@@ -11,27 +11,27 @@ import { loadHeader } from '#dist/kv/state-header.js';
 import type { StateStorage } from '#dist/store/store.js';
 import { listed, shown } from './shown.ts';
 
-/** The whole state of the key-value store. Times are the cluster's own. */
+/** The whole state of the key-value store. All times are log time. */
 export interface KeyState {
-  /** Of the last entry of the log. */
+  /** The timestamp of the last log entry. */
   readonly timeMs: number;
   readonly stateHash: string;
-  /** Of the last change. */
+  /** The version of the last change. */
   readonly version: number;
   readonly records: readonly StoredRecord[];
   readonly leases: readonly (Lease & { readonly id: number })[];
   readonly sessions: readonly SavedSession[];
   readonly changes: readonly ChangeEvent[];
-  /** When all keys are to be removed; 0: never. */
+  /** The time of a scheduled flush of all keys, or 0 if there is none. */
   readonly flushAtMs: number;
-  /** The last ids that were given out: none is given twice. */
+  /** The last session and lease IDs issued. IDs are never reused. */
   readonly lastSession: number;
   readonly lastLease: number;
 }
 
 interface StoredRecord extends RecordView {
   readonly key: string;
-  /** Nobody sees the key any more, though its record still takes space. */
+  /** The key is no longer visible, but its record has not been purged. */
   readonly isGone: boolean;
 }
 
@@ -39,10 +39,10 @@ interface StoredRecord extends RecordView {
 export function keyState(machine: KvStateMachine, storage: StateStorage, timeMs: number): KeyState {
   const { stateHash, savedStateHash } = checkState(storage);
   if (stateHash !== savedStateHash)
-    throw new Error(`the state hash is ${stateHash}, and was ${savedStateHash}`);
+    throw new Error(`the state hash is ${stateHash}, but ${savedStateHash} was saved`);
   const { version, changesCompactedThrough, flushAtMs, lastSession, lastLease } = loadHeader(storage);
   const changes = machine.changes(changesCompactedThrough + 1, Infinity);
-  if (changes === 'compacted') throw new Error('changes are missing that the state says are kept');
+  if (changes === 'compacted') throw new Error('the history lacks changes that the header lists as retained');
   return {
     timeMs,
     stateHash,
@@ -54,7 +54,7 @@ export function keyState(machine: KvStateMachine, storage: StateStorage, timeMs:
     })),
     leases: entriesOf(storage, namespaces.lease).map(([id, bytes]) => {
       const lease = decodeLease(bytes);
-      if (lease === null) throw new Error('a lease that is none');
+      if (lease === null) throw new Error('malformed lease record');
       return { id: parseSortableNumber(id, 0), ...lease };
     }),
     sessions: loadSessions(storage),
@@ -68,7 +68,7 @@ export function keyState(machine: KvStateMachine, storage: StateStorage, timeMs:
 const entriesOf = (storage: StateStorage, namespace: string): [string, Uint8Array][] =>
   Array.from(storage.range(prefixRange(namespace)), ([key, value]) => [key.slice(namespace.length), value]);
 
-/** The same for people, and to be compared. */
+/** Converts the state to readable JSON for comparison. */
 export const describeKeys = (state: KeyState): object => ({
   stateHash: state.stateHash,
   timeMs: state.timeMs,
@@ -96,7 +96,7 @@ export const describeKeys = (state: KeyState): object => ({
   })),
 });
 
-/** Fields that have their usual value are left out. */
+/** Describes a record, omitting fields that have their default value. */
 const describeRecord = ({ value, version, flags, expiresAtMs, lease, marks = 0 }: RecordView): object => ({
   value: shown(value),
   version,

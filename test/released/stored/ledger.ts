@@ -1,6 +1,6 @@
 import type { StateMachine } from 'kvraft/raft';
 
-/** A state machine of somebody's own: it writes down every line that it is given. */
+/** A custom state machine that appends every command to a list of lines. */
 export class Ledger implements StateMachine<number> {
   lines: string[] = [];
 

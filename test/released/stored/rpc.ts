@@ -3,14 +3,14 @@ import type { Op } from '#dist/kv/ops.js';
 import { parseResult, type OpResult } from '#dist/kv/replies.js';
 import { RpcConnection } from '../interfaces/rpc-connection.ts';
 
-/** The place of a batch in a session. */
-interface Place {
+/** The position of a batch in a session. */
+interface BatchPosition {
   readonly session: number;
   readonly number: number;
   readonly lowest: number;
 }
 
-/** Writes by RPC whose sessions and numbers are the caller's to choose. */
+/** Sends RPC batches with session IDs and batch numbers that the caller chooses. */
 export class NumberedBatches implements Disposable {
   readonly #connection: RpcConnection;
   #lastId = 0;
@@ -25,14 +25,14 @@ export class NumberedBatches implements Disposable {
     return new NumberedBatches(connection);
   }
 
-  /** Makes a session. */
+  /** Registers a session and returns its ID. */
   async register(): Promise<number> {
     const [session] = await this.#ask(1);
     return session as number;
   }
 
   async execute(
-    { session, number, lowest }: Place,
+    { session, number, lowest }: BatchPosition,
     ops: readonly Op[],
     atomic = false,
   ): Promise<readonly (OpResult | null)[]> {

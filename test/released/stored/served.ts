@@ -19,7 +19,7 @@ interface Running {
   stop(): Promise<void>;
 }
 
-/** Servers and monitors in this process, at real ports, on data folders that were there before. */
+/** Runs servers and monitors in this process, on real ports and existing data directories. */
 export class ServedFolders implements AsyncDisposable {
   readonly #config: ClusterConfig;
   readonly #ids: readonly number[];
@@ -30,11 +30,11 @@ export class ServedFolders implements AsyncDisposable {
     this.#ids = ids;
   }
 
-  /** `ids` are the servers that have a folder in `root`; the others of the configuration stay down. */
+  /** Starts the servers in `ids`, which have a directory in `root`. The other configured servers stay down. */
   static async start(root: string, saved: SavedConfig, ids: readonly number[]): Promise<ServedFolders> {
     const { servers, monitors = [], ...more } = saved;
     const ports = await freePorts(4 * servers.length + monitors.length);
-    const place = (name: string): object => ({ Hostname: '127.0.0.1', [name]: ports.pop() });
+    const address = (name: string): object => ({ Hostname: '127.0.0.1', [name]: ports.pop() });
     const config = {
       ...more,
       path: root,
@@ -42,12 +42,12 @@ export class ServedFolders implements AsyncDisposable {
       electionTimeoutMs: 250,
       servers: servers.map(({ Id }) => ({
         Id,
-        ...place('ClientPort'),
-        ...place('LogPort'),
-        ...place('HttpPort'),
-        ...place('EtcdPort'),
+        ...address('ClientPort'),
+        ...address('LogPort'),
+        ...address('HttpPort'),
+        ...address('EtcdPort'),
       })),
-      monitors: monitors.map(({ Id }) => ({ Id, ...place('Port') })),
+      monitors: monitors.map(({ Id }) => ({ Id, ...address('Port') })),
     };
     const cluster = new ServedFolders(parseConfig(JSON.stringify(config), `${root}/config.json`), ids);
     writeFileSync(cluster.configFile, JSON.stringify(config));
@@ -58,7 +58,7 @@ export class ServedFolders implements AsyncDisposable {
     return cluster;
   }
 
-  /** Of the servers that run. */
+  /** The client ports of the running servers. */
   get clientPorts(): number[] {
     const own = this.#config.servers.filter(({ id }) => this.#ids.includes(id));
     return own.map(({ clientPort }) => clientPort);
@@ -70,9 +70,9 @@ export class ServedFolders implements AsyncDisposable {
     return `http://127.0.0.1:${listener?.port}`;
   }
 
-  /** A client of one server, so that it is that one whose state is seen. */
+  /** Connects to one server only, so that the client sees that server's state. */
   client(port: number, credentials: Credentials | null = null): Promise<Client> {
-    return connect({ servers: `127.0.0.1:${port}`, learnServers: false, ...PATIENCE, ...credentials });
+    return connect({ servers: `127.0.0.1:${port}`, learnServers: false, ...TIMEOUTS, ...credentials });
   }
 
   /** For commands that need the configuration. */
@@ -80,7 +80,7 @@ export class ServedFolders implements AsyncDisposable {
     return `${this.#config.path}/config.json`;
   }
 
-  /** One server after the other. */
+  /** Restarts the servers one at a time. */
   async restart(): Promise<void> {
     for (const id of this.#ids) {
       await this.#running.get(`server ${id}`)?.stop();
@@ -103,8 +103,8 @@ export class ServedFolders implements AsyncDisposable {
   }
 }
 
-/** For a machine that has much else to do. */
-const PATIENCE = { connectTimeout: 60_000, timeout: 60_000 };
+/** Long timeouts, for a busy machine. */
+const TIMEOUTS = { connectTimeout: 60_000, timeout: 60_000 };
 
 const START = {
   logger: silentLogger,

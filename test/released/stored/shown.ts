@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 
-/** More bytes, and longer lists, are told by what they begin with and a digest. */
+/** Larger values and longer lists are summarized with a digest. */
 const BYTES_MAX = 300;
 const ITEMS_MAX = 100;
 
@@ -10,7 +10,7 @@ export const sha256 = (...parts: readonly (string | Uint8Array)[]): string => {
   return hash.digest('hex');
 };
 
-/** Bytes as people read them: as a text where they are one. Different bytes are shown differently. */
+/** Formats bytes readably, as a string if they are valid text. Different bytes give different results. */
 export function shown(bytes: Uint8Array): string | object {
   const buffer = Buffer.from(bytes);
   if (buffer.length > BYTES_MAX) return { bytes: buffer.length, sha256: sha256(buffer) };

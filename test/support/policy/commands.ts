@@ -161,7 +161,7 @@ const memcachedRows: Readonly<Record<string, Row>> = {
   shutdown: ['nothing', [], () => 'shutdown', /^ERROR/],
 };
 
-/** Its fixed reply marks the end of the reply before. */
+/** A request whose fixed reply marks the end of the previous reply. */
 const END_MARK = { request: 'lru_crawler\r\n', reply: /(^|\n)ERROR\r\n$/ };
 
 export const memcached = protocol(
@@ -203,7 +203,7 @@ function packet(
   return header.toString('latin1') + extras.toString('latin1') + key + value;
 }
 
-/** The complete packets. */
+/** Parses the complete packets in the received bytes. */
 function packetsOf(
   received: string,
 ): { readonly status: number; readonly opaque: number; readonly body: string }[] {

@@ -20,15 +20,15 @@ export interface Credentials {
   readonly secret: string;
 }
 
-/** What a request refers to. */
+/** The key, lease and user that a request refers to. */
 export interface Fixture {
   /** The key is the only one with this prefix, which ends with a slash. */
   readonly prefix: string;
   readonly key: string;
   readonly version: number;
-  /** The key is attached to it if the entry has the trait `lease`. */
+  /** The lease that the key is attached to, if the entry has the trait `lease`. */
   readonly lease: number;
-  /** What to write. */
+  /** The value to write. */
   readonly value: string;
   /** The name of a user and of its role, which can read `prefix`. They exist for administrative entries. */
   readonly scratch: string;
@@ -94,7 +94,7 @@ export interface Protocol<Connection extends Disposable = Disposable> {
   readonly name: string;
   /** The name in the audit log and in docs/security.md. */
   readonly family: 'http' | 'etcd' | 'rpc' | 'text' | 'memcached';
-  /** By name. Further forms of an entry have its name, a comma and a description. */
+  /** The entries by name. A variant of an entry has its name, a comma and a description. */
   readonly entries: Readonly<Record<string, Entry<Connection>>>;
   /** Resolves once the server has accepted the credentials on this connection. */
   connect(ports: Ports, credentials: Credentials | null): Promise<Connection>;

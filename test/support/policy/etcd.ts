@@ -56,7 +56,7 @@ function replyOf(responses: readonly unknown[], error: string): Reply {
   return { verdict: verdicts.find(([pattern]) => pattern.test(failure))?.[1] ?? 'other', text };
 }
 
-/** The number of responses after which a stream is cut. */
+/** The number of responses after which a stream is closed. */
 const responsesOf = (name: string): number => (name === 'Watch' ? 2 : 1);
 
 export interface EtcdConnection extends Disposable {

@@ -29,7 +29,7 @@ export class HttpConnection {
     this.authorization = authorization;
   }
 
-  /** A successful stream is cut once its text matches `enough`. */
+  /** Sends a request. A successful stream is closed once its text matches `enough`. */
   exchange(method: string, path: string, body?: string | object, enough?: RegExp): Promise<HttpResponse> {
     const headers = {
       ...(this.authorization !== null && { authorization: this.authorization }),

@@ -40,7 +40,7 @@ type Terms = Partial<Pick<BatchRequest, 'atomic' | 'fence' | 'bringsBack'>>;
 
 /** Sends single requests without the retries and checks of the typed client. */
 export class RpcConnection {
-  /** 0 until `register`. */
+  /** The session ID; 0 until `register` is called. */
   session = 0;
   readonly #socket: Socket;
   readonly #waiting = new Map<number, (payload: Buffer) => void>();

@@ -12,7 +12,7 @@ import { etcdJson, grpc } from './etcd.ts';
 import { http } from './http.ts';
 import { rpc, RpcConnection } from './rpc.ts';
 
-/** Each protocol's entries get only its own connections. */
+/** All protocols. The cast is safe because an entry only receives connections of its own protocol. */
 export const protocols = [
   http,
   grpc,
@@ -54,7 +54,7 @@ export function newToken(user: string): Credentials & { readonly id: string; rea
 /** One real server with all protocols, authentication and the audit log. */
 export class PolicyServer {
   readonly ports: Ports;
-  /** An administrator, and its connection. */
+  /** An administrator's credentials. `root` is that administrator's connection. */
   readonly login: Credentials;
   readonly root: RpcConnection;
   readonly #cluster: ProcessCluster;
@@ -108,7 +108,7 @@ export class PolicyServer {
     });
   }
 
-  /** Differs after any change of a key, user, role or token. */
+  /** Returns a string that changes whenever a key, user, role or token changes. */
   async counters(): Promise<string> {
     using etcd = await grpc.connect(this.ports, this.login);
     const { text } = await etcd.call('AuthStatus', {});

@@ -3,17 +3,17 @@ import type { Prng } from '#dist/base/prng.js';
 import { until } from '../processes.ts';
 import type { KvClient, KvClients } from './kv-clients.ts';
 
-/** On a bad network, and with all servers starting at once on a busy machine. */
-const PATIENCE_MS = 120_000;
+/** Long enough for an unreliable network, and for restarting all servers on a busy machine. */
+const TIMEOUT_MS = 120_000;
 
 export interface AppendersOptions {
   readonly clients: number;
-  /** The key that a client appends to; a key of its own by default. */
+  /** The key that all clients append to. By default, each has its own. */
   readonly key?: string;
   readonly thinkMsMax?: number;
 }
 
-/** Clients that each append one unique token after the other, and now and then read. */
+/** Clients that append unique tokens sequentially, and occasionally read. */
 export class Appenders {
   readonly #name: string;
   readonly #kv: KvClients;
@@ -21,7 +21,7 @@ export class Appenders {
   readonly #options: AppendersOptions;
   readonly #clients: KvClient[] = [];
   readonly #tasks: Promise<void>[] = [];
-  /** By key and client: how many tokens were confirmed. */
+  /** The number of acknowledged tokens, by key and client. */
   readonly #confirmed = new Map<string, Map<number, number>>();
   #working = true;
   #ok = 0;
@@ -34,69 +34,69 @@ export class Appenders {
   }
 
   async start(): Promise<void> {
-    const seats = Array.from({ length: this.#options.clients }, (_, seat) => seat);
-    for (const seat of seats) this.#confirmed.set(this.#key(seat), new Map());
+    const clientIds = Array.from({ length: this.#options.clients }, (_, clientId) => clientId);
+    for (const clientId of clientIds) this.#confirmed.set(this.#key(clientId), new Map());
     await this.#kv.prepare([...this.#confirmed.keys()]);
-    for (const seat of seats) {
-      const client = this.#kv.open(`${this.#name}.${seat}`);
+    for (const clientId of clientIds) {
+      const client = this.#kv.open(`${this.#name}.${clientId}`);
       this.#clients.push(client);
-      this.#tasks.push(this.#work(seat, client));
+      this.#tasks.push(this.#work(clientId, client));
     }
   }
 
-  /** Waits until so many more tokens were confirmed. */
+  /** Waits until `tokens` more appends are acknowledged. */
   async progress(tokens: number): Promise<void> {
     const goal = this.#ok + tokens;
-    await until(`${tokens} more appends are confirmed`, async () => this.#ok >= goal, PATIENCE_MS);
+    await until(`${tokens} more appends are acknowledged`, async () => this.#ok >= goal, TIMEOUT_MS);
   }
 
   get ok(): number {
     return this.#ok;
   }
 
-  /** Waits until every client has its last answer. */
+  /** Stops the clients after their current calls. */
   async stop(): Promise<void> {
     this.#working = false;
     await Promise.all(this.#tasks);
   }
 
-  /** Breaks off, for a scenario that failed. */
+  /** Aborts the clients, for a scenario that has failed. */
   abandon(): void {
     this.#working = false;
     for (const client of this.#clients) client.close();
   }
 
-  /** Every confirmed token stands there once, in the order of its client's calls, and nothing else does. */
+  /** Checks that the keys hold exactly the acknowledged tokens, each once and in its client's order. */
   async check(): Promise<void> {
     const reader = this.#kv.open(`${this.#name}.reader`);
     for (const [key, confirmed] of this.#confirmed) {
-      const places = new Map<number, number>();
+      const lastNumbers = new Map<number, number>();
       for (const token of (await reader.get(key)).split(';').slice(0, -1)) {
         const [client = '', number = ''] = token.split('.').slice(-2);
-        const last = places.get(Number(client)) ?? 0;
+        const last = lastNumbers.get(Number(client)) ?? 0;
         assert.equal(Number(number), last + 1, `${key}: ${token} follows ${last}`);
-        places.set(Number(client), Number(number));
+        lastNumbers.set(Number(client), Number(number));
       }
       assert.deepEqual(
-        [...places].sort(([a], [b]) => a - b),
+        [...lastNumbers].sort(([a], [b]) => a - b),
         [...confirmed].filter(([, count]) => count > 0).sort(([a], [b]) => a - b),
-        `${key}: what was confirmed is there, and nothing else`,
+        `${key} holds exactly the acknowledged tokens`,
       );
     }
     reader.close();
   }
 
-  #key(seat: number): string {
-    return this.#options.key ?? `${this.#name}-${seat}`;
+  #key(clientId: number): string {
+    return this.#options.key ?? `${this.#name}-${clientId}`;
   }
 
-  async #work(seat: number, client: KvClient): Promise<void> {
-    const key = this.#key(seat);
+  async #work(clientId: number, client: KvClient): Promise<void> {
+    const key = this.#key(clientId);
     const confirmed = this.#confirmed.get(key);
     try {
       for (let number = 1; this.#working; number++) {
-        await client.append(key, `${this.#name}.${seat}.${number};`);
-        confirmed?.set(seat, number);
+        await client.append(key, `${this.#name}.${clientId}.${number};`);
+        confirmed?.set(clientId, number);
         this.#ok++;
         if (this.#prng.chance(0.2)) await client.get(key);
         const thinkMs = this.#prng.float() * (this.#options.thinkMsMax ?? 10);

@@ -2,11 +2,11 @@ import { checkHistory, type HistoryRecorder } from '#dist/verification/lineariza
 
 const STEPS_MAX = 20_000_000;
 
-/** Throws unless what all clients saw together is linearizable. */
+/** Throws unless the combined history of all clients is linearizable. */
 export function checkRecorded(recorder: HistoryRecorder): void {
   const { verdict, keys } = checkHistory(recorder.history(), { stepsMax: STEPS_MAX });
   if (verdict === 'ok') return;
-  if (verdict === 'unknown') throw new Error('whether the history is linearizable was not decided');
+  if (verdict === 'unknown') throw new Error('the linearizability check was inconclusive');
   const illegal = keys.find((key) => key.verdict === 'illegal');
   throw new Error(`the history is not linearizable: key ${illegal?.key}, ${illegal?.blocked?.reason}`);
 }

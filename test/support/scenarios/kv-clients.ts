@@ -1,29 +1,29 @@
 import type { Prng } from '#dist/base/prng.js';
 
-/** Where clients find the servers, all at 127.0.0.1. */
+/** How clients reach the servers, which all listen on 127.0.0.1. */
 export interface KvClientsOptions {
   readonly servers: readonly number[];
   readonly portOf: (server: number) => number;
   readonly prng: Prng;
 }
 
-/** One client of a scenario: it goes from server to server until it has its answer. */
+/** A scenario's client, which retries across servers until it gets a result. */
 export interface KvClient {
-  /** Resolves when the token stands in the value, once, whatever was lost on the way there. */
+  /** Resolves when the token has been appended exactly once, despite any lost messages. */
   append(key: string, token: string): Promise<void>;
   get(key: string): Promise<string>;
   close(): void;
 }
 
-/** What the scenarios need of a client protocol, so that each can be played with any of them. */
+/** The operations that scenarios need, so that each scenario can run over any client protocol. */
 export interface KvClients {
-  /** Makes the keys, empty, before anybody appends to them. */
+  /** Creates empty keys before the first append. */
   prepare(keys: readonly string[]): Promise<void>;
   open(name: string): KvClient;
-  /** One try at one server: whether it was confirmed. */
+  /** Makes one attempt on one server, and returns whether it was acknowledged. */
   tryAppend(server: number, key: string, token: string): Promise<boolean>;
-  /** One try at one server; null for anything but a value. */
+  /** Makes one attempt on one server, and returns null unless it gets a value. */
   tryGet(server: number, key: string): Promise<string | null>;
-  /** Throws if what all clients saw together is not possible. */
+  /** Throws unless the combined history of all clients is linearizable. */
   check(): void;
 }

@@ -4,7 +4,7 @@ import { Appenders, type AppendersOptions } from './appenders.ts';
 import type { KvClients, KvClientsOptions } from './kv-clients.ts';
 import { ProxiedNetwork } from './proxied-network.ts';
 
-/** What clients the scenarios are played with. */
+/** Creates the clients that a scenario uses. */
 export type ClientsOf = (options: KvClientsOptions) => KvClients;
 
 export interface StageOptions {
@@ -13,10 +13,10 @@ export interface StageOptions {
   readonly clients: ClientsOf;
 }
 
-/** A request that finds no majority is over soon. */
+/** Short timeouts, so that a request without a quorum fails quickly. */
 const CONFIG = { heartbeatIntervalMs: 50, electionTimeoutMs: 500, requestTimeoutMs: 2_000 };
 
-/** A cluster of real processes behind proxies that a scenario tells what to do. */
+/** A cluster of real processes behind proxies that a scenario controls. */
 export class ProcessStage {
   readonly cluster: ProcessCluster;
   readonly network: ProxiedNetwork;
@@ -53,7 +53,7 @@ export class ProcessStage {
     return this.cluster.ids;
   }
 
-  /** Sets clients to work, each appending one unique token after the other. */
+  /** Starts clients that append unique tokens sequentially. */
   async append(options: AppendersOptions): Promise<Appenders> {
     const appenders = new Appenders(`a${this.#appenders.length}`, this.clients, this.prng, options);
     this.#appenders.push(appenders);
@@ -61,7 +61,7 @@ export class ProcessStage {
     return appenders;
   }
 
-  /** Cuts the network at random, again and again. */
+  /** Partitions the network randomly, `rounds` times. */
   async repartition(rounds: number): Promise<void> {
     for (let round = 0; round < rounds; round++) {
       const groups: [number[], number[]] = [[], []];
@@ -81,7 +81,7 @@ export class ProcessStage {
     }
   }
 
-  /** All is healed; then the servers must come to the same state, and the clients have seen no wrong. */
+  /** Heals the network, then checks that the servers converge and that the clients' history is valid. */
   async finish(): Promise<void> {
     this.network.heal();
     for (const appenders of this.#appenders) await appenders.stop();
@@ -98,7 +98,7 @@ export class ProcessStage {
   }
 }
 
-/** How long a fault lasts: nothing is waited for. */
+/** Sleeps for the duration of a fault. Use `until` to wait for a condition. */
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 export { until };

@@ -7,12 +7,12 @@ import {
 import { checkRecorded } from './check-recorded.ts';
 import type { KvClient, KvClients, KvClientsOptions } from './kv-clients.ts';
 
-/** Longer than any outage that a scenario makes: no call of theirs may fail. */
-const PATIENCE_MS = 120_000;
-/** Of a single try: longer than a server takes to say that nobody agreed. */
+/** Longer than any outage that a scenario causes, because these calls must not fail. */
+const TIMEOUT_MS = 120_000;
+/** The timeout of a single attempt; longer than a server takes to report a missing quorum. */
 const TRY_MS_MAX = 6_000;
 
-/** Typed clients, each with a connection and a session of its own. */
+/** Typed clients, each with its own connection and session. */
 export class RpcKvClients implements KvClients {
   readonly #options: KvClientsOptions;
   readonly #recorder = new HistoryRecorder(() => performance.now(), { model: 'append' });
@@ -23,10 +23,10 @@ export class RpcKvClients implements KvClients {
   }
 
   open(name: string): KvClient {
-    return new RpcKvClient(name, this.#options.servers, PATIENCE_MS, this);
+    return new RpcKvClient(name, this.#options.servers, TIMEOUT_MS, this);
   }
 
-  /** An append makes the key that it is for. */
+  /** Does nothing, because an append creates its key. */
   async prepare(): Promise<void> {}
 
   async tryAppend(server: number, key: string, token: string): Promise<boolean> {
@@ -56,7 +56,7 @@ export class RpcKvClients implements KvClients {
   connect(servers: readonly number[], timeoutMs: number, signal: AbortSignal): Promise<Client> {
     return connect({
       servers: servers.map((id) => ({ host: '127.0.0.1', port: this.#options.portOf(id) })),
-      // The addresses that servers name lead around the proxies.
+      // The addresses that servers advertise would bypass the proxies.
       learnServers: false,
       connectTimeout: timeoutMs,
       timeout: timeoutMs,
@@ -79,11 +79,11 @@ class RpcKvClient implements KvClient {
     this.#name = name;
     this.#clients = clients;
     this.#connecting = clients.connect(servers, timeoutMs, this.#isOver.signal);
-    // Told by the first call, if there is one.
+    // The first call reports a connection failure.
     this.#connecting.catch(() => undefined);
   }
 
-  /** Sent as often as the client likes; what it did not confirm is an error of the scenario. */
+  /** The typed client retries by itself, so an unacknowledged append fails the scenario. */
   async append(key: string, value: string): Promise<void> {
     await this.#record({ kind: 'append', key, value }, async (db) => {
       await db.append(key, value);

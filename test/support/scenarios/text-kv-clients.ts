@@ -8,8 +8,8 @@ import { TextClient, type TextReply } from '../text-client.ts';
 import { checkRecorded } from './check-recorded.ts';
 import type { KvClient, KvClients, KvClientsOptions } from './kv-clients.ts';
 
-/** Longer than a server takes to say that nobody agreed. */
-const PATIENCE_MS = 6_000;
+/** Longer than a server takes to report a missing quorum. */
+const TIMEOUT_MS = 6_000;
 const RETRY_MS_MAX = 40;
 
 interface Versioned {
@@ -19,7 +19,7 @@ interface Versioned {
 
 const storage = (head: string, value: string): string => `${head} ${value.length}\r\n${value}\r\n`;
 
-/** Clients of the text protocol. It has no append of its own: they read, and replace by compare-and-swap. */
+/** Text protocol clients. The protocol has no append, so they read and then compare-and-swap. */
 export class TextKvClients implements KvClients {
   readonly prng: Prng;
   readonly #options: KvClientsOptions;
@@ -68,7 +68,7 @@ export class TextKvClients implements KvClients {
     checkRecorded(this.#recorder);
   }
 
-  /** Where the server is reached; any of them for null. */
+  /** The port of the given server, or of a random one for null. */
   pickPort(server: number | null): number {
     const { servers, portOf } = this.#options;
     return portOf(server ?? servers[this.prng.below(servers.length)] ?? 0);
@@ -82,7 +82,7 @@ export class TextKvClients implements KvClients {
 class TextKvClient implements KvClient {
   readonly #name: string;
   readonly #clients: TextKvClients;
-  /** The only server that it asks; null for any. */
+  /** The only server to use, or null for any. */
   readonly #pinned: number | null;
   #connection: TextClient | null = null;
   #closed = false;
@@ -94,8 +94,8 @@ class TextKvClient implements KvClient {
   }
 
   /**
-   * A swap whose fate is unknown is tried again as it was: from one version it goes through at most once. When it does
-   * not, somebody has changed the key, and the value shows whether it was this client.
+   * A swap with an unknown outcome is retried unchanged, because it can succeed at most once for a version.
+   * If it fails, the key has changed, and the value shows whether this client changed it.
    */
   append(key: string, token: string): Promise<void> {
     let seen: Versioned | null = null;
@@ -125,7 +125,7 @@ class TextKvClient implements KvClient {
     return { value: value.toString('latin1'), version: Number(line.split(' ')[1]) };
   }
 
-  /** Whether the key still had that version. */
+  /** Compares and swaps, and returns whether the key still had the version. */
   async swap(key: string, version: number, value: string): Promise<boolean> {
     const call = { kind: 'cas', key, version, value } as const;
     const { line } = await this.#ask(call, storage(`cas ${key} 0 ${version}`, value));
@@ -139,7 +139,7 @@ class TextKvClient implements KvClient {
     this.#connection?.close();
   }
 
-  /** Again and again, each time at another server, until it is done. */
+  /** Retries on random servers until `act` succeeds. */
   async #insist<T>(act: () => Promise<T>): Promise<T> {
     while (!this.#closed) {
       try {
@@ -151,12 +151,12 @@ class TextKvClient implements KvClient {
     throw new Error('the client was closed');
   }
 
-  /** One request, as the history has it. An error is no answer: it leaves open whether it was done. */
+  /** Sends a request and records it in the history. After an error, its outcome is unknown. */
   async #ask(call: Invocation, bytes: string): Promise<TextReply> {
     const recorded = this.#clients.call(this.#name, call);
     try {
       this.#connection ??= await TextClient.connect(this.#clients.pickPort(this.#pinned));
-      const reply = await withPatience(this.#connection.send(bytes));
+      const reply = await withTimeout(this.#connection.send(bytes));
       const result = resultOf(reply);
       if (result === null) throw new Error(reply.line);
       recorded.ok(result);
@@ -170,7 +170,7 @@ class TextKvClient implements KvClient {
   }
 }
 
-/** Null for an error that says nothing of the key. */
+/** Returns null for an error that leaves the outcome unknown. */
 function resultOf({ line, value }: TextReply): OperationResult | null {
   const [word = '', version, ttl] = line.split(' ');
   if (word === 'OK') return { status: 'ok', version: Number(version) };
@@ -181,10 +181,10 @@ function resultOf({ line, value }: TextReply): OperationResult | null {
   return { status: 'ok', value: text, version: Number(version), ttlMs: Number(ttl) * 1_000 };
 }
 
-function withPatience<T>(answer: Promise<T>): Promise<T> {
+function withTimeout<T>(answer: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout;
-  const patience = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error('no answer')), PATIENCE_MS);
+  const timeout = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => reject(new Error('no answer')), TIMEOUT_MS);
   });
-  return Promise.race([answer, patience]).finally(() => clearTimeout(timer));
+  return Promise.race([answer, timeout]).finally(() => clearTimeout(timer));
 }

@@ -9,7 +9,7 @@ import { RawSocket } from '../../../support/raw-socket.ts';
 import { NumberedBatches } from '../rpc.ts';
 import { stateStored, LONG_MS, saveCluster } from './save.ts';
 
-/** Three servers with everything that a key-value store can hold, a part of it in the log alone. */
+/** Records three servers with every kind of data, some of it only in the log. */
 export async function recordClusterOfThree(file: string): Promise<void> {
   const memcachedPorts = await freePorts(3);
   await using cluster = await ProcessCluster.create(3, {}, (id) => ({ MemcachedPort: memcachedPorts[id] }));
@@ -23,24 +23,24 @@ export async function recordClusterOfThree(file: string): Promise<void> {
   await holdLeases(client);
   await sendToMemcached(memcachedPorts[0] ?? 0);
   using batches = await NumberedBatches.connect(port);
-  const place = { session: await batches.register(), lowest: 1 };
-  await batches.execute({ ...place, number: 1 }, unanswered);
+  const position = { session: await batches.register(), lowest: 1 };
+  await batches.execute({ ...position, number: 1 }, unanswered);
   const impossible: readonly Op[] = [
     { op: 'check', key: 'plain', version: null },
     { op: 'put-hash', key: 'never made', value: Buffer.from('a') },
   ];
-  await batches.execute({ ...place, number: 2 }, impossible, true);
+  await batches.execute({ ...position, number: 2 }, impossible, true);
   await stateStored(cluster);
 
   await client.put('plain', 'in the log alone');
   await client.delete('deleted in the log alone');
   await client.put('made in the log alone', 'a', { ttl: LONG_MS, flags: 6 });
-  await batches.execute({ ...place, number: 3 }, [{ op: 'lease-grant', ttlMs: LONG_MS }]);
+  await batches.execute({ ...position, number: 3 }, [{ op: 'lease-grant', ttlMs: LONG_MS }]);
   const { stateHash } = await cluster.converged();
   await cluster.kill('SIGKILL', ...cluster.ids);
   const about =
-    'Three servers, the last of them rebuilt before, killed when all had applied the same. ' +
-    'What was written last stands in their logs alone.';
+    'Three servers, the last of them rebuilt earlier, killed after they had converged. ' +
+    'The latest writes are only in their logs.';
   const state = await saveCluster(file, about, cluster);
   assert.equal(state.stateHash, stateHash);
 }
@@ -55,7 +55,7 @@ async function rebuild(cluster: ProcessCluster, id: number): Promise<void> {
   });
 }
 
-/** Keys and values of all kinds. */
+/** Writes keys and values of all kinds. */
 export async function putAllKinds(client: Client): Promise<void> {
   await client.put('plain', 'a value');
   await client.put('plain', 'another value');
@@ -86,7 +86,7 @@ async function removeSome(client: Client): Promise<void> {
   await until('a key has expired', async () => (await client.get('expired')) === null);
 }
 
-/** They stay held when the client is gone. */
+/** Creates leases, an election and a lock, which stay held after the client is gone. */
 async function holdLeases(client: Client): Promise<void> {
   const lease = await client.lease({ ttl: LONG_MS });
   await client.put('leased/1', 'a', { lease });
@@ -104,7 +104,7 @@ async function holdLeases(client: Client): Promise<void> {
   });
 }
 
-/** Numbers, marks of values that are to be made anew, and a flush that is to come. */
+/** Writes memcached state: a counter, stale and win marks, and a scheduled flush. */
 async function sendToMemcached(port: number): Promise<void> {
   using socket = await RawSocket.connect(port);
   const commands = [
@@ -121,7 +121,7 @@ async function sendToMemcached(port: number): Promise<void> {
   await until('memcached has answered', async () => socket.text.endsWith('OK\r\n'));
 }
 
-/** Results of many kinds. */
+/** Operations with many kinds of results, which the session retains. */
 const unanswered: readonly Op[] = [
   { op: 'put-hash', key: 'hashed', value: Buffer.from('a') },
   { op: 'put-hash', key: 'hashed', value: Buffer.from('b') },

@@ -1,4 +1,4 @@
-// Loaded into a server before its own code: it dies at the moment at which it has switched to a snapshot.
+// Preloaded into a server to kill it right after it has switched to a snapshot.
 import fs from 'node:fs';
 
 const { renameSync } = fs;

@@ -9,25 +9,25 @@ import { transactionsIn } from './lmdb-file.ts';
 import { stateStored, LONG_MS, saveCluster } from './save.ts';
 
 /*
- * A server that has had nothing to write for a second flushes its state, and takes its time: what it writes goes into a
- * journal first, then a transaction notes that the journal counts, and others move the entries to their places, a thousand
- * or more each.
+ * A server that has been idle for a second writes a checkpoint in steps. It first writes a journal, then
+ * commits the journal in one transaction, and then moves the entries into the state in further transactions
+ * of a thousand or more entries each.
  */
 
-/** Three entries of the state for each: with its time, and with its lease. More than one transaction takes, fewer than two. */
+/** Each key takes three state entries, with its TTL and lease. The total needs exactly two transactions. */
 const KEYS = 450;
 
-/** Killed when the journal was written, and did not count yet. */
+/** Records a server that was killed after writing the journal, but before committing it. */
 export const recordFlushBegun = (file: string): Promise<void> =>
   recordFlush(file, {
-    about: 'One server, killed when it had begun to flush its state: the log holds more than the state.',
+    about: 'One server, killed at the start of a checkpoint: the log is ahead of the state.',
     transactions: 0,
   });
 
-/** Killed when half of the entries were in their places. */
+/** Records a server that was killed after moving half of the journal's entries. */
 export const recordFlushHalfDone = (file: string): Promise<void> =>
   recordFlush(file, {
-    about: 'One server, killed in the middle of a flush: a part of the state stands in the journal alone.',
+    about: 'One server, killed in the middle of a checkpoint: part of the state is only in the journal.',
     transactions: 2,
   });
 
@@ -50,7 +50,11 @@ async function recordFlush(
   while (!existsSync(`${folder}/journal`) || transactionsIn(folder) < before + transactions)
     assert.ok(performance.now() < deadlineMs, 'missed the checkpoint; record again');
   await cluster.kill('SIGKILL', 0);
-  assert.equal(transactionsIn(folder), before + transactions, 'it went on before it was killed');
+  assert.equal(
+    transactionsIn(folder),
+    before + transactions,
+    'the checkpoint progressed before the kill; record again',
+  );
   const state = await saveCluster(file, about, cluster);
   assert.equal(state.stateHash, status.stateHash);
 }
@@ -63,10 +67,10 @@ async function putMany(client: Client): Promise<void> {
   await client.batch([{ op: 'delete', key: 'early/3' }, ...puts]);
 }
 
-/** More than a few commands remove, which follow each other by 20 ms. */
+/** More keys than a few purge commands remove. The commands are 20 ms apart. */
 const FLUSHED_KEYS = 9;
 
-/** Ended while keys that a `flush_all` had removed were still stored. */
+/** Records a server that was stopped before it had purged the keys that `flush_all` deleted. */
 export async function recordFlushedKeys(file: string): Promise<void> {
   await using cluster = await ProcessCluster.create(1);
   cluster.startAll();
@@ -81,7 +85,7 @@ export async function recordFlushedKeys(file: string): Promise<void> {
   const ops: readonly Op[] = [{ op: 'flush' }, set('flushed/1'), set('made since')];
   await batches.execute({ session: await batches.register(), number: 1, lowest: 1 }, ops);
   await cluster.kill('SIGTERM', 0);
-  const about = 'One server, stopped while keys that were removed by a flush of all keys were still stored.';
+  const about = 'One server, stopped before it had purged the keys that a flush deleted.';
   const state = await saveCluster(file, about, cluster);
   assert.ok(state.records.some(({ isGone }) => isGone));
 }

@@ -6,7 +6,7 @@ import { freePorts } from '../../../support/ports.ts';
 import { Ledger } from '../ledger.ts';
 import { saveFolders } from './save.ts';
 
-/** A replica of `kvraft/raft`, with lines in its snapshot and others in its log. */
+/** Records a `kvraft/raft` replica with some lines in its snapshot and others in its log. */
 export async function recordLibrary(file: string): Promise<void> {
   const root = mkdtempSync(join(tmpdir(), 'kvraft-record-'));
   const [port = 0] = await freePorts(1);
@@ -17,8 +17,8 @@ export async function recordLibrary(file: string): Promise<void> {
     await before.close();
     const replica = await openReplica({ ...options, stateMachine: new Ledger() });
     await replica.propose('in the log alone');
-    // As if it was killed now: nothing is being written.
-    const about = 'A replica of somebody’s own state machine, killed while it had nothing to do.';
+    // No write is in progress, so a copy is equivalent to a kill.
+    const about = 'A replica of a custom state machine, killed while idle.';
     await saveFolders(file, about, root, { servers: [{ Id: 0 }] });
     await replica.close();
   } finally {

@@ -1,10 +1,10 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 
-/** Where a meta page of LMDB has the size of pages, and the number of the transaction that wrote it. */
+/** The offsets of the page size and the transaction ID in an LMDB meta page. */
 const PAGE_SIZE_AT = 48;
 const TRANSACTION_AT = 152;
 
-/** How many transactions were committed to the state in a folder: 0 where there is none yet. */
+/** The number of transactions committed to the state in a directory, or 0 if there is no state yet. */
 export function transactionsIn(folder: string): number {
   const path = `${folder}/data.mdb`;
   if (!existsSync(path)) return 0;

@@ -1,6 +1,6 @@
 /**
- * Puts on record what this build stores: `node dist/test/released/stored/record/main.js <release> [name …]`, with names
- * only these.
+ * Records this build's stored data, or only the named recordings:
+ * `node dist/test/released/stored/record/main.js <release> [name …]`
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { recordLibrary } from './library.ts';
 import { recordPrimaryBackup } from './primary-backup.ts';
 import { recordSnapshotHalfReceived, recordSnapshotSwitched } from './snapshots.ts';
 
-/** By the name of its files. */
+/** The recordings, by the base name of their files. */
 const recordings: Readonly<Record<string, (file: string) => Promise<void>>> = {
   'cluster-of-three': recordClusterOfThree,
   'flush-begun': recordFlushBegun,
@@ -36,5 +36,5 @@ for (const [name, record] of Object.entries(recordings)) {
   console.log(name);
   await record(join(folder, name));
 }
-// Clients still look for their clusters.
+// The clients are still trying to reconnect.
 process.exit();

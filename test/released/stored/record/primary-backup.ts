@@ -4,12 +4,12 @@ import { PrimaryBackupCluster } from '../../../support/primary-backup.ts';
 import { putAllKinds } from './cluster-of-three.ts';
 import { stateStored, saveCluster } from './save.ts';
 
-/** The other engine: two copies, and the monitor that knows whose turn it is. */
+/** Records a primary, its backup and their monitor. */
 export async function recordPrimaryBackup(file: string): Promise<void> {
   await using cluster = await PrimaryBackupCluster.create(2, 1);
   const { servers } = cluster;
   await cluster.startAll();
-  // Another view than the first.
+  // Force a view change, so that the recorded view is not the first.
   const { primary } = await cluster.inSync();
   await servers.kill('SIGKILL', primary ?? 0);
   servers.start(primary ?? 0);

@@ -10,18 +10,18 @@ import type { KeyState } from '../keys.ts';
 import type { SavedFolders } from '../saved.ts';
 import type { SavedConfig } from '../served.ts';
 
-/** Nothing with such a time ends while a test runs. */
+/** A TTL that never expires during a test. */
 export const LONG_MS = 10 * 86_400_000;
 
-/** Until the state on all disks has everything. */
+/** Waits until every running server has checkpointed all changes. */
 export async function stateStored(cluster: ProcessCluster): Promise<void> {
-  await until('the states are on the disks', async () => {
+  await until('all servers have written a checkpoint', async () => {
     const rows = await Promise.all(cluster.running.map((id) => cluster.status(id)));
     return rows.every((row) => row?.unflushedBytes === 0);
   });
 }
 
-/** Puts the data folders of a cluster that has ended on record, and what this build finds in them, which it returns. */
+/** Records the data directories of a stopped cluster and a description of their contents. Returns the keys. */
 export async function saveCluster(
   file: string,
   about: string,
@@ -44,7 +44,7 @@ export function savedConfig(configFile: string): SavedConfig {
   };
 }
 
-/** The same for any folders; null where they hold no keys. */
+/** Records any data directories and a description of their contents. Returns the keys, or null if there are none. */
 export async function saveFolders(
   file: string,
   about: string,

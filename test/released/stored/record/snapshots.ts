@@ -8,25 +8,25 @@ import { stateStored, saveCluster } from './save.ts';
 
 const MIB = 1024 * 1024;
 /**
- * Of 1 MiB each. A snapshot has them twice, as the changes that watches see are a part of the state, and a server that
- * receives one writes it in transactions of 8 MiB.
+ * The number of 1 MiB values. A snapshot contains each twice, because the history is part of the state, and
+ * the receiver writes it in transactions of 8 MiB.
  */
-const LONG_VALUES = 6;
+const LARGE_VALUES = 6;
 
-/** Killed when a part of a snapshot was on its disk. */
+/** Records a server that was killed with part of a snapshot on its disk. */
 export const recordSnapshotHalfReceived = (file: string): Promise<void> =>
   recordSnapshot(file, {
     about: 'Two servers of three, one of them killed when it had received a part of a snapshot.',
     async receive(cluster, id, state) {
       cluster.start(id);
-      // Without a rest: all of it takes a fraction of a second.
+      // Poll without pausing, because the whole transfer takes a fraction of a second.
       while (transactionsIn(`${state}/state-2`) === 0) await new Promise(setImmediate);
       await cluster.kill('SIGKILL', id);
     },
     current: 'state-1',
   });
 
-/** Killed when the snapshot was its state, and its log was still the one from before. */
+/** Records a server that was killed after switching to a snapshot, but before replacing its log. */
 export const recordSnapshotSwitched = (file: string): Promise<void> =>
   recordSnapshot(file, {
     about: 'Two servers of three, one of them killed between the switch to a snapshot and the new log.',
@@ -42,9 +42,9 @@ export const recordSnapshotSwitched = (file: string): Promise<void> =>
 
 interface Reception {
   readonly about: string;
-  /** Starts the server, which is far behind, and ends it at the right moment. `state` is the folder of its state. */
+  /** Starts the lagging server and kills it at the right moment. `state` is its state directory. */
   readonly receive: (cluster: ProcessCluster, id: number, state: string) => Promise<void>;
-  /** The state that counts then. */
+  /** The name of the current state directory after the kill. */
   readonly current: string;
 }
 
@@ -59,10 +59,10 @@ async function recordSnapshot(file: string, { about, receive, current }: Recepti
   await stateStored(cluster);
   const [behind = 0, other = 0] = cluster.ids.filter((id) => id !== leader);
   await cluster.kill('SIGKILL', behind);
-  for (let i = 0; i < LONG_VALUES; i++) await client.put(`long/${i}`, new Uint8Array(MIB));
+  for (let i = 0; i < LARGE_VALUES; i++) await client.put(`long/${i}`, new Uint8Array(MIB));
   await client.put('replaced', 'b');
   await stateStored(cluster);
-  await until('the log is cut', async () => ((await cluster.status(leader))?.logBytes ?? MIB) < MIB);
+  await until('the log is compacted', async () => ((await cluster.status(leader))?.logBytes ?? MIB) < MIB);
   const state = join(cluster.folder, 'data', `server-${behind}`, 'state');
   await receive(cluster, behind, state);
   const status = await cluster.converged();
