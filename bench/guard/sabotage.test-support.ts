@@ -38,7 +38,7 @@ export function readTwice(service: KvService): KvService {
   return service;
 }
 
-/** The state machine does not report which keys changed. */
+/** Stops the state machine from reporting which keys changed. */
 export const withoutKeys = (): KeyChanged => () => undefined;
 
 const wrapped = (vfs: Vfs, wrap: (file: VfsFile) => VfsFile): Vfs => ({

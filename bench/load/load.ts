@@ -17,7 +17,7 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
   protected readonly prng: Prng;
   protected readonly connections: LoadConnection[];
   readonly #ledger: Ledger;
-  /** 1 for the keys that have a request in flight. */
+  /** For each key, 1 if it has a request in flight. */
   readonly #inFlight: Uint8Array;
   readonly #ports: number[];
   /** True from when all connections are open until the load ends. */

@@ -10,7 +10,7 @@ export type Pair = readonly [Values, Values];
 export interface Quotient {
   /** The geometric mean over all pairs. */
   readonly mean: number;
-  /** The standard error of its logarithm: 0.03 is about 3 %. Infinity for a single pair. */
+  /** The standard error of the log of the ratios: 0.03 is about 3%. Infinity for a single pair. */
   readonly error: number;
 }
 

@@ -4,7 +4,7 @@ import { putKey, putStamp, type RequestShape, type Wire, type WireHandler } from
 export interface RequestTemplate {
   readonly bytes: Buffer;
   readonly keyAt: number;
-  /** Negative for a read. */
+  /** The offset of the value; negative for a read. */
   readonly valueAt: number;
 }
 

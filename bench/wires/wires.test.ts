@@ -69,7 +69,7 @@ test('text protocol: requests are encoded and replies parsed', () => {
   ]);
 });
 
-test('memcached', () => {
+test('memcached: requests are encoded and replies parsed', () => {
   assert.equal(
     encode(memcachedWire(shape('write'), deaf), 0, 7, 8).toString(),
     `set key-00000007 0 0 24\r\n${value(7, 8)}\r\n`,
@@ -82,7 +82,7 @@ test('memcached', () => {
   assert.deepEqual(receive(memcachedWire, 'read', [5, 6], Buffer.from(reads)), ['5:8', '6:missing']);
 });
 
-test('redis', () => {
+test('redis: requests are encoded and replies parsed', () => {
   assert.equal(
     encode(respWire(shape('write'), deaf), 0, 7, 8).toString(),
     `*3\r\n$3\r\nSET\r\n$12\r\nkey-00000007\r\n$24\r\n${value(7, 8)}\r\n`,
@@ -103,7 +103,7 @@ test('redis', () => {
   ]);
 });
 
-test('more replies than requests are an error', () => {
+test('a reply without a pending request is an error', () => {
   const wire = textWire(shape('write'), deaf);
   assert.throws(() => wire.receive(Buffer.from('OK 1\r\n')), /no request/);
 });

@@ -120,7 +120,7 @@ async function fixtureFor(
   return { ...first, ...target, lease: first.lease, value: 'value', scratch: 'scratch', login: helper };
 }
 
-/** Remaining lifetimes, other times, the cluster's id, and the id of a new session. */
+/** Matches values that vary between the stores: TTLs, other times, the cluster ID and new session IDs. */
 const VARYING =
   /("(ttl|since|TTL|cluster_id|ago|at)":"?|\bexp=| t(?=\d)|\[(?=\d+,600000\])|(?<=\bb; ))\d+|(?<=[[,])3\d{6}(?=,)|(?<=^\[\[\[\d+,\d,)\d+/g;
 

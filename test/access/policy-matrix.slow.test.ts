@@ -202,7 +202,10 @@ const shows = (text: string, { key }: Fixture): string | null =>
     ? 'the reply shows the key'
     : null;
 
-/** Where a protocol reports a refusal with the error of another one: its family and entry, the refusal, and that error. */
+/**
+ * Refusals that a protocol reports with a different error. Each row has the protocol and entry, the refusal,
+ * and that error.
+ */
 const substitutes: readonly (readonly [RegExp, Verdict, RegExp])[] = [
   [/^text /, 'unauthenticated', /^ERR_AUTH/],
   [/^etcd Watch$/, 'unauthenticated', /"cancel_reason":"etcdserver: permission denied"/],

@@ -18,7 +18,7 @@ const DISK_MIB = 200;
 const settings = { logBytesMax: MIB, requestTimeoutMs: 5_000 };
 const value = Buffer.alloc(64 * 1024, 'v');
 
-/** Why these tests cannot run here, or false. */
+/** The reason to skip these tests if mounting is not possible, or false. */
 function cannotMount(): string | false {
   const folder = join(tmpdir(), `kvraft-test-mount-${process.pid}`);
   mkdirSync(folder);

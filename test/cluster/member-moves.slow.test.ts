@@ -131,7 +131,7 @@ test('a read replica serves reads and never votes, and a server that was down fi
   for (const id of cluster.ids.filter((each) => each !== down)) {
     const move = await done('member', 'move', String(id), `127.0.0.${id + 2}`, ...at);
     runPrintedCommand(context, cluster, move, `moved-${id}`);
-    await until(`the old server ${id} is told to stop`, async () =>
+    await until(`the old server ${id} logs that it has moved`, async () =>
       cluster.logs.get(id)?.includes('this server has moved'),
     );
     await cluster.kill('SIGTERM', id);

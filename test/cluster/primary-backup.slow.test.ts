@@ -118,7 +118,7 @@ test(
     let isAnswered = false;
     const write = client.set('k', 'later').finally(() => (isAnswered = true));
     const read = (await servers.client(backup)).get('k').finally(() => (isAnswered = true));
-    await until('the backup has noticed', async () => (await servers.status(backup))?.role === 'backup');
+    await until('the backup reports its role', async () => (await servers.status(backup))?.role === 'backup');
     assert.equal(isAnswered, false);
     cluster.startMonitors(0);
     assert.match(await write, /^OK/);

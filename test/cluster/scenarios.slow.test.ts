@@ -40,7 +40,7 @@ async function concurrent(stage: ProcessStage, tokens: number): Promise<void> {
   await shared.progress(tokens);
 }
 
-/** Progress in the majority, none in the minority, and completion after the network is healed. */
+/** The majority must make progress, the minority none, and the minority must recover once the network is healed. */
 async function onePartition(stage: ProcessStage): Promise<void> {
   const { clients } = stage;
   await clients.prepare(['k', 'held']);

@@ -50,7 +50,7 @@ class Side {
   }
 }
 
-/** Sends the script to both, request by request, until they differ. */
+/** Sends a script to both servers, one request at a time, until their replies differ. */
 async function compareScript(ports: Ports, script: readonly string[]): Promise<Comparison> {
   const memcached = new Side(await Exchange.connect(ports.memcached));
   const kvraft = new Side(await Exchange.connect(ports.kvraft));

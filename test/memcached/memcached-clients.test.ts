@@ -53,7 +53,7 @@ test('third-party memcached clients work, also through a follower', async (t) =>
   const { cluster, port } = await serve(full ? 3 : 1);
   await using _ = cluster;
 
-  await t.test('memcached, from npm', async () => {
+  await t.test('the npm client memcached works', async () => {
     const client = new Memcached(`127.0.0.1:${port}`);
     const call = <T>(run: (done: (error: unknown, result: T) => void) => void): Promise<T> =>
       new Promise((resolve, reject) => {
@@ -88,7 +88,7 @@ test('third-party memcached clients work, also through a follower', async (t) =>
     client.end();
   });
 
-  await t.test('memcache-client, from npm', async () => {
+  await t.test('the npm client memcache-client works', async () => {
     const client = new MemcacheClient({ server: `127.0.0.1:${port}`, cmdTimeout: 20_000 });
     assert.deepEqual(await client.set('mc:a', { b: 1 }, { lifetime: 100 }), ['STORED']);
     const { value, casUniq } = await client.gets<object>('mc:a');
@@ -105,7 +105,7 @@ test('third-party memcached clients work, also through a follower', async (t) =>
     client.shutdown();
   });
 
-  await t.test('memjs, from npm, which speaks the binary protocol', async () => {
+  await t.test('the npm client memjs works over the binary protocol', async () => {
     const client = MemjsClient.create(`127.0.0.1:${port}`, { timeout: 20, logger: silent });
     const valueOf = async (key: string): Promise<string | undefined> =>
       (await client.get(key)).value?.toString();
@@ -134,7 +134,7 @@ test('third-party memcached clients work, also through a follower', async (t) =>
   });
 
   const noTools = hasLibmemcached ? false : 'libmemcached-tools are not installed';
-  await t.test("libmemcached's tools", { skip: noTools }, async () => {
+  await t.test("libmemcached's tools work", { skip: noTools }, async () => {
     const servers = `--servers=127.0.0.1:${port}`;
     const file = join(cluster.folder, 'tool');
     writeFileSync(file, 'from a file\n');
@@ -154,7 +154,7 @@ test('third-party memcached clients work, also through a follower', async (t) =>
     ['text', '-a', slow],
     ['binary', '-b', noTools],
   ] as const) {
-    await t.test(`libmemcached's memccapable for the ${protocol} protocol`, { skip }, async () => {
+    await t.test(`libmemcached's memccapable passes for the ${protocol} protocol`, { skip }, async () => {
       const server = ['-h', '127.0.0.1', '-p', String(port), '-t', '20'];
       const { output } = await runProgram('memccapable', flag, ...server);
       const failed = output.split('\n').filter((line) => line.includes('[FAIL]'));

@@ -53,7 +53,7 @@ export class ClientProcess {
   async progress(calls: number): Promise<void> {
     await this.#until('begin', () => this.#report.answered !== undefined);
     const goal = (this.#report.answered ?? 0) + calls;
-    await this.#until(`get ${calls} more answers each`, () => (this.#report.answered ?? 0) >= goal);
+    await this.#until(`complete ${calls} more calls each`, () => (this.#report.answered ?? 0) >= goal);
   }
 
   /** Stops all writers and returns the periods in which they held locks. */

@@ -32,8 +32,8 @@ function open(client: number): void {
 /** Reads a chunk on each socket, and requests the next value when one is complete. */
 setInterval(() => {
   for (const [socket, before] of reading) {
-    const piece = (socket.read(Math.min(CHUNK_BYTES, socket.readableLength)) ?? '') as Buffer | string;
-    const bytes = before + piece.length;
+    const chunk = (socket.read(Math.min(CHUNK_BYTES, socket.readableLength)) ?? '') as Buffer | string;
+    const bytes = before + chunk.length;
     reading.set(socket, bytes % 2 ** 20);
     if (bytes >= 2 ** 20) socket.write(`get long-0\r\n`);
   }

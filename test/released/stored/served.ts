@@ -75,7 +75,7 @@ export class ServedFolders implements AsyncDisposable {
     return connect({ servers: `127.0.0.1:${port}`, learnServers: false, ...TIMEOUTS, ...credentials });
   }
 
-  /** For commands that need the configuration. */
+  /** The path of the configuration file, for CLI commands. */
   get configFile(): string {
     return `${this.#config.path}/config.json`;
   }

@@ -124,7 +124,7 @@ const store = (command: string, traits = STORES): Row => [
   (f) => `${command} ${f.key} 0 0 ${data(f)}`,
 ];
 
-/** The matrix compares the names with the parser's table. */
+/** The policy matrix checks these names against the parser's command table. */
 const memcachedRows: Readonly<Record<string, Row>> = {
   get: ['read', READS, (f) => `get ${f.key}`],
   gets: ['read', READS, (f) => `gets ${f.key} ${f.key}`],

@@ -38,7 +38,7 @@ export interface Fixture {
 
 /** The value of a fixture's key. It is a number, so that it can be incremented. */
 export const STORED = '7654321';
-/** Adding this makes the stored number longer. */
+/** An increment that makes the stored number longer. */
 export const DELTA = 90_000_000;
 
 export type Trait =
@@ -116,6 +116,6 @@ const verdicts: Readonly<Record<string, Verdict>> = {
   TOO_LARGE: 'too-large',
 };
 
-/** For the protocols that report kvraft's own error codes. */
+/** The verdict for an error, in protocols that report kvraft's own error codes. */
 export const verdictOf = (code: string, isRetryable: boolean): Verdict =>
   code === 'QUOTA_EXCEEDED' ? (isRetryable ? 'rate' : 'storage') : (verdicts[code] ?? 'other');

@@ -299,7 +299,7 @@ export const grpc = protocol(
 const page = (needs: Rank, path: string): Entry<JsonConnection> =>
   entry(needs, ['totals'], (etcd) => etcd.page(path));
 
-/** The matrix compares the names with the server's table. */
+/** The policy matrix checks these paths against the server's table of pages. */
 export const pages = {
   'GET /health': page('nothing', '/health'),
   'GET /livez': page('nothing', '/livez'),

@@ -82,7 +82,7 @@ const holders = (what: string): Row => route('login', [], () => ['GET', `/v1/clu
 const batch = (needs: Row['needs'], traits: Row['traits'], op: (fixture: Fixture) => object): Row =>
   route(needs, traits, (f) => ['POST', '/v1/batch', { operations: [{ key: f.key, ...op(f) }] }]);
 
-/** The names are compared with the server's OpenAPI description. */
+/** The policy matrix checks these routes against the server's OpenAPI document. */
 const entries: Readonly<Record<string, Row>> = {
   'GET /livez': page('nothing', '/livez'),
   'GET /readyz': page('nothing', '/readyz'),

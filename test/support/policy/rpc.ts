@@ -108,7 +108,7 @@ export class RpcConnection {
     return { verdict: verdicts[failure ?? verdict] ?? 'other', text: `${verdict} ${show(results)}`, results };
   }
 
-  /** For setting up a test: every operation must succeed. */
+  /** Applies operations to set up a test. Every operation must succeed. */
   async apply(ops: readonly Op[]): Promise<OpResult[]> {
     const results: OpResult[] = [];
     for (let at = 0; at < ops.length; at += rpcLimits.opsMax) {

@@ -32,7 +32,7 @@ export const recordHistories = (file: string): Promise<void> =>
     await saveJson(file, { about, histories: describeHistories(folder) });
   });
 
-/** Packs what is written into the folder. */
+/** Calls `write` with a temporary directory, and archives its contents. */
 async function inFolder(file: string, write: (folder: string) => Promise<void>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-record-'));
   try {
