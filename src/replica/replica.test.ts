@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { limits } from '../base/limits.ts';
 import { silentLogger } from '../base/logger.ts';
 import { MessageEncoder } from '../net/peer-codec.ts';
 import { lonelyServer } from './lonely-server.test-support.ts';
@@ -44,4 +45,16 @@ test('heartbeats at cluster version 1 omit the fields that release 1 does not kn
   const silent = { ...heartbeat, isSilent: true };
   assert.equal(encode(silent), encode(heartbeat));
   assert.notDeepEqual(new MessageEncoder().encode(silent), new MessageEncoder().encode(heartbeat));
+});
+
+test('a command that no server could apply is refused before it reaches the log', () => {
+  const { start, run } = lonelyServer();
+  const { replica } = start(0);
+  run();
+  const outcomes: unknown[] = [];
+  replica.propose(new Uint8Array(limits.entryBytesMax + 1), Infinity, (outcome) =>
+    outcomes.push(outcome.ok || [outcome.error.code, outcome.error.outcome]),
+  );
+  run();
+  assert.deepEqual(outcomes, [['TOO_LARGE', 'not-applied']]);
 });

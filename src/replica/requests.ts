@@ -114,7 +114,7 @@ export class Requests<Result> {
     done: (outcome: ProposeOutcome<Result>) => void,
     beganMs?: number,
   ): void {
-    const refusal = this.#refuses;
+    const refusal = this.#refuses ?? tooLarge(command);
     if (refusal !== null) return this.#parts.clock.defer(() => done({ ok: false, error: refusal }));
     this.#router.add(command, deadlineMs, done, beganMs);
     this.#hooks.schedule();
@@ -282,3 +282,9 @@ export class Requests<Result> {
 
 export const stoppedError = (): KvraftError =>
   new KvraftError('STOPPED', 'the server is stopping', { retryable: true });
+
+/** Such a command must not be committed: every server would stop when it applies the first slice. */
+const tooLarge = ({ length }: Uint8Array): KvraftError | null =>
+  length <= limits.entryBytesMax
+    ? null
+    : new KvraftError('TOO_LARGE', `a command of ${length} bytes exceeds the limit of ${limits.entryBytesMax}`);
