@@ -146,6 +146,8 @@ export class Scan {
   readonly #reader: Principal | null;
   #pinned: { readonly pin: ReturnType<KvStateMachine['pin']>; readonly timer: { cancel(): void } } | null =
     null;
+  /** Whether a page was filtered. The reader's permissions can have changed since. */
+  #wasFiltered = false;
 
   constructor(source: ReadSource, range: KeyRange, reader: Principal | null) {
     this.#source = source;
@@ -160,7 +162,8 @@ export class Scan {
 
   /** Whether no key of the range is left out. */
   get isComplete(): boolean {
-    return this.#reader?.enforcedPermissions?.mayRange('read', this.#range.start, this.#range.end) !== false;
+    const { start, end } = this.#range;
+    return !this.#wasFiltered && this.#reader?.enforcedPermissions?.mayRange('read', start, end) !== false;
   }
 
   /**
@@ -189,6 +192,7 @@ export class Scan {
   /** Throws `COMPACTED` if `at` is no longer in the history. */
   page(query: RangeQuery, options?: Pick<ReadOptions, 'at'>): RangePage {
     assert(this.#contains(query), 'a scan stays within the admitted range');
+    this.#wasFiltered ||= !this.isComplete;
     const read = (part: RangeQuery): RangePage =>
       this.#pinned?.pin.range(part) ?? this.#source.machine.range(part, options);
     return readableRange(this.#reader?.enforcedPermissions ?? null, query, read);

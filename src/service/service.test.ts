@@ -193,6 +193,16 @@ test('a scan stays within its range, and a partial one within the current permis
   assert.deepEqual(keys(), ['config/1']);
 });
 
+test('a count that left out keys is not cached, even if the user can read all keys by its end', () => {
+  const bench = new Bench();
+  const range = rangeOf('secret/');
+  const partial = bench.view(bench.as('app')).scan(range, { isPartial: true });
+  partial.page({ ...range, ...PAGE });
+  bench.store.change({ action: 'set-user', user: 'app', roles: ['admin'] });
+  partial.cacheCount(partial.version, 5_000);
+  assert.equal(bench.view(bench.as('ada')).scan(range).knownCount(partial.version), null);
+});
+
 test('a partial scan consumes no rate quota of keys that it leaves out', () => {
   const bench = new Bench();
   bench.store.change({ action: 'set-quota', prefix: 'secret/', requests: 1 });
